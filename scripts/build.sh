@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs what running needs and compiles it; each only when something has changed since the last time.
-# With "--all" the test tools are installed and the tests compiled too.
+# With "--all" the test tools are installed and the tests compiled too. "--quick" does the same, but
+# after the first time it only translates the changed files, without checking or declaring types.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -31,7 +32,7 @@ install() {
   npm install --no-save --no-audit --no-fund --loglevel=error "$@" >&2
   touch "$installed"
 }
-if [ "${1:-}" = --all ]; then
+if [ "${1:-}" = --all ] || [ "${1:-}" = --quick ]; then
   if lacks esbuild || lacks tap; then
     say "Installing dependencies and test tools …"
     install
@@ -55,23 +56,67 @@ else
   sources="src packages scripts tsconfig.json tsconfig.build.json package-lock.json"
 fi
 
-# Neither the stamp nor the compiler's notes know that its output was removed.
-if [ ! -d build/src ] || [ ! -d "$output" ]; then rm -f "$stamp" build/.tsbuildinfo; fi
-# shellcheck disable=SC2086 # a list of names
-if [ ! -e "$stamp" ] || [ -n "$(find $sources -newer "$stamp" -print -quit)" ]; then
-  say "Building …"
-  began="$(mktemp)"
-  node_modules/.bin/tsc -p "$project" --incremental --tsBuildInfoFile build/.tsbuildinfo >&2
+# Each stamp has the time at which its step began, so a file that changed meanwhile is newer.
+translated=build/.stamp-translated
+bundled=build/.stamp-bundled
+# changed STAMP PATH ...: whether the stamp is missing or a file is newer.
+changed() {
+  since="$1"
+  shift
+  [ ! -e "$since" ] || [ -n "$(find "$@" -newer "$since" -print -quit)" ]
+}
+# Translates the files that changed since the last time, each by itself: reading all takes seconds.
+translate() {
+  files="$(find src test bench examples packages -name node_modules -prune -o -newer "$translated" \
+    \( -name '*.ts' -o -name '*.js' \( -path 'src/*' -o -path 'examples/*' \) \) -print | sed 's|.*|"../&",|')"
+  if [ -z "$files" ]; then return; fi
+  cat >build/.tsconfig-changed.json <<EOF
+{
+  "extends": "../tsconfig.json",
+  "compilerOptions": { "noCheck": true, "noResolve": true, "declaration": false, "types": [] },
+  "include": [],
+  "files": [$files]
+}
+EOF
+  node_modules/.bin/tsc -p build/.tsconfig-changed.json >&2
+}
+bundle() {
+  # What applications import.
+  node scripts/join-packages.js >&2 &
   # The programs of bin/ start in half the time from a few files than from hundreds of modules.
   rm -rf build/launch.new
   node_modules/.bin/esbuild build/src/launch/*.js --outdir=build/launch.new --bundle --splitting \
     --packages=external --platform=node --format=esm --sourcemap --log-level=warning >&2
   rm -rf build/launch
   mv build/launch.new build/launch
-  # What applications import.
-  node scripts/join-packages.js >&2
-  # What changed while the compiler ran is newer than the stamp.
-  touch -r "$began" "$stamp"
-  rm -f "$began"
-  if [ "$project" = tsconfig.json ]; then touch -r "$stamp" build/.stamp; fi
+  wait $!
+}
+
+# Neither the stamps nor the compiler's notes know that its output was removed.
+if [ ! -d build/src ] || [ ! -d "$output" ]; then rm -f "$stamp" "$translated" "$bundled" build/.tsbuildinfo; fi
+# shellcheck disable=SC2086 # a list of names
+if ! changed "$stamp" $sources; then exit 0; fi
+began="$(mktemp)"
+trap 'rm -f "$began"' EXIT
+bundle_sources="src packages scripts tsconfig.json package.json package-lock.json"
+
+# shellcheck disable=SC2086 # a list of names
+if [ "${1:-}" = --quick ] && ! changed "$stamp" tsconfig.json; then
+  if [ ! -e "$translated" ]; then touch -r "$stamp" "$translated"; fi
+  translate
+  touch -r "$began" "$translated"
+  if changed "$bundled" $bundle_sources; then
+    bundle
+    touch -r "$began" "$bundled"
+  fi
+  exit 0
 fi
+
+say "Building …"
+# The compiler would skip a file that was changed, translated, and changed back.
+if [ -e "$translated" ]; then translate; fi
+node_modules/.bin/tsc -p "$project" --incremental --tsBuildInfoFile build/.tsbuildinfo >&2
+rm -f "$translated"
+# shellcheck disable=SC2086 # a list of names
+if changed "$stamp" $bundle_sources; then bundle; fi
+touch -r "$began" "$stamp" "$bundled" build/.stamp
