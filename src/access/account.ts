@@ -1,6 +1,7 @@
+import { holdsWaitingMessages } from '../protocol/index.ts'
 import type { Action, Need, ResourceType } from './model.ts'
-import { decide, type Policies } from './policies.ts'
-import { SUB } from './rules.ts'
+import { decide, forWaitingMessages, isForClients, type Policies } from './policies.ts'
+import { REPLY, SUB } from './rules.ts'
 import { groupOfDeadLetters } from './things.ts'
 
 /** Most decisions kept for an account and address; then they are made anew. */
@@ -49,6 +50,8 @@ export class Account {
   readonly secretKey: string
   readonly isSuper: boolean
   readonly enabled: boolean
+  /** Whether it may publish or subscribe to any topic at all. */
+  readonly isClient: boolean
   readonly isTrustedFrom: (host: Buffer) => boolean
   readonly #policies: Policies | null
   readonly #dependsOnHost: boolean
@@ -61,6 +64,7 @@ export class Account {
     this.enabled = o.enabled
     this.isTrustedFrom = o.isTrustedFrom ?? (() => false)
     this.#policies = o.policies
+    this.isClient = o.isSuper || (o.policies !== null && isForClients(o.policies))
     const { custom = [], byDefault = [] } = o.policies ?? {}
     this.#dependsOnHost = [...custom, ...byDefault].some(({ from }) => from.length > 0)
   }
@@ -104,7 +108,12 @@ export class Account {
 
   #decide({ resource, actions }: Need, host: Buffer): 'allow' | 'deny' | null {
     const policies = this.#policies ?? undefined
+    const readsWaiting =
+      resource.type === 'Topic' && holdsWaitingMessages(resource.name) && actions.includes('Sub')
+    if (readsWaiting && policies !== undefined)
+      return decide(forWaitingMessages(policies), resource, actions, host)
     const outcome = decide(policies, resource, actions, host)
+    if (outcome === null && actions === REPLY && this.isClient) return 'allow'
     const group = resource.type === 'Topic' ? groupOfDeadLetters(resource.name) : null
     if (outcome !== null || group === null) return outcome
     // Dead letters belong to their group, unless a policy names their topic.

@@ -19,6 +19,22 @@ export interface Place extends Host {
   readonly remoteAddress: string
 }
 
+/** The sender of a request that has passed the gate. */
+export interface Sender {
+  /** Access key of the request; '' if it has none. */
+  readonly user: string
+  readonly place: Place
+  /** Request code. */
+  readonly code: number
+}
+
+/** Stands for the name of a thing in a refusal that must not reveal it. */
+const SECRET_NAME = '(that of the message)'
+
+export function senderOf(request: RemotingCommand, place: Place): Sender {
+  return { user: nameIn(request), place, code: request.code }
+}
+
 /** Returns whether the sender of a request knows this secret key. */
 export type Proof = (secretKey: string, request: RemotingCommand) => boolean
 
@@ -52,11 +68,12 @@ export interface GateOptions {
 /** Decides who may send which request to a server. */
 export class AccessGate {
   readonly #o: GateOptions
-  readonly #operating: readonly Need[]
+  /** The permission of operators. */
+  readonly operating: readonly Need[]
 
   constructor(options: GateOptions) {
     this.#o = options
-    this.#operating = [{ resource: { type: 'Cluster', name: options.cluster }, actions: UPDATE }]
+    this.operating = [{ resource: { type: 'Cluster', name: options.cluster }, actions: UPDATE }]
   }
 
   /** Whether requests are checked at all. */
@@ -86,12 +103,13 @@ export class AccessGate {
       const isStranger = unsigned?.has(code) === false
       const reason = isStranger ? this.#stranger(request, place, proof) : null
       if (reason !== null) return this.#refused(request, place, reason)
-      if (!this.#isRuled(code)) return null
       const account = accounts.find(nameIn(request))
       if (account?.isTrustedFrom(place.remoteHostBytes) === true) return null
-      // Handlers have better words for what is missing in a request.
-      const needs = account?.isSuper === true ? this.#operating : needsOf(request, rules, cluster)
-      if (needs.length > 0) return this.lack(request, place, needs)
+      if (this.#isRuled(code)) {
+        // Handlers have better words for what is missing in a request.
+        const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
+        if (needs.length > 0) return this.lack(senderOf(request, place), needs)
+      }
       if (account !== undefined) this.#o.used?.(place, account.asSuch(place))
       return null
     } catch (error) {
@@ -101,24 +119,57 @@ export class AccessGate {
   }
 
   /**
-   * Returns the answer to a request whose sender lacks one of these permissions; null if it has
-   * all. For what a handler looks up: the sender was authenticated when the request arrived.
+   * Returns the answer to a sender that lacks one of these permissions; null if it has all. Handlers
+   * call it for things that they look up: the sender was authenticated when its request arrived.
+   * With `isSecret` the answer does not name the thing.
    */
-  lack(request: RemotingCommand, place: Place, needs: readonly Need[]): RemotingCommand | null {
-    const { accounts, words, used } = this.#o
-    if (!this.#isRuled(request.code) || accounts.trusts(place.remoteHostBytes)) return null
-    const name = nameIn(request)
-    const account = accounts.find(name)
-    if (account === undefined) return this.#refused(request, place, words.unknownSubject(name))
-    if (account.isTrustedFrom(place.remoteHostBytes)) return null
-    if (!account.enabled) return this.#refused(request, place, words.disabled(name))
+  lack(sender: Sender, needs: readonly Need[], isSecret: boolean = false): RemotingCommand | null {
+    const { words, used } = this.#o
+    const { user, place, code } = sender
+    const account = this.#accountOf(sender)
+    if (account === null) return null
+    if (account === undefined) return this.#refused(sender, place, words.unknownSubject(user))
+    if (!account.enabled) return this.#refused(sender, place, words.disabled(user))
     for (const { resource, actions } of needs) {
       const decision = account.decide(resource.type, resource.name, actions, place)
-      if (decision.outcome !== 'allow')
-        return this.#refused(request, place, words.lack(decision, place.remoteHost, request.code))
-      used?.(place, decision)
+      if (decision.outcome === 'allow') {
+        used?.(place, decision)
+        continue
+      }
+      const reason = words.lack(decision, place.remoteHost, code)
+      if (!isSecret) return this.#refused(sender, place, reason)
+      const need = { resource: { type: resource.type, name: SECRET_NAME }, actions }
+      const told = words.lack({ ...decision, need }, place.remoteHost, code)
+      return this.#refused(sender, place, reason, told)
     }
     return null
+  }
+
+  /** Returns whether the sender has this permission now. Neither logs nor notes anything. */
+  allows(sender: Sender, { resource, actions }: Need): boolean {
+    const account = this.#accountOf(sender)
+    if (account === null) return true
+    if (account?.enabled !== true) return false
+    return account.decide(resource.type, resource.name, actions, sender.place).outcome === 'allow'
+  }
+
+  /** Returns whether the sender may publish or subscribe to any topic at all. */
+  isClient(sender: Sender): boolean {
+    const account = this.#accountOf(sender)
+    return account === null || account?.isClient === true
+  }
+
+  /** Returns the answer that refuses a sender for this reason, in the words of this server. */
+  refuse(sender: Sender, reason: string): RemotingCommand {
+    return this.#refused(sender, sender.place, reason)
+  }
+
+  /** Returns null if the sender needs no permissions, undefined if its account does not exist. */
+  #accountOf({ user, place, code }: Sender): Account | null | undefined {
+    const { accounts } = this.#o
+    if (!this.#isRuled(code) || accounts.trusts(place.remoteHostBytes)) return null
+    const account = accounts.find(user)
+    return account?.isTrustedFrom(place.remoteHostBytes) === true ? null : account
   }
 
   #isRuled(code: number): boolean {
@@ -137,10 +188,15 @@ export class AccessGate {
     return isKnown ? null : words.badSignature(name)
   }
 
-  #refused({ code }: RemotingCommand, place: Place, reason: string): RemotingCommand {
+  #refused(
+    { code }: { code: number },
+    place: Place,
+    reason: string,
+    told: string = reason
+  ): RemotingCommand {
     const { logger, words } = this.#o
     logger.warn('Access denied', { reason, code, address: place.remoteAddress })
-    return response(words.code, words.prefix + reason)
+    return response(words.code, words.prefix + told)
   }
 }
 

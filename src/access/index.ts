@@ -2,7 +2,15 @@ export { Account, type Decision, type Host } from './account.ts'
 export { brokerRules } from './brokerRules.ts'
 export { type DoorPermission, doorPermissions, doorRules } from './doorRules.ts'
 export { AuthError } from './error.ts'
-export { AccessGate, type Accounts, type GateOptions, type Place, type Proof } from './gate.ts'
+export {
+  AccessGate,
+  type Accounts,
+  type GateOptions,
+  type Place,
+  type Proof,
+  type Sender,
+  senderOf
+} from './gate.ts'
 export {
   checkedAcl,
   isSameUser,
@@ -15,6 +23,6 @@ export {
 } from './model.ts'
 export { nameServerRules, proxyRules } from './nameServerRules.ts'
 export { compilePolicies, type Policies } from './policies.ts'
-export { PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'
-export { groupNeed, topicNeed } from './things.ts'
+export { GET, PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'
+export { groupNeed, handleNeeds, topicNeed } from './things.ts'
 export { words4, words5 } from './words.ts'

@@ -1,7 +1,7 @@
 import { optionalText, type RemotingCommand, replyTopic } from '../protocol/index.ts'
 import { AuthError } from './error.ts'
 import type { Need } from './model.ts'
-import { operators, type Rule, type Rules } from './rules.ts'
+import { operators, REPLY, type Rule, type Rules } from './rules.ts'
 import { consumerNeeds, topicNeed } from './things.ts'
 
 /** Name that stands for all topics or groups. Policies for single ones do not match it. */
@@ -20,7 +20,7 @@ export function needsOf(request: RemotingCommand, rules: Rules, cluster: string)
   }
   const topic = nameIn(request, rule.topic, 'topic')
   const group = nameIn(request, rule.group, 'group')
-  if (rule.replies === true && topic === replyTopic(cluster)) return []
+  if (rule.replies === true && topic === replyTopic(cluster)) return [topicNeed(topic, REPLY)]
   const needs = rule.more?.(request) ?? []
   return [...needs, ...namedNeeds(topic, group, rule)]
 }
@@ -33,9 +33,8 @@ function namedNeeds(topic: string, group: string, { actions }: Rule): Need[] {
 function nameIn(request: RemotingCommand, field: string | undefined, what: string): string {
   if (field === undefined) return ''
   const isOptional = field.endsWith('?')
-  const name = (
-    optionalText(request.extFields, isOptional ? field.slice(0, -1) : field) ?? ''
-  ).trim()
-  if (name === '' && !isOptional) throw new AuthError(`${what} is null.`)
+  // Handlers do not trim names either.
+  const name = optionalText(request.extFields, isOptional ? field.slice(0, -1) : field) ?? ''
+  if (name.trim() === '' && !isOptional) throw new AuthError(`${what} is null.`)
   return name
 }

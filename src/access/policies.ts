@@ -1,4 +1,4 @@
-import type { AclInfo, PolicyEntryInfo } from '../protocol/index.ts'
+import { type AclInfo, type PolicyEntryInfo, SystemTopic } from '../protocol/index.ts'
 import {
   type Action,
   type AddressRange,
@@ -61,6 +61,33 @@ export function decide(
     (a, b) => exactness(b.resource) - exactness(a.resource) || Number(a.allows) - Number(b.allows)
   )
   return first === undefined ? null : first.allows ? 'allow' : 'deny'
+}
+
+/** Returns whether an entry allows to publish or subscribe to a topic. Traces do not count. */
+export function isForClients({ custom, byDefault }: Policies): boolean {
+  return [...custom, ...byDefault].some(
+    entry =>
+      entry.allows &&
+      entry.resource.name !== SystemTopic.TRACE &&
+      isForTopics(entry, ['Pub', 'Sub'])
+  )
+}
+
+/**
+ * Returns the entries that count for reading a topic in which messages of all topics wait: those
+ * that name it, and those for all topics unless some topic is denied.
+ */
+export function forWaitingMessages({ custom, byDefault }: Policies): Policies {
+  const hasDenial = [...custom, ...byDefault].some(
+    entry => !entry.allows && isForTopics(entry, ['Sub', 'Get'])
+  )
+  const counts = ({ allows, resource: { kind } }: Entry): boolean =>
+    !allows || kind === 'literal' || (kind === 'any' && !hasDenial)
+  return { custom: custom.filter(counts), byDefault: byDefault.filter(counts) }
+}
+
+function isForTopics({ resource: { type }, actions }: Entry, wanted: readonly Action[]): boolean {
+  return (type ?? 'Topic') === 'Topic' && ['All', ...wanted].some(one => actions.includes(one))
 }
 
 function isAbout({ type, kind, name }: ResourcePattern, resource: Resource): boolean {

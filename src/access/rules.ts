@@ -20,7 +20,7 @@ export interface Rule {
   readonly more?: (request: RemotingCommand) => readonly Need[]
   /** What `more` reads, or what the handler looks up and has checked; for docs/security.md. */
   readonly text?: string
-  /** Whether the cluster's reply topic is open to every account. */
+  /** Whether the cluster's reply topic is open to the clients of all topics. */
   readonly replies?: true
   /** Whether not even an account is needed. */
   readonly open?: true
@@ -30,6 +30,8 @@ export interface Rule {
 export type Rules = ReadonlyMap<number, Rule>
 
 export const PUB: readonly Action[] = ['Pub']
+/** As PUB; without a policy for the topic, it suffices to be a client of any other. */
+export const REPLY: readonly Action[] = ['Pub']
 export const SUB: readonly Action[] = ['Sub']
 export const GET: readonly Action[] = ['Get']
 export const LIST: readonly Action[] = ['List']

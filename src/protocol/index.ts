@@ -137,6 +137,7 @@ export {
   groupOfLock,
   groupProblem,
   handoverName,
+  holdsWaitingMessages,
   isForbiddenForSending,
   isGroupTopic,
   isLightQueue,

@@ -68,6 +68,18 @@ export function isForbiddenForSending(topic: string): boolean {
   return notForSending.has(topic)
 }
 
+const waitingTopics: ReadonlySet<string> = new Set([
+  SystemTopic.SCHEDULE,
+  SystemTopic.TIMER,
+  SystemTopic.TRANS_HALF,
+  SystemTopic.TRANS_CHECK_MAX_TIME
+])
+
+/** Whether the topic keeps messages of other topics, which their property REAL_TOPIC names. */
+export function holdsWaitingMessages(topic: string): boolean {
+  return waitingTopics.has(topic)
+}
+
 /** Whether brokers create the topic for a group: its retry and dead-letter topics. */
 export function isGroupTopic(topic: string): boolean {
   return topic.startsWith(RETRY_PREFIX) || topic.startsWith(DLQ_PREFIX)

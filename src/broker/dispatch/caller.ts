@@ -1,4 +1,5 @@
-import type { Place } from '../../access/index.ts'
+import { type Place, type Sender, senderOf } from '../../access/index.ts'
+import type { RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 
 /**
@@ -23,4 +24,9 @@ export function placeOf({ connection, address, hostBytes, forwarded }: Caller): 
   if (!forwarded) return connection
   const remoteHost = address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '')
   return { remoteHost, remoteHostBytes: hostBytes, remoteAddress: address }
+}
+
+/** Returns the client that sent a request, for `AccessGate`. */
+export function clientOf(request: RemotingCommand, caller: Caller): Sender {
+  return senderOf(request, placeOf(caller))
 }

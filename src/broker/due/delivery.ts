@@ -10,6 +10,7 @@ import {
   getPropertiesRange,
   getReconsumeTimes,
   getSysFlag,
+  isGroupTopic,
   isLightQueue,
   MessageProperty,
   MessageSysFlag,
@@ -131,7 +132,8 @@ export function storedAgain(
     preparedTransactionOffset: getPreparedTransactionOffset(stored, 0),
     body: stored.subarray(body.start, body.end),
     properties: stored.subarray(properties.start, properties.end),
-    lightAt: lightAtOf(stored, properties)
+    // A message that failed only names the light queues from which it came.
+    lightAt: isGroupTopic(topic) ? -1 : lightAtOf(stored, properties)
   }
 }
 

@@ -1,3 +1,4 @@
+import type { Sender } from '../../access/index.ts'
 import {
   isForbiddenForSending,
   isLightQueue,
@@ -18,9 +19,11 @@ import { appendHalfPairs, groupOfHalf } from './half.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan } from './propertyScan.ts'
 import { BUSY, forbidden, ILLEGAL, type Refusal } from './refusal.ts'
+import { steeringRefusal } from './steering.ts'
 
 const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
 const IPV6_HOST_BYTES = 20
+const PERCENT = 0x25
 const EMPTY = Buffer.alloc(0)
 
 /** What a new topic is like, as the sender of its first message wishes. */
@@ -195,6 +198,16 @@ export class Intake {
     if (!this.#broker.config.values.enableTopicMessageTypeCheck) return null
     const remark = typeProblem(this.properties, topic, priority === 'chooses')
     return remark === null ? null : { code: ResponseCode.MESSAGE_ILLEGAL, remark }
+  }
+
+  /**
+   * Returns why the sender, who may publish to the topic, may not send the scanned message; null if
+   * it may. Costs two comparisons for a message that stays in an ordinary topic.
+   */
+  senderRefusal({ topicName }: TopicSettings, sender: Sender): Refusal | null {
+    const { properties } = this
+    if (properties.dispatch === '' && topicName.charCodeAt(0) !== PERCENT) return null
+    return steeringRefusal(properties, topicName, sender, this.#broker.gate)
   }
 
   /**

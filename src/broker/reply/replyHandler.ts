@@ -1,3 +1,4 @@
+import type { Sender } from '../../access/index.ts'
 import {
   decodeProperties,
   hostText,
@@ -12,6 +13,7 @@ import {
   TopicSysFlag
 } from '../../protocol/index.ts'
 import type { TopicSettings } from '../../store/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { PromiseWaiter } from '../due/index.ts'
@@ -64,6 +66,7 @@ export function replyHandlers(path: SendPath): Handler[] {
 class Reply {
   readonly #path: SendPath
   readonly #caller: Caller
+  readonly #sender: Sender
   readonly #broker: BrokerContext
   readonly #header = new SendHeader()
   readonly #body: Buffer
@@ -71,6 +74,7 @@ class Reply {
   constructor(path: SendPath, request: RemotingCommand, caller: Caller, broker: BrokerContext) {
     this.#path = path
     this.#caller = caller
+    this.#sender = clientOf(request, caller)
     this.#broker = broker
     sendHeaderFromCommand(request, this.#header)
     this.#body = request.body ?? EMPTY
@@ -155,7 +159,8 @@ class Reply {
       settings === undefined
         ? noTopic(header.topic)
         : intake.scan(source, at, propertiesBytes, this.#body.length)
-          ? intake.check(settings, queueId, false, AT_ONCE)
+          ? (intake.senderRefusal(settings, this.#sender) ??
+            intake.check(settings, queueId, false, AT_ONCE))
           : ILLEGAL
     if (refusal !== null) {
       const { topic } = header

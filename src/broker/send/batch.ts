@@ -1,3 +1,4 @@
+import type { Sender } from '../../access/index.ts'
 import {
   BatchReader,
   decodeProperties,
@@ -31,7 +32,7 @@ const BATCH_MESSAGES_MAX = 32_768
 const BATCH_BYTES_MAX = 12 * 1_048_576
 
 /** Sender and destination of a message that was checked. */
-export interface SendTarget {
+export interface SendTarget extends Sender {
   /** Connection for the answer. */
   connection: Connection
   /** Address of the client as a stored message's born host. */
@@ -101,8 +102,9 @@ function readBatch(
   { intake, light }: BatchSender,
   header: SendHeader,
   body: Buffer,
-  { topic, queueId, bornHost }: SendTarget
+  target: SendTarget
 ): MessageInput[] | Refusal {
+  const { topic, queueId, bornHost } = target
   const { properties } = intake
   const common = commonProperties(intake, header)
   if (common === null)
@@ -123,7 +125,10 @@ function readBatch(
       return illegal(
         `message ${messages.length + 1} of the batch is delayed or transactional, which batches can not be`
       )
-    const refusal = intake.typeRefusal(topic) ?? intake.check(topic, queueId, false, IN_BATCH)
+    const refusal =
+      intake.senderRefusal(topic, target) ??
+      intake.typeRefusal(topic) ??
+      intake.check(topic, queueId, false, IN_BATCH)
     if (refusal !== null) return refusal
     const lightAt = light.name(properties, topic)
     if (typeof lightAt !== 'number') return lightAt

@@ -10,6 +10,7 @@ import {
   Version
 } from '../../protocol/index.ts'
 import type { TopicSettings } from '../../store/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Answer, Caller, Handler } from '../dispatch/handler.ts'
 import { noTopic, type Refusal } from '../intake/index.ts'
@@ -166,7 +167,11 @@ class GeneralSend {
     const header = this.#header
     const body = this.#request.body ?? EMPTY
     const { connection, hostBytes } = this.#caller
+    const { user, place, code } = clientOf(this.#request, this.#caller)
     const target: SendTarget = {
+      user,
+      place,
+      code,
       connection,
       bornHost: hostBytes,
       topic,

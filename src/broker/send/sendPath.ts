@@ -83,6 +83,9 @@ export class SendPath implements BatchSender {
     if (topic.mapping !== undefined) return false
     if (this.intake.refusal(topic, header.queueId, connection.remoteAddress) !== null) return false
     const target: SendTarget = {
+      user: '',
+      place: connection,
+      code: header.code,
       connection,
       bornHost: connection.remoteHostBytes,
       topic,
@@ -114,7 +117,9 @@ export class SendPath implements BatchSender {
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     if (!intake.scan(source, at, bytes, body.length)) return this.answers.illegal()
     const rules = target.atOnce ? AT_ONCE : SENT
-    const refusal = intake.check(topic, target.queueId, isHalf(header, properties), rules)
+    const refusal =
+      intake.senderRefusal(topic, target) ??
+      intake.check(topic, target.queueId, isHalf(header, properties), rules)
     if (refusal !== null) return this.answers.refusal(refusal, header.version)
     const lightAt = this.light.name(properties, topic)
     if (lightAt === LIGHT_OFF) return 'lightOff'

@@ -1,0 +1,40 @@
+import { type AccessGate, type Need, PUB, type Sender, SUB, topicNeed } from '../../access/index.ts'
+import {
+  decodeProperties,
+  isGroupTopic,
+  isLightQueue,
+  MessageProperty,
+  RETRY_PREFIX
+} from '../../protocol/index.ts'
+import type { PropertyScan } from './propertyScan.ts'
+import type { Refusal } from './refusal.ts'
+
+/**
+ * Returns why the sender may not use the places to which the scanned properties lead; null if it
+ * may. Only two properties lead beyond the message's topic:
+ *
+ *   · INNER_MULTI_DISPATCH puts the message into light queues
+ *   · RETRY_TOPIC, in a retry topic, is the topic under which consumers get the message
+ *
+ * REAL_TOPIC and REAL_QID need no check: the broker appends its own, and the last ones count.
+ */
+export function steeringRefusal(
+  scan: PropertyScan,
+  topic: string,
+  sender: Sender,
+  gate: AccessGate
+): Refusal | null {
+  const lack = gate.isOn ? gate.lack(sender, needsOf(scan, topic)) : null
+  return lack === null ? null : { code: lack.code, remark: lack.remark ?? '' }
+}
+
+function needsOf(scan: PropertyScan, topic: string): Need[] {
+  if (!isGroupTopic(topic))
+    return scan.dispatch
+      .split(',')
+      .filter(isLightQueue)
+      .map(name => topicNeed(name, PUB))
+  if (!topic.startsWith(RETRY_PREFIX)) return []
+  const origin = decodeProperties(scan.stored).get(MessageProperty.RETRY_TOPIC)
+  return origin === undefined ? [] : [topicNeed(origin, SUB)]
+}
