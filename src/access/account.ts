@@ -1,4 +1,4 @@
-import { holdsWaitingMessages } from '../protocol/index.ts'
+import { holdsWaitingMessages, SigningKey } from '../protocol/index.ts'
 import type { Action, Need, ResourceType } from './model.ts'
 import { decide, forWaitingMessages, isForClients, type Policies } from './policies.ts'
 import { REPLY, SUB } from './rules.ts'
@@ -48,6 +48,7 @@ export interface AccountOptions {
 export class Account {
   readonly name: string
   readonly secretKey: string
+  readonly signingKey: SigningKey
   readonly isSuper: boolean
   readonly enabled: boolean
   /** Whether it may publish or subscribe to any topic at all. */
@@ -60,6 +61,7 @@ export class Account {
   constructor(o: AccountOptions) {
     this.name = o.name
     this.secretKey = o.secretKey
+    this.signingKey = new SigningKey(o.secretKey)
     this.isSuper = o.isSuper
     this.enabled = o.enabled
     this.isTrustedFrom = o.isTrustedFrom ?? (() => false)

@@ -6,6 +6,7 @@ import {
   type RemotingCommand,
   RequestCode,
   response,
+  type SignedValues,
   UserInfo
 } from '../protocol/index.ts'
 import type { Account, Decision, Host } from './account.ts'
@@ -119,12 +120,45 @@ export class AccessGate {
   }
 
   /**
+   * Returns true if a scanned request, which names a topic and perhaps a group, is allowed; false
+   * leaves it to `refusal`. For the hot paths: decisions are known, only the signature is computed.
+   */
+  admits(
+    signed: SignedValues,
+    code: number,
+    body: Buffer,
+    place: Place,
+    topic: string,
+    group: string | null
+  ): boolean {
+    const { accounts, rules } = this.#o
+    if (accounts.trusts(place.remoteHostBytes)) return true
+    const rule = rules.get(code)
+    // Retry, dead-letter and light topics belong to something else.
+    if (rule === undefined || rule.more !== undefined || topic.startsWith('%')) return false
+    const account = accounts.find(signed.accessKey)
+    if (account?.enabled !== true || !signed.areSignedWith(account.signingKey, body)) return false
+    if (!this.#isRuled(code)) return this.#use(place, account.asSuch(place))
+    return (
+      this.#use(place, account.decide('Topic', topic, rule.actions, place)) &&
+      (group === null || this.#use(place, account.decide('Group', group, rule.actions, place)))
+    )
+  }
+
+  /** Returns whether the decision allows, and notes it if so. */
+  #use(place: Place, decision: Decision): boolean {
+    if (decision.outcome !== 'allow') return false
+    this.#o.used?.(place, decision)
+    return true
+  }
+
+  /**
    * Returns the answer to a sender that lacks one of these permissions; null if it has all. Handlers
    * call it for things that they look up: the sender was authenticated when its request arrived.
    * With `isSecret` the answer does not name the thing.
    */
   lack(sender: Sender, needs: readonly Need[], isSecret: boolean = false): RemotingCommand | null {
-    const { words, used } = this.#o
+    const { words } = this.#o
     const { user, place, code } = sender
     const account = this.#accountOf(sender)
     if (account === null) return null
@@ -132,10 +166,7 @@ export class AccessGate {
     if (!account.enabled) return this.#refused(sender, place, words.disabled(user))
     for (const { resource, actions } of needs) {
       const decision = account.decide(resource.type, resource.name, actions, place)
-      if (decision.outcome === 'allow') {
-        used?.(place, decision)
-        continue
-      }
+      if (this.#use(place, decision)) continue
       const reason = words.lack(decision, place.remoteHost, code)
       if (!isSecret) return this.#refused(sender, place, reason)
       const need = { resource: { type: resource.type, name: SECRET_NAME }, actions }

@@ -314,13 +314,10 @@ export class Broker implements BrokerContext {
     })
   }
 
-  /**
-   * Routes sends and pulls past the dispatcher, unless it has to refuse all requests or check
-   * permissions.
-   */
+  /** Routes sends and pulls past the dispatcher, unless it has to refuse or pass on all requests. */
   #takeFrames(): void {
     const { outside, detour } = this.#dispatcher
-    const taken = outside === null && detour === null && !this.gate.isOn
+    const taken = outside === null && detour === null
     const sends = taken ? this.#sends.takeFrame : notTaken
     const pulls = taken ? this.#pulls.takeFrame : notTaken
     this.server.handleFrame(RequestCode.SEND_MESSAGE, sends)

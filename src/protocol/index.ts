@@ -95,6 +95,7 @@ export {
   type SendResponseOptions,
   SendResponseWriter
 } from './hot/sendResponse.ts'
+export { SignedValues, SigningKey } from './hot/signedValues.ts'
 export {
   CHALLENGE,
   challenge,

@@ -13,6 +13,7 @@ import {
   RequestCode,
   ResponseCode,
   response,
+  SignedValues,
   scanPullHeader
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
@@ -79,6 +80,7 @@ export class PullPath {
   readonly #checks: PullChecks
   readonly #turns: PullTurns
   readonly #header = new PullHeader()
+  readonly #signed = new SignedValues()
   readonly #writer = new PullResponseWriter({ version: OWN_VERSION, language: OWN_LANGUAGE })
   readonly #head: HeadFields = {
     opaque: 0,
@@ -112,8 +114,15 @@ export class PullPath {
       return false
     // Another group may have the messages, and gets the whole request.
     if (this.#broker.topics.find(header.topic)?.mapping !== undefined) return false
+    if (this.#broker.gate.isOn && !this.#isAdmitted(frame, header, connection)) return false
     this.#turns.take(this.#newPull(header, connection), true)
     return true
+  }
+
+  #isAdmitted(frame: Frame, { code, topic, consumerGroup }: PullHeader, from: Connection): boolean {
+    const signed = this.#signed
+    if (!signed.scan(frame)) return false
+    return this.#broker.gate.admits(signed, code, frame.body, from, topic, consumerGroup)
   }
 
   /** Returns the general path, for static topics and headers that the scanner does not read. */

@@ -5,6 +5,7 @@ import {
   type RemotingCommand,
   RequestCode,
   SendHeader,
+  SignedValues,
   scanSendHeader,
   Version
 } from '../../protocol/index.ts'
@@ -41,9 +42,12 @@ export class SendPath implements BatchSender {
   /** Slaves of a SYNC_MASTER, for which answers wait; null if this broker is none. */
   readonly copies: SlaveCopies<SendWaiter> | null
   readonly #header = new SendHeader()
+  /** null without access control. */
+  readonly #signed: SignedValues | null
 
   constructor(broker: BrokerContext, acceptsWrites: () => boolean) {
     this.#broker = broker
+    this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.intake = new Intake(broker)
     this.light = new LightNames(broker.store, broker.config)
     this.#acceptsWrites = acceptsWrites
@@ -72,18 +76,22 @@ export class SendPath implements BatchSender {
    */
   readonly takeFrame = (frame: Frame, connection: Connection): boolean => {
     const header = this.#header
-    if (!this.#acceptsWrites() || !scanSendHeader(frame, header)) return false
+    const signed = this.#signed
+    if (!this.#acceptsWrites() || !scanSendHeader(frame, header, signed)) return false
     if ((header.commandFlag & CommandFlag.response) !== 0) return false
     // Retry and dead-letter topics have checks of their own.
     if (header.topic.charCodeAt(0) === PERCENT) return false
-    const { topics } = this.#broker
+    const { topics, gate } = this.#broker
     const topic = topics.find(header.topic)
     if (topic === undefined || topics.isBeingMade(header.topic)) return false
     // Another group may lead the queue, and gets the whole request.
     if (topic.mapping !== undefined) return false
     if (this.intake.refusal(topic, header.queueId, connection.remoteAddress) !== null) return false
+    const { body } = frame
+    if (signed !== null && !gate.admits(signed, header.code, body, connection, header.topic, null))
+      return false
     const target: SendTarget = {
-      user: '',
+      user: signed?.accessKey ?? '',
       place: connection,
       code: header.code,
       connection,
@@ -94,8 +102,8 @@ export class SendPath implements BatchSender {
       logical: null
     }
     const refused = header.batch
-      ? putBatch(this, this.#broker, header, frame.body, target)
-      : this.put(header, frame.body, target)
+      ? putBatch(this, this.#broker, header, body, target)
+      : this.put(header, body, target)
     if (refused === 'notLeader' || refused === 'lightOff') return false
     if (refused !== null)
       connection.respond(

@@ -1,13 +1,15 @@
 /**
  * Remembers headers of earlier sends. Two sends of a producer to a topic differ in four values
- * only: queue, time, properties and opaque. If the bytes between them are the same as last time, so
- * are the other values, and they are not read again.
+ * only: queue, time, properties and opaque; signed ones in a fifth. If the bytes between them are
+ * the same as last time, so are the other values, and they are not read again.
  */
 import { Viewer } from '../bytes.ts'
 import type { Frame } from '../frame.ts'
 import { RequestCode } from '../requestCodes.ts'
-import { scanText, text } from './scanJson.ts'
+import { AccessField } from '../signature.ts'
+import { scanText, stringEnd, text } from './scanJson.ts'
 import { SendHeader } from './sendHeader.ts'
+import { SignedValues } from './signedValues.ts'
 
 const SLOTS = 256
 /**
@@ -23,7 +25,7 @@ const HEADER_BYTES_MAX = 4096
  */
 const MISSES_MAX = 16
 
-type Changing = 'queueId' | 'bornTimestamp' | 'properties' | 'opaque'
+type Changing = 'queueId' | 'bornTimestamp' | 'properties' | 'opaque' | 'signature'
 
 /**
  * By their keys in SEND_MESSAGE_V2 (310): those of `extFields`, then those of the header itself.
@@ -31,9 +33,18 @@ type Changing = 'queueId' | 'bornTimestamp' | 'properties' | 'opaque'
 const changingFields = new Map<string, Changing>([
   ['e', 'queueId'],
   ['g', 'bornTimestamp'],
-  ['i', 'properties']
+  ['i', 'properties'],
+  [AccessField.SIGNATURE, 'signature']
 ])
 const changingKeys = new Map<string, Changing>([['opaque', 'opaque']])
+
+/**
+ * Signed values are sorted by name, so those that change always stand in this order between
+ * constant ones: run, queue, run, time, run, properties, run.
+ */
+const SIGNED_QUEUE = 1
+const SIGNED_TIME = 3
+const SIGNED_PROPERTIES = 5
 
 /** Constant bytes, compared as words; the last word may overlap the one before. */
 class Piece {
@@ -56,22 +67,20 @@ class Piece {
 }
 
 /** piece, value, piece, value, …, piece */
-class KnownSend {
+interface KnownSend {
   readonly header: SendHeader
   readonly pieces: readonly Piece[]
   readonly values: readonly Changing[]
-
-  constructor(header: SendHeader, pieces: readonly Piece[], values: readonly Changing[]) {
-    this.header = header
-    this.pieces = pieces
-    this.values = values
-  }
+  readonly accessKey: string
+  /** The four runs of constant signed values. */
+  readonly runs: readonly Buffer[]
 }
 
 const slots: (KnownSend | null)[] = new Array(SLOTS).fill(null)
 const misses = new Uint8Array(SLOTS)
 /** Frames of one chunk share their bytes. */
 const viewer = new Viewer()
+const learned = new SignedValues()
 
 function slotOf({ bytes, headerAt }: Frame): number {
   const words = viewer.of(bytes)
@@ -86,7 +95,11 @@ function isOfInterest({ headerAt, bodyAt }: Frame): boolean {
 }
 
 /** Returns false if the header is not known: scan it (`scanHeader`). `into` is then undefined. */
-export function matchKnownSend(frame: Frame, into: SendHeader): boolean {
+export function matchKnownSend(
+  frame: Frame,
+  into: SendHeader,
+  signed: SignedValues | null
+): boolean {
   if (!isOfInterest(frame)) return false
   const known = slots[slotOf(frame)]!
   if (known === null) return false
@@ -94,18 +107,43 @@ export function matchKnownSend(frame: Frame, into: SendHeader): boolean {
   const { pieces, values } = known
   const words = viewer.of(bytes)
   into.copy(known.header)
+  if (signed !== null) copyRuns(known, signed)
   let at = frame.headerAt
   for (let i = 0; i < values.length; i++) {
     const piece = pieces[i]!
     if (at + piece.length >= end || !piece.standsAt(words, at)) return false
-    at = readValue(bytes, at + piece.length, end, values[i]!, into)
+    const from = at + piece.length
+    at = readValue(bytes, from, end, values[i]!, into)
     if (at < 0) return false
+    if (signed !== null) placeValue(bytes, from, at, values[i]!, signed)
   }
   const last = pieces[values.length]!
   return at + last.length === end && last.standsAt(words, at)
 }
 
-/** Returns the end of the value, or -1 to leave it to the scanner. */
+function copyRuns({ accessKey, runs }: KnownSend, signed: SignedValues): void {
+  signed.reset()
+  signed.accessKey = accessKey
+  signed.count = runs.length * 2 - 1
+  for (let i = 0; i < runs.length; i++) signed.fields[i * 2]!.set(runs[i]!, 0, runs[i]!.length)
+}
+
+/** Notes the value that was just read. */
+function placeValue(
+  bytes: Buffer,
+  at: number,
+  end: number,
+  what: Changing,
+  signed: SignedValues
+): void {
+  const { fields } = signed
+  if (what === 'queueId') fields[SIGNED_QUEUE]!.set(bytes, at, end - at)
+  else if (what === 'bornTimestamp') fields[SIGNED_TIME]!.set(bytes, at, end - at)
+  else if (what === 'properties') fields[SIGNED_PROPERTIES]!.set(text.source, text.at, text.length)
+  else if (what === 'signature') signed.signature.set(bytes, at, end - at)
+}
+
+/** Returns the end of the value, or a negative number to leave it to the scanner. */
 function readValue(
   bytes: Buffer,
   at: number,
@@ -113,6 +151,7 @@ function readValue(
   what: Changing,
   into: SendHeader
 ): number {
+  if (what === 'signature') return stringEnd(bytes, at, end)
   if (what === 'properties') {
     const behind = scanText(bytes, at, end)
     into.propertiesSource = text.source
@@ -144,7 +183,17 @@ export function learnSend(frame: Frame, header: SendHeader): void {
   const slot = slotOf(frame)
   if (slots[slot] !== null && ++misses[slot]! < MISSES_MAX) return
   misses[slot] = 0
-  slots[slot] = knownSend(frame.header, header)
+  slots[slot] = learned.scan(frame) ? knownSend(frame.header, header, learned) : null
+}
+
+/** Returns copies of the signed values between those that change. */
+function runsOf({ fields, count }: SignedValues): Buffer[] {
+  const runs: Buffer[][] = [[]]
+  for (const { name, source, at, length } of fields.slice(0, count)) {
+    if (changingFields.has(name)) runs.push([])
+    else runs.at(-1)!.push(source.subarray(at, at + length))
+  }
+  return runs.map(run => Buffer.concat(run))
 }
 
 const token = /"([^"\\]*)":(?:("(?:[^"\\]|\\.)*")|(-?\d+|true|false|null)|(\{))?/y
@@ -153,7 +202,7 @@ const token = /"([^"\\]*)":(?:("(?:[^"\\]|\\.)*")|(-?\d+|true|false|null)|(\{))?
  * Returns null unless the header has the plain form that all clients write: no blanks, no key
  * twice, all changing values present.
  */
-function knownSend(bytes: Buffer, header: SendHeader): KnownSend | null {
+function knownSend(bytes: Buffer, header: SendHeader, signed: SignedValues): KnownSend | null {
   // One character a byte.
   const json = bytes.toString('latin1')
   const pieces: Piece[] = []
@@ -190,7 +239,9 @@ function knownSend(bytes: Buffer, header: SendHeader): KnownSend | null {
     }
     at += 1
   }
-  if (values.length < 4 || json.length - pieceAt < 4) return null
+  if (values.length < (values.includes('signature') ? 5 : 4) || json.length - pieceAt < 4)
+    return null
   pieces.push(new Piece(bytes.subarray(pieceAt)))
-  return new KnownSend(new SendHeader().copy(header), pieces, values)
+  const { accessKey } = signed
+  return { header: new SendHeader().copy(header), pieces, values, accessKey, runs: runsOf(signed) }
 }

@@ -175,7 +175,7 @@ function blanks(bytes: Uint8Array, from: number, end: number): number {
  * Returns the position of the closing quote; if a backslash or the end comes first, the complement
  * of that position.
  */
-function stringEnd(bytes: Uint8Array, from: number, end: number): number {
+export function stringEnd(bytes: Uint8Array, from: number, end: number): number {
   for (let at = from; at < end; at++) {
     const byte = bytes[at]!
     if (byte === QUOTE) return at

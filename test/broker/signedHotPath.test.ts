@@ -1,0 +1,64 @@
+import t from 'tap'
+import { Admin } from '../../src/client/index.ts'
+import { RequestCode, signRequest } from '../../src/protocol/index.ts'
+import { serving, startBroker, TestClient } from './helpers.ts'
+
+t.test('signed sends and pulls are decided without decoding them', async t => {
+  const broker = await startBroker(t, {
+    authenticationEnabled: 'true',
+    authorizationEnabled: 'true',
+    initAuthenticationUser: '{"username":"first","password":"secret"}'
+  })
+  await serving(broker)
+  const { address, gate } = broker
+  const admin = new Admin({ nameServers: '127.0.0.1:1', accessKey: 'first', secretKey: 'secret' })
+  t.teardown(() => admin.close())
+  for (const topicName of ['mine', 'theirs'])
+    await admin.topics.put(address, { topicName, readQueueNums: 1, writeQueueNums: 1, perm: 6 })
+  await admin.auth.createUser(address, { username: 'app', password: 'w' })
+  const entries = ['Topic:mine', 'Group:mine'].map(resource => ({
+    resource,
+    actions: ['Pub', 'Sub'],
+    sourceIps: [],
+    decision: 'Allow'
+  }))
+  await admin.auth.createAcl(address, 'User:app', { policies: [{ entries }] })
+
+  const decoded = t.capture(gate, 'refusal', gate.refusal)
+  /** Returns the answer's code, and whether the general path was taken. */
+  const ask = async (
+    code: number,
+    names: Record<string, string>,
+    secretKey = 'w'
+  ): Promise<[number, boolean]> => {
+    // A connection of its own: one that has lost a permission is closed.
+    const client = new TestClient(t, address)
+    const isSend = code === RequestCode.SEND_MESSAGE_V2
+    const fields = isSend
+      ? client.sendFields('mine')
+      : client.pullFields('mine', 0, 0, { group: 'mine' })
+    const command = client.command(code, { ...fields, ...names }, isSend ? Buffer.from('x') : null)
+    signRequest(command, { accessKey: 'app', secretKey })
+    decoded()
+    const answer = await client.remoting.invoke(address, command, 30_000)
+    return [answer.code, decoded().length > 0]
+  }
+  const { SEND_MESSAGE_V2: SEND, PULL_MESSAGE: PULL } = RequestCode
+  const refused = [16, true]
+  t.strictSame(await ask(SEND, {}), [0, false])
+  t.strictSame(await ask(PULL, {}), [0, false])
+  t.strictSame(await ask(SEND, {}, 'guessed'), refused)
+  t.strictSame(await ask(PULL, {}, 'guessed'), refused)
+  t.strictSame(await ask(SEND, { b: 'theirs' }), refused)
+  t.strictSame(await ask(PULL, { topic: 'theirs' }), refused)
+  t.strictSame(await ask(PULL, { topic: '%RETRY%theirs' }), refused)
+  t.strictSame(await ask(PULL, { consumerGroup: 'theirs' }), refused)
+
+  await admin.auth.deleteAcl(address, 'User:app', 'Group:mine')
+  t.strictSame(await ask(PULL, {}), refused, 'a changed policy counts for the next request')
+  await admin.auth.updateUser(address, { username: 'app', password: 'new' })
+  t.strictSame(await ask(SEND, {}), refused)
+  t.strictSame(await ask(SEND, {}, 'new'), [0, false])
+  await admin.auth.updateUser(address, { username: 'app', userStatus: 'disable' })
+  t.strictSame(await ask(SEND, {}, 'new'), refused)
+})
