@@ -30,12 +30,57 @@ export function medianRatio(
   others: readonly Report[],
   pick: (report: Report) => number | undefined
 ): number {
-  const rounds = Math.min(some.length, others.length)
-  const ratios = Array.from(
-    { length: rounds },
+  const ratios = ratiosOf(some, others, pick)
+  return ratios.some(Number.isNaN) ? Number.NaN : median(ratios)
+}
+
+function ratiosOf(
+  some: readonly Report[],
+  others: readonly Report[],
+  pick: (report: Report) => number | undefined
+): number[] {
+  return Array.from(
+    { length: Math.min(some.length, others.length) },
     (_, i) => (pick(some[i]!) ?? Number.NaN) / (pick(others[i]!) ?? Number.NaN)
   )
-  return ratios.some(Number.isNaN) ? Number.NaN : median(ratios)
+}
+
+/**
+ * Returns the range that holds the true median nine times in ten, whatever the noise is like: the
+ * count of samples below a median is binomial. Fewer than five numbers give their whole range.
+ */
+export function medianRange(numbers: readonly number[]): [number, number] {
+  const sorted = numbers.toSorted((a, b) => a - b)
+  const { length } = sorted
+  let skipped = 0
+  // Chances that exactly `skipped` samples lie below the median, and that at most so many do.
+  let exactly = 0.5 ** length
+  for (let atMost = exactly; ; skipped++) {
+    exactly *= (length - skipped) / (skipped + 1)
+    atMost += exactly
+    if (atMost > 0.05) return [sorted[skipped]!, sorted[length - 1 - skipped]!]
+  }
+}
+
+export const PAIRS_HEAD: readonly string[] = [
+  '| load | system | against | pairs | messages/s | leader µs | follower µs |',
+  '|---|---|---|---|---|---|---|'
+]
+
+/** Returns a line of ratios, each the median of the rounds with its `medianRange`. */
+export function pairLine(load: string, series: Series, base: Series): string {
+  const picks = [
+    (report: Report) => report.messagesPerSecond,
+    (report: Report) => report.cpuMicrosPerMessage['leader'],
+    followerMicros
+  ]
+  const cells = picks.map(pick => {
+    const ratios = ratiosOf(series.reports, base.reports, pick)
+    if (!ratios.every(Number.isFinite)) return '–'
+    const [low, high] = medianRange(ratios).map(value => value.toFixed(2))
+    return `${median(ratios).toFixed(2)} (${low} – ${high})`
+  })
+  return `| ${[load, series.system, base.system, series.reports.length, ...cells].join(' | ')} |`
 }
 
 /** A missing figure of one report makes the median of all of them unknown. */

@@ -1,5 +1,5 @@
 import { cp, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import process from 'node:process'
 import { Admin } from '../src/client/index.ts'
 import { readCluster } from '../src/launch/fastTry/cluster.ts'
@@ -7,9 +7,10 @@ import { run } from '../src/launch/fastTry/commands.ts'
 import { parsePortOffset, readLayout } from '../src/launch/fastTry/layout.ts'
 import { Processes } from '../src/launch/fastTry/processes.ts'
 import type { Session } from '../src/launch/fastTry/session.ts'
-import { createRealPlatform } from '../src/platform/index.ts'
+import { createRealPlatform, writeMemberCertificates } from '../src/platform/index.ts'
 import { LOADS, type Load, type Space, type Timing } from './options.ts'
 import { rested } from './processes.ts'
+import { OPERATOR, type Security, USER } from './security.ts'
 import { loadArgs, makeDirectory, pidArgs, runLoad, type System, type Target } from './system.ts'
 import type { Report } from './window.ts'
 
@@ -21,9 +22,39 @@ const SEGMENT_BYTES = 1024 ** 3
 
 /** Clusters of ours run side by side, each in a place of its own. */
 const OFFSET_BETWEEN = 100
-export const PLACES = { warm: 0, fresh: 1, empty: 2, full: 3, start: 4 } as const
+export const PLACES = {
+  warm: 0,
+  fresh: 1,
+  empty: 2,
+  full: 3,
+  start: 4,
+  accounts: 5,
+  tls: 6,
+  other: 7
+} as const
 const WARM_POLL_MS = 200
 const WARM_TIMEOUT_MS = 120_000
+
+const ACCOUNTS = [
+  'authenticationEnabled=true',
+  'authorizationEnabled=true',
+  `initAuthenticationUser=${JSON.stringify({ username: OPERATOR.accessKey, password: OPERATOR.secretKey })}`
+]
+/** `rootWith` fills in the folder and the member's id. */
+const MEMBER_TLS = [
+  'raftTlsKeyPath=%ROOT%/%ID%.key',
+  'raftTlsCertPath=%ROOT%/%ID%.pem',
+  'raftTlsCaPath=%ROOT%/ca.pem'
+]
+const SECURITY_SETTINGS = { open: [], accounts: ACCOUNTS, tls: [...ACCOUNTS, ...MEMBER_TLS] }
+const SECURITY_NAMES = { open: '', accounts: ', accounts', tls: ', accounts and TLS' }
+
+/** Differences from this build without access control. */
+export interface Variant {
+  readonly security?: Security
+  /** Another built checkout. */
+  readonly checkout?: string
+}
 
 /**
  * Our own cluster, as fast-try starts it from the sample configuration: SYNC_FLUSH, nothing turned off. In warm space it
@@ -32,18 +63,32 @@ const WARM_TIMEOUT_MS = 120_000
 export class LedgerMq implements System {
   readonly name: string
   readonly space: Space
-  #root = process.cwd()
+  readonly security: Security
+  readonly #checkout: string
+  #root: string
   readonly #place: number
   /** Lines that the brokers' configuration has besides. */
   readonly #settings: readonly string[]
   #session: Session | null = null
 
   /** `settings`: `key=value` each, for the configuration of all three brokers. */
-  constructor(space: Space, place: keyof typeof PLACES = space, settings: readonly string[] = []) {
+  constructor(
+    space: Space,
+    place: keyof typeof PLACES = space,
+    settings: readonly string[] = [],
+    { security = 'open', checkout }: Variant = {}
+  ) {
+    this.security = security
+    this.#root = this.#checkout = resolve(checkout ?? '.')
     this.space = space
     this.#place = PLACES[place]
-    this.#settings = space === 'warm' ? ['warmMapedFileEnable=true', ...settings] : settings
-    this.name = `LedgerMQ, ${space}`
+    this.#settings = [
+      ...(space === 'warm' ? ['warmMapedFileEnable=true'] : []),
+      ...SECURITY_SETTINGS[security],
+      ...settings
+    ]
+    const build = checkout === undefined ? '' : ` of ${basename(this.#checkout)}`
+    this.name = `LedgerMQ${build}, ${space}${SECURITY_NAMES[security]}`
   }
 
   async start(): Promise<null> {
@@ -56,22 +101,48 @@ export class LedgerMq implements System {
       platform,
       layout,
       processes: new Processes(this.#root, platform),
-      credentials: {},
+      credentials: this.security === 'open' ? {} : OPERATOR,
       print: () => {},
       mqadmin: async () => 0
     }
     await run(this.#session, 'clean', null)
-    await run(this.#session, 'start', null)
+    const options = process.env['JAVA_OPT_EXT'] ?? ''
+    if (this.security === 'tls') {
+      await writeMemberCertificates(platform.disk, this.#root, ['n0', 'n1', 'n2'], false)
+      process.env['JAVA_OPT_EXT'] = `${options} -Dtls.enable=true`
+    }
+    await run(this.#session, 'start', null).finally(() => {
+      process.env['JAVA_OPT_EXT'] = options
+    })
+    if (this.security !== 'open') await this.#createUser()
     await this.createTopics(LOADS.map(({ topic }) => topic))
     return null
   }
 
   /** @throws when one of them is not known to the name server in time. */
   async createTopics(names: readonly string[], queues = QUEUES): Promise<void> {
-    const { platform, layout } = this.#session!
-    const admin = new Admin({ nameServers: layout.namesrvAddress, platform })
+    const admin = this.#admin()
     for (const name of names) await admin.createTopic(CLUSTER, name, { queues })
     await admin.close()
+  }
+
+  async #createUser(): Promise<void> {
+    const admin = this.#admin()
+    const { address } = await this.target()
+    const entries = ['Topic:Bench*', 'Group:bench*'].map(resource => ({
+      resource,
+      actions: ['Pub', 'Sub'],
+      sourceIps: [],
+      decision: 'Allow'
+    }))
+    await admin.auth.createUser(address, { username: USER.accessKey, password: USER.secretKey })
+    await admin.auth.createAcl(address, `User:${USER.accessKey}`, { policies: [{ entries }] })
+    await admin.close()
+  }
+
+  #admin(): Admin {
+    const { platform, layout, credentials } = this.#session!
+    return new Admin({ nameServers: layout.namesrvAddress, platform, ...credentials })
   }
 
   async measure(load: Load, timing: Timing): Promise<Report> {
@@ -101,7 +172,7 @@ export class LedgerMq implements System {
 
   async stop(): Promise<void> {
     if (this.#session !== null) await run(this.#session, 'clean', null)
-    if (this.#root !== process.cwd()) await rm(this.#root, { recursive: true, force: true })
+    if (this.#root !== this.#checkout) await rm(this.#root, { recursive: true, force: true })
   }
 
   /** In warm space: the segment in use and the spare are zeros, or messages, to their end. */
@@ -184,7 +255,7 @@ export class LedgerMq implements System {
 
   async #address(): Promise<string[]> {
     const { address, leaderPid, followerPids } = await this.target()
-    return ['--address', address, ...pidArgs(leaderPid, followerPids)]
+    return ['--address', address, '--security', this.security, ...pidArgs(leaderPid, followerPids)]
   }
 }
 
@@ -214,7 +285,9 @@ async function rootWith(settings: readonly string[], repository: string): Promis
   await cp(join(repository, 'conf', 'dledger'), samples, { recursive: true })
   for (const name of await readdir(samples)) {
     const text = await readFile(join(samples, name), 'latin1')
-    await writeFile(join(samples, name), `${text}\n${settings.join('\n')}\n`)
+    const id = basename(name, '.conf').replace('broker-', '')
+    const more = settings.join('\n').replaceAll('%ROOT%', root).replaceAll('%ID%', id)
+    await writeFile(join(samples, name), `${text}\n${more}\n`)
   }
   return root
 }

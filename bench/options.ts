@@ -34,6 +34,8 @@ export interface Timing {
  */
 const USUAL_ROWS = ['1k', '128', 'single', 'batch', 'consume'] as const
 const FURTHER_ROWS = [
+  'secured',
+  'tls',
   'half',
   'curve',
   'java',
@@ -130,6 +132,8 @@ export interface Options {
   /** Ours and the floor are measured in each. */
   spaces: Space[]
   floor: boolean
+  /** Another built checkout, which is measured in turns with this one. */
+  against: string | null
   /** `key=value` each, for the configuration of our brokers. */
   settings: string[]
   sizes: Sizes
@@ -179,6 +183,7 @@ export function parseOptions(argv: readonly string[]): Options {
       peers: { type: 'string', default: '' },
       space: { type: 'string', default: SPACES.join(',') },
       'no-floor': { type: 'boolean', default: false },
+      against: { type: 'string' },
       set: { type: 'string', multiple: true, default: [] },
       'read-mib': { type: 'string' },
       'log-mib': { type: 'string' },
@@ -213,6 +218,7 @@ export function parseOptions(argv: readonly string[]): Options {
     peers: names('peers', values.peers, PEERS),
     spaces: [...spaces],
     floor: !values['no-floor'],
+    against: values.against ?? null,
     settings: values.set,
     sizes: {
       readMib: whole('read-mib', values['read-mib'], sizes.readMib, MIB_MAX),
@@ -229,7 +235,8 @@ export function parseOptions(argv: readonly string[]): Options {
 /** In the order of `ROWS`, with those that others need. */
 function rowNames(text: string): RowName[] {
   const asked = text === 'all' ? [...ROWS] : names('rows', text, ROWS)
-  const needed = asked.some(row => AFTER_1K.includes(row)) ? ['1k'] : []
+  const hasNoLoad = asked.length > 0 && asked.every(row => row === 'secured' || row === 'tls')
+  const needed = hasNoLoad || asked.some(row => AFTER_1K.includes(row)) ? ['1k'] : []
   return ROWS.filter(row => asked.includes(row) || needed.includes(row))
 }
 

@@ -8,7 +8,7 @@
  * from now on, for the given time, as consumers do: each group by one connection, pulls wait for messages and tell how far the group is.
  * One line of JSON on the standard output.
  */
-import net from 'node:net'
+import type net from 'node:net'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import {
@@ -21,6 +21,7 @@ import {
   request
 } from '../src/protocol/index.ts'
 import { costs, cpuOf, watchedProcesses } from './processes.ts'
+import { connectFor, signFor } from './security.ts'
 import { nowUs } from './slots.ts'
 
 const { values } = parseArgs({
@@ -33,6 +34,7 @@ const { values } = parseArgs({
     groups: { type: 'string', default: '1' },
     seconds: { type: 'string', default: '10' },
     warmup: { type: 'string', default: '2' },
+    security: { type: 'string', default: 'open' },
     pid: { type: 'string', multiple: true, default: [] }
   }
 })
@@ -64,7 +66,7 @@ class Reader {
     this.#group = group
     this.#queueIds = queueIds
     this.#done = done
-    this.#socket = net.connect({
+    this.#socket = connectFor(values.security, {
       host,
       port: Number(port),
       noDelay: true,
@@ -144,6 +146,7 @@ class Reader {
 
   #ask(code: number, queueId: number, fields: Record<string, string>): void {
     const command = request(code, fields)
+    signFor(values.security, command)
     command.opaque = queueId
     this.#socket.write(Buffer.concat(encodeCommand(command)))
   }

@@ -11,9 +11,10 @@
  * `--topics N` sends to T-0 … T-(N-1). `--rotate` gives each send the next queue; without it each open send keeps its queue, which
  * is cheaper and reaches no more queues than sends are open.
  * `--lites N` gives each send the next of N lite topics of the topic, which must be a LITE one; with `--rotate`.
+ * `--security accounts|tls` signs each frame beforehand (security.ts); not with `--lites`.
  * One line of JSON on the standard output; it counts what was refused.
  */
-import net from 'node:net'
+import type net from 'node:net'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import {
@@ -29,6 +30,7 @@ import {
 } from '../src/protocol/index.ts'
 import { AnswerReader } from './answers.ts'
 import { costs, cpuOf, watchedProcesses } from './processes.ts'
+import { connectFor, signFor } from './security.ts'
 import { beginSchedule, NONE, nowUs, type Slots, scheduleOf, slotsOf } from './slots.ts'
 import { Window } from './window.ts'
 
@@ -49,6 +51,7 @@ const { values } = parseArgs({
     messages: { type: 'string', default: '0' },
     rotate: { type: 'boolean', default: false },
     lites: { type: 'string', default: '0' },
+    security: { type: 'string', default: 'open' },
     pid: { type: 'string', multiple: true, default: [] }
   }
 })
@@ -136,6 +139,7 @@ function frameFor(
         )
       : body
   )
+  signFor(values.security, command)
   command.serializeType = serializeType
   command.opaque = OPAQUE_BASE
   const bytes = Buffer.concat(encodeCommand(command))
@@ -180,7 +184,7 @@ class Connection {
       this.#frameAt.push(this.#frameAt[slot]! + frame.length)
     }
     this.#frames = Buffer.concat(frames)
-    this.#socket = net.connect({ host, port: Number(port), noDelay: true })
+    this.#socket = connectFor(values.security, { host, port: Number(port), noDelay: true })
     this.#socket.on('data', chunk => this.#read(chunk))
     this.#socket.on('error', error => fail(error.message))
     this.#socket.on('close', () => fail('the broker closed the connection'))

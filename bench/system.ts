@@ -7,12 +7,15 @@ import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { Load, Space, Timing } from './options.ts'
+import type { Security } from './security.ts'
 import type { Report } from './window.ts'
 
 /** Something that can be measured: ours, the floor, or a peer. */
 export interface System {
   readonly name: string
   readonly space: Space
+  /** Left out: `open`. */
+  readonly security?: Security
   /** Resolves when it serves; otherwise to the reason why it is left out here. */
   start(): Promise<string | null>
   /** Resolves when the system does nothing of its own any more that would take the disk from the others; left out: it never does. */

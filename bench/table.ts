@@ -1,8 +1,9 @@
+import { execFileSync } from 'node:child_process'
 import os from 'node:os'
 import process from 'node:process'
 import { CASES_HEAD, type Case, caseLine, doubt, lastRefusal } from './cases.ts'
 import { fillBacklog, readBacklog, readDuring, sendToGroups } from './consume.ts'
-import { type Series, TABLE_HEAD, tableLine } from './figures.ts'
+import { PAIRS_HEAD, pairLine, type Series, TABLE_HEAD, tableLine } from './figures.ts'
 import { longBacklog, manyClients, manyQueues } from './flat.ts'
 import { Floor } from './floor.ts'
 import { LedgerMq } from './ledgermq.ts'
@@ -17,9 +18,12 @@ import { measureRow, start, startPeers, stop, warmUp } from './running.ts'
 import { STARTS_HEAD, startLine, startTimes } from './start.ts'
 import type { System } from './system.ts'
 
-const PEERS: Readonly<Record<PeerName, () => System[]>> = {
+const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
   nats: () => [new Nats('always'), new Nats('default')],
-  rocketmq: () => [new RocketMq()]
+  rocketmq: ({ rows }) => [
+    new RocketMq(),
+    ...(rows.includes('secured') ? [new RocketMq({ security: 'accounts' })] : [])
+  ]
 }
 
 /** Rows that have clusters of their own. */
@@ -29,7 +33,16 @@ const OWN_ROWS: readonly RowName[] = [...FLAT_ROWS, 'start']
 export function machine(): string {
   const cpus = os.cpus()
   const gib = Math.round(os.totalmem() / 1024 ** 3)
-  return `${cpus.length} × ${cpus[0]?.model.trim()}, ${gib} GiB, Linux ${os.release()}, Node ${process.version}`
+  return `${cpus.length} × ${cpus[0]?.model.trim()}, ${gib} GiB, Linux ${os.release()}, Node ${process.version}, commit ${commit()}`
+}
+
+function commit(): string {
+  try {
+    const args = ['describe', '--always', '--dirty', '--exclude=*']
+    return execFileSync('git', args, { encoding: 'utf8', stdio: 'pipe' }).trim()
+  } catch {
+    return 'unknown'
+  }
 }
 
 /** Measures and prints all rows that were asked for. */
@@ -51,6 +64,7 @@ export async function table(options: Options): Promise<void> {
   if (options.rows.some(row => !OWN_ROWS.includes(row))) await besidePeers(options, result)
   if (FLAT_ROWS.some(row => options.rows.includes(row))) await flatness(options, result)
   if (options.rows.includes('start')) await starting(options, result)
+  printPairs(result.rows)
   printDoubts(result)
 }
 
@@ -59,9 +73,10 @@ async function besidePeers(options: Options, result: Result): Promise<void> {
   const asked = (row: RowName): boolean => options.rows.includes(row)
   const ours = options.spaces.map(space => new LedgerMq(space, space, options.settings))
   const floors = options.floor ? options.spaces.map(space => new Floor(space)) : []
-  for (const system of [...ours, ...floors]) await start(system)
-  const peers = await startPeers(options.peers.flatMap(peer => PEERS[peer]()))
-  const systems = [...ours, ...floors, ...peers]
+  const variants = variantsOf(options)
+  for (const system of [...ours, ...variants, ...floors]) await start(system)
+  const peers = await startPeers(options.peers.flatMap(peer => PEERS[peer](options)))
+  const systems = [...ours, ...variants, ...floors, ...peers]
   await warmUp(systems)
 
   for (const line of TABLE_HEAD) console.log(line)
@@ -79,8 +94,9 @@ async function besidePeers(options: Options, result: Result): Promise<void> {
   const [first] = ours
   if (first === undefined) return stop(systems)
   for (const load of loads.filter(({ inflight }) => asked('consume') && inflight > 1)) {
-    const reports = [await first.consume(load)]
-    const series = [{ system: first.name, space: first.space, reports }]
+    const series: Series[] = []
+    for (const each of [first, ...variants])
+      series.push({ system: each.name, space: each.space, reports: [await each.consume(load)] })
     await add({ load: { ...load, row: 'consume', name: `consume ${load.name}` }, series })
   }
 
@@ -100,6 +116,25 @@ async function besidePeers(options: Options, result: Result): Promise<void> {
   await stop(systems)
 }
 
+/** Returns the clusters that differ from ours in the first space by access control or by their build. */
+function variantsOf({ rows, spaces: [space], settings, against }: Options): LedgerMq[] {
+  if (space === undefined) return []
+  const variants: LedgerMq[] = []
+  if (rows.includes('secured'))
+    variants.push(new LedgerMq(space, 'accounts', settings, { security: 'accounts' }))
+  if (rows.includes('tls')) variants.push(new LedgerMq(space, 'tls', settings, { security: 'tls' }))
+  if (against !== null) variants.push(new LedgerMq(space, 'other', settings, { checkout: against }))
+  return variants
+}
+
+/** Compares every other system of a row with the first one, round by round. */
+function printPairs(rows: readonly Row[]): void {
+  const lines = rows.flatMap(({ load, series: [base, ...others] }) =>
+    others.map(each => pairLine(load.name, each, base!))
+  )
+  if (lines.length > 0) console.log(['', ...PAIRS_HEAD, ...lines].join('\n'))
+}
+
 /** The same program for ours and for RocketMQ. Null, with a word, where it cannot be had. */
 async function javaRow(systems: readonly System[], options: Options): Promise<Row | null> {
   const producer = await resolveProducer()
@@ -108,7 +143,7 @@ async function javaRow(systems: readonly System[], options: Options): Promise<Ro
     return null
   }
   const load: Load = { ...LOADS[0]!, row: 'java', name: '1 KiB, Java producer, 64 threads' }
-  const able = systems.filter(system => system.target !== undefined)
+  const able = systems.filter(system => system.target !== undefined && system.security !== 'tls')
   const measures = able.map(
     system => async () =>
       measureProducer(
@@ -116,7 +151,8 @@ async function javaRow(systems: readonly System[], options: Options): Promise<Ro
         await system.target!(),
         load.topic,
         load.sizeBytes,
-        options.seconds
+        options.seconds,
+        system.security
       )
   )
   const reports = await takeTurns(options.rounds, systems, measures)

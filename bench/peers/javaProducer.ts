@@ -4,6 +4,7 @@ import { delimiter, join } from 'node:path'
 import process from 'node:process'
 import { promisify } from 'node:util'
 import { costs, cpuOf, watchedProcesses } from '../processes.ts'
+import { type Security, USER } from '../security.ts'
 import { Children, makeDirectory, pidArgs, type Target } from '../system.ts'
 import type { Report } from '../window.ts'
 import { JAVA_17_FLAGS, mavenCache, resolveClassPath, VERSION } from './rocketmq.ts'
@@ -78,7 +79,8 @@ export async function measureProducer(
   target: Target,
   topic: string,
   sizeBytes: number,
-  seconds: number
+  seconds: number,
+  security: Security = 'open'
 ): Promise<Report> {
   const directory = await makeDirectory('producer')
   const children = new Children()
@@ -86,6 +88,7 @@ export async function measureProducer(
     const file = join(directory, 'out')
     const java = [`-Xms${HEAP}`, `-Xmx${HEAP}`, ...JAVA_17_FLAGS, `-Duser.home=${directory}`]
     const load = ['-n', target.nameServer, '-t', topic, '-s', `${sizeBytes}`, '-w', `${THREADS}`]
+    if (security !== 'open') load.push('-a', 'true', '-ak', USER.accessKey, '-sk', USER.secretKey)
     const child = children.spawn('java', [...java, '-cp', classPath, MAIN, ...load], file)
     const pids = pidArgs(target.leaderPid, target.followerPids).filter(word => word !== '--pid')
     const watched = watchedProcesses(pids, String(child.pid))

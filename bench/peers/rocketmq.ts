@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import { Admin } from '../../src/client/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import type { Load, Timing } from '../options.ts'
+import { type Security, USER } from '../security.ts'
 import {
   Children,
   freePorts,
@@ -31,6 +32,12 @@ export const LEDGER_CLUSTER = 'RaftCluster'
 export const LEDGER_NAME = 'RaftNode00'
 const QUEUES = 4
 const LEADER_BROKER_ID = 0
+const ACCOUNTS = `accounts:
+  - accessKey: ${USER.accessKey}
+    secretKey: ${USER.secretKey}
+    defaultTopicPerm: PUB|SUB
+    defaultGroupPerm: SUB
+`
 
 /** The system's own start scripts open these to its mapped files, which Java 17 keeps closed otherwise. */
 export const JAVA_17_FLAGS = [
@@ -47,6 +54,7 @@ export const JAVA_17_FLAGS = [
 export class RocketMq implements System {
   readonly space = 'fresh'
   readonly name: string
+  readonly security: Security
   readonly #version: string
   readonly #children = new Children()
   #directory = ''
@@ -58,11 +66,17 @@ export class RocketMq implements System {
   readonly #brokers = new Map<number, { child: ChildProcess; start(): ChildProcess }>()
 
   /** `heap`: of each broker. `more`: lines for their configuration. */
-  constructor({ version = VERSION, heap = '1g', more = [] as readonly string[] } = {}) {
-    this.name = `RocketMQ ${version} DLedger, no fsync`
+  constructor({
+    version = VERSION,
+    heap = '1g',
+    more = [] as readonly string[],
+    security = 'open' as Security
+  } = {}) {
+    this.security = security
+    this.name = `RocketMQ ${version} DLedger, no fsync${security === 'open' ? '' : ', accounts'}`
     this.#version = version
     this.#heap = heap
-    this.#more = more
+    this.#more = security === 'open' ? more : ['aclEnable=true', ...more]
   }
 
   async start(): Promise<string | null> {
@@ -70,6 +84,8 @@ export class RocketMq implements System {
     if ('reason' in classPath) return classPath.reason
     this.#directory = await makeDirectory('rocketmq')
     await writeLogging(this.#directory)
+    if (this.security !== 'open')
+      await writeFile(join(this.#directory, 'conf/plain_acl.yml'), ACCOUNTS)
     const firstPort = await freePorts(NODES * PORTS_PER_BROKER + NODES + 1)
     const raftPort = firstPort + NODES * PORTS_PER_BROKER
     const namesrvPort = raftPort + NODES
@@ -104,7 +120,7 @@ export class RocketMq implements System {
     const { address, leaderPid, followerPids } = await this.target()
     return runLoad('sendLoad.js', [
       ...['--address', address, '--topic', load.topic],
-      ...['--batch', String(load.batch), '--queues', String(QUEUES)],
+      ...['--batch', String(load.batch), '--queues', String(QUEUES), '--security', this.security],
       ...loadArgs(load, timing),
       ...pidArgs(leaderPid, followerPids)
     ])

@@ -4,6 +4,8 @@ import {
   guardVerdict,
   median,
   medianOf,
+  medianRange,
+  pairLine,
   ratio,
   type Series,
   tableLine
@@ -95,4 +97,25 @@ t.test('the guard passes at its ratio, fails below it and when there is no ratio
   t.equal(guardVerdict(GUARD_RATIO - 0.001).passed, false)
   t.match(guardVerdict(GUARD_RATIO - 0.001).sentence, 'FAILED')
   t.equal(guardVerdict(Number.NaN).passed, false)
+})
+
+t.test('the range of a median narrows with the number of pairs', async t => {
+  const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => count - i)
+  // Ranks from tables of the sign test, at least 90 %.
+  t.strictSame([1, 5, 8, 15, 30].map(upTo).map(medianRange), [
+    [1, 1],
+    [1, 5],
+    [2, 7],
+    [4, 12],
+    [11, 20]
+  ])
+  t.strictSame(cells(pairLine('L', series('b', 50, 120, 90), series('a', 100, 100, 100))), [
+    'L',
+    'b',
+    'a',
+    '3',
+    '0.90 (0.50 – 1.20)',
+    '–',
+    '–'
+  ])
 })
