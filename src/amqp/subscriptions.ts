@@ -10,7 +10,7 @@ import type { Subscribed } from './origins.ts'
 const SPACE = `${GATEWAY_SPACE}jms-subscriptions`
 /**
  * Namespace of the shared subscriptions that last as long as their consumers: by group, topic and
- * gateway, the wall-clock time until which the gateway has consumers, ms.
+ * gateway, the wall-clock times until which the gateway has consumers and at which they began, ms.
  */
 const SHARED_SPACE = `${GATEWAY_SPACE}jms-shared`
 /** Time for which another gateway may continue after one that died or stopped, ms. */
@@ -59,7 +59,9 @@ export interface SubscriptionsHost {
 export class Subscriptions {
   readonly #host: SubscriptionsHost
   /** Shared subscriptions that are not durable and have consumers here, by group and topic; resolved when they begin. */
-  readonly #begun = new Map<string, Promise<void>>()
+  readonly #begun = new Map<string, Promise<Subscribed>>()
+  /** Wall-clock times at which these began, ms. */
+  readonly #sinceMs = new Map<string, number>()
   /** Such subscriptions that end. */
   readonly #ending = new Map<string, Promise<void>>()
   /** Subscriptions with consumers here: durable ones by key, others by key and `SHARED`. */
@@ -122,8 +124,8 @@ export class Subscriptions {
     if (!isDurable) {
       const group = `${durableGroup}${SHARED}`
       const used = `${group} ${topic}`
-      await this.#begin(used)
-      return this.#host.group(group, topic, 'now', () => this.#end(used))
+      const subscribed = await this.#begin(used)
+      return this.#host.group(group, topic, subscribed, () => this.#end(used))
     }
     const before = await this.find(key)
     if (before !== null) {
@@ -138,18 +140,26 @@ export class Subscriptions {
   }
 
   /** Begins a subscription that lasts as long as its consumers, unless there are some already. */
-  async #begin(used: string): Promise<void> {
+  async #begin(used: string): Promise<Subscribed> {
     while (this.#ending.has(used)) await this.#ending.get(used)
     let begun = this.#begun.get(used)
     if (begun === undefined) {
-      begun = this.#keep(used).then(() => this.#forgetUnused(used))
+      this.#sinceMs.set(used, this.#host.clock.wallMs())
+      begun = this.#keep(used).then(async () => {
+        const sinceMs = await this.#forgetUnused(used)
+        if (sinceMs === null) return 'now'
+        this.#sinceMs.set(used, sinceMs)
+        await this.#keep(used)
+        return sinceMs
+      })
       this.#begun.set(used, begun)
     }
-    await begun
+    return begun
   }
 
   #end(used: string): void {
     this.#begun.delete(used)
+    this.#sinceMs.delete(used)
     if (this.#isClosed) return
     const ending = this.#host.home
       .change({ space: SHARED_SPACE, key: this.#keyOf(used) })
@@ -163,25 +173,29 @@ export class Subscriptions {
   }
 
   async #keep(used: string): Promise<void> {
-    const value = String(this.#host.clock.wallMs() + KEPT_MS)
+    const value = `${this.#host.clock.wallMs() + KEPT_MS} ${this.#sinceMs.get(used)}`
     await this.#host.home.change({ space: SHARED_SPACE, key: this.#keyOf(used), value })
   }
 
-  /** Deletes the group, with its place in the topic, unless another gateway has consumers. */
-  async #forgetUnused(used: string): Promise<void> {
+  /**
+   * Deletes the group, with its place in the topic, unless another gateway has consumers. Resolves
+   * to the wall-clock time at which those began, ms; null if there are none.
+   */
+  async #forgetUnused(used: string): Promise<number | null> {
     const { home, clock, logger } = this.#host
     const nowMs = clock.wallMs()
     const own = this.#keyOf(used)
     const [group, topic] = used.split(' ') as [string, string]
-    let isUsed = false
+    const begins: number[] = []
     const over: string[] = []
     await home.readAll(SHARED_SPACE, (key, value) => {
       if (key === own) return
-      if (Number(value) < nowMs) over.push(key)
-      else if (key.startsWith(`${group} `)) isUsed = true
+      const [untilMs = 0, sinceMs = nowMs] = value.split(' ').map(Number)
+      if (untilMs < nowMs) over.push(key)
+      else if (key.startsWith(`${group} `)) begins.push(sinceMs)
     })
     await Promise.all(over.map(key => home.change({ space: SHARED_SPACE, key })))
-    if (isUsed) return
+    if (begins.length > 0) return Math.min(...begins)
     try {
       await this.#host.forget(group, topic)
     } catch (error) {
@@ -189,6 +203,7 @@ export class Subscriptions {
       const reason = reasonOf(error)
       logger.warn('A subscription may deliver old messages', { group, reason })
     }
+    return null
   }
 
   /** Throws a LinkError if a durable subscription has consumers. */

@@ -162,7 +162,7 @@ export class MqttGateway {
     const { settings, platform, logger } = this.#options
     const access = new Access(this.#check, platform.clock)
     const router = new Router(access)
-    const shares = new Shares(backend)
+    const shares = new Shares(backend, storages.home)
     const made = (topic: string): void => {
       feeds.made(topic)
       shares.made(topic)

@@ -47,9 +47,20 @@ export async function restore(
     if (marks === undefined) continue
     for (const id of readIds(marks)) session.received.set(id, { storage, isStored: true })
   }
-  const sources = new Map(
-    [...sourcesOf(feeds, session)].map(source => [source.key, source] as const)
-  )
+  const offsets = new Map<Source<Session>, number>()
+  // Further queues may appear while the brokers are asked.
+  for (;;) {
+    const unknown: Source<Session>[] = []
+    for (const source of sourcesOf(feeds, session)) {
+      const known = offsets.get(source) ?? record.late[source.key]
+      if (known === undefined) unknown.push(source)
+      else offsets.set(source, known)
+    }
+    if (unknown.length === 0) break
+    await Promise.all(unknown.map(async each => offsets.set(each, await each.offsetAt(sinceMs))))
+  }
+  // No await from here on: messages that pass before the router knows the session would be lost.
+  const sources = new Map([...offsets.keys()].map(source => [source.key, source] as const))
   const deliveryTo = (
     [key, offset, qos]: StoredPlace,
     isReceived: boolean
@@ -67,12 +78,7 @@ export async function restore(
     const delivery = deliveryTo(place, false)
     if (delivery !== null) session.outbox.backlog.push(delivery)
   }
-  await Promise.all(
-    [...sources.values()].map(async source => {
-      const known = record.late[source.key]
-      source.continueAt(session, known ?? (await source.offsetAt(sinceMs)), false)
-    })
-  )
+  for (const [source, offset] of offsets) source.continueAt(session, offset, false)
   for (const subscription of own) router.add(session, subscription)
   session.restored = null
   session.changed()

@@ -23,6 +23,11 @@ export interface SessionRecord {
   readonly positions: Positions
   /** Offset by queue in which the session is late: the gateway's positions are not its own. */
   readonly late: Positions
+  /**
+   * Time from which on messages in other queues are for the session, ms since 1970. Only set while
+   * a gateway takes the session over: afterwards, that gateway's reports tell it.
+   */
+  readonly sinceMs?: number
   readonly backlog: readonly StoredPlace[]
   readonly inFlight: readonly (readonly [id: number, isReceived: boolean, place: StoredPlace])[]
 }

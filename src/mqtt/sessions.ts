@@ -275,7 +275,7 @@ export class Sessions implements SessionHost {
     for (const subscription of session.subscriptions.values()) {
       if (subscription.share === null) continue
       if (session.link === null) shares.leave(session, subscription)
-      else void shares.join(session, subscription)
+      else shares.join(session, subscription).catch(() => {})
     }
   }
 
@@ -291,16 +291,16 @@ export class Sessions implements SessionHost {
   #settled(record: SessionRecord): SessionRecord {
     const { owner, round, positions, late } = record
     const newer = this.gateways.positionsOf(owner, round)
+    // Its former gateway knew all queues of that time.
+    const sinceMs = record.sinceMs ?? this.gateways.timeOf(owner) ?? record.leftMs ?? this.#nowMs()
     // All count as late: the positions of this gateway are not the session's yet.
-    return { ...record, positions: {}, late: { ...positions, ...newer, ...late } }
+    return { ...record, sinceMs, positions: {}, late: { ...positions, ...newer, ...late } }
   }
 
   /** If it fails, the log keeps the session, and the client's next connection tries again. */
   async #restore(session: Session, record: SessionRecord): Promise<void> {
     try {
-      // Its former gateway knew all queues of that time.
-      const sinceMs = this.gateways.timeOf(record.owner) ?? record.leftMs ?? this.#nowMs()
-      await restore(this.#host, session, record, sinceMs)
+      await restore(this.#host, session, record, record.sinceMs ?? this.#nowMs())
     } catch (error) {
       if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
       throw error

@@ -3,12 +3,13 @@ import {
   type ClientInstance,
   GatewayMessages,
   GatewayPops,
+  type GatewayStorage,
   type PoppedMessage,
   pause,
   subscribeQueues
 } from '../client/parts.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
-import { groupProblem, javaHash } from '../protocol/index.ts'
+import { groupProblem, javaHash, SHARES_SPACE } from '../protocol/index.ts'
 import { matches } from './levelTree.ts'
 import { readMessage } from './message.ts'
 import { rocketTopicOf } from './names.ts'
@@ -32,9 +33,11 @@ export function groupOfShare(share: string, filter: string): string {
 export class Shares {
   readonly #backend: ClientInstance
   readonly #pops: GatewayPops
+  readonly #home: GatewayStorage
   readonly #shares = new Map<string, Share>()
 
-  constructor(backend: ClientInstance) {
+  constructor(backend: ClientInstance, home: GatewayStorage) {
+    this.#home = home
     this.#backend = backend
     this.#pops = new GatewayPops(backend)
   }
@@ -44,7 +47,7 @@ export class Shares {
     const group = groupOfShare(subscription.share ?? '', subscription.filter)
     let share = this.#shares.get(group)
     if (share === undefined) {
-      share = new Share(this.#backend, this.#pops, group, subscription.filter)
+      share = new Share(this.#backend, this.#pops, this.#home, group, subscription.filter)
       this.#shares.set(group, share)
     }
     share.members.set(session, subscription)
@@ -86,7 +89,7 @@ class Share {
   readonly topic: string
   readonly begun: Promise<void>
   /** Wall-clock time from which on messages in new queues are for the group, ms. */
-  readonly #sinceMs: number
+  #sinceMs: number
   /** Broker groups that are read. */
   readonly #brokers = new Set<string>()
   readonly #messages: GatewayMessages
@@ -103,7 +106,13 @@ class Share {
   /** Wake the loops that wait for room. */
   readonly #sleeping = new Set<() => void>()
 
-  constructor(backend: ClientInstance, pops: GatewayPops, group: string, filter: string) {
+  constructor(
+    backend: ClientInstance,
+    pops: GatewayPops,
+    home: GatewayStorage,
+    group: string,
+    filter: string
+  ) {
     this.#backend = backend
     this.#pops = pops
     this.#group = group
@@ -115,7 +124,7 @@ class Share {
     this.#unwatch = backend.routes.onChange(route => {
       if (this.#hasBegun && route.topic === this.topic) void this.#follow(route, true)
     })
-    this.begun = this.#begin()
+    this.begun = this.#begin(home)
   }
 
   close(): void {
@@ -127,17 +136,27 @@ class Share {
     this.#messages.close()
   }
 
-  async #begin(): Promise<void> {
+  /**
+   * Places the group. The log keeps the time of its first subscription: the topic, or more queues
+   * of it, may appear while no member is connected.
+   */
+  async #begin(home: GatewayStorage): Promise<void> {
+    const stored = await home.read(SHARES_SPACE, this.#group)
+    if (stored !== undefined) this.#sinceMs = Number.parseInt(stored, 10)
     const route = await this.#backend.routes.get(this.topic).catch(() => null)
     if (this.#closed) return
     if (route === null)
       this.#looking = this.#backend.platform.clock.every(ROUTE_LOOK_MS, () => void this.look())
     else {
-      await this.#follow(route, false)
+      await this.#follow(route, stored !== undefined)
       this.#hasBegun = true
       // It may have changed meanwhile.
       void this.#follow(this.#backend.routes.known(this.topic) ?? route, true)
     }
+    if (stored !== undefined || this.#closed) return
+    // Only now: another gateway would place the group by this time, which is less exact.
+    const value = `${Math.round(this.#sinceMs)} `
+    await home.change({ space: SHARES_SPACE, key: this.#group, value, version: '' })
   }
 
   /** Looks for a topic that did not exist yet. */

@@ -32,7 +32,7 @@ t.test('a broker group that comes later is read too, without its old messages', 
   })
   t.equal(await feeds.add('Plant/#'), true)
 
-  const shares = new Shares(backend)
+  const shares = new Shares(backend, storages.home)
   const taken: string[] = []
   const session = new Session('worker', {
     save: async () => {},

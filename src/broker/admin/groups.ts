@@ -8,6 +8,7 @@ import {
   ResponseCode,
   requiredText,
   response,
+  SHARES_SPACE,
   SubscriptionGroupConfig,
   SubscriptionGroupList,
   SubscriptionGroupWrapper
@@ -100,6 +101,9 @@ const deleteGroup: Handler = {
       optionalBoolean(request.extFields, 'cleanOffset') === true
     const { changed } = await broker.store.execute({ type: 'deleteGroup', group, cleanOffsets })
     if (cleanOffsets) broker.resets.forget({ group })
+    // Otherwise the next member of a shared subscription would get all messages since its start.
+    if (broker.store.tables.values(SHARES_SPACE).has(group))
+      await broker.store.execute({ type: 'putValue', room: SHARES_SPACE, key: group, value: null })
     await broker.forbidden.forget({ group })
     if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetGroup(group)
     if (changed)

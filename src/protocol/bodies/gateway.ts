@@ -18,9 +18,13 @@ export const GATEWAY_READ = 710_021
 
 /** Beginning of the namespaces that gateways may read and change. */
 export const GATEWAY_SPACE = 'gateway:'
+/** Beginning of the namespaces with retained messages. */
+export const RETAINED_SPACES = `${GATEWAY_SPACE}retained:`
+/** Namespace with the time at which each shared subscription of MQTT began, by consumer group. */
+export const SHARES_SPACE = `${GATEWAY_SPACE}shares`
 /** Returns the namespace of the retained messages that MQTT clients published to a RocketMQ topic. */
 export function retainedSpace(rocketTopic: string): string {
-  return `${GATEWAY_SPACE}retained:${rocketTopic}`
+  return `${RETAINED_SPACES}${rocketTopic}`
 }
 
 /** Most changes in one request. */
@@ -68,11 +72,16 @@ export type GatewayHead = Of<typeof GatewayHead>
 export const GatewayStored = bean('GatewayStored', {
   /** Reason why nothing of a transaction was stored; missing if all was. */
   rolledBack: optional(text()),
-  /** Messages that were not stored, by their position in the request; all others were. */
+  /**
+   * Messages that were not stored, by their position in the request; all others were. In a request
+   * without messages: changes that are too large.
+   */
   refused: list(bean('GatewayRefusal', { at: integer(), code: integer(), reason: text() })),
   /** Changes that did not apply, by their position, with the present value. */
   conflicts: list(bean('GatewayConflict', { at: integer(), value: optional(text()) })),
-  /** Whether values take so much memory that gateways should add no more. */
+  /** Number of changes at the end that have to be sent again: the answer had no room for more. */
+  left: integer(),
+  /** Whether sessions take so much memory that gateways should add no more. */
   full: boolean()
 })
 export type GatewayStored = Of<typeof GatewayStored>

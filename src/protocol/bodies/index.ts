@@ -84,7 +84,9 @@ export {
   GatewayQuestion,
   GatewayStored,
   GatewayValues,
-  retainedSpace
+  RETAINED_SPACES,
+  retainedSpace,
+  SHARES_SPACE
 } from './gateway.ts'
 export {
   GroupForbidden,
