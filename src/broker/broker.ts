@@ -302,7 +302,7 @@ export class Broker implements BrokerContext {
       ...this.#pops.handlers(),
       ...this.lite.handlers(),
       ...assignmentHandlers(this),
-      ...gatewayHandlers(sends, this.#pops),
+      ...gatewayHandlers(this, sends, this.#pops),
       ...adminHandlers
     ]
     this.#dispatcher.install(handlers, this.#forwarder)

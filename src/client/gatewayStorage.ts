@@ -20,7 +20,7 @@ import { ClientError } from './errors.ts'
 import type { ClientInstance } from './instance.ts'
 import { pause } from './sleeper.ts'
 
-/** Bytes of messages in one request, unless a single one is larger. */
+/** Bytes of messages and changes in one request, unless a single one is larger. */
 const REQUEST_BYTES = 1024 * 1024
 const REQUEST_MESSAGES_MAX = 4_096
 /** Largest body that fits into a frame with its header. */
@@ -92,6 +92,7 @@ interface Reading {
 interface Changing {
   readonly change: GatewayChange
   resolve(conflict: { readonly value: string | undefined } | null): void
+  reject(error: Error): void
 }
 
 /**
@@ -116,6 +117,7 @@ export class GatewayStorage {
   #isChanging: boolean = false
   #isReading: boolean = false
   #sayAgainMs = 0
+  #sayRefusalMs = 0
   #closed: boolean = false
   /** Keys of values that are being removed, by namespace and key. */
   readonly #removing = new Set<string>()
@@ -189,10 +191,13 @@ export class GatewayStorage {
     )
   }
 
-  /** Changes a value. Resolves to null, or to the present value if it has another version. */
+  /**
+   * Changes a value. Resolves to null, or to the present value if it has another version. Rejects
+   * with a RangeError if the value is too large for the log.
+   */
   change(change: GatewayChange): Promise<{ readonly value: string | undefined } | null> {
-    return new Promise(resolve => {
-      this.#changing.push({ change, resolve })
+    return new Promise((resolve, reject) => {
+      this.#changing.push({ change, resolve, reject })
       if (this.#isChanging) return
       this.#isChanging = true
       this.#begin(() => this.#changeAll())
@@ -318,6 +323,7 @@ export class GatewayStorage {
       : body.length > BODY_BYTES_MAX
         ? { refused: messages.map((_, at) => ({ at, ...TOO_LARGE })) }
         : await this.#store(isLate => (isLate ? encode(true) : body), messages.length)
+    if (refused.length > 0) this.#sayRefusal(messages[refused[0]!.at]!.topic, refused[0]!.reason)
     const refusals = new Map(refused.map(refusal => [messages[refusal.at], refusal]))
     for (const sending of part) {
       this.#pendingBytes -= sizeOf(sending)
@@ -355,15 +361,29 @@ export class GatewayStorage {
 
   async #changeAll(): Promise<void> {
     while (this.#changing.length > 0 && !this.#closed) {
-      const part = this.#changing.splice(0, GATEWAY_CHANGES_MAX)
+      const part = this.#takeChanges()
       const changes = part.map(({ change }) => change)
-      const head = GatewayHead.of({ gateway: this.#gateway, changes })
-      const body = encodeGatewayStore(head, [])
-      const { conflicts } = await this.#store(() => body, 0)
+      const body = encodeGatewayStore(GatewayHead.of({ gateway: this.#gateway, changes }), [])
+      // Only a single change can be that large.
+      const { conflicts, refused, left } =
+        body.length > BODY_BYTES_MAX
+          ? GatewayStored.of({ refused: [{ at: 0, ...TOO_LARGE }] })
+          : await this.#store(() => body, 0)
+      this.#changing.unshift(...part.splice(part.length - left))
+      for (const { at } of refused) part[at]?.reject(new RangeError('it is too large for the log'))
       const byPlace = new Map(conflicts.map(({ at, value }) => [at, { value }]))
       for (const [at, { resolve }] of part.entries()) resolve(byPlace.get(at) ?? null)
     }
     this.#isChanging = false
+  }
+
+  #takeChanges(): Changing[] {
+    let length = 0
+    const end = this.#changing.findIndex(({ change }, at) => {
+      length += lengthOf(change)
+      return at > 0 && (length > REQUEST_BYTES || at >= GATEWAY_CHANGES_MAX)
+    })
+    return this.#changing.splice(0, end < 0 ? this.#changing.length : end)
   }
 
   async #store(bodyOf: (isLate: boolean) => Buffer, messages: number): Promise<GatewayStored> {
@@ -406,6 +426,15 @@ export class GatewayStorage {
     }
   }
 
+  /** Logs refusals now and then: a client that waits for no answer does not learn of them. */
+  #sayRefusal(topic: string, reason: string): void {
+    const { logger, platform } = this.#backend
+    const nowMs = platform.clock.monotonicMs()
+    if (nowMs < this.#sayRefusalMs) return
+    this.#sayRefusalMs = nowMs + SAY_AGAIN_MS
+    logger.warn('Brokers refuse messages', { topic, reason })
+  }
+
   #failed(error: unknown): void {
     const { logger, platform } = this.#backend
     const nowMs = platform.clock.monotonicMs()
@@ -424,5 +453,11 @@ function sizeOf(sending: Sending | Transaction): number {
   let bytes = 0
   for (const message of messages)
     if (message !== null) bytes += 64 + message.properties.length + message.body.length
+  if ('changes' in sending) for (const change of sending.changes) bytes += lengthOf(change)
   return bytes
+}
+
+/** Returns the characters of a change. In JSON, each takes six bytes at most. */
+function lengthOf({ space, key, value = '' }: GatewayChange): number {
+  return 64 + space.length + key.length + value.length
 }

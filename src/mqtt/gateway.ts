@@ -205,6 +205,7 @@ export class MqttGateway {
       publisher,
       access,
       shares,
+      expiryMaxSeconds: settings.sessionExpiryMaxSeconds,
       askFor: (clientId, owner) => notices.askFor(clientId, owner)
     })
     const parts = { access, feeds, router, publisher, sessions, shares, storages }

@@ -58,8 +58,11 @@ export class Gateways {
   readonly #others = new Map<string, Beat>()
   #version = 0
   #lives = 0
+  #last: Round = { round: 0, positions: {} }
   #timer: Timer | null = null
   #isBeating: boolean = false
+  /** Reports that are under way. */
+  #saying = 0
   #isLooking: boolean = false
   /** Monotonic time of the last look at the others, ms. */
   #lookedMs = 0
@@ -73,6 +76,8 @@ export class Gateways {
   async start(): Promise<void> {
     await this.#beat()
     await this.#look()
+    // Clients need not wait until all sessions are taken over: each can claim its own.
+    void this.#succeed()
     this.#timer = this.#host.backend.platform.clock.every(BEAT_MS, () => void this.#run())
   }
 
@@ -116,14 +121,27 @@ export class Gateways {
   }
 
   async #run(): Promise<void> {
-    if (this.#isBeating) return
+    if (this.#isBeating) {
+      // To store many sessions may take longer than this gateway may be silent.
+      if (this.#saying === 0) await this.#warned(() => this.#say(this.#last))
+      return
+    }
     this.#isBeating = true
     await this.#warned(() => this.#beat())
     this.#isBeating = false
+    await this.#succeed()
+  }
+
+  /** Finds dead gateways, and takes over their sessions. */
+  async #succeed(): Promise<void> {
     if (this.#isLooking) return
     // To take over many sessions may take longer than this gateway may be silent.
     this.#isLooking = true
-    await this.#warned(() => this.#look())
+    await this.#warned(async () => {
+      await this.#look()
+      for (const [gateway, beat] of this.#others)
+        if (!this.isAlive(gateway)) await this.#bury(gateway, beat)
+    })
     this.#isLooking = false
   }
 
@@ -139,12 +157,20 @@ export class Gateways {
   async #beat(end = ''): Promise<void> {
     const round = ++this.round
     const atMs = Math.round(this.#host.backend.platform.clock.wallMs())
-    const positions = await this.#host.checkpoint()
+    this.#last = { round, atMs, positions: await this.#host.checkpoint() }
+    await this.#say(this.#last, end)
+  }
+
+  async #say(round: Round, end = ''): Promise<void> {
     const version = this.#version === 0 ? '' : String(this.#version)
     this.#version += 1
-    const value = `${this.#version}${end} ${JSON.stringify({ round, atMs, positions } satisfies Round)}`
+    const value = `${this.#version}${end} ${JSON.stringify(round)}`
     const change = { space: GATEWAYS_SPACE, key: this.id, value, version }
-    if ((await this.#host.storages.home.change(change)) === null) return
+    this.#saying += 1
+    const conflict = await this.#host.storages.home.change(change).finally(() => {
+      this.#saying -= 1
+    })
+    if (conflict === null || change.key !== this.id) return
     this.#host.backend.logger.error('Other gateways took over all sessions: starting anew', {
       gateway: this.id
     })
@@ -153,7 +179,7 @@ export class Gateways {
     this.#host.lost()
   }
 
-  /** Finds dead gateways, and takes over their sessions. */
+  /** Reads the reports of the others. */
   async #look(): Promise<void> {
     const { storages, backend } = this.#host
     const { home } = storages
@@ -171,10 +197,8 @@ export class Gateways {
       const said = JSON.parse(value.slice(version.length + 1)) as Round
       this.#others.set(gateway, { ...said, version, seenMs: nowMs, isSilent: false })
     }
-    for (const [gateway, beat] of this.#others) {
+    for (const gateway of this.#others.keys())
       if (!present.has(gateway)) this.#others.delete(gateway)
-      else if (!this.isAlive(gateway)) await this.#bury(gateway, beat)
-    }
   }
 
   async #bury(gateway: string, { version, round, atMs, positions }: Beat): Promise<void> {

@@ -55,6 +55,8 @@ export interface Link {
 }
 
 export interface OutboxHost {
+  /** Lower limit than `BACKLOG_MAX` while the client is away: many sessions share the memory. */
+  readonly awayPositionsMax?: number | undefined
   /** null if the client has no subscription for the message any more. */
   grantOf(message: MqttMessage): Grant | null
   /** Resolves when the state of QoS 2 messages is stored; null if it need not be. */
@@ -93,7 +95,11 @@ export class Outbox<Reader> {
       if (link?.isChoked === false) this.#publish(link, message, grant, 0, false, false)
       return true
     }
-    if (this.backlog.length >= (link === null ? BACKLOG_MAX : CONNECTED_BACKLOG_MAX)) {
+    const backlogMax =
+      link === null
+        ? Math.min(BACKLOG_MAX, this.#host.awayPositionsMax ?? BACKLOG_MAX)
+        : CONNECTED_BACKLOG_MAX
+    if (this.backlog.length >= backlogMax) {
       this.#wasFull = true
       return false
     }

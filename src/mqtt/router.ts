@@ -37,11 +37,9 @@ export class Router {
 
   /** Offers a new message to all sessions that are not late. */
   arrived(source: Source<Session>, offset: number, message: MqttMessage): void {
-    for (const [session, grant] of this.#match(message, null)) {
-      if (source.isLate(session)) continue
+    for (const [session, grant] of this.#match(message, source, null))
       if (!this.#offer(session, source, offset, message, grant))
         source.continueAt(session, offset, true)
-    }
   }
 
   /** Offers a message to those late sessions that `wants` names. */
@@ -52,7 +50,7 @@ export class Router {
     wants: (session: Session) => boolean,
     full: (session: Session) => void
   ): void {
-    for (const [session, grant] of this.#match(message, { source, offset }))
+    for (const [session, grant] of this.#match(message, source, offset))
       if (wants(session) && !this.#offer(session, source, offset, message, grant)) full(session)
   }
 
@@ -71,17 +69,23 @@ export class Router {
     return may === null ? false : !may || session.offer(source, offset, message, grant)
   }
 
-  /** `missed`: place of a message for late sessions, whose newer subscriptions do not count. */
+  /**
+   * `missedAt`: offset of a message for late sessions, whose newer subscriptions do not count; null
+   * for a new message, which is for the others.
+   */
   #match(
     message: MqttMessage,
-    missed: { readonly source: Source<Session>; readonly offset: number } | null
+    source: Source<Session>,
+    missedAt: number | null
   ): ReadonlyMap<Session, Grant> {
     const found = new Map<Session, Grant>()
     this.#filters.matchTopic(message.topic, subscribers => {
       for (const [session, subscription] of subscribers)
         if (
           !(subscription.noLocal && session.clientId === message.publisher) &&
-          missed?.source.isBefore(session, subscription.filter, missed.offset) !== true
+          (missedAt === null
+            ? !source.isLate(session)
+            : source.hasMissed(session, subscription.filter, missedAt))
         )
           found.set(session, joinGrants(found.get(session), subscription))
     })

@@ -28,6 +28,8 @@ export interface SessionLink extends Link {
 }
 
 export interface SessionHost {
+  /** See `OutboxHost`. */
+  readonly awayPositionsMax?: number
   /** Stores the session. Resolves when that is done. */
   save(session: Session): Promise<void>
   /** The session has room for messages that it missed. */
@@ -120,6 +122,10 @@ export class Session {
       if (subscription.share === null && matches(subscription.filter, message.topic))
         grant = joinGrants(grant, subscription)
     return grant
+  }
+
+  get awayPositionsMax(): number | undefined {
+    return this.#host.awayPositionsMax
   }
 
   save(): Promise<void> | null {

@@ -16,6 +16,8 @@ export interface SessionLogHost {
   readonly gateways: Gateways
   /** Another gateway has the session. */
   lost(session: Session): void
+  /** The session is too large for the log, and ends. */
+  tooLarge(session: Session): void
 }
 
 export interface StoredSession {
@@ -84,7 +86,7 @@ export class SessionLog {
 
   /**
    * Stores the session under its next version. Resolves to null, or to what is there instead; that
-   * is null if the session was removed.
+   * is null if the session was removed, as one that is too large is.
    */
   async put(
     session: Session,
@@ -94,13 +96,18 @@ export class SessionLog {
     const record = recordOf(session, { owner, round: gateways.round }, sourcesOf(feeds, session))
     const { version } = session
     session.version = this.#versionAfter(version)
-    const conflict = await storages.home.change({
-      space: SESSIONS_SPACE,
-      key: session.clientId,
-      value: `${session.version} ${JSON.stringify(record)}`,
-      version
-    })
-    return conflict === null ? null : { present: parse(conflict.value) }
+    const place = { space: SESSIONS_SPACE, key: session.clientId, version }
+    const value = `${session.version} ${JSON.stringify(record)}`
+    try {
+      const conflict = await storages.home.change({ ...place, value })
+      return conflict === null ? null : { present: parse(conflict.value) }
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error
+      // An older state would skip messages. Without one, the client learns that it begins anew.
+      await storages.home.change(place)
+      this.#host.tooLarge(session)
+      return { present: null }
+    }
   }
 
   /**

@@ -23,6 +23,10 @@ const RELEASE_LOOK_MS = { first: 20, longest: 200 }
 const SWEEP_MS = 500
 /** Sessions of a dead gateway that are taken over at the same time. */
 const ADOPTIONS_MAX = 500
+/** Changed sessions that are stored at the same time. A client that connects waits behind them. */
+const SAVES_MAX = 1_000
+/** Positions of waiting messages that the sessions without a connection share. */
+const AWAY_POSITIONS_MAX = 200_000
 
 export interface SessionsHost {
   readonly backend: ClientInstance
@@ -32,6 +36,8 @@ export interface SessionsHost {
   readonly publisher: Publisher
   readonly access: Access
   readonly shares: Shares
+  /** Time after which any session ends without a connection. */
+  readonly expiryMaxSeconds: number
   /** Asks the gateway that has a session to give it up. */
   askFor(clientId: string, owner: string): void
 }
@@ -81,7 +87,12 @@ export class Sessions implements SessionHost {
       storages: host.storages,
       feeds: host.feeds,
       gateways: this.gateways,
-      lost: session => this.#lose(session)
+      lost: session => this.#lose(session),
+      tooLarge: session => {
+        const { clientId } = session
+        host.backend.logger.error('A session is too large for the log, and ends', { clientId })
+        this.#lose(session)
+      }
     })
     this.#wills = new Wills(host.publisher)
     this.#sweeping = host.backend.platform.clock.every(SWEEP_MS, () => this.#sweep())
@@ -103,6 +114,10 @@ export class Sessions implements SessionHost {
 
   get size(): number {
     return this.#sessions.size
+  }
+
+  get awayPositionsMax(): number {
+    return Math.floor(AWAY_POSITIONS_MAX / this.#sessions.size)
   }
 
   /** Resolves to whether the client may have a session that lasts. */
@@ -192,6 +207,7 @@ export class Sessions implements SessionHost {
         else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.forgetReceived(clientId)
         return { session, isPresent: record !== null }
       }
+      if (session.isOver) throw new Error('the session is too large')
       const { present } = conflict
       if (
         present !== null &&
@@ -340,8 +356,9 @@ export class Sessions implements SessionHost {
     for (const session of this.#sessions.values()) {
       if (session.leftMs === null) continue
       const goneSeconds = (nowMs - session.leftMs) / 1_000
-      if (session.expirySeconds !== NEVER_SECONDS && goneSeconds >= session.expirySeconds)
-        this.#end(session)
+      // The limit may have been lowered, to make room.
+      const expirySeconds = Math.min(session.expirySeconds, this.#host.expiryMaxSeconds)
+      if (expirySeconds !== NEVER_SECONDS && goneSeconds >= expirySeconds) this.#end(session)
       else if (session.will !== null && goneSeconds >= session.will.delaySeconds) {
         this.#wills.leave(session, true, false)
         session.isChanged = true
@@ -354,7 +371,8 @@ export class Sessions implements SessionHost {
     for (const feed of this.#host.feeds.all)
       for (const source of feed.sources) positions[source.key] = source.position
     const changed = [...this.#sessions.values()].filter(session => session.isChanged)
-    await Promise.all(changed.map(session => this.save(session)))
+    for (let at = 0; at < changed.length; at += SAVES_MAX)
+      await Promise.all(changed.slice(at, at + SAVES_MAX).map(session => this.save(session)))
     return positions
   }
 

@@ -103,9 +103,10 @@ export class Source<Reader> {
     late.begins.set(filter, this.position)
   }
 
-  /** Whether a late reader's subscription is newer than the message. */
-  isBefore(reader: Reader, filter: string, offset: number): boolean {
-    return offset < (this.#late.get(reader)?.begins?.get(filter) ?? 0)
+  /** Whether a late reader with room waits for this offset, for a subscription that is older. */
+  hasMissed(reader: Reader, filter: string, offset: number): boolean {
+    const late = this.#late.get(reader)
+    return late?.isPaused === false && offset >= (late.begins?.get(filter) ?? 0)
   }
 
   /** The reader has room again. */

@@ -80,7 +80,7 @@ export async function subscribe(
 
 /** Returns the subscription, or the reason for refusing it. */
 async function accept(
-  { access, settings }: GatewayContext,
+  { access, settings, storages }: GatewayContext,
   { session, account, isBridge }: Connected,
   wanted: ISubscription,
   identifier: number | undefined
@@ -88,6 +88,9 @@ async function accept(
   const { share, filter } = splitShare(wanted.topic)!
   if (!isSupported(filter)) return Reason.FILTER_INVALID
   if (session.subscriptions.size >= SUBSCRIPTIONS_MAX && !session.subscriptions.has(wanted.topic))
+    return Reason.QUOTA_EXCEEDED
+  const isStored = session.isDurable || share !== null
+  if (storages.home.hasNoRoom && isStored && !session.subscriptions.has(wanted.topic))
     return Reason.QUOTA_EXCEEDED
   if (settings.forbiddenFilters.includes(filter)) return Reason.UNSPECIFIED
   // A consumer group belongs to one topic.

@@ -4,6 +4,7 @@ import type { ClientInstance } from '../../src/client/parts.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeGatewayStore, GatewayStored } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
+import { backendOf, startCluster } from './cluster.ts'
 
 t.test('messages that waited while requests failed may be stored already', async t => {
   const asked: string[] = []
@@ -42,3 +43,23 @@ t.test('messages that waited while requests failed may be stored already', async
     'next repeated '
   ])
 })
+
+t.test(
+  'changes and their answers are cut by size, and one that is too large fails alone',
+  async t => {
+    const cluster = await startCluster(t, 1)
+    const { brokerName } = (await cluster.settled()).config.settings
+    const storage = new GatewayStorage(backendOf(t, cluster), brokerName, 'g', () => {})
+    t.teardown(() => storage.close())
+    const put = (key: unknown, value: string) =>
+      storage.change({ space: 'gateway:sessions', key: String(key), value, version: '' })
+    const keys = [...Array(18).keys()]
+    const value = `1 ${'x'.repeat(1_000_000)}`
+    // For a frame, and for an entry of this broker's log.
+    const refused = [16, 9].map(size => t.rejects(put('large', value.repeat(size)), RangeError))
+    t.strictSame(new Set(await Promise.all(keys.map(key => put(key, value)))), new Set([null]))
+    await Promise.all(refused)
+    const conflicts = await Promise.all(keys.map(key => put(key, '1 other')))
+    t.ok(conflicts.every(conflict => conflict?.value === value))
+  }
+)

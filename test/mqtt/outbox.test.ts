@@ -60,3 +60,13 @@ t.test('messages of QoS 0 keep their order behind retained ones', async t => {
   arrives('newest', 0)
   t.strictSame(sent, ['task', 'retained', 'next task', 'old', 'new', 'newest'])
 })
+
+t.test('a client that is away keeps its share of positions, and then searches', async t => {
+  let isRoomy = false
+  const host = { awayPositionsMax: 0, roomy: () => (isRoomy = true) } as unknown as OutboxHost
+  const outbox = new Outbox<object>(host)
+  const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
+  t.equal(outbox.offer(source, 0, message('news', 1), grant), false)
+  outbox.attach(connected().link)
+  t.equal(isRoomy, true)
+})

@@ -30,7 +30,8 @@ function gateway(id: string, brokers: Brokers) {
     storages: { home: brokers } as unknown as SessionLogHost['storages'],
     feeds: {} as Feeds<Session>,
     gateways: { id, round: 1 } as Gateways,
-    lost: session => lost.push(session)
+    lost: session => lost.push(session),
+    tooLarge: () => {}
   })
   const session = new Session('device', {
     save: each => log.save(each),

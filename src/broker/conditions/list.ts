@@ -1,6 +1,7 @@
 import { expiryOf } from '../../platform/index.ts'
 import type { MemberStatus } from '../../raft/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
+import { retainedFiller, sessionsFiller } from '../gateways/index.ts'
 
 /**
  * Something that an operator has to know. One entry in the list below makes it a line in the log, a
@@ -45,6 +46,18 @@ export const conditions: readonly Condition[] = [
           percent >= broker.config.settings.diskForcePercent &&
           percent <= broker.config.settings.diskFullPercent
       )
+  },
+  {
+    name: 'sessionsFull',
+    severity: 'critical',
+    says: 'The room for MQTT sessions is full',
+    find: ({ store }) => sessionsFiller(store.tables)
+  },
+  {
+    name: 'retainedFull',
+    severity: 'warning',
+    says: 'A topic has no room for more retained messages',
+    find: ({ store }) => retainedFiller(store.tables)
   },
   {
     name: 'damagedFiles',

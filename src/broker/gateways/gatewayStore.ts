@@ -19,7 +19,13 @@ import {
   TopicPerm,
   Version
 } from '../../protocol/index.ts'
-import type { Command, MessageInput, StoreTables, TopicSettings } from '../../store/index.ts'
+import {
+  type Command,
+  type MessageInput,
+  StoreError,
+  type StoreTables,
+  type TopicSettings
+} from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { leadershipOf, storeOnce } from '../due/index.ts'
@@ -27,6 +33,7 @@ import { InTurn } from '../inTurn.ts'
 import { forbidden, ILLEGAL, IN_PLACE, type NewTopic, type Refusal } from '../intake/index.ts'
 import type { PopService } from '../pop/index.ts'
 import type { SendPath } from '../send/index.ts'
+import { isFullOfSessions, type Rooms } from './rooms.ts'
 import { wholeLog } from './wholeLog.ts'
 
 /**
@@ -34,11 +41,8 @@ import { wholeLog } from './wholeLog.ts'
  * messages.
  */
 const SEQUENCES = `${GATEWAY_SPACE}sequences`
-/**
- * Limit of all values in the log, characters, above which messages bring no more. Every member has
- * them in memory.
- */
-const VALUES_LENGTH_MAX = 256 * 1024 * 1024
+/** Present values in one answer, above which further changes are left, characters. */
+const CONFLICTS_LENGTH = 1024 * 1024
 /** Time for which a client may look for another gateway until its message is stored again, ms. */
 const REPEATED_WITHIN_MS = 600_000
 /** Topics that a gateway's message creates. */
@@ -47,7 +51,12 @@ const HEAD = { flag: 0, sysFlag: 0, reconsumeTimes: 0 }
 
 const FULL: Refusal = {
   code: ResponseCode.SYSTEM_BUSY,
-  remark: 'there is no room for more retained messages: remove some'
+  remark: 'the topic has no room for more retained messages: remove some'
+}
+
+const TOO_LARGE: Refusal = {
+  code: ResponseCode.MESSAGE_ILLEGAL,
+  remark: 'the value is larger than an entry of the log'
 }
 
 const KEYS = Buffer.from(MessageProperty.KEYS)
@@ -73,7 +82,7 @@ function told(at: number, { code, remark }: Refusal): GatewayStored['refused'][n
  * Creates the handler of GATEWAY_STORE. Messages and their changes become one entry, so that a
  * failover separates them no more than it doubles them.
  */
-export function gatewayStore(path: SendPath, pops: PopService): Handler {
+export function gatewayStore(path: SendPath, pops: PopService, rooms: Rooms): Handler {
   /** Requests with messages, by gateway: a repeated one waits for the first. */
   const sending = new Turns()
   /** Two gateways may have the same message, so that the second one must see what the first one stored. */
@@ -96,7 +105,7 @@ export function gatewayStore(path: SendPath, pops: PopService): Handler {
         return answer
       }
       const run = async (): Promise<void> => {
-        answer = await new GatewayRequest(path, pops, broker, address).run(head, messages)
+        answer = await new GatewayRequest(path, pops, rooms, broker, address).run(head, messages)
       }
       await sending.run(head.gateway, () =>
         head.repeated.length === 0 ? run() : repeating.run(run)
@@ -120,27 +129,36 @@ async function change(
   changes: readonly GatewayChange[]
 ): Promise<RemotingCommand> {
   const answer = GatewayStored.of()
-  const commands: Command[] = []
+  const executing: Promise<unknown>[] = []
+  let conflictsLength = 0
   /** Values after the earlier changes of this request. */
   const changed = new Map<string, string | undefined>()
   for (const [at, wanted] of changes.entries()) {
+    if (conflictsLength > CONFLICTS_LENGTH) {
+      answer.left = changes.length - at
+      break
+    }
     const { space, key, version } = wanted
     const place = `${space}\0${key}`
     const value = changed.has(place) ? changed.get(place) : store.tables.values(space).get(key)
     // Stored already: the answer to the first request was lost.
     if (value === wanted.value) continue
     if (version === undefined || version === versionOf(value)) {
-      commands.push(commandOf(wanted))
+      const failed = (error: unknown): void => {
+        // Repeating the request would not help, and hold up all changes after it.
+        if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
+        answer.refused.push(told(at, TOO_LARGE))
+      }
+      executing.push(store.execute(commandOf(wanted)).catch(failed))
       changed.set(place, wanted.value)
-    } else answer.conflicts.push({ at, value })
+    } else {
+      answer.conflicts.push({ at, value })
+      conflictsLength += value?.length ?? 0
+    }
   }
-  await Promise.all(commands.map(command => store.execute(command)))
-  answer.full = isFull(store.tables)
+  await Promise.all(executing)
+  answer.full = isFullOfSessions(store.tables)
   return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(answer))
-}
-
-function isFull({ valuesLength }: StoreTables): boolean {
-  return valuesLength > VALUES_LENGTH_MAX
 }
 
 /** Returns the last stored request of a gateway; its number is 0 if there is none. */
@@ -166,10 +184,18 @@ function commandOf({ space: room, key, value }: GatewayChange): Command {
 class GatewayRequest {
   readonly #path: SendPath
   readonly #pops: PopService
+  readonly #rooms: Rooms
   readonly #broker: BrokerContext
   readonly #address: string
 
-  constructor(path: SendPath, pops: PopService, broker: BrokerContext, address: string) {
+  constructor(
+    path: SendPath,
+    pops: PopService,
+    rooms: Rooms,
+    broker: BrokerContext,
+    address: string
+  ) {
+    this.#rooms = rooms
     this.#path = path
     this.#pops = pops
     this.#broker = broker
@@ -191,15 +217,13 @@ class GatewayRequest {
     const answer = GatewayStored.of()
     const inputs: MessageInput[] = []
     const refused = new Set<number | undefined>()
-    answer.full = isFull(broker.store.tables)
-    const growing = new Set(
-      changes.map(({ message, value }) =>
-        answer.full && value !== undefined ? message : undefined
-      )
+    answer.full = isFullOfSessions(broker.store.tables)
+    const unfit = new Set(
+      changes.filter(each => !this.#rooms.admits(each)).map(each => each.message)
     )
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue
-      const input = growing.has(at) ? FULL : this.#inputOf(message, topics.get(message.topic)!)
+      const input = unfit.has(at) ? FULL : this.#inputOf(message, topics.get(message.topic)!)
       if ('remark' in input) {
         answer.refused.push(told(at, input))
         refused.add(at)

@@ -1,10 +1,18 @@
+import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import type { PopService } from '../pop/index.ts'
 import type { SendPath } from '../send/index.ts'
 import { gatewayRead } from './gatewayRead.ts'
 import { gatewayStore } from './gatewayStore.ts'
+import { Rooms } from './rooms.ts'
+
+export { retainedFiller, sessionsFiller } from './rooms.ts'
 
 /** Handlers for gateways of other protocols, which keep their state in the log. */
-export function gatewayHandlers(path: SendPath, pops: PopService): readonly Handler[] {
-  return [gatewayStore(path, pops), gatewayRead]
+export function gatewayHandlers(
+  broker: BrokerContext,
+  path: SendPath,
+  pops: PopService
+): readonly Handler[] {
+  return [gatewayStore(path, pops, new Rooms(broker)), gatewayRead]
 }

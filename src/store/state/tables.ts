@@ -22,7 +22,7 @@ import { LockTable } from './locks.ts'
 import { PopTable, type PopView } from './pop.ts'
 import { type PopOrder, type PopOrderAck, PopOrderTable, type PopOrderTake } from './popOrders.ts'
 import type { PopQueueRef, PopTake } from './popTypes.ts'
-import type { SharesView } from './shares.ts'
+import { Shares, type SharesView } from './shares.ts'
 import { TimerTable } from './timers.ts'
 import { type TransactionCheck, type TransactionInDoubt, TransactionTable } from './transactions.ts'
 
@@ -58,8 +58,11 @@ export interface StoreTables {
   hasLocks(group: string, atMs: number): boolean
   /** Returns the values that `putValue` set in this namespace. */
   values(room: string): ReadonlyMap<string, string>
-  /** Characters of all these keys and values together. */
-  readonly valuesLength: number
+  /**
+   * Returns the characters of keys and values in the rooms whose names have `family` up to their
+   * last colon, by the rest of the name.
+   */
+  valueShares(family: string): SharesView
   /** Half messages neither committed nor rolled back, by log position, oldest first. */
   readonly transactions: ReadonlyMap<number, TransactionInDoubt>
   /** The same by producer group. */
@@ -110,7 +113,7 @@ export class Tables implements StoreTables {
   readonly delays = new Map<number, number>()
   readonly locks = new LockTable()
   readonly #rooms = new Map<string, Map<string, string>>()
-  valuesLength = 0
+  readonly #families = new Map<string, Shares>()
   readonly timers = new TimerTable()
   readonly inDoubt = new TransactionTable()
   readonly pops = new PopTable()
@@ -186,15 +189,23 @@ export class Tables implements StoreTables {
     const values = this.#rooms.get(room) ?? new Map<string, string>()
     const before = values.get(key)
     if (value === (before ?? null)) return false
-    if (before !== undefined) this.valuesLength -= key.length + before.length
+    const end = room.lastIndexOf(':') + 1
+    const shares = this.valueShares(room.slice(0, end))
+    if (before !== undefined) shares.remove(room.slice(end), key.length + before.length)
     if (value === null) values.delete(key)
     else {
       values.set(key, value)
-      this.valuesLength += key.length + value.length
+      shares.add(room.slice(end), key.length + value.length)
     }
     if (values.size === 0) this.#rooms.delete(room)
     else this.#rooms.set(room, values)
+    if (shares.total === 0) this.#families.delete(room.slice(0, end))
+    else this.#families.set(room.slice(0, end), shares)
     return true
+  }
+
+  valueShares(family: string): Shares {
+    return this.#families.get(family) ?? new Shares()
   }
 
   get transactions(): ReadonlyMap<number, TransactionInDoubt> {

@@ -1,0 +1,46 @@
+import t from 'tap'
+import type { BrokerContext } from '../../src/broker/dispatch/context.ts'
+import {
+  isFullOfSessions,
+  Rooms,
+  retainedFiller,
+  sessionsFiller
+} from '../../src/broker/gateways/rooms.ts'
+import { FairLimits } from '../../src/broker/limits/index.ts'
+import { silentLogger } from '../../src/platform/index.ts'
+import { retainedSpace } from '../../src/protocol/index.ts'
+import { platform, startBroker } from './helpers.ts'
+
+const picture = 'x'.repeat(4 * 1024 * 1024)
+
+t.test(
+  'retained messages of a topic, of other topics, and sessions have rooms of their own',
+  async t => {
+    const { tables } = (await startBroker(t, {})).store
+    // Without the log, all values share one string.
+    const set = (room: string, key: string, value: string | null): boolean =>
+      (tables as unknown as { setValue: typeof set }).setValue(room, key, value)
+    const limits = new FairLimits(platform.clock, silentLogger)
+    const rooms = new Rooms({ limits, store: { tables } } as unknown as BrokerContext)
+    const space = retainedSpace('cameras')
+    let count = 0
+    while (rooms.admits({ space, key: `cameras/${count}`, value: picture }))
+      set(space, `cameras/${count++}`, picture)
+    t.equal(count, 64)
+    t.equal(
+      retainedFiller(tables),
+      'topic cameras: 64 take 256 MB, the largest is cameras/0 with 4096 KB'
+    )
+    t.equal(rooms.admits({ space, key: 'cameras/0', value: picture }), true, 'a newer picture')
+    t.equal(rooms.admits({ space: retainedSpace('boiler'), key: 'boiler', value: picture }), true)
+    t.equal(isFullOfSessions(tables), false)
+
+    for (let i = 0; i < count; i++) {
+      set(space, `cameras/${i}`, null)
+      set('gateway:sessions', `panel-${i}`, picture)
+    }
+    t.equal(retainedFiller(tables), null)
+    t.match(sessionsFiller(tables), /^sessions: 64 take 256 MB, the largest is panel-0 /)
+    t.equal(rooms.admits({ space, key: 'cameras/0', value: picture }), true)
+  }
+)
