@@ -12,6 +12,12 @@ export {
   senderOf
 } from './gate.ts'
 export {
+  INITIAL_USER_KEYS,
+  type InitialUser,
+  initialUsers,
+  innerCredentials
+} from './initialUsers.ts'
+export {
   checkedAcl,
   isSameUser,
   type Need,

@@ -39,7 +39,7 @@ await main(async () => {
     configFile: options.configFile
   })
   if (options.printConfigItem === true) {
-    for (const [key, value] of config.entries()) console.log(`${key}=${value}`)
+    for (const [key, value] of config.shownEntries()) console.log(`${key}=${value}`)
     return
   }
   const { clock } = platform

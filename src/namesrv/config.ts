@@ -1,3 +1,4 @@
+import { INITIAL_USER_KEYS, type InitialUser, initialUsers } from '../access/index.ts'
 import {
   booleanKey,
   ConfigError,
@@ -37,6 +38,16 @@ const namesrvKeys = {
     'start',
     'Keys that may not be changed over the network.'
   ),
+  initAuthenticationUser: stringKey(
+    '',
+    'start',
+    'With this account, changes need one: {"username":"…","password":"…"}.'
+  ),
+  innerClientAuthenticationCredentials: stringKey(
+    '',
+    'start',
+    'Another one, with which brokers register: {"accessKey":"…","secretKey":"…"}.'
+  ),
   productEnvName: stringKey('center', 'none', 'Nothing reads it.'),
   clusterTest: booleanKey(false, 'missing', 'Routes of other environments are not looked up.'),
   orderMessageEnable: booleanKey(false, 'now', 'Routes have the queues of ordered topics.'),
@@ -70,7 +81,15 @@ const namesrvKeys = {
 const specs = new Map<string, KeySpec>(Object.entries(namesrvKeys))
 
 /** May not be changed over the network, whatever `configBlackList` says. */
-const FIXED_KEYS = ['configBlackList', 'configStorePath', 'kvConfigPath', 'rocketmqHome']
+const FIXED_KEYS: readonly string[] = [
+  ...INITIAL_USER_KEYS,
+  'listenPort',
+  'bindAddress',
+  'configBlackList',
+  'configStorePath',
+  'kvConfigPath',
+  'rocketmqHome'
+]
 
 export interface NamesrvHome {
   /** The user's home directory, below which the default paths are. */
@@ -89,6 +108,8 @@ export class NamesrvConfig {
   readonly warnings: readonly string[]
   /** Keys of the file that have no effect here, and need none. */
   readonly keysWithoutEffect: readonly string[]
+  /** Accounts that may change routes and settings; if there is none, everybody may. */
+  readonly users: readonly InitialUser[]
 
   private constructor(home: NamesrvHome, parsed: ParsedConfig<ReadonlyMap<string, unknown>>) {
     this.values = {
@@ -98,6 +119,9 @@ export class NamesrvConfig {
       configStorePath: home.configFile ?? `${home.userHome}/namesrv/namesrv.properties`,
       ...Object.fromEntries(parsed.values)
     } as ValuesOf<typeof namesrvKeys>
+    const problems: string[] = []
+    this.users = initialUsers(this.values, problems)
+    if (problems.length > 0) throw new ConfigError(problems)
     const isMissing = (key: string): boolean => specs.get(key)?.effect === 'missing'
     this.warnings = [
       ...parsed.unknown.map(key => `Unknown key in the configuration: ${key}`),
@@ -171,6 +195,13 @@ export class NamesrvConfig {
     if (problems.length > 0) throw new ConfigError(problems)
     Object.assign(this.values, changes)
     return { unknownKeys, keysWithoutEffect, keysAtStart }
+  }
+
+  /** As `entries`, with `***` for secrets. */
+  shownEntries(): Map<string, string> {
+    const entries = this.entries()
+    for (const key of INITIAL_USER_KEYS) if (entries.get(key) !== '') entries.set(key, '***')
+    return entries
   }
 
   /** Returns all keys and values as text, in the format of the file. */

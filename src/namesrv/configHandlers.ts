@@ -48,7 +48,8 @@ export function configHandlers(context: NameServerContext): [number, RequestHand
     [RequestCode.UPDATE_NAMESRV_CONFIG, update],
     [
       RequestCode.GET_NAMESRV_CONFIG,
-      () => response(ResponseCode.SUCCESS, null, null, Buffer.from(configText(config.entries())))
+      () =>
+        response(ResponseCode.SUCCESS, null, null, Buffer.from(configText(config.shownEntries())))
     ]
   ]
 }

@@ -5,6 +5,7 @@ import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
 import { configHandlers } from './configHandlers.ts'
 import type { NameServerContext } from './context.ts'
+import { nameServerGate } from './gate.ts'
 import { kvHandlers } from './kvHandlers.ts'
 import { KvTable } from './kvTable.ts'
 import { registrationHandlers } from './registrationHandlers.ts'
@@ -69,9 +70,12 @@ export class NameServer {
     })
     const context = this.#context(this.#kv)
     const handlers = [registrationHandlers, routeHandlers, kvHandlers, configHandlers]
-    for (const make of handlers) {
-      for (const [code, handler] of make(context)) server.handle(code, handler)
-    }
+    const gate = nameServerGate(config.users, this.#log)
+    for (const [code, handler] of handlers.flatMap(make => make(context)))
+      server.handle(
+        code,
+        (request, connection) => gate.refusal(request, connection) ?? handler(request, connection)
+      )
     server.onClose((connection, reason) => {
       const lost = this.#table.connectionLost(connection)
       if (this.#server === null) return

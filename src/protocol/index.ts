@@ -206,7 +206,9 @@ export {
   isSameSecret,
   isSignedWith,
   isTextSignedWith,
-  signRequest
+  signed,
+  signRequest,
+  withoutCredentials
 } from './signature.ts'
 export {
   bodyCrcOf,

@@ -33,6 +33,19 @@ export function signRequest(request: RemotingCommand, credentials: Credentials):
   request.extFields = fields
 }
 
+/** Signs the request if there are credentials, and returns it. */
+export function signed(request: RemotingCommand, credentials: Credentials | null): RemotingCommand {
+  if (credentials !== null) signRequest(request, credentials)
+  return request
+}
+
+/** Returns a copy of the fields without those that identify the caller. */
+export function withoutCredentials(fields: Readonly<Fields>): Fields {
+  const copy = { ...fields }
+  for (const name of Object.values(AccessField)) delete copy[name]
+  return copy
+}
+
 /**
  * Whether the request was signed with this secret key. Takes the same time for every wrong
  * signature.

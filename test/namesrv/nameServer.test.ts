@@ -574,12 +574,24 @@ t.test(
     }
     t.equal(await update('enableTopicList=false\nstrange=1\n'), '0 strange: unknown setting')
     t.equal(await update('strange=2'), '0 strange: unknown setting')
-    t.equal(await update('listenPort=0'), '0 listenPort: takes effect after a restart')
+    t.match(
+      await update('serverChannelMaxIdleTimeSeconds=60'),
+      /^0 .*: takes effect after a restart$/
+    )
     t.match(await update('useTLS=true'), '0 useTLS: no effect')
     t.equal(logger.lines.filter(line => line.fields['key'] === 'strange').length, 1)
     const disabled = await ask(peer, RequestCode.GET_UNIT_TOPIC_LIST)
     t.same([disabled.code, disabled.remark], [1, 'disable'])
-    for (const key of ['kvConfigPath', 'configStorePath', 'configBlackList', 'rocketmqHome']) {
+    for (const key of [
+      'kvConfigPath',
+      'configStorePath',
+      'configBlackList',
+      'rocketmqHome',
+      'listenPort',
+      'bindAddress',
+      'initAuthenticationUser',
+      'innerClientAuthenticationCredentials'
+    ]) {
       t.equal(await update(`${key}=/x`), '16 Can not update config in black list.')
     }
     t.equal(

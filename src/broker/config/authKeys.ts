@@ -41,7 +41,7 @@ export const authKeys = {
   innerClientAuthenticationCredentials: stringKey(
     '',
     'start',
-    'Another one: {"accessKey":"…","secretKey":"…"}. What brokers of a group say to each other needs none.'
+    'Another one: {"accessKey":"…","secretKey":"…"}. The broker signs with it at name servers and other groups.'
   ),
   ...keysNotHonoured(
     'Accounts of aclEnable are not made users; make them with mqadmin createUser.',

@@ -10,6 +10,7 @@ import {
   RequestCode,
   registrationText,
   request,
+  signed,
   TopicConfig,
   TopicConfigSerializeWrapper,
   TopicPerm,
@@ -115,7 +116,10 @@ export class RegistrationRequests {
   }
 
   unregister(): RemotingCommand {
-    return request(RequestCode.UNREGISTER_BROKER, this.#identity(this.#brokerId()))
+    return signed(
+      request(RequestCode.UNREGISTER_BROKER, this.#identity(this.#brokerId())),
+      this.#config.settings.innerCredentials
+    )
   }
 
   #identity(brokerId: number): Record<string, string> {
@@ -134,7 +138,10 @@ export class RegistrationRequests {
       compressed: String(compressed),
       bodyCrc32: String(crc32(body) & 0x7fffffff)
     }
-    return request(RequestCode.REGISTER_BROKER, header, body)
+    return signed(
+      request(RequestCode.REGISTER_BROKER, header, body),
+      this.#config.settings.innerCredentials
+    )
   }
 
   #registerTopic(topic: TopicSettings): RemotingCommand {
@@ -143,7 +150,10 @@ export class RegistrationRequests {
     const perm = this.#permOf(topic)
     const queues = { brokerName, perm, readQueueNums, writeQueueNums, topicSysFlag }
     const body = TopicRouteData.encode(TopicRouteData.of({ queueDatas: [queues] }))
-    return request(RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: topicName }, body)
+    return signed(
+      request(RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: topicName }, body),
+      this.#config.settings.innerCredentials
+    )
   }
 
   /** Returns the table of all topics; the last one if nothing changed, as it can have megabytes. */

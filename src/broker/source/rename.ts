@@ -1,5 +1,5 @@
 import { reasonOf } from '../../platform/index.ts'
-import { RequestCode, request } from '../../protocol/index.ts'
+import { RequestCode, request, signed } from '../../protocol/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
@@ -23,6 +23,7 @@ export async function rename(
     brokerAddr: `${of('brokerIP1')}:${of('listenPort')}`,
     brokerId: of('brokerId')
   })
+  signed(old, config.settings.innerCredentials)
   for (const nameServer of config.settings.nameServers)
     await client.invoke(nameServer, old, UNREGISTER_MS).catch((error: unknown) =>
       // One that is gone has no routes.

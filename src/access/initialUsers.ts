@@ -1,5 +1,12 @@
-import type { Credentials } from '../../protocol/index.ts'
-import type { ConfigValues } from './table.ts'
+import type { Credentials } from '../protocol/index.ts'
+
+/** Keys of brokers and name servers that name super users. Their values are secrets. */
+export const INITIAL_USER_KEYS = [
+  'initAuthenticationUser',
+  'innerClientAuthenticationCredentials'
+] as const
+
+type ConfigValues = Readonly<Record<(typeof INITIAL_USER_KEYS)[number], string>>
 
 /** A super user named in the configuration. */
 export interface InitialUser {
@@ -12,11 +19,7 @@ export interface InitialUser {
  * without the password.
  */
 export function initialUsers(values: ConfigValues, problems: string[]): InitialUser[] {
-  const read = (
-    key: 'initAuthenticationUser' | 'innerClientAuthenticationCredentials',
-    name: string,
-    secret: string
-  ): InitialUser[] => {
+  const read = (key: keyof ConfigValues, name: string, secret: string): InitialUser[] => {
     if (values[key].trim() === '') return []
     try {
       const { [name]: username, [secret]: password } = JSON.parse(values[key])
