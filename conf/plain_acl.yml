@@ -1,11 +1,10 @@
-# Accounts and permissions for brokers with aclEnable=true. Changes take effect within 5 seconds. All .yml
+# Accounts and permissions for brokers with aclEnable=true. Changes take effect within a second. All .yml
 # files below conf/acl are read as well. These are RocketMQ's sample accounts: change their secret keys before
 # others can reach the brokers.
 
 # Clients with these addresses need no account: 10.0.0.1, 10.0.0.*, 10.0.0.1-20, 10.0.0.{1,2,3}, and the same of IPv6.
-globalWhiteRemoteAddresses:
-  - 10.10.103.*
-  - 192.168.0.*
+# They may do everything.
+globalWhiteRemoteAddresses: []
 
 accounts:
   # Both keys have more than 6 characters.
@@ -29,5 +28,5 @@ accounts:
   # An admin may change topics, groups, settings and accounts; without lists of its own it may do everything.
   - accessKey: rocketmq2
     secretKey: 12345678
-    whiteRemoteAddress: 192.168.1.*
+    whiteRemoteAddress:
     admin: true

@@ -9,8 +9,8 @@ import { isListed } from './addresses.ts'
 import { type AclChange, changedText, checkAccount } from './changes.ts'
 import { AclError } from './error.ts'
 
-/** Period of checks for changed files, ms; as in RocketMQ. */
-const LOOK_PERIOD_MS = 5_000
+/** Period of checks for changed files, ms: an edit reaches open connections within a second. */
+const LOOK_PERIOD_MS = 500
 /** Room of the log's values for files that admins changed, by path below the home folder. */
 const ROOM = 'acl'
 const NO_VERSION: DataVersion = { counter: 0, stateVersion: 0, timestamp: 0 }

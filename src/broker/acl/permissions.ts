@@ -39,30 +39,36 @@ function allowedBy(word: string): readonly string[] {
  * what it does not allow.
  */
 export function policiesOf({ isAdmin, topics, groups, allTopics, allGroups }: Granted): Policies {
+  // The last word for a name counts. 4.x has no wildcards, and no topic or group has a `*`.
+  const words = new Map(
+    [
+      ...groups.map(([name, word]) => [`Group:${name}`, word] as const),
+      ...topics.map(([name, word]) => [resourceOf(name), word] as const)
+    ].filter(([resource]) => !resource.includes('*'))
+  )
   const entries = [
-    ...named('Group', groups),
-    ...topics.flatMap(([name, word]) =>
-      name.startsWith(RETRY_PREFIX)
-        ? named('Group', [[name.slice(RETRY_PREFIX.length), word]])
-        : named('Topic', [[name, word]])
-    ),
+    ...[...words].flatMap(([resource, word]) => named(resource, word)),
     entry('Topic:*', allowedBy(allTopics)),
     entry('Group:*', allowedBy(allGroups)),
-    entry('*', isAdmin ? ADMIN : [])
-  ].filter(({ resource, actions }) => actions.length > 0 && resource !== TRACE)
-  // Every client may send message traces.
-  const all = [...entries, entry(TRACE, PUB)]
-  return compilePolicies({ policies: [{ policyType: 'Custom', entries: all }] })
+    entry('*', isAdmin ? ADMIN : []),
+    // Every client may send message traces.
+    entry(TRACE, PUB)
+  ].filter(({ actions }) => actions.length > 0)
+  return compilePolicies({ policies: [{ policyType: 'Custom', entries }] })
 }
 
 const TRACE = `Topic:${SystemTopic.TRACE}`
 
-function named(type: string, perms: Granted['topics']): PolicyEntryInfo[] {
-  return perms.flatMap(([name, word]) => {
-    const allowed = allowedBy(word)
-    const denied = BOTH.filter(action => !allowed.includes(action))
-    return [entry(`${type}:${name}`, allowed), entry(`${type}:${name}`, denied, 'Deny')]
-  })
+function resourceOf(topic: string): string {
+  return topic.startsWith(RETRY_PREFIX)
+    ? `Group:${topic.slice(RETRY_PREFIX.length)}`
+    : `Topic:${topic}`
+}
+
+function named(resource: string, word: string): PolicyEntryInfo[] {
+  const allowed = allowedBy(word)
+  const denied = (resource === TRACE ? SUB : BOTH).filter(action => !allowed.includes(action))
+  return [entry(resource, allowed), entry(resource, denied, 'Deny')]
 }
 
 function entry(resource: string, actions: readonly string[], decision = 'Allow'): PolicyEntryInfo {
