@@ -1,6 +1,7 @@
 import {
   BatchAckMessageRequestBody,
   CHECK_ACCESS,
+  CLIENT_OWNER,
   CreateTopicListRequestBody,
   GATEWAY_READ,
   GATEWAY_STORE,
@@ -74,7 +75,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.END_TRANSACTION, { actions: PUB, topic: 'topic?', text: 'topic of the message' }],
   [
     RequestCode.RESUME_CHECK_HALF_MESSAGE,
-    { actions: UPDATE, topic: 'topic?', text: 'topic of the message' }
+    { actions: UPDATE, topic: 'topic?', text: 'topic of the message, and `Pub` on it' }
   ],
   [RequestCode.PULL_MESSAGE, consuming],
   [RequestCode.LITE_PULL_MESSAGE, consuming],
@@ -199,6 +200,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.GET_ALL_PRODUCER_INFO, clusterGet],
   // Between members, which prove themselves otherwise.
   [RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, operators],
+  [CLIENT_OWNER, operators],
 
   // Topics and groups.
   [RequestCode.UPDATE_AND_CREATE_TOPIC, { actions: CREATE, topic: 'topic' }],
@@ -264,7 +266,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.GET_PARENT_TOPIC_INFO, { actions: GET, topic: 'topic' }],
   [RequestCode.GET_LITE_TOPIC_INFO, { actions: GET, topic: 'parentTopic' }],
   [RequestCode.GET_LITE_CLIENT_INFO, { actions: GET, topic: 'parentTopic', group: 'group' }],
-  [RequestCode.GET_LITE_GROUP_INFO, { actions: GET, group: 'group' }],
+  [RequestCode.GET_LITE_GROUP_INFO, { actions: GET, group: 'group', text: 'topic of the group' }],
   [RequestCode.TRIGGER_LITE_DISPATCH, { actions: UPDATE, group: 'group' }],
 
   // The broker.

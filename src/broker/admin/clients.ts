@@ -1,3 +1,4 @@
+import { handleNeeds } from '../../access/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
   ConsumerConnection,
@@ -17,10 +18,13 @@ import {
   response,
   SubscriptionData,
   Version,
-  versionName
+  versionName,
+  withoutCredentials
 } from '../../protocol/index.ts'
 import { RemotingError } from '../../remoting/index.ts'
+import { messageRefusal } from '../auth/index.ts'
 import type { ClientInfo, Subscription } from '../clients/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { success, systemError } from './refusals.ts'
@@ -122,7 +126,7 @@ const runningInfo: Handler = {
 const consumeDirectly: Handler = {
   code: RequestCode.CONSUME_MESSAGE_DIRECTLY,
   needsLeader: false,
-  async handle(request, _caller, broker) {
+  async handle(request, caller, broker) {
     const fields = request.extFields
     const group = requiredText(fields, 'consumerGroup')
     const clientId = requiredText(fields, 'clientId')
@@ -131,6 +135,9 @@ const consumeDirectly: Handler = {
     const body =
       parsed === null ? null : await broker.store.lookups.messageAt(parsed.physicalOffset)
     if (body === null) return systemError(`can not find message by the id, ${messageId}`)
+    const sender = clientOf(request, caller)
+    const refusal = await messageRefusal(body, sender, broker, topic => handleNeeds(group, topic))
+    if (refusal !== null) return refusal
     return await relayToConsumer(
       { group, clientId },
       {
@@ -225,7 +232,8 @@ async function relayToConsumer(
     )
   try {
     const answer = await client.connection.invoke(
-      request(question.code, question.fields, question.body),
+      // With the tool's signature the client could sign as the tool.
+      request(question.code, withoutCredentials(question.fields), question.body),
       RELAY_TIMEOUT_MS
     )
     return response(answer.code, answer.remark, answer.extFields, answer.body)

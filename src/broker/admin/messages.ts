@@ -1,3 +1,4 @@
+import { READ, topicNeed } from '../../access/index.ts'
 import {
   type ConsumeQueueData,
   FRAME_BYTES_MAX,
@@ -10,7 +11,9 @@ import {
   requiredText,
   response
 } from '../../protocol/index.ts'
+import { messageRefusal } from '../auth/index.ts'
 import { isTagType, type Subscription } from '../clients/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { subscriptionDataOf } from './clients.ts'
@@ -23,11 +26,13 @@ import { success, systemError } from './refusals.ts'
 const viewMessage: Handler = {
   code: RequestCode.VIEW_MESSAGE_BY_ID,
   needsLeader: false,
-  async handle(request, _caller, broker) {
+  async handle(request, caller, broker) {
     const offset = requiredLong(request.extFields, 'offset')
     const message = await broker.store.lookups.messageAt(offset)
     if (message === null) return systemError(`can not find message by the offset, ${offset}`)
-    return success(message)
+    const sender = clientOf(request, caller)
+    const refusal = await messageRefusal(message, sender, broker, topic => [topicNeed(topic, READ)])
+    return refusal ?? success(message)
   }
 }
 

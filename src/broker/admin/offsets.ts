@@ -1,3 +1,4 @@
+import { topicNeed, UPDATE } from '../../access/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
   request as clientRequest,
@@ -24,6 +25,7 @@ import {
 import type { ConsumerOffset, TopicSettings } from '../../store/index.ts'
 import { readsByPop } from '../assignment/index.ts'
 import type { ClientInfo } from '../clients/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { isStatic, type StaticTopic } from '../staticTopics/index.ts'
@@ -284,7 +286,11 @@ const cloneOffset: Handler = {
     const live = offline ? undefined : broker.consumers.find(from)?.subscriptions
     const all = (): string[] =>
       store.tables.topicsOf(from).filter(name => name !== retryTopic(from))
-    for (const name of topic === '' ? all() : [topic]) {
+    const names = topic === '' ? all() : [topic]
+    const needs = names.map(name => topicNeed(name, UPDATE))
+    const refusal = topic === '' ? broker.gate.lack(clientOf(request, caller), needs) : null
+    if (refusal !== null) return refusal
+    for (const name of names) {
       if (broker.topics.find(name) === undefined) continue
       if (live !== undefined && live.size > 0 && !live.has(name)) continue
       const queues = store.tables.offsets.get(`${name}@${from}`) ?? new Map<number, number>()

@@ -1,2 +1,3 @@
 export { AuthService } from './authService.ts'
 export { brokerGate } from './brokerGate.ts'
+export { messageRefusal } from './messageAccess.ts'

@@ -9,6 +9,8 @@ export const nameCharactersMax = 255
 /** A client process on one connection, according to its last heartbeat. */
 export interface ClientInfo {
   readonly clientId: string
+  /** Access key of its heartbeats. */
+  readonly user?: string
   readonly connection: Connection
   /** Language code and version ordinal of the frame. */
   language: number
@@ -55,6 +57,36 @@ export function checkRoom(
 
 export interface Registrant {
   clientId: string
+  user?: string
   language: number
   version: number
+}
+
+/** Registrations by client id. */
+export class ClientIndex {
+  readonly #clients = new Map<string, Set<ClientInfo>>()
+
+  add(info: ClientInfo): void {
+    const registrations = this.#clients.get(info.clientId)
+    if (registrations === undefined) this.#clients.set(info.clientId, new Set([info]))
+    else registrations.add(info)
+  }
+
+  remove(info: ClientInfo): void {
+    const registrations = this.#clients.get(info.clientId)
+    registrations?.delete(info)
+    if (registrations?.size === 0) this.#clients.delete(info.clientId)
+  }
+
+  /** Returns the client's open connection with the newest heartbeat. */
+  find(clientId: string): ClientInfo | undefined {
+    let newest: ClientInfo | undefined
+    for (const client of this.#clients.get(clientId) ?? [])
+      if (
+        !client.connection.closed &&
+        client.lastHeartbeatMs >= (newest?.lastHeartbeatMs ?? Number.NEGATIVE_INFINITY)
+      )
+        newest = client
+    return newest
+  }
 }

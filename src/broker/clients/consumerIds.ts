@@ -1,5 +1,6 @@
 import {
   GetConsumerListByGroupResponseBody,
+  type RemotingCommand,
   RequestCode,
   ResponseCode,
   request
@@ -30,21 +31,28 @@ export async function consumerIds(broker: BrokerContext, group: string): Promise
     consumerGroup: group,
     [OWN_CONSUMERS_ONLY]: 'true'
   })
+  const answers = await askOtherMembers(broker, question)
+  const more = answers.flatMap(
+    ({ body }) => GetConsumerListByGroupResponseBody.decode(body).consumerIdList
+  )
+  return [...new Set([...ids, ...more])]
+}
+
+/** Resolves to the successful answers of the connected members. Late ones are left out. */
+export async function askOtherMembers(
+  broker: BrokerContext,
+  question: RemotingCommand
+): Promise<RemotingCommand[]> {
   const { members, selfId } = broker.store.raft.status()
   const others = members.filter(
     ({ id, connected, brokerAddress }) => id !== selfId && connected && brokerAddress !== ''
   )
   const answers = await Promise.all(
-    others.map(async ({ brokerAddress }) => {
-      try {
-        const answer = await broker.members.invoke(brokerAddress, question, ANSWERS_TIMEOUT_MS)
-        if (answer.code !== ResponseCode.SUCCESS) return []
-        return GetConsumerListByGroupResponseBody.decode(answer.body).consumerIdList
-      } catch {
-        // The list is then as complete as RocketMQ's after a restart.
-        return []
-      }
-    })
+    others.map(({ brokerAddress }) =>
+      broker.members.invoke(brokerAddress, question, ANSWERS_TIMEOUT_MS).catch(() => null)
+    )
   )
-  return [...new Set([...ids, ...answers.flat()])]
+  return answers.filter(
+    (answer): answer is RemotingCommand => answer?.code === ResponseCode.SUCCESS
+  )
 }

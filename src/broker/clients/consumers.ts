@@ -3,7 +3,13 @@ import type { Connection } from '../../remoting/index.ts'
 import { Shares } from '../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
-import { type ClientInfo, checkRoom, clientsOf, type Registrant } from './clientInfo.ts'
+import {
+  ClientIndex,
+  type ClientInfo,
+  checkRoom,
+  clientsOf,
+  type Registrant
+} from './clientInfo.ts'
 import type { Subscription } from './subscription.ts'
 
 /**
@@ -57,6 +63,7 @@ export interface ConsumerLimits {
  */
 export class ConsumerTable {
   readonly #groups = new Map<string, ConsumerGroup>()
+  readonly #clients = new ClientIndex()
   /** Groups by the host of their first member. */
   readonly #shares = new Shares()
   readonly #groupLimit: FairLimit
@@ -83,6 +90,11 @@ export class ConsumerTable {
 
   groups(): ConsumerGroup[] {
     return [...this.#groups.values()]
+  }
+
+  /** Finds a member of any group. */
+  findClient(clientId: string): ClientInfo | undefined {
+    return this.#clients.find(clientId)
   }
 
   /** Finds a member by group and client id. */
@@ -177,12 +189,15 @@ export class ConsumerTable {
       known.lastHeartbeatWallMs = this.#clock.wallMs()
       return false
     }
-    group.members.set(connection.id, {
+    if (known !== undefined) this.#clients.remove(known)
+    const member: ClientInfo = {
       ...client,
       connection,
       lastHeartbeatMs: this.#clock.monotonicMs(),
       lastHeartbeatWallMs: this.#clock.wallMs()
-    })
+    }
+    group.members.set(connection.id, member)
+    this.#clients.add(member)
     clientsOf(connection).consumerGroups.add(group.name)
     return true
   }
@@ -236,7 +251,10 @@ export class ConsumerTable {
 
   #leave(groupName: string, connection: Connection, reason: 'unregister' | 'closed'): void {
     const group = this.#groups.get(groupName)
-    if (group?.members.delete(connection.id) !== true) return
+    const member = group?.members.get(connection.id)
+    if (group === undefined || member === undefined) return
+    group.members.delete(connection.id)
+    this.#clients.remove(member)
     clientsOf(connection).consumerGroups.delete(groupName)
     if (group.members.size > 0) this.#listener(group, reason)
     else {

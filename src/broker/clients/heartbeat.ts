@@ -7,10 +7,12 @@ import {
   response,
   type SubscriptionData
 } from '../../protocol/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
+import { idRefusal, ownerElsewhere } from './clientIds.ts'
 import { nameCharactersMax, type Registrant } from './clientInfo.ts'
 import {
   isTagType,
@@ -45,7 +47,18 @@ export const heartbeat: Handler = {
         ResponseCode.SYSTEM_ERROR,
         `the client id has ${data.clientID.length} characters, the limit is ${nameCharactersMax}`
       )
-    const client = { clientId: data.clientID, language: request.language, version: request.version }
+    const { clientID: clientId } = data
+    const sender = clientOf(request, caller)
+    const asking = ownerElsewhere(clientId, broker)
+    const owner = asking === null ? undefined : await asking
+    const refusal =
+      idRefusal(clientId, sender, broker) ?? idRefusal(clientId, sender, broker, owner)
+    if (refusal !== null) return refusal
+    // A user without any topic has no use for a registration, but could take ids and room with it.
+    const isIdle = data.consumerDataSet.length === 0 && !broker.gate.isClient(sender)
+    if (isIdle || caller.connection.closed) return response(ResponseCode.SUCCESS)
+    const { language, version } = request
+    const client = { clientId, user: sender.user, language, version }
     let refused = 0
     let reason = ''
     /** Returns false if a limit forbids what `register` does. */
@@ -71,7 +84,7 @@ export const heartbeat: Handler = {
     await Promise.all(taken.map(consumer => makeGroup(consumer, broker)))
     if (refused > 0) {
       broker.logger.warn('Heartbeat refused: a limit is reached', {
-        clientId: data.clientID,
+        clientId,
         address: caller.address,
         groups: refused,
         reason

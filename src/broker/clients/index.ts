@@ -1,10 +1,12 @@
 import type { Handler } from '../dispatch/handler.ts'
 import { checkClientConfig } from './checkClientConfig.ts'
+import { clientOwner } from './clientIds.ts'
 import { consumerList } from './consumerList.ts'
 import { heartbeat } from './heartbeat.ts'
 import { unregisterClient } from './unregisterClient.ts'
 
 export { ChangeNotices } from './changeNotices.ts'
+export { idRefusal } from './clientIds.ts'
 export type { ClientInfo } from './clientInfo.ts'
 export { type ConsumerGroup, ConsumerTable } from './consumers.ts'
 export { ClientHousekeeping } from './housekeeping.ts'
@@ -20,5 +22,6 @@ export const clientHandlers: readonly Handler[] = [
   heartbeat,
   unregisterClient,
   consumerList,
-  checkClientConfig
+  checkClientConfig,
+  clientOwner
 ]

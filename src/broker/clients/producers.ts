@@ -3,15 +3,20 @@ import type { Connection } from '../../remoting/index.ts'
 import { Shares } from '../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
-import { type ClientInfo, checkRoom, clientsOf, type Registrant } from './clientInfo.ts'
+import {
+  ClientIndex,
+  type ClientInfo,
+  checkRoom,
+  clientsOf,
+  type Registrant
+} from './clientInfo.ts'
 
 /**
  * Producers that are connected to this member, by group. Each member gets heartbeats of its own.
  */
 export class ProducerTable {
   readonly #groups = new Map<string, Map<number, ClientInfo>>()
-  /** The same registrations by client id. */
-  readonly #clients = new Map<string, Set<ClientInfo>>()
+  readonly #clients = new ClientIndex()
   readonly #clock: Clock
   /** Hosts of the groups' first members, and how many groups each has. */
   readonly #hosts = new Map<string, string>()
@@ -55,7 +60,7 @@ export class ProducerTable {
       known.lastHeartbeatWallMs = this.#clock.wallMs()
       return
     }
-    if (known !== undefined) this.#forget(known)
+    if (known !== undefined) this.#clients.remove(known)
     const info: ClientInfo = {
       ...client,
       connection,
@@ -63,16 +68,8 @@ export class ProducerTable {
       lastHeartbeatWallMs: this.#clock.wallMs()
     }
     members.set(connection.id, info)
-    const registrations = this.#clients.get(client.clientId)
-    if (registrations === undefined) this.#clients.set(client.clientId, new Set([info]))
-    else registrations.add(info)
+    this.#clients.add(info)
     producerGroups.add(group)
-  }
-
-  #forget(info: ClientInfo): void {
-    const registrations = this.#clients.get(info.clientId)
-    registrations?.delete(info)
-    if (registrations?.size === 0) this.#clients.delete(info.clientId)
   }
 
   unregister(group: string, connection: Connection): void {
@@ -80,7 +77,7 @@ export class ProducerTable {
     const info = members?.get(connection.id)
     if (members === undefined || info === undefined) return
     members.delete(connection.id)
-    this.#forget(info)
+    this.#clients.remove(info)
     clientsOf(connection).producerGroups.delete(group)
     if (members.size > 0) return
     this.#groups.delete(group)
@@ -106,14 +103,7 @@ export class ProducerTable {
    * Returns the client's connection with the newest heartbeat. Replies name a client but no group.
    */
   findClient(clientId: string): ClientInfo | undefined {
-    let newest: ClientInfo | undefined
-    for (const client of this.#clients.get(clientId) ?? [])
-      if (
-        !client.connection.closed &&
-        client.lastHeartbeatMs >= (newest?.lastHeartbeatMs ?? Number.NEGATIVE_INFINITY)
-      )
-        newest = client
-    return newest
+    return this.#clients.find(clientId)
   }
 
   /** Returns the clients that have been silent since before `beforeMs` (monotonic). */

@@ -1,13 +1,18 @@
 import { optionalText, RequestCode, ResponseCode, response } from '../../protocol/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import { idRefusal } from './clientIds.ts'
 
 /**
- * UNREGISTER_CLIENT (35): always answered with 0, after the client's offsets are committed (R-A2).
+ * UNREGISTER_CLIENT (35): answered after the client's offsets are committed (R-A2).
  */
 export const unregisterClient: Handler = {
   code: RequestCode.UNREGISTER_CLIENT,
   needsLeader: false,
   async handle(request, caller, broker) {
+    const clientId = optionalText(request.extFields, 'clientID') ?? ''
+    const refusal = idRefusal(clientId, clientOf(request, caller), broker)
+    if (refusal !== null) return refusal
     const producerGroup = optionalText(request.extFields, 'producerGroup')
     const consumerGroup = optionalText(request.extFields, 'consumerGroup')
     if (producerGroup !== null) broker.producers.unregister(producerGroup, caller.connection)

@@ -2,6 +2,7 @@ import { reasonOf } from '../../platform/index.ts'
 import {
   AccessField,
   CHALLENGE,
+  CLIENT_OWNER,
   INTRODUCTION,
   isOneway,
   type RemotingCommand,
@@ -30,6 +31,7 @@ import type { Caller, Handler } from './handler.ts'
  * group's key gives nobody more than these.
  */
 const OWN_CODES: ReadonlySet<number> = new Set([
+  CLIENT_OWNER,
   RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
   RequestCode.GET_CONSUMER_LIST_BY_GROUP,
   RequestCode.UPDATE_CONSUMER_OFFSET

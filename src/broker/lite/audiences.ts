@@ -32,6 +32,8 @@ export class Audience {
   readonly waiting = new Set<LitePopRequest>()
   /** Connection of its latest request, for notices. */
   connection: Connection | null = null
+  /** Client and user of that connection. */
+  owner: { clientId: string; user: string } | null = null
   /** Monotonic time of its latest request, ms. */
   seenMs = 0
   /** Wall clock time of its latest pop, ms since 1970; -1 before. */

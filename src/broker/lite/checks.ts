@@ -1,9 +1,12 @@
+import type { Sender } from '../../access/index.ts'
 import { type RemotingCommand, ResponseCode, response, TopicPerm } from '../../protocol/index.ts'
 import { POP_MESSAGES_MAX } from '../../store/index.ts'
+import { idRefusal } from '../clients/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { checkInvisible } from '../pop/checks.ts'
 import type { PopRequest } from '../pop/popRequest.ts'
 import { isLiteParent } from '../topics/index.ts'
+import type { Audience } from './audiences.ts'
 import { liteGroupOf } from './liteGroup.ts'
 
 /** A pop that arrives so long after its client stopped waiting has nobody to answer, ms. */
@@ -47,4 +50,15 @@ export function checkLitePop(pop: PopRequest, broker: BrokerContext): RemotingCo
   if (liteGroupOf(found)?.parent !== topic)
     return response(ResponseCode.INVALID_PARAMETER, `subscription bind topic not match, ${group}`)
   return checkInvisible(pop.invisibleMs, broker)
+}
+
+/** As `idRefusal`, also for a client that subscribes and pops without a heartbeat. */
+export function liteIdRefusal(
+  clientId: string,
+  audience: Audience | undefined,
+  sender: Sender,
+  broker: BrokerContext
+): RemotingCommand | null {
+  const owner = audience?.connection?.closed === false ? audience.owner : null
+  return idRefusal(clientId, sender, broker, owner?.clientId === clientId ? owner.user : undefined)
 }

@@ -1,3 +1,4 @@
+import { GET, topicNeed } from '../../access/index.ts'
 import {
   BrokerLiteInfo,
   LiteClientInfo,
@@ -16,8 +17,9 @@ import {
   response
 } from '../../protocol/index.ts'
 import type { LightQueue, TopicSettings } from '../../store/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
-import type { Answer, Handler } from '../dispatch/handler.ts'
+import type { Answer, Caller, Handler } from '../dispatch/handler.ts'
 import { isLiteParent } from '../topics/index.ts'
 import { type Audiences, queuesOf } from './audiences.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
@@ -34,11 +36,11 @@ const TOP = 20
 export function liteInfoHandlers(audiences: () => Audiences): Handler[] {
   const handler = (
     code: number,
-    answer: (request: RemotingCommand, broker: BrokerContext) => Answer
+    answer: (request: RemotingCommand, broker: BrokerContext, caller: Caller) => Answer
   ): Handler => ({
     code,
     needsLeader: true,
-    handle: (request, _caller, broker) => answer(request, broker)
+    handle: (request, caller, broker) => answer(request, broker, caller)
   })
   return [
     handler(RequestCode.GET_BROKER_LITE_INFO, (_, broker) => brokerInfo(broker, audiences())),
@@ -214,12 +216,17 @@ function clientInfo(
 }
 
 async function groupInfo(
-  { extFields }: RemotingCommand,
-  broker: BrokerContext
+  request: RemotingCommand,
+  broker: BrokerContext,
+  caller: Caller
 ): Promise<RemotingCommand> {
+  const { extFields } = request
   const group = requiredText(extFields, 'group')
   const lite = liteGroup(group, broker)
   if ('code' in lite) return lite
+  // Whoever makes a group can bind it to any topic.
+  const refusal = broker.gate.lack(clientOf(request, caller), [topicNeed(lite.parent, GET)])
+  if (refusal !== null) return refusal
   const liteTopic = optionalText(extFields, 'liteTopic') ?? ''
   const body = LiteGroupInfo.of({ group, parentTopic: lite.parent })
   if (liteTopic !== '') return await topicLag(body, liteTopic, broker)

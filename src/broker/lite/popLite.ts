@@ -8,14 +8,15 @@ import {
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import type { LightQueue } from '../../store/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
+import type { Handler } from '../dispatch/handler.ts'
 import type { PopPath } from '../pop/popPath.ts'
 import { pollMsOf } from '../pop/popRequest.ts'
 import type { Taken, TakenQueue } from '../pop/take.ts'
 import { LongPolls } from '../waiting/index.ts'
 import { type Audience, type Audiences, hasMore } from './audiences.ts'
-import { checkLitePop } from './checks.ts'
+import { checkLitePop, liteIdRefusal } from './checks.ts'
 import { LitePopRequest } from './litePopRequest.ts'
 
 /** Interval at which ends of polls are looked for, ms. */
@@ -68,7 +69,10 @@ export class PopLite {
           platform.clock.monotonicMs(),
           store.dates.wallMs()
         )
-        return this.#run(pop, caller)
+        const sender = clientOf(request, caller)
+        const known = this.#audiences().find(pop.group, pop.clientId)
+        const refusal = liteIdRefusal(pop.clientId, known, sender, broker)
+        return refusal ?? this.#run(pop, caller.forwarded ? null : sender.user)
       }
     }
   }
@@ -95,8 +99,8 @@ export class PopLite {
     )
   }
 
-  /** Resolves to null if the pop is held. `caller` is null for one that was held. */
-  async #run(pop: LitePopRequest, caller: Caller | null): Promise<RemotingCommand | null> {
+  /** Resolves to null if the pop is held. `user` is null for one that was held or forwarded. */
+  async #run(pop: LitePopRequest, user: string | null): Promise<RemotingCommand | null> {
     const refused = checkLitePop(pop, this.#broker)
     if (refused !== null) return refused
     if (this.#path.commits.isFull)
@@ -105,7 +109,10 @@ export class PopLite {
     const audience = this.#audienceOf(pop)
     audience.seenMs = clock.monotonicMs()
     audience.poppedMs = clock.wallMs()
-    if (caller?.forwarded === false) audience.connection = caller.connection
+    if (user !== null) {
+      audience.connection = pop.connection
+      audience.owner = { clientId: pop.clientId, user }
+    }
     const looked = new Map<string, LightQueue>()
     const names = this.#names(pop, audience, looked)
     this.#path.running.add(pop.group)

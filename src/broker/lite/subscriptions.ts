@@ -1,3 +1,4 @@
+import type { Sender } from '../../access/index.ts'
 import {
   isLiteTopicName,
   type LiteSubscription,
@@ -11,9 +12,11 @@ import {
   response
 } from '../../protocol/index.ts'
 import type { TakenOver } from '../../store/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import type { Audiences } from './audiences.ts'
+import { liteIdRefusal } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
 const POLICY_MIN = 1
@@ -54,16 +57,23 @@ export class LiteSubscriptions {
     if (subscriptionSet.length > CHANGES_MAX)
       return response(ResponseCode.INVALID_PARAMETER, `more than ${CHANGES_MAX} subscriptions`)
     for (const change of subscriptionSet) {
-      const refused = await this.#apply(change, caller)
+      const refused = await this.#apply(change, caller, clientOf(request, caller))
       if (refused !== null) return refused
     }
     return response(ResponseCode.SUCCESS)
   }
 
   /** Resolves to the answer that refuses the change, null if it is made. */
-  async #apply(change: LiteSubscription, caller: Caller): Promise<RemotingCommand | null> {
+  async #apply(
+    change: LiteSubscription,
+    caller: Caller,
+    sender: Sender
+  ): Promise<RemotingCommand | null> {
     const { clientId, group, topic, action } = change
     if (clientId === '' || group === '' || topic === '') return null
+    const known = this.#audiences().find(group, clientId)
+    const refusal = liteIdRefusal(clientId, known, sender, this.#broker)
+    if (refusal !== null) return refusal
     if (action === 'COMPLETE_REMOVE') {
       await this.remove(group, clientId)
       return null
@@ -80,7 +90,10 @@ export class LiteSubscriptions {
     await this.#broker.lite.begin()
     const audience = this.#audiences().of(group, clientId)
     audience.seenMs = this.#broker.platform.clock.monotonicMs()
-    if (!caller.forwarded) audience.connection = caller.connection
+    if (!caller.forwarded) {
+      audience.connection = caller.connection
+      audience.owner = { clientId, user: sender.user }
+    }
     if (lite.isWildcard)
       return action === 'PARTIAL_ADD'
         ? response(

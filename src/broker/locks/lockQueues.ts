@@ -8,6 +8,8 @@ import {
   response
 } from '../../protocol/index.ts'
 import type { QueueRef } from '../../store/index.ts'
+import { idRefusal } from '../clients/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { leaderOfNamed } from '../staticTopics/index.ts'
@@ -55,8 +57,10 @@ export const lockQueues: Handler = {
   code: RequestCode.LOCK_BATCH_MQ,
   needsLeader: true,
   withoutMaster: true,
-  async handle(request, _caller, broker) {
+  async handle(request, caller, broker) {
     const body = LockBatchRequestBody.decode(request.body)
+    const refusal = idRefusal(body.clientId, clientOf(request, caller), broker)
+    if (refusal !== null) return refusal
     const { group, isHandover } = groupOfLock(body.consumerGroup)
     // Locks stay in the table until their group asks again, so only known groups may have some.
     if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
@@ -119,8 +123,10 @@ export const unlockQueues: Handler = {
   code: RequestCode.UNLOCK_BATCH_MQ,
   needsLeader: true,
   withoutMaster: true,
-  async handle(request, _caller, broker) {
+  async handle(request, caller, broker) {
     const body = LockBatchRequestBody.decode(request.body)
+    const refusal = idRefusal(body.clientId, clientOf(request, caller), broker)
+    if (refusal !== null) return refusal
     const { consumerGroup: group, clientId } = body
     const queues = queuesOf(body, broker)
     if (broker.actingLocks !== null) broker.actingLocks.unlock(group, clientId, queues)

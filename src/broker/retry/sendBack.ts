@@ -1,7 +1,9 @@
+import { handleNeeds, type Sender, SUB, topicNeed } from '../../access/index.ts'
 import {
   decodeStoredMessage,
   encodeHost,
   encodeProperties,
+  isGroupTopic,
   MessageProperty,
   offsetMessageId,
   optionalBoolean,
@@ -20,6 +22,8 @@ import {
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import type { GroupSettings } from '../../store/index.ts'
+import { messageRefusal } from '../auth/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { PromiseWaiter } from '../due/index.ts'
@@ -47,7 +51,7 @@ export function consumerSendBack(intake: Intake): Handler {
   return {
     code: RequestCode.CONSUMER_SEND_MSG_BACK,
     needsLeader: true,
-    async handle(request, _caller, broker) {
+    async handle(request, caller, broker) {
       const fields = request.extFields
       const offset = requiredLong(fields, 'offset')
       const groupName = requiredText(fields, 'group')
@@ -68,11 +72,18 @@ export function consumerSendBack(intake: Intake): Handler {
       const bytes = await broker.store.lookups.messageAt(offset)
       if (bytes === null)
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
+      const sender = clientOf(request, caller)
+      const needsOf = (topic: string) => handleNeeds(groupName, topic)
+      const refusal = await messageRefusal(bytes, sender, broker, needsOf)
+      if (refusal !== null) return refusal
+      const message = decodeStoredMessage(bytes)
+      if (!keepsOrigin(message, sender, broker))
+        message.properties.delete(MessageProperty.RETRY_TOPIC)
       const given =
         request.version >= Version.V3_4_9 ? optionalInt(fields, 'maxReconsumeTimes') : null
       return await putBack(broker, intake, {
         group,
-        message: decodeStoredMessage(bytes),
+        message,
         delayLevel,
         maxReconsumeTimes: retriesOf({ retryMaxTimes: given ?? group.retryMaxTimes }),
         unitMode: optionalBoolean(fields, 'unitMode') ?? false,
@@ -80,6 +91,16 @@ export function consumerSendBack(intake: Intake): Handler {
       })
     }
   }
+}
+
+/**
+ * Returns whether the message's RETRY_TOPIC can be believed. Consumers get the retry under that
+ * topic, and any producer can set the property.
+ */
+function keepsOrigin(message: StoredMessage, sender: Sender, { gate }: BrokerContext): boolean {
+  const origin = message.properties.get(MessageProperty.RETRY_TOPIC)
+  if (!gate.isOn || origin === undefined) return true
+  return isGroupTopic(message.topic) && gate.allows(sender, topicNeed(origin, SUB))
 }
 
 async function putBack(

@@ -1,21 +1,22 @@
 import type { Clock, Timer } from '../../platform/index.ts'
 import { DueQueue } from '../due/index.ts'
+import type { Asked } from './checkProducers.ts'
 
 /** Interval at which returning producers are looked for, ms. */
 const LOOK_MS = 500
 
 /**
- * Transactions whose group has no producer connected to this node. They are not asked about and no
- * check is counted, so a producer that connects gets the next one. Each returns when a producer is
- * there, or when its time is over.
+ * Transactions whose group has no producer for their topic connected to this node. They are not
+ * asked about and no check is counted, so a producer that connects gets the next one. Each returns
+ * when a producer is there, or when its time is over.
  */
 export class AbsentGroups {
   readonly #clock: Clock
   readonly #timeMs: () => number
-  readonly #isThere: (group: string) => boolean
+  readonly #isThere: (asked: Asked) => boolean
   readonly #release: (physicalOffset: number) => void
   readonly #released: () => void
-  readonly #groups = new Map<string, DueQueue>()
+  readonly #groups = new Map<string, { asked: Asked; waiting: DueQueue }>()
   #timer: Timer | null = null
 
   constructor(
@@ -23,7 +24,7 @@ export class AbsentGroups {
     told: {
       /** Returns the log's time, ms. */
       timeMs: () => number
-      isThere: (group: string) => boolean
+      isThere: (asked: Asked) => boolean
       /** Called for each transaction that is due again. */
       release: (physicalOffset: number) => void
       /** Called after some were released. */
@@ -37,16 +38,17 @@ export class AbsentGroups {
     this.#released = told.released
   }
 
-  has(group: string): boolean {
-    return this.#groups.has(group)
+  has(asked: Asked): boolean {
+    return this.#groups.has(keyOf(asked))
   }
 
   /** Adds a transaction. It is released at `untilMs`, a time of the log, at the latest. */
-  add(group: string, physicalOffset: number, untilMs: number): void {
-    let waiting = this.#groups.get(group)
+  add({ group, realTopic }: Asked, physicalOffset: number, untilMs: number): void {
+    const asked = { group, realTopic }
+    let waiting = this.#groups.get(keyOf(asked))?.waiting
     if (waiting === undefined) {
       waiting = new DueQueue()
-      this.#groups.set(group, waiting)
+      this.#groups.set(keyOf(asked), { asked, waiting })
     }
     waiting.add(untilMs, physicalOffset)
     this.#timer ??= this.#clock.every(LOOK_MS, () => this.#look())
@@ -61,13 +63,13 @@ export class AbsentGroups {
   #look(): void {
     const nowMs = this.#timeMs()
     let any = false
-    for (const [group, waiting] of this.#groups) {
-      const untilMs = this.#isThere(group) ? Number.POSITIVE_INFINITY : nowMs
+    for (const [key, { asked, waiting }] of this.#groups) {
+      const untilMs = this.#isThere(asked) ? Number.POSITIVE_INFINITY : nowMs
       while (waiting.size > 0 && waiting.nextDueMs <= untilMs) {
         this.#release(waiting.take()!)
         any = true
       }
-      if (waiting.size === 0) this.#groups.delete(group)
+      if (waiting.size === 0) this.#groups.delete(key)
     }
     if (this.#groups.size === 0) {
       this.#timer?.cancel()
@@ -75,4 +77,8 @@ export class AbsentGroups {
     }
     if (any) this.#released()
   }
+}
+
+function keyOf({ group, realTopic }: Asked): string {
+  return `${realTopic} ${group}`
 }

@@ -1,3 +1,4 @@
+import { PUB, topicNeed } from '../../access/index.ts'
 import {
   MessageProperty,
   offsetMessageId,
@@ -15,9 +16,13 @@ import { checkBody, type HalfMessage } from './halfMessage.ts'
 /** Unread output of a producer above which it gets no more checks, bytes. */
 const BUFFERED_BYTES_MAX = 1_048_576
 
+/** Producer group and topic of a transaction. */
+export type Asked = Pick<HalfMessage, 'group' | 'realTopic'>
+
 /**
  * Chooses the producers to ask: the members of a group in turn, as RocketMQ's `ProducerManager`
- * does.
+ * does. Anybody can name a group, and a check has the message's body: only those are asked that may
+ * publish to its topic.
  */
 export class CheckProducers {
   readonly #broker: BrokerContext
@@ -28,13 +33,13 @@ export class CheckProducers {
   }
 
   /** Returns whether a producer of the group is connected to this node. */
-  isThere(group: string): boolean {
-    return this.#living(group).length > 0
+  isThere(asked: Asked): boolean {
+    return this.#living(asked).length > 0
   }
 
   /** Returns null if no producer is connected, or none reads its connection. */
-  choose(group: string): Connection | null {
-    const living = this.#living(group)
+  choose(asked: Asked): Connection | null {
+    const living = this.#living(asked)
     for (let tried = 0; tried < living.length; tried++) {
       const { connection } = living[this.#turn++ % living.length]!
       if (connection.bufferedBytes < BUFFERED_BYTES_MAX) return connection
@@ -42,8 +47,16 @@ export class CheckProducers {
     return null
   }
 
-  #living(group: string): ClientInfo[] {
-    return this.#broker.producers.members(group).filter(member => !member.connection.closed)
+  #living({ group, realTopic }: Asked): ClientInfo[] {
+    const { producers, gate } = this.#broker
+    const need = topicNeed(realTopic, PUB)
+    const code = RequestCode.END_TRANSACTION
+    return producers
+      .members(group)
+      .filter(
+        ({ user = '', connection: place }) =>
+          !place.closed && gate.allows({ user, place, code }, need)
+      )
   }
 }
 

@@ -1,3 +1,4 @@
+import { PUB, type Sender, topicNeed } from '../../access/index.ts'
 import {
   MessageProperty,
   MessageSysFlag,
@@ -11,6 +12,7 @@ import {
   response
 } from '../../protocol/index.ts'
 import type { AppendRefusal } from '../../store/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { storedElsewhere } from '../staticTopics/lateMessages.ts'
@@ -20,6 +22,7 @@ import { committedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 const NOT_FOUND = 'Find prepared transaction message failed'
 
 interface End {
+  sender: Sender
   group: string
   halfQueueOffset: number
   physicalOffset: number
@@ -41,6 +44,7 @@ export function endTransaction(endings: Endings): Handler {
       const fields = request.extFields
       const decision = requiredInt(fields, 'commitOrRollback')
       const end = {
+        sender: clientOf(request, caller),
         group: requiredText(fields, 'producerGroup'),
         halfQueueOffset: requiredLong(fields, 'tranStateTableOffset'),
         physicalOffset: requiredLong(fields, 'commitLogOffset'),
@@ -65,7 +69,9 @@ async function carryOut(
   const bytes = await broker.store.lookups.messageAt(end.physicalOffset)
   const half = bytes === null ? null : readHalf(bytes)
   if (half === null) return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)
-  const refusal = refusalOf(end, half, broker)
+  const refusal =
+    broker.gate.lack(end.sender, [topicNeed(half.realTopic, PUB)], true) ??
+    refusalOf(end, half, broker)
   if (refusal !== null) return refusal
   // A transaction that is closed sends nothing again.
   const isOpen = broker.store.tables.transactions.has(end.physicalOffset)

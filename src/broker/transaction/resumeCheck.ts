@@ -1,3 +1,4 @@
+import { PUB, topicNeed, UPDATE } from '../../access/index.ts'
 import {
   parseOffsetMessageId,
   RequestCode,
@@ -6,6 +7,8 @@ import {
   response
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
+import { messageRefusal } from '../auth/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { PromiseWaiter } from '../due/index.ts'
 import { resumedMessage } from './halfMessage.ts'
@@ -20,11 +23,17 @@ const IMPOSSIBLE = 'Exception was thrown when putting message back to RMQ_SYS_TR
 export const resumeCheck: Handler = {
   code: RequestCode.RESUME_CHECK_HALF_MESSAGE,
   needsLeader: true,
-  async handle(request, _caller, broker) {
+  async handle(request, caller, broker) {
     const { store } = broker
     const id = parseOffsetMessageId(requiredText(request.extFields, 'msgId'))
     const bytes = id === null ? null : await store.lookups.messageAt(id.physicalOffset)
-    const message = bytes === null ? null : resumedMessage(bytes, broker.storeHost)
+    if (bytes === null) return response(ResponseCode.SYSTEM_ERROR, IMPOSSIBLE)
+    const refusal = await messageRefusal(bytes, clientOf(request, caller), broker, topic => [
+      topicNeed(topic, UPDATE),
+      topicNeed(topic, PUB)
+    ])
+    if (refusal !== null) return refusal
+    const message = resumedMessage(bytes, broker.storeHost)
     if (message === null) return response(ResponseCode.SYSTEM_ERROR, IMPOSSIBLE)
     const waiter = new PromiseWaiter()
     const refused = store.append(message, waiter)

@@ -65,7 +65,7 @@ export class TransactionService {
     const { store } = broker
     this.#absent = new AbsentGroups(broker.platform.clock, {
       timeMs: () => store.raft.timeMs(),
-      isThere: group => this.#producers.isThere(group),
+      isThere: asked => this.#producers.isThere(asked),
       release: physicalOffset => this.#due.add(store.raft.timeMs(), physicalOffset),
       released: () => this.#arm()
     })
@@ -211,8 +211,7 @@ export class TransactionService {
       bytes += half.bytes.length
       const expired = this.#expiryMs(transaction) <= nowMs
       if (expired || transaction.checks >= config.values.transactionCheckMax) givenUp.push(half)
-      else if (this.#producers.isThere(half.group))
-        checks.push({ half, times: transaction.checks + 1 })
+      else if (this.#producers.isThere(half)) checks.push({ half, times: transaction.checks + 1 })
       else if (this.#waitsUntilMs(transaction) <= nowMs) givenUp.push(half)
       else this.#wait(half, transaction)
     }
@@ -221,12 +220,12 @@ export class TransactionService {
 
   #wait(half: HalfMessage, transaction: TransactionInDoubt): void {
     const { group, realTopic } = half
-    if (!this.#absent.has(group))
+    if (!this.#absent.has(half))
       this.#broker.logger.info('No producer to ask about transactions, they wait for one', {
         group,
         topic: realTopic
       })
-    this.#absent.add(group, transaction.physicalOffset, this.#waitsUntilMs(transaction))
+    this.#absent.add(half, transaction.physicalOffset, this.#waitsUntilMs(transaction))
   }
 
   /**
@@ -252,7 +251,7 @@ export class TransactionService {
     const { store, config } = this.#broker
     const asked: (DueCheck & { producer: Connection })[] = []
     for (const check of due) {
-      const producer = this.#producers.choose(check.half.group)
+      const producer = this.#producers.choose(check.half)
       if (producer !== null) asked.push({ ...check, producer })
       else
         this.#due.add(this.#broker.store.raft.timeMs() + RETRY_MS, check.half.stored.physicalOffset)
@@ -272,7 +271,7 @@ export class TransactionService {
       // It has ended meanwhile, or a former leader's count applied.
       if (transaction.checks !== times || this.#endings.isUnderWay(physicalOffset)) continue
       // The chosen producer may have left while the check was counted.
-      const living = producer.closed ? this.#producers.choose(half.group) : producer
+      const living = producer.closed ? this.#producers.choose(half) : producer
       living?.oneway(checkCommand(half, times, config.settings.brokerName))
     }
   }

@@ -8,6 +8,12 @@ import { integer, mapOf, type Of, text } from '../json/schema.ts'
  */
 export const CHECK_ACCESS = 710_005
 
+/**
+ * Asks another member of the group which user is connected to it with the id in the field `clientId`.
+ * The answer has the field `user` if there is one.
+ */
+export const CLIENT_OWNER = 710_030
+
 /** Body of CHECK_ACCESS. */
 export const AccessQuestion = bean('AccessQuestion', {
   accessKey: text(),

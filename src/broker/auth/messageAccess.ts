@@ -1,0 +1,32 @@
+import type { Need, Sender } from '../../access/index.ts'
+import {
+  decodeStoredMessage,
+  holdsWaitingMessages,
+  MessageProperty,
+  type RemotingCommand,
+  type StoredMessage
+} from '../../protocol/index.ts'
+import type { BrokerContext } from '../dispatch/context.ts'
+
+/**
+ * Resolves to the answer that refuses the sender a message that it named by its position; null if
+ * it may have it. `needsOf` gets the topic to which the message was sent.
+ */
+export async function messageRefusal(
+  bytes: Buffer,
+  sender: Sender,
+  { gate, store }: BrokerContext,
+  needsOf: (topic: string) => readonly Need[]
+): Promise<RemotingCommand | null> {
+  if (!gate.isOn) return null
+  const message = decodeStoredMessage(bytes)
+  const { topic, queueId, queueOffset, physicalOffset } = message
+  // Any bytes of a body can look like a message. Only its queue proves that it is one.
+  const unit = await store.lookups.unit(topic, queueId, queueOffset)
+  const isQueued = unit?.physicalOffset === physicalOffset
+  return gate.lack(sender, isQueued ? needsOf(sentTo(message)) : gate.operating, true)
+}
+
+function sentTo({ topic, properties }: StoredMessage): string {
+  return holdsWaitingMessages(topic) ? (properties.get(MessageProperty.REAL_TOPIC) ?? topic) : topic
+}

@@ -1,0 +1,55 @@
+import type { Sender } from '../../access/index.ts'
+import {
+  CLIENT_OWNER,
+  type RemotingCommand,
+  ResponseCode,
+  request,
+  requiredText,
+  response
+} from '../../protocol/index.ts'
+import type { BrokerContext } from '../dispatch/context.ts'
+import type { Handler } from '../dispatch/handler.ts'
+import { askOtherMembers } from './consumerIds.ts'
+
+/** Returns the user that is connected to this member with the id; undefined if none is. */
+function ownerOf(clientId: string, { producers, consumers }: BrokerContext): string | undefined {
+  return (producers.findClient(clientId) ?? consumers.findClient(clientId))?.user
+}
+
+/**
+ * Returns the answer to a sender that names the client id of another user; null if the id is its
+ * own or free. An id belongs to the user that sent a heartbeat with it, while that is connected.
+ */
+export function idRefusal(
+  clientId: string,
+  sender: Sender,
+  broker: BrokerContext,
+  owner: string | undefined = ownerOf(clientId, broker)
+): RemotingCommand | null {
+  if (!broker.gate.knowsUsers || owner === undefined || owner === sender.user) return null
+  return broker.gate.refuse(sender, `the client id ${clientId} belongs to another user`)
+}
+
+/**
+ * Returns null if this member alone can decide on a heartbeat with the id. Else resolves to the user
+ * that is connected to another member with it, if any: producers send heartbeats to the leader only.
+ */
+export function ownerElsewhere(
+  clientId: string,
+  broker: BrokerContext
+): Promise<string | undefined> | null {
+  if (!broker.gate.knowsUsers || ownerOf(clientId, broker) !== undefined) return null
+  return askOtherMembers(broker, request(CLIENT_OWNER, { clientId })).then(answers =>
+    answers.map(({ extFields }) => extFields?.['user']).find(user => user !== undefined)
+  )
+}
+
+/** CLIENT_OWNER, from another member. */
+export const clientOwner: Handler = {
+  code: CLIENT_OWNER,
+  needsLeader: false,
+  handle({ extFields }, _caller, broker) {
+    const user = ownerOf(requiredText(extFields, 'clientId'), broker)
+    return response(ResponseCode.SUCCESS, null, user === undefined ? null : { user })
+  }
+}
