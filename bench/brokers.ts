@@ -33,6 +33,8 @@ export interface BrokersPlan {
   settings: Readonly<Record<string, string>>
   /** Offset of the ports, in addition to PORT_OFFSET, for a second cluster beside the first. */
   offset?: number
+  /** Starts the first member instead of `bin/mqbroker`, with these arguments and variables. */
+  startFirst?: (args: string[], env: NodeJS.ProcessEnv) => ChildProcess
 }
 
 /**
@@ -58,14 +60,21 @@ export class Brokers {
   }
 
   /** Starts all of them. */
-  static async start({ name, members, settings, offset = 0 }: BrokersPlan): Promise<Brokers> {
+  static async start({
+    name,
+    members,
+    settings,
+    offset = 0,
+    startFirst
+  }: BrokersPlan): Promise<Brokers> {
     const brokers = new Brokers(await makeDirectory(name), members, offset)
     if (running.size === 0) process.once('SIGINT', interrupted).once('SIGTERM', interrupted)
     running.add(brokers)
     try {
       await brokers.#configure(settings)
       brokers.#run('mqnamesrv', 'namesrv')
-      for (const member of brokers.addresses.keys()) brokers.startMember(member)
+      brokers.#run('mqbroker', 'n0', startFirst)
+      for (let member = 1; member < members; member++) brokers.startMember(member)
     } catch (error) {
       await brokers.end()
       throw error
@@ -108,11 +117,12 @@ export class Brokers {
     }
   }
 
-  #run(program: string, name: string): void {
-    const child = spawn(join(root, 'bin', program), ['-c', join(this.#directory, `${name}.conf`)], {
-      stdio: ['ignore', 'ignore', 'inherit'],
-      env: { ...process.env, LEDGERMQ_LOG_DIR: join(this.#directory, `logs-${name}`) }
-    })
+  #run(program: string, name: string, start?: BrokersPlan['startFirst']): void {
+    const args = ['-c', join(this.#directory, `${name}.conf`)]
+    const env = { ...process.env, LEDGERMQ_LOG_DIR: join(this.#directory, `logs-${name}`) }
+    const child =
+      start?.(args, env) ??
+      spawn(join(root, 'bin', program), args, { stdio: ['ignore', 'ignore', 'inherit'], env })
     this.#children.add(child)
     this.#programs.set(name, child)
   }

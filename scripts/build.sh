@@ -21,15 +21,21 @@ if [ ! -w . ]; then
 fi
 
 installed=node_modules/.package-lock.json
-# lacks PROGRAM: whether node_modules is older than package-lock.json or without this program.
+# lacks PROGRAM: whether node_modules is without this program or behind package-lock.json.
 lacks() {
-  [ ! -e "$installed" ] || [ package-lock.json -nt "$installed" ] || [ ! -e "node_modules/.bin/$1" ]
+  if [ ! -e "$installed" ] || [ ! -e "node_modules/.bin/$1" ]; then return 0; fi
+  # A checkout makes the file newer without asking for anything new, and npm takes seconds to see that.
+  [ package-lock.json -nt "$installed" ] && ! node -e '
+    const [wanted, had] = process.argv.slice(1).map(file => require(`./${file}`).packages)
+    const isThere = ([path, { version, optional }]) =>
+      path === "" || (path in had ? had[path].version === version : optional)
+    process.exit(Object.entries(wanted).every(isThere) ? 0 : 1)' package-lock.json "$installed"
 }
 # install OPTION ...: brings node_modules to the state of package-lock.json. Unlike "npm ci", it keeps what is right already.
 install() {
   # After an interrupted installation, the next one looks at the packages themselves.
   rm -f "$installed"
-  npm install --no-save --no-audit --no-fund --loglevel=error "$@" >&2
+  npm install --no-save --prefer-offline --no-audit --no-fund --loglevel=error "$@" >&2
   touch "$installed"
 }
 if [ "${1:-}" = --all ] || [ "${1:-}" = --quick ]; then

@@ -1,5 +1,13 @@
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 
@@ -29,7 +37,9 @@ export function installPacked(): string {
     execFileSync('tar', ['xzf', join(project, file!), '-C', place, '--strip-components=1'])
     installed[name] = `file:${file}`
     for (const dependency of Object.keys({ ...dependencies, ...peerDependencies })) {
-      if (!(dependency in installed)) link(project, dependency)
+      // Optional peers are not installed.
+      if (!(dependency in installed) && existsSync(join('node_modules', dependency)))
+        link(project, dependency)
     }
   }
   writeFileSync(join(project, 'package.json'), JSON.stringify({ dependencies: installed }))
