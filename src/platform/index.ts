@@ -64,4 +64,4 @@ export {
 export { isTlsError } from './tlsError.ts'
 export { Turns } from './turns.ts'
 export { listenForWebSockets, type WebSocketListenOptions } from './webSockets.ts'
-export { within } from './within.ts'
+export { TooMuchWorkError, within } from './within.ts'

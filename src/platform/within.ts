@@ -1,17 +1,38 @@
+import process from 'node:process'
 import { createContext, Script } from 'node:vm'
 
 const scope = createContext({ work: null })
 const script = new Script('work()')
 
 /**
- * Returns what synchronous work returns. Throws if it takes longer than `limitMs` (a whole number),
- * which also bounds the memory that it can fill. A call costs some 0.1 ms.
+ * Returns the result of synchronous work. Throws if it needs more than about `cpuMs` (a whole
+ * number) of processor time. Time spent waiting for a processor does not count: the work then
+ * starts again with more patience, so it must be repeatable. A call costs some 0.1 ms.
  */
-export function within<T>(limitMs: number, work: () => T): T {
+export function within<T>(cpuMs: number, work: () => T): T {
   scope['work'] = work
   try {
-    return script.runInContext(scope, { timeout: limitMs }) as T
+    for (let timeout = cpuMs; ; timeout *= 2) {
+      const before = process.cpuUsage()
+      try {
+        return script.runInContext(scope, { timeout }) as T
+      } catch (error) {
+        if ((error as { code?: string } | null)?.code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT')
+          throw error
+        const { user, system } = process.cpuUsage(before)
+        // The processor is never ours alone, so half is enough.
+        if ((user + system) / 1000 >= cpuMs / 2) break
+      }
+    }
+    throw new TooMuchWorkError()
   } finally {
     scope['work'] = null
+  }
+}
+
+/** Work was given up because it exceeded its limit. */
+export class TooMuchWorkError extends Error {
+  constructor() {
+    super('it takes too much work')
   }
 }

@@ -6,9 +6,8 @@ import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import type { Messages } from '../../src/dashboard/messages/messages.ts'
 import { filterOf } from '../../src/dashboard/messages/search.ts'
-import { BodyReader } from '../../src/dashboard/schemas/bodyReader.ts'
 import { type Schema, Schemas } from '../../src/dashboard/schemas/schemas.ts'
-import { type Clock, createRealPlatform, silentLogger } from '../../src/platform/index.ts'
+import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { producerOf, startCluster } from '../client/cluster.ts'
 import { confirm, inBrowser, openPage } from './browser.ts'
 import { openConsole } from './console.ts'
@@ -45,17 +44,11 @@ const order = Buffer.from([
 
 const { clock, disk } = createRealPlatform()
 
-/** Repeats what a busy machine did not do in the short time for a body. */
-function inTime<T extends { problem: string }>(read: () => T, tries = 50): T {
-  const got = read()
-  return tries > 1 && got.problem.includes('timed out') ? inTime(read, tries - 1) : got
-}
-
 t.test('bodies are decoded with a schema, within limits', async t => {
   const schemas = await Schemas.open(clock, disk, t.testdir())
   const read = (body: Uint8Array): { text: string; problem: string } => {
     const message = { topic: 'Orders', body: Buffer.from(body) } as ReceivedMessage
-    const { bytes, problem } = inTime(() => schemas.reader().read(message))
+    const { bytes, problem } = schemas.reader().read(message)
     return { text: String(bytes), problem }
   }
   const set = (schema: Partial<Schema>): Promise<void> =>
@@ -85,82 +78,115 @@ message Labelled { int32 count = 1 [(label) = "pieces"]; }`
   t.match(read(body), { text: '{"id":7,"mail":"a@example.org","picture":"AP8="}' })
   t.match(read(body.subarray(0, 5)), { problem: /truncated/ })
 
-  // JSON is read so fast that a busy machine does not exceed the time for it.
+  const rest = {
+    flag: ['boolean', true],
+    small: ['float', 0.5],
+    large: ['double', -2.25],
+    count: ['int', -300],
+    code: [{ type: 'fixed', name: 'Code', size: 3 }, Buffer.from('abc')],
+    lists: [
+      { type: 'map', values: { type: 'array', items: ['int', 'Rest'] } },
+      { a: [1, 2], b: [] }
+    ]
+  }
+  const fields = Object.entries(rest).map(([name, [type]]) => ({ name, type }))
+  const values = Object.fromEntries(Object.entries(rest).map(([name, [, value]]) => [name, value]))
+  const others = { type: 'record', name: 'Rest', fields } as avro.Schema
+  await set({ format: 'Avro', text: JSON.stringify(others) })
+  const all = avro.Type.forSchema(others).toBuffer(values)
+  t.strictSame(JSON.parse(read(all).text), { ...values, code: 'YWJj' })
+
   const text = JSON.stringify({ ...JSON.parse(USER), doc: 'x'.repeat(15 * 1024 * 1024) })
   const large = { format: 'Avro', text, type: '', skip: 0 } as const
   await schemas.set('Bills', large)
   await t.rejects(schemas.set('Others', large), /too many schemas/)
 })
 
-t.test('a body that takes too long to decode is shown as it is', async t => {
-  const reader = new BodyReader(clock, 1_000, () => body => {
-    while (body.length === 0);
-    return '{}'
-  })
-  const read = (text: string): { text: string; problem: string } => {
-    const message = { topic: 'Orders', body: Buffer.from(text) } as ReceivedMessage
-    const { bytes, problem } = reader.read(message)
-    return { text: String(bytes), problem }
-  }
-  t.strictSame(
-    inTime(() => read('first')),
-    { text: '{}', problem: '' }
+t.test('the work for a body and for a request is counted', async t => {
+  const schemas = await Schemas.open(clock, disk, t.testdir())
+  const messageOf = (body: Buffer): ReceivedMessage =>
+    ({ topic: 'Orders', body }) as ReceivedMessage
+  const problemOf = (body: Buffer): string => schemas.reader().read(messageOf(body)).problem
+  const set = (format: Schema['format'], text: string, type = ''): Promise<void> =>
+    schemas.set('Orders', { format, text, type, skip: 0 })
+  const tooMuch = 'it takes too much work'
+
+  const fields = Array.from({ length: 800 }, (_, i) => `int32 f${i} = ${i + 1};`).join(' ')
+  const wide = `syntax = "proto3"; message List { repeated Row rows = 1; } message Row { ${fields} }`
+  await set('Protobuf', wide, 'List')
+  const rows = (count: number): Buffer => Buffer.alloc(2 * count, Buffer.from([10, 0]))
+  t.equal(problemOf(rows(4_000)), '')
+  t.equal(problemOf(rows(5_000)), tooMuch, 'declared fields count')
+
+  const long = avro.Type.forSchema('long')
+  const array = (count: number, itemBytes: number): Buffer =>
+    Buffer.concat([long.toBuffer(count), Buffer.alloc(itemBytes + 1)])
+  const symbol = { type: 'enum', name: 'Long', symbols: ['A'.repeat(32_000)] }
+  await set('Avro', JSON.stringify({ type: 'array', items: symbol }))
+  t.equal(problemOf(array(10, 10)), '')
+  t.equal(problemOf(array(600, 600)), tooMuch, 'the length of the text counts')
+  t.match(problemOf(array(600, 5)), /truncated/)
+
+  await set('Avro', JSON.stringify({ type: 'array', items: 'null' }))
+  t.equal(problemOf(array(150_000, 0)), '')
+  t.equal(problemOf(array(200_000, 0)), tooMuch, 'values without bytes count')
+
+  const reader = schemas.reader()
+  const problems = Array.from(
+    { length: 7 },
+    () => reader.read(messageOf(array(500_000, 0))).problem
   )
-  t.match(read(''), { text: '', problem: /timed out/ })
-  t.strictSame(
-    inTime(() => read('after it')),
-    { text: '{}', problem: '' }
-  )
-  for (let i = 0; i < 30; i++) read('')
-  t.match(read('too late'), { text: 'too late', problem: 'the other bodies took too long' })
+  t.strictSame(problems.slice(5), [tooMuch, 'the other bodies took too much work'])
   t.ok(reader.isExhausted)
   const isWanted = filterOf({ of: name => (name === 'json' ? 'state=PAID' : '') }, reader)
   const message = { topic: 'Orders', body: Buffer.from('?'), properties: new Map() }
   t.ok(isWanted?.(message as unknown as ReceivedMessage), 'no match is lost')
 })
 
-t.test('an export with a filter is complete and right, however long decoding takes', async t => {
-  const cluster = await startCluster(t, 1)
-  await cluster.settled()
-  await cluster.topic('Orders', 1)
-  // A clock that is ahead at every look makes each body take longer than a page has time for.
-  let aheadMs = 0
-  const slow: Clock = {
-    ...clock,
-    monotonicMs: () => {
-      aheadMs += 100
-      return clock.monotonicMs() + aheadMs
+t.test(
+  'an export with a filter is complete and right, however much there is to decode',
+  async t => {
+    const cluster = await startCluster(t, 1)
+    await cluster.settled()
+    await cluster.topic('Orders', 1)
+    const console = await openConsole(t, cluster.nameServer)
+    const fields = [
+      { name: 'state', type: 'string' },
+      { name: 'gaps', type: { type: 'array', items: 'null' } }
+    ]
+    const text = JSON.stringify({ type: 'record', name: 'Order', fields })
+    const schema = { topic: 'Orders', format: 'Avro', schema: text }
+    t.equal((await console.post('setSchema', schema)).status, 200)
+    const mq = await connect(cluster.nameServer, { logger: silentLogger })
+    t.teardown(() => mq.close())
+    await mq.consume('Orders', { group: 'billing' }, () => {
+      throw new DeadLetter('no price')
+    })
+    const producer = await producerOf(t, cluster)
+    const paid = Buffer.from('\x08PAID\0')
+    // A few of these use up the work that a page may do.
+    const open = Buffer.concat([
+      Buffer.from('\x08OPEN'),
+      avro.Type.forSchema('long').toBuffer(500_000)
+    ])
+    for (let i = 0; i < 60; i++)
+      await producer.send({ topic: 'Orders', body: i % 2 === 0 ? paid : open })
+    for (;;) {
+      const { letters } = await console.json<Letters>('/dead-letters/billing')
+      if (letters === 60) break
     }
-  }
-  const console = await openConsole(t, cluster.nameServer, {
-    platform: { ...createRealPlatform(), clock: slow }
-  })
-  const schema = { topic: 'Orders', schema: ORDER + MONEY, type: 'shop.Order' }
-  t.equal((await console.post('setSchema', schema)).status, 200)
-  const mq = await connect(cluster.nameServer, { logger: silentLogger })
-  t.teardown(() => mq.close())
-  await mq.consume('Orders', { group: 'billing' }, () => {
-    throw new DeadLetter('no price')
-  })
-  const producer = await producerOf(t, cluster)
-  const open = Buffer.from([8, 1])
-  for (let i = 0; i < 60; i++)
-    await producer.send({ topic: 'Orders', body: i % 2 === 0 ? order : open })
-  for (;;) {
-    const { letters } = await console.json<Letters>('/dead-letters/billing')
-    if (letters === 60) break
-  }
 
-  const { rows } = await console.json<Letters>('/dead-letters/billing?json=state=PAID')
-  t.ok(
-    rows.some(({ text }) => !text.includes('PAID')),
-    'a page shows what it could not decode'
-  )
-  const file = await console.fetch('/api/dead-letters/billing/export?json=state=PAID')
-  const sheet = strFromU8(unzipSync(new Uint8Array(await file.arrayBuffer()))['xl/sheet1.xml']!)
-  t.equal(sheet.split('<row>').length - 1, 1 + 30)
-  t.equal(sheet.split('"state":"PAID"').length - 1, 30)
-})
+    const { rows } = await console.json<Letters>('/dead-letters/billing?json=state=PAID')
+    t.ok(
+      rows.some(({ text }) => !text.includes('PAID')),
+      'a page shows what it could not decode'
+    )
+    const file = await console.fetch('/api/dead-letters/billing/export?json=state=PAID')
+    const sheet = strFromU8(unzipSync(new Uint8Array(await file.arrayBuffer()))['xl/sheet1.xml']!)
+    t.equal(sheet.split('<row>').length - 1, 1 + 30)
+    t.equal(sheet.split('"state":"PAID"').length - 1, 30)
+  }
+)
 
 t.test('an administrator uploads a schema', inBrowser, async t => {
   const cluster = await startCluster(t, 1)

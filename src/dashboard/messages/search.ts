@@ -152,7 +152,7 @@ export async function searchBack<T>(
   take: TakeValue<T>,
   limits = PAGE
 ): Promise<Found<T> | null> {
-  const reader = source.schemas.reader(limits.ms)
+  const reader = source.schemas.reader()
   const untilMs = source.clock.monotonicMs() + limits.ms
   const values: T[] = []
   let olderMs: number | null = null

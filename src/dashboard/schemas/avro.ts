@@ -1,4 +1,5 @@
 import avro from 'avsc'
+import { countAvro } from './avroCount.ts'
 import type { Compile } from './decode.ts'
 
 /** Reads `long` without losing digits. */
@@ -16,8 +17,15 @@ const LONG = avro.types.LongType.__with({
 })
 
 export const compile: Compile = text => {
-  const type = avro.Type.forSchema(JSON.parse(text) as avro.Schema, { registry: { long: LONG } })
-  return body => JSON.stringify(type.fromBuffer(body), plain)
+  // Only writers need defaults, and nested ones take exponential time to check.
+  const schema = JSON.parse(text, (name, value) => (name === 'default' ? undefined : value))
+  const type = avro.Type.forSchema(schema as avro.Schema, { registry: { long: LONG } })
+  return (body, work) => {
+    countAvro(type, body, work)
+    return JSON.stringify(type.fromBuffer(body), function (name, value) {
+      return work.write(name, plain.call(this, name, value))
+    })
+  }
 }
 
 /**

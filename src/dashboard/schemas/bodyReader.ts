@@ -1,15 +1,19 @@
 import type { ReceivedMessage } from '../../client/index.ts'
-import { type Clock, reasonOf, within } from '../../platform/index.ts'
-import type { Decode } from './decode.ts'
+import { type Clock, reasonOf, TooMuchWorkError, within } from '../../platform/index.ts'
+import { BYTES_PER_STEP, type Decode, Work } from './decode.ts'
 
 /** Larger bodies are not decoded, bytes. */
 const BODY_MAX = 1024 * 1024
-/** Time limit for a body, which also bounds its memory, ms. */
-const BODY_MS = 50
-/** Time limit for all bodies of a request unless it names one, ms. */
-export const REQUEST_MS = 1_000
-/** Longest time of decoding without a pause for others, ms. */
-const TURN_MS = 50
+/** Limit for a body, which also bounds its memory, in steps of `Work`: some 0.15 s. */
+const BODY_STEPS = 500_000
+/** Limit for all bodies of a request unless it names one, steps. */
+export const REQUEST_STEPS = 3_000_000
+/** Most steps without a pause for others. */
+const TURN_STEPS = 100_000
+/** Steps for the fixed cost of a body. */
+const START_STEPS = 500
+/** Stops work inside the libraries that no step counts, ms of processor time. */
+const BODY_CPU_MS = 2_000
 
 /** A body as it is shown. */
 export interface ReadableBody {
@@ -17,34 +21,34 @@ export interface ReadableBody {
   readonly bytes: Buffer
   /** Reason why the schema of the topic does not fit; else empty. */
   readonly problem: string
-  /** Whether there was no time left to decode it. */
+  /** Whether there was none of the request's work left for it. */
   readonly isLate?: boolean
 }
 
-/** Decodes bodies for one request, for a limited time. */
+/** Decodes bodies for one request, with a limited amount of work. */
 export class BodyReader {
   readonly #decoderOf: (topic: string) => Decode | null
   readonly #known = new WeakMap<ReceivedMessage, ReadableBody>()
   readonly #clock: Clock
-  #leftMs: number
-  /** Time of decoding since the last pause, ms. */
-  #turnMs = 0
+  #stepsLeft: number
+  /** Steps since the last pause. */
+  #turnSteps = 0
 
-  constructor(clock: Clock, limitMs: number, decoderOf: (topic: string) => Decode | null) {
+  constructor(clock: Clock, stepsMax: number, decoderOf: (topic: string) => Decode | null) {
     this.#clock = clock
-    this.#leftMs = limitMs
+    this.#stepsLeft = stepsMax
     this.#decoderOf = decoderOf
   }
 
-  /** Whether the time is used up: bodies with a schema are then shown as they are. */
+  /** Whether the steps are used up: bodies with a schema are then shown as they are. */
   get isExhausted(): boolean {
-    return this.#leftMs <= 0
+    return this.#stepsLeft <= 0
   }
 
   /** Lets others be served if much was decoded since the last call that did. */
   async rest(): Promise<void> {
-    if (this.#turnMs < TURN_MS) return
-    this.#turnMs = 0
+    if (this.#turnSteps < TURN_STEPS) return
+    this.#turnSteps = 0
     await new Promise<void>(resolve => this.#clock.turnEnd(resolve))
   }
 
@@ -64,21 +68,29 @@ export class BodyReader {
       if (decode === null) return { bytes: body, problem: '' }
       if (body.length > BODY_MAX) throw new Error(`bodies over ${BODY_MAX} bytes are not decoded`)
       if (this.isExhausted)
-        return { bytes: body, problem: 'the other bodies took too long', isLate: true }
-      return { bytes: Buffer.from(this.#timed(() => decode(body))), problem: '' }
+        return { bytes: body, problem: 'the other bodies took too much work', isLate: true }
+      return { bytes: Buffer.from(this.#counted(decode, body)), problem: '' }
     } catch (error) {
       return { bytes: body, problem: reasonOf(error) }
     }
   }
 
-  #timed(decode: () => string): string {
-    const startMs = this.#clock.monotonicMs()
+  #counted(decode: Decode, body: Buffer): string {
+    let work = new Work(BODY_STEPS)
+    let uncounted = 0
     try {
-      return within(BODY_MS, decode)
+      return within(BODY_CPU_MS, () => {
+        work = new Work(BODY_STEPS)
+        work.spend(START_STEPS + body.length / BYTES_PER_STEP)
+        return decode(body, work)
+      })
+    } catch (error) {
+      if (error instanceof TooMuchWorkError && work.steps <= BODY_STEPS) uncounted = REQUEST_STEPS
+      throw error
     } finally {
-      const tookMs = this.#clock.monotonicMs() - startMs
-      this.#leftMs -= tookMs
-      this.#turnMs += tookMs
+      const steps = Math.min(work.steps, BODY_STEPS) + uncounted
+      this.#stepsLeft -= steps
+      this.#turnSteps += steps
     }
   }
 }

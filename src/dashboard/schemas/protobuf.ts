@@ -1,7 +1,10 @@
 import protobuf from 'protobufjs'
 import descriptor from 'protobufjs/ext/descriptor.js'
 import protojson from 'protobufjs/ext/protojson.js'
-import type { Compile } from './decode.ts'
+import type { Compile, Work } from './decode.ts'
+
+/** Declared fields that cost as much as one value, even if a message lacks them. */
+const FIELDS_PER_STEP = 8
 
 // Schemas import it for options of their fields. The library has it, but not among the common files.
 const { nested } = (descriptor as unknown as protobuf.Namespace).toJSON()
@@ -19,8 +22,33 @@ export const compile: Compile = (text, name) => {
   for (const path of imported) root.addJSON(protobuf.common.get(path)?.nested ?? {})
   root.resolveAll()
   const type = name === '' ? onlyType(root) : root.lookupType(name)
+  let work: Work
+  countMessages(root, steps => work.spend(steps))
   type.setup()
-  return body => protojson.toJsonString(type, type.decode(exactReader(body)))
+  return (body, given) => {
+    work = given
+    const json: unknown = protojson.toJson(type, type.decode(exactReader(body)))
+    return JSON.stringify(json, (key, value) => work.write(key, value))
+  }
+}
+
+/** Makes the decoders of all types report their work: a message costs by its declared fields. */
+function countMessages(space: protobuf.NamespaceBase, spend: (steps: number) => void): void {
+  for (const type of space.nestedArray) {
+    if (type instanceof protobuf.Namespace) countMessages(type, spend)
+    if (!(type instanceof protobuf.Type)) continue
+    const setup = type.setup.bind(type)
+    // The library generates a decoder when it is first needed.
+    type.setup = () => {
+      const decode = setup().decode.bind(type)
+      const steps = 1 + type.fieldsArray.length / FIELDS_PER_STEP
+      type.decode = (...args) => {
+        spend(steps)
+        return decode(...args)
+      }
+      return type
+    }
+  }
 }
 
 /**

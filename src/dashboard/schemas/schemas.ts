@@ -2,14 +2,15 @@ import { z } from 'zod'
 import { type Clock, type Disk, reasonOf, Turns, within } from '../../platform/index.ts'
 import { TextError } from '../errors.ts'
 import { KeptFile } from '../keptFile.ts'
-import { BodyReader, REQUEST_MS } from './bodyReader.ts'
+import { BodyReader, REQUEST_STEPS } from './bodyReader.ts'
 import type { Compile, Decode } from './decode.ts'
 
 export const SCHEMA_FORMATS = ['Protobuf', 'Avro'] as const
 export const SCHEMA_MAX = 256 * 1024
 /** Characters of all schemas together. */
 const ALL_MAX = 16 * 1024 * 1024
-const COMPILE_MS = 1_000
+/** Processor time for compiling an uploaded schema, ms. The largest usual ones take a tenth. */
+const COMPILE_CPU_MS = 3_000
 
 export const schema = z.object({
   format: z.enum(SCHEMA_FORMATS),
@@ -82,30 +83,31 @@ export class Schemas {
   /** Rejects with TextError if a schema cannot be used. */
   async check(schema: Schema): Promise<void> {
     await this.#load(schema.format)
-    const { problem } = this.#compile(schema)
+    const { problem } = this.#compile(schema, work => within(COMPILE_CPU_MS, work))
     if (problem !== '') throw new TextError('The schema cannot be used: {0}', [problem])
   }
 
-  /** Returns a reader for the messages of one request, which decodes for a limited time. */
-  reader(limitMs = REQUEST_MS): BodyReader {
-    return new BodyReader(this.#clock, limitMs, topic => this.#decoderOf(topic))
+  /** Returns a reader for the messages of one request, which does a limited amount of work. */
+  reader(stepsMax = REQUEST_STEPS): BodyReader {
+    return new BodyReader(this.#clock, stepsMax, topic => this.#decoderOf(topic))
   }
 
   /** Returns null without a schema. Throws if it cannot be used. */
   #decoderOf(topic: string): Decode | null {
     const entry = this.#entries.get(topic)
     if (entry === undefined) return null
-    entry.compiled ??= this.#compile(entry.schema)
+    // It has passed the limit when it was uploaded.
+    entry.compiled ??= this.#compile(entry.schema, work => work())
     const { decode, problem } = entry.compiled
     if (decode === null) throw new Error(problem)
     return decode
   }
 
-  #compile({ format, text, type, skip }: Schema): Compiled {
+  #compile({ format, text, type, skip }: Schema, run: (work: () => Decode) => Decode): Compiled {
     const compile = this.#compilers.get(format)!
     try {
-      const decode = within(COMPILE_MS, () => compile(text, type))
-      return { decode: body => decode(body.subarray(skip)), problem: '' }
+      const decode = run(() => compile(text, type))
+      return { decode: (body, work) => decode(body.subarray(skip), work), problem: '' }
     } catch (error) {
       return { decode: null, problem: reasonOf(error) }
     }
