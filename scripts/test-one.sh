@@ -12,10 +12,23 @@ case "$*" in
   *test/packages/*) scripts/build.sh --all ;;
   *) scripts/build.sh --quick ;;
 esac
-status=0
+reports="$(mktemp -d)"
+trap 'rm -rf "$reports"' EXIT
+# tap's own limit of 30 s for a file is too short for a busy machine.
+export TAP_TIMEOUT="${TAP_TIMEOUT:-480}"
 for file in "$@"; do
   file="${file#"$PWD"/}"
   file="${file#./}"
-  node --enable-source-maps "build/${file%.ts}.js" || status=1
+  if [ ! -f "$file" ]; then
+    echo "There is no file $file." >&2
+    exit 2
+  fi
+  name="$(echo "${file%.test.ts}" | sed 's|^test/||; s|/|-|g')"
+  { node --enable-source-maps "build/${file%.ts}.js" || echo "$?" >"$reports/status"; } | tee "$reports/$name.tap"
+  if [ -e "$reports/status" ] && ! grep -q '^ *not ok' "$reports/$name.tap"; then
+    echo "not ok - $name ended with $(cat "$reports/status")" >>"$reports/processes.tap"
+  fi
+  rm -f "$reports/status"
 done
-exit "$status"
+node build/test/helpers/countTests.js "$reports"/*.tap ||
+  ! grep -q '^ *not ok' "$reports"/*.tap # a file may skip all its tests

@@ -1,21 +1,30 @@
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
+import { type Failure, failuresOf, linesOf } from './failures.ts'
+
+/** Most failures that are listed. */
+const LISTED_MAX = 25
 
 /**
  * Adds up TAP reports and says how many tests passed and failed, in two forms: `# tests N, pass N,
  * fail N` and `N passed, N failed`. A report of tap ends with its own sum, which also counts files
- * that ended early; of any other the lines without indent count. Failed tests are named right
- * before the sums: CI keeps the end of a long output, and the reporter's word is far above.
+ * that ended early; of any other the lines without indent count. Failed tests are listed right
+ * before the sums, below their details: CI keeps the end of a long output.
  */
 let passed = 0
 let failed = 0
+const failures: Failure[] = []
 for (const file of process.argv.slice(2)) {
   const report = readFileSync(file, 'utf8')
-  for (const line of failures(report)) console.log(line)
+  for (const line of details(report)) console.log(line)
+  failures.push(...failuresOf(file, report))
   const counts = countReport(report)
   passed += counts.passed
   failed += counts.failed
 }
+if (failures.length > LISTED_MAX) console.log(`\nThe first ${LISTED_MAX} of ${failures.length}:`)
+else if (failures.length > 0) console.log()
+for (const line of failures.slice(0, LISTED_MAX).flatMap(linesOf)) console.log(line)
 console.log(`# tests ${passed + failed}, pass ${passed}, fail ${failed}`)
 console.log(`${passed} passed, ${failed} failed`)
 process.exitCode = failed === 0 && passed > 0 ? 0 : 1
@@ -24,7 +33,7 @@ process.exitCode = failed === 0 && passed > 0 ? 0 : 1
  * Returns the lines of each failed test and of the tests around it, and up to 40 lines of details
  * for the innermost.
  */
-function failures(report: string): string[] {
+function details(report: string): string[] {
   const lines = report.split('\n')
   const told: string[] = []
   for (let i = 0; i < lines.length; i++) {
@@ -48,6 +57,6 @@ function countReport(report: string): { passed: number; failed: number } {
   const results = report
     .split('\n')
     .filter(line => /^(not )?ok\b/.test(line) && !/# (SKIP|TODO)\b/i.test(line))
-  const failures = results.filter(line => line.startsWith('not ')).length
-  return { passed: results.length - failures, failed: failures }
+  const wrong = results.filter(line => line.startsWith('not ')).length
+  return { passed: results.length - wrong, failed: wrong }
 }
