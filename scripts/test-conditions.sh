@@ -1,0 +1,78 @@
+#!/bin/sh
+# Runs scripts/test.sh under conditions that make tests fail by timing, and prints a line for each run:
+#
+#   scripts/test-conditions.sh [CONDITION[=RUNS] ...] [-- TEST_FILE ...]
+#
+# Without a condition: quiet=8 one-core=4 busy=4 slow-sync=4. With files, only those run.
+# The output of failed runs stays in build/conditions. Linux only; slow-sync needs a C compiler.
+set -eu
+cd "$(dirname "$0")/.."
+
+plan=""
+while [ $# -gt 0 ] && [ "$1" != -- ]; do
+  if ! echo "$1" | grep -Eqx '(quiet|one-core|busy|slow-sync)(=[0-9]+)?'; then
+    echo "Unknown condition $1: use quiet, one-core, busy or slow-sync, such as busy=4." >&2
+    exit 2
+  fi
+  plan="$plan $1"
+  shift
+done
+if [ $# -gt 1 ]; then
+  shift
+  set -- scripts/test-one.sh "$@"
+else
+  set -- scripts/test.sh
+fi
+plan="${plan:-quiet=8 one-core=4 busy=4 slow-sync=4}"
+
+scripts/build.sh --all
+mkdir -p build/conditions
+busy=""
+work="$(mktemp -d)"
+# shellcheck disable=SC2086 # a list of process ids
+stop_busy() { if [ -n "$busy" ]; then kill $busy 2>/dev/null || true; fi; busy=""; }
+trap 'stop_busy; rm -rf "$work"' EXIT
+trap 'exit 130' INT TERM HUP
+case "$plan" in *slow-sync*)
+  # Some tests start programs as another user.
+  chmod 755 "$work"
+  "${CC:-cc}" -shared -fPIC -O2 -o "$work/slowSync.so" test/helpers/slowSync.c -ldl
+  ;;
+esac
+
+# under CONDITION COMMAND ...
+under() {
+  kind="$1"
+  shift
+  case "$kind" in
+    one-core) taskset -c "$(taskset -cp $$ | sed -E 's/.*: ([0-9]+).*/\1/')" "$@" ;;
+    slow-sync) LD_PRELOAD="$work/slowSync.so${LD_PRELOAD:+ $LD_PRELOAD}" "$@" ;;
+    busy)
+      for _ in 1 2 3 4; do
+        # Each ends by itself if this script is killed.
+        (while kill -0 $$ 2>/dev/null; do :; done) &
+        busy="$busy $!"
+      done
+      "$@"
+      ;;
+    *) "$@" ;;
+  esac
+}
+
+status=0
+for item in $plan; do
+  condition="${item%=*}"
+  case "$item" in *=*) runs="${item#*=}" ;; *) runs=1 ;; esac
+  for run in $(seq "$runs"); do
+    commit="$(git describe --always --dirty --exclude='*' 2>/dev/null || echo unknown)"
+    began="$(date +%s)"
+    log="build/conditions/$condition-$began.log"
+    if under "$condition" "$@" >"$log" 2>&1; then verdict=green; else verdict="RED, see $log" status=1; fi
+    stop_busy
+    counts="$(grep -E '^[0-9]+ passed, [0-9]+ failed$' "$log" | tail -n 1)"
+    printf '%-9s %2d  %s  %4d s  %s  %s\n' "$condition" "$run" "$commit" $(($(date +%s) - began)) \
+      "${counts:-no counts}" "$verdict"
+    if [ "$verdict" = green ]; then rm "$log"; fi
+  done
+done
+exit "$status"
