@@ -1,4 +1,4 @@
-import type { Need, Sender } from '../../access/index.ts'
+import type { AccessGate, Need, Sender } from '../../access/index.ts'
 import {
   decodeStoredMessage,
   holdsWaitingMessages,
@@ -6,7 +6,7 @@ import {
   type RemotingCommand,
   type StoredMessage
 } from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+import type { Store } from '../../store/index.ts'
 
 /**
  * Resolves to the answer that refuses the sender a message that it named by its position; null if
@@ -15,7 +15,7 @@ import type { BrokerContext } from '../dispatch/context.ts'
 export async function messageRefusal(
   bytes: Buffer,
   sender: Sender,
-  { gate, store }: BrokerContext,
+  { gate, store }: { readonly gate: AccessGate; readonly store: Store },
   needsOf: (topic: string) => readonly Need[]
 ): Promise<RemotingCommand | null> {
   if (!gate.isOn) return null
