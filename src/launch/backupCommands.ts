@@ -9,7 +9,7 @@ import {
   timeText,
   value
 } from '../admin/index.ts'
-import { reasonOf } from '../platform/index.ts'
+import { keepingOwner, reasonOf } from '../platform/index.ts'
 import type { BackupPlan, BackupSource, BackupTarget } from '../store/index.ts'
 import { readEnvironment } from './environment.ts'
 import { errorsTo, loadStore, mustBeConfirmed } from './storeAccess.ts'
@@ -139,17 +139,22 @@ const restore: Command = {
     const plan = await planBackupRestore(target, untilMs)
     context.write(planText(plan, wanted, untilMs))
     mustBeConfirmed(context)
-    await restoreBackup({
-      platform,
-      logger: errorsTo(context),
-      target,
-      plan,
-      directory,
-      selfId,
-      raftAddress: `${self.host}:${self.port}`,
-      progress: (part, percent) =>
-        context.progress(part === 'copying' ? 'copying' : 'building queues and key index', percent)
-    })
+    await keepingOwner(directory, true, () =>
+      restoreBackup({
+        platform,
+        logger: errorsTo(context),
+        target,
+        plan,
+        directory,
+        selfId,
+        raftAddress: `${self.host}:${self.port}`,
+        progress: (part, percent) =>
+          context.progress(
+            part === 'copying' ? 'copying' : 'building queues and key index',
+            percent
+          )
+      })
+    )
     context.write(
       `Restored into ${directory}. Start this broker${settings.part === 'member' ? ', then add the others with empty stores: mqadmin raftAddMember' : ''}.\n`
     )

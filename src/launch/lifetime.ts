@@ -4,11 +4,12 @@ import {
   endProcess,
   fileProblem,
   findSupervisor,
+  giveToMe,
   type Logger,
   type Logging,
   showSourcePlaces
 } from '../platform/index.ts'
-import { settingOf } from './places.ts'
+import { placeOf, settingOf } from './places.ts'
 
 /** Exit status that a shell shows for SIGPIPE, 128 + 13. */
 const PIPE_CLOSED = 141
@@ -155,11 +156,19 @@ export function sentence(error: unknown): string {
     return `This machine has no such address: ${error.message}${otherwise(port)}.`
   if (code === 'EACCES' && syscall === 'listen')
     return `No permission to listen on port ${port}${otherwise(port)}.`
-  const problem = fileProblem(error, otherwise)
+  const isDenied = code === 'EACCES' || code === 'EPERM'
+  const problem = fileProblem(error, isDenied ? ifDenied : otherwise)
   return problem === null ? error.message : `${problem}.`
 }
 
 function otherwise(place: number | string | undefined): string {
   const setting = settingOf(place)
   return setting === null ? '' : `: set another ${setting}`
+}
+
+/** Never advises another directory for a store: an empty broker would start there. */
+function ifDenied(path: string | undefined): string {
+  const setting = settingOf(path)
+  if (setting !== 'storePathRootDir') return otherwise(path)
+  return `: ${giveToMe(placeOf(setting)!)}`
 }

@@ -21,6 +21,12 @@ export function settingOf(place: number | string | undefined): string | null {
   return null
 }
 
+/** Returns the directory that a setting chose. */
+export function placeOf(setting: string): string | null {
+  for (const [place, name] of settings) if (name === setting) return String(place)
+  return null
+}
+
 export interface WantedPort {
   readonly setting: string
   /** Port; 0 for any free one. */

@@ -7,7 +7,7 @@ import {
   required,
   value
 } from '../admin/index.ts'
-import { silentLogger } from '../platform/index.ts'
+import { keepingOwner, silentLogger } from '../platform/index.ts'
 import type { CheckPart, ImportPart } from '../store/index.ts'
 import { BACKUP_COMMANDS } from './backupCommands.ts'
 import { readEnvironment } from './environment.ts'
@@ -156,7 +156,9 @@ const importStoreCommand: Command = {
     mustBeConfirmed(context)
     const logger = errorsTo(context)
     const raftAddress = `${self.host}:${self.port}`
-    await importStore({ ...source, plan, logger, directory, segmentBytes, selfId, raftAddress })
+    await keepingOwner(directory, true, () =>
+      importStore({ ...source, plan, logger, directory, segmentBytes, selfId, raftAddress })
+    )
     context.write(
       `Imported everything into ${directory}. Start this broker${settings.part === 'member' ? ', then add the others with empty stores: mqadmin raftAddMember' : ''}.\n`
     )
@@ -200,10 +202,18 @@ const exportStoreCommand: Command = {
   }
 }
 
+/** Leaves the store that this option names to its owner, also if root runs the command. */
+function onStoreAt(option: string, command: Command): Command {
+  return {
+    ...command,
+    run: context => keepingOwner(context.args.need(option), false, async () => command.run(context))
+  }
+}
+
 export const STORE_COMMANDS: readonly Command[] = [
   ...BACKUP_COMMANDS,
-  checkStoreCommand,
-  raftRestoreCommand,
+  onStoreAt('p', checkStoreCommand),
+  onStoreAt('p', raftRestoreCommand),
   importStoreCommand,
-  exportStoreCommand
+  onStoreAt('s', exportStoreCommand)
 ]

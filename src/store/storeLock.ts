@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path'
 import { Level } from 'level'
-import type { Disk } from '../platform/index.ts'
+import { type Disk, giveToMe } from '../platform/index.ts'
 import { StateOpenError } from './database/keyValueStore.ts'
 import { mustNotBeForeign } from './storeOwner.ts'
 
@@ -46,6 +46,10 @@ export function lockError(directory: string, error: unknown): StateOpenError {
     )
   if (/No space left|quota exceeded/i.test(reason))
     return new StateOpenError(`the disk is full at ${directory}: make room, then start again`, {
+      cause: error
+    })
+  if (/Permission denied/i.test(reason))
+    return new StateOpenError(`No permission for ${directory}: ${giveToMe(directory)}`, {
       cause: error
     })
   return new StateOpenError(`the store ${directory} cannot be locked: ${reason}`, { cause: error })

@@ -1,6 +1,6 @@
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { Level } from 'level'
-import type { Disk, Logger, Platform } from '../../platform/index.ts'
+import { type Disk, giveToMe, type Logger, type Platform } from '../../platform/index.ts'
 import {
   type KeyValueChange,
   type KeyValueStore,
@@ -54,6 +54,10 @@ async function openLevel(
         cause: error
       })
     }
+    if (/Permission denied/i.test(cause?.message ?? ''))
+      throw new StateOpenError(`No permission for ${directory}: ${giveToMe(dirname(directory))}`, {
+        cause: error
+      })
     throw new StateOpenError(
       cause?.code === 'LEVEL_LOCKED'
         ? `the state database ${directory} is held by another process: check whether this broker is already running`

@@ -1,0 +1,60 @@
+import fs from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import process from 'node:process'
+
+const ROOT = 0
+
+/**
+ * Runs `work`. If this process is root's, everything of root in `directory` then goes to the
+ * directory's owner, also if `work` fails: a service could not open it otherwise. `isNew`: a
+ * directory that is missing or root's goes to the owner of the nearest parent that exists.
+ */
+export async function keepingOwner<T>(
+  directory: string,
+  isNew: boolean,
+  work: () => Promise<T>
+): Promise<T> {
+  if (process.getuid?.() !== ROOT) return await work()
+  let top = resolve(directory)
+  let owner = await ownerOf(top)
+  if (isNew && (owner === null || owner.uid === ROOT)) {
+    owner = await ownerOf(dirname(top))
+    while (owner === null && top !== dirname(top)) {
+      top = dirname(top)
+      owner = await ownerOf(dirname(top))
+    }
+  }
+  try {
+    return await work()
+  } finally {
+    // The directory itself may be a link; links in it are not followed.
+    const real = await fs.realpath(top).catch(() => null)
+    if (owner !== null && owner.uid !== ROOT && real !== null) await handOver(real, owner)
+  }
+}
+
+/** Returns the advice for a store that this process may not open, without a period. */
+export function giveToMe(directory: string): string {
+  const user = `${process.getuid?.() ?? 'USER'}:${process.getgid?.() ?? 'GROUP'}`
+  return `give the store to this user. As root, run "mkdir -p ${directory} && chown -R ${user} ${directory}"`
+}
+
+interface Owner {
+  readonly uid: number
+  readonly gid: number
+}
+
+function ownerOf(path: string): Promise<Owner | null> {
+  return fs.stat(path).catch(() => null)
+}
+
+async function handOver(path: string, owner: Owner): Promise<void> {
+  const info = await fs.lstat(path).catch(() => null)
+  if (info === null) return
+  if (info.isDirectory())
+    for (const name of await fs.readdir(path))
+      if (name !== 'lost+found') await handOver(join(path, name), owner)
+  // A file with a second name may be one of the system.
+  if (info.uid === ROOT && (info.isDirectory() || info.nlink === 1))
+    await fs.lchown(path, owner.uid, owner.gid)
+}
