@@ -164,6 +164,7 @@ export function memberState(member: Member, { role, selfId }: RaftStatus): strin
   if (!isSelf && !member.connected)
     return member.problem === '' ? 'not connected' : `not connected: ${member.problem}`
   if (!isSelf && role === 'leader' && !member.active) return 'silent'
+  if (member.paused) return 'paused, disk full'
   return member.diskFull ? 'up, disk full' : 'up'
 }
 

@@ -60,6 +60,8 @@ export interface FileInfo {
   name: string
   isDirectory: boolean
   bytes: number
+  /** Space that it takes on the disk, if that is known to differ from its length. */
+  takenBytes?: number
   modifiedMs: number
 }
 

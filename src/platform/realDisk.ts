@@ -7,6 +7,9 @@ import { makeDirectory } from './makeDirectory.ts'
 /** Most buffers in one `writev` (IOV_MAX on Linux). */
 const BUFFERS_PER_WRITE_MAX = 1024
 
+/** Unit of `st_blocks` on all file systems. */
+const STAT_BLOCK_BYTES = 512
+
 /**
  * Reserved blocks (`bfree` - `bavail`) count as neither used nor free; otherwise a disk would seem
  * full too early.
@@ -258,6 +261,7 @@ export const realDisk: Disk = {
         name,
         isDirectory: stats.isDirectory(),
         bytes: stats.size,
+        takenBytes: stats.blocks * STAT_BLOCK_BYTES,
         modifiedMs: stats.mtimeMs
       })
     }

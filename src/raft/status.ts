@@ -50,6 +50,8 @@ export interface MemberStatus {
    * Whether its disk has no room for messages. Known to the leader, and to each node about itself.
    */
   readonly diskFull: boolean
+  /** Whether it gets no entries because it cannot write them. Known to the leader only. */
+  readonly paused: boolean
   /**
    * Whether no name server lists it, so that clients do not find it. Known to the leader, and to each
    * node about itself.
@@ -133,6 +135,11 @@ export interface PeerStatus {
    * this node does not lead.
    */
   readonly trimTo: number
+  readonly voter: boolean
+  /** See `MemberStatus`. */
+  readonly paused: boolean
+  /** Size of its disk, by its latest Hello; 0 if unknown. */
+  readonly diskBytes: number
   /** Address from its Hello; null before that. */
   readonly brokerAddress: string | null
   /** Optional features of its version (`Feature`), by its latest Hello; null before that. */
@@ -182,6 +189,8 @@ export const NO_COUNTERS: RaftCounters = {
 
 export interface RaftStatus {
   readonly group: string
+  /** Random id that the group got when it was founded or restored; '' if this node knows none. */
+  readonly logId: string
   readonly selfId: string
   readonly term: number
   readonly role: RaftRole

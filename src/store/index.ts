@@ -70,6 +70,7 @@ export {
   PullStatus,
   REPAIR_PATIENCE_MS
 } from './read/pull.ts'
+export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
 export { carriedCopy } from './state/carried.ts'
 export type {
   Command,

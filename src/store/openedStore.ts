@@ -13,8 +13,10 @@ import { ReadableQueues } from './read/readableQueues.ts'
 import { Reader } from './read/reader.ts'
 import { type DerivedDamage, DerivedRepair } from './repair/derivedRepair.ts'
 import { Scrubber, type ScrubStatus } from './repair/scrubber.ts'
+import { type Loss, Losses } from './retention/losses.ts'
 import { Retention } from './retention/retention.ts'
 import { Trimmer } from './retention/trimmer.ts'
+import { lossesOfTopic } from './retention/unconsumed.ts'
 import { encodeCommand } from './state/commandCodec.ts'
 import type { Tables } from './state/tables.ts'
 import type { StoreParts } from './storeParts.ts'
@@ -51,6 +53,7 @@ export class OpenedStore implements StateMachine {
   readonly reader: Reader
   readonly lookups: Lookups
   readonly retention: Retention
+  readonly losses: Losses
   readonly #parts: StoreParts
   readonly #machine: Machine
   readonly #checkpoints: Checkpoints
@@ -139,10 +142,17 @@ export class OpenedStore implements StateMachine {
       noteChanged: queue => machine.noteChanged(queue)
     })
     this.#scrubber = new Scrubber(shared, parts.scrub, restored.scrub)
-    const mustTrim = (): boolean => this.retention.mustTrim
+    const mustTrim = (): boolean => this.retention.room.mustTrim
     this.#trimmer = new Trimmer({ ...shared, lookups, checkpoints, mustTrim })
+    const losses = new Losses({
+      logger,
+      tables,
+      timeMs: () => this.node.timeMs(),
+      execute: command => this.appender.execute(command)
+    })
+    this.losses = losses
     this.retention = new Retention(
-      { ...shared, lookups, trimmer: this.#trimmer, pinned: events.pinned.tell },
+      { ...shared, lookups, losses, trimmer: this.#trimmer, pinned: events.pinned.tell },
       parts.retention
     )
     this.offsets = new OffsetCommits(
@@ -203,11 +213,15 @@ export class OpenedStore implements StateMachine {
     return await dumpState(this.#parts.platform.disk, this.#parts.state, path)
   }
 
+  lossesOfTopic(topic: string): Loss[] {
+    return lossesOfTopic({ tables: this.tables, readable: this.queues }, topic)
+  }
+
   runtime(): StoreRuntime {
     const { queues, index } = this.#parts
     return {
-      diskRatio: this.retention.usedPercent / 100,
-      diskFull: this.retention.diskFull || !this.node.diskRoom,
+      diskRatio: this.retention.room.usedPercent / 100,
+      diskFull: this.retention.room.isFull || !this.node.diskRoom,
       logStartPosition: this.node.log.startPosition,
       logEndPosition: this.node.log.committedPosition,
       appliedIndex: this.#machine.appliedIndex,
@@ -277,7 +291,7 @@ export class OpenedStore implements StateMachine {
   }
 
   #intakeRefusal(makesRoom: boolean): AppendRefusal | null {
-    if (!makesRoom && (this.retention.diskFull || !this.node.diskRoom)) return 'diskFull'
+    if (!makesRoom && (this.retention.room.isFull || !this.node.diskRoom)) return 'diskFull'
     const { tables, index } = this.#parts
     if (this.#checkpoints.isBehind || index?.isBehind || tables.timers.isBehind) return 'busy'
     return null

@@ -22,6 +22,8 @@ import type { StoreSettings } from './options.ts'
 import type { Lookups } from './read/lookups.ts'
 import type { ReadableQueues } from './read/readableQueues.ts'
 import type { Reader } from './read/reader.ts'
+import type { Loss, Losses } from './retention/losses.ts'
+import type { RoomView } from './retention/room.ts'
 import type { Command, CommandResult } from './state/commands.ts'
 import type { StoreTables } from './state/tables.ts'
 
@@ -220,6 +222,21 @@ export class Store {
    */
   get dates(): Pick<Dates, 'wallMs' | 'storeMs' | 'reachedMs'> {
     return this.#current.dates
+  }
+
+  /** How full this member's disk is, and why. */
+  get room(): RoomView {
+    return this.#current.retention.room
+  }
+
+  /** Whoever deletes or drops acknowledged messages goes through this. */
+  get losses(): Losses {
+    return this.#current.losses
+  }
+
+  /** Returns the unconsumed messages that would go with the topic, for `losses.execute`. */
+  lossesOfTopic(topic: string): Loss[] {
+    return this.#current.lossesOfTopic(topic)
   }
 
   runtime(): StoreRuntime {

@@ -9,9 +9,12 @@ import { StateOpenError } from './database/keyValueStore.ts'
 const ROCKETMQ = /^(commitlog|dledger-.+|config|rocksdbstore)$/
 /** Names that this store replaces or removes. */
 const WRITTEN = ['raft', 'state', 'consumequeue', 'index', 'lock', 'import', 'restore']
+/** Holds the bytes that other files take on the disk for good (retention/room.ts). */
+export const OTHER_FILES = 'otherFiles'
 /** All names in [storePathRootDir] that a broker writes. */
 export const OWN_NAMES: ReadonlySet<string> = new Set([
   ...WRITTEN,
+  OTHER_FILES,
   'aclChanges.json',
   'slaveOffsets.json'
 ])

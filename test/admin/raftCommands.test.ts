@@ -45,6 +45,7 @@ async function member(t: Test, answers: ({ refusal: string; text: string } | nul
     diskFull: false,
     matchIndex: 9,
     lagEntries: 0,
+    paused: false,
     unlisted: false,
     problem: ''
   }

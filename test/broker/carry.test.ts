@@ -39,10 +39,11 @@ const TOTAL_BYTES = 1e13
 /** Bytes beyond diskSpaceCleanForciblyRatio: the log must give up two segments. */
 const MISSING_BYTES = 2 * SEGMENT_BYTES
 Object.assign(platform.disk, {
-  space: async () => ({
-    totalBytes: TOTAL_BYTES,
-    freeBytes: isFull ? TOTAL_BYTES * 0.15 - MISSING_BYTES : TOTAL_BYTES / 2
-  })
+  // The disk shrinks: nothing is deleted for files that appear on it.
+  async space() {
+    const totalBytes = isFull ? TOTAL_BYTES : 2 * TOTAL_BYTES
+    return { totalBytes, freeBytes: totalBytes - TOTAL_BYTES * 0.85 - MISSING_BYTES }
+  }
 })
 
 async function fill(client: TestClient, segments: number): Promise<void> {

@@ -164,10 +164,11 @@ export class FakeNode implements RaftNode {
   durableLimit: number | null = null
   trims: { index: number; position: number }[] = []
   peerMatchIndexes: number[] = []
-  /** Index up to which each peer asks to trim. */
-  peerTrimTo = 0
+  /** Replaces parts of the peers' statuses. */
+  peerFacts: Partial<RaftStatus['peers'][number]>[] = []
   /** Index up to which this node was last told to trim. */
   trimTo = 0
+  spaceLooks = 0
   /** From the log's time to the time of day. */
   wallAheadMs = 0
   readonly #source: ProposalSource
@@ -298,6 +299,7 @@ export class FakeNode implements RaftNode {
 
   spaceSeen(_space: unknown, trimTo: number): void {
     this.trimTo = trimTo
+    this.spaceLooks += 1
   }
 
   followersAreAsked(): void {}
@@ -385,6 +387,7 @@ export class FakeNode implements RaftNode {
   status(): RaftStatus {
     return {
       group: 'g',
+      logId: 'log',
       selfId: 'n0',
       term: this.log.term,
       role: this.stopped ? 'stopped' : this.leading ? 'leader' : 'follower',
@@ -405,9 +408,13 @@ export class FakeNode implements RaftNode {
         connected: true,
         matchIndex,
         active: true,
-        trimTo: this.peerTrimTo,
+        trimTo: 0,
+        voter: true,
+        paused: false,
+        diskBytes: 0,
         brokerAddress: null,
-        features: null
+        features: null,
+        ...this.peerFacts[at]
       })),
       membership: 'voter',
       configurationVersion: 1,

@@ -1,7 +1,9 @@
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
-import { createRealPlatform } from '../../src/platform/index.ts'
+import { createRealPlatform, type Platform } from '../../src/platform/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
+import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { bodies, fingerprint, message, type Opened, openFake, pull, Waiter } from './helpers.ts'
 
 const HOUR_MS = 3_600_000
@@ -121,100 +123,132 @@ t.test('an operator who asks for it deletes by the time of day at once', async t
   await store.stop()
 })
 
-t.test('what a member still has to fetch stays, until the disk forces it', async t => {
+/** A disk that holds the store's files and those of others. Above 8 500 bytes it is too full. */
+function smallDisk(directory: string): {
+  use: { own: number; others: number }
+  platform: Platform
+} {
   const platform = createRealPlatform()
+  const use = { own: 1_000, others: 1_000 }
   const disk = Object.create(platform.disk) as typeof platform.disk
-  let freeBytes = 50_000
-  disk.space = async () => ({ totalBytes: 100_000, freeBytes })
-  const percents = { diskMaxUsedPercent: 75, diskForcePercent: 85, diskFullPercent: 90 }
-  const opened = await filled(t.testdir(), percents, { ...platform, disk })
-  const { store, node, log, clock } = opened
+  disk.space = async () => ({ totalBytes: 10_000, freeBytes: 10_000 - use.own - use.others })
+  disk.list = async path =>
+    path === directory
+      ? [{ name: 'raft', isDirectory: false, bytes: use.own, modifiedMs: 0 }]
+      : await platform.disk.list(path)
+  return { use, platform: { ...platform, disk } }
+}
+
+const percents = { diskMaxUsedPercent: 75, diskForcePercent: 85, diskFullPercent: 90 }
+const young = { ...percents, fileReservedMs: 1_000 * HOUR_MS }
+
+/** Resolves when whole passes have seen what was changed before. */
+async function passes({ node, clock }: Opened & { clock: FakeClock }): Promise<void> {
+  const end = node.spaceLooks + 3
+  while (node.spaceLooks < end) {
+    clock.advance(31_000)
+    await turn()
+  }
+}
+
+t.test('what a member still has to fetch stays, until the disk forces it', async t => {
+  const opened = await filled(t.testdir())
+  const { store, node } = opened
   node.peerMatchIndexes = [100, 3]
   t.equal(await store.cleanExpired(), true)
   await trimmed(opened)
-  t.equal(
-    store.queues.minOffset('T', 0),
-    1,
-    'the member needs entry 4, which stands in the second segment'
-  )
-  const missingBytes = node.segments().at(-1)!.firstPosition - log.startPosition
-  freeBytes = 15_000 - missingBytes
-  const trims = node.trims.length
-  node.isFreeing = true
-  for (let i = 0; i < 30; i++) {
-    clock.advance(1_000)
-    await turn()
-  }
-  t.equal(node.trims.length, trims, 'not before it is known what the last trim gave')
-  node.isFreeing = false
-  clock.advance(1_000)
-  while (node.trims.length === trims) {
-    clock.advance(10)
-    await turn()
-  }
-  t.equal(store.queues.minOffset('T', 0), 9, 'beyond age and members')
+  t.equal(store.queues.minOffset('T', 0), 1, 'the member needs entry 4, in the second segment')
+  node.peerFacts = [{}, { paused: true }]
+  t.equal(await store.cleanExpired(), true, 'a member with a full disk holds nothing back')
+  store.configure({ fileReservedMs: 1_000 * HOUR_MS })
+  const trimTo = node.log.committedPosition
+  node.peerFacts = [{ trimTo }, { trimTo }]
+  while (store.queues.minOffset('T', 0) < 9) await passes(opened)
+  t.ok(store.losses.of('early'), 'beyond age and members')
   await store.stop()
 })
 
-t.test('a leader keeps its log when other files fill its disk', async t => {
-  const platform = createRealPlatform()
-  const disk = Object.create(platform.disk) as typeof platform.disk
-  disk.space = async () => ({ totalBytes: 1e9, freeBytes: 1.2e8 })
-  const settings = { diskForcePercent: 85, fileReservedMs: 1_000 * HOUR_MS }
-  const { store, node, clock } = await filled(t.testdir(), settings, { ...platform, disk })
-  for (let i = 0; i < 50; i++) {
-    clock.advance(1_000)
-    await turn()
-  }
-  t.equal(store.runtime().diskRatio, 0.88)
-  t.strictSame(node.trims, [], 'deleting all of it would not make enough room')
-  await store.stop()
+t.test('files of other programs cost no message, also after a restart', async t => {
+  const directory = t.testdir()
+  const { use, platform } = smallDisk(directory)
+  use.own = 7_000
+  const opened = await filled(directory, young, platform)
+  await passes(opened)
+  use.others += 1_500
+  await passes(opened)
+  t.match(opened.store.room, { usedPercent: 95, isFull: true, foreignBytes: 1_500, trimTo: 0 })
+  await opened.store.stop()
+  const clock = new FakeClock()
+  const { log, state } = opened
+  const options = { ...young, log, state, consumeQueueFileBytes: 40 }
+  const again = await openFake(directory, { ...options, platform: { ...platform, clock } })
+  again.node.lead()
+  again.node.automatic = true
+  use.others -= 1_300
+  use.own += 499
+  await passes({ ...again, clock })
+  t.match(again.store.room, { foreignBytes: 200, trimTo: 0 })
+  t.strictSame([...opened.node.trims, ...again.node.trims], [])
+  await rm(join(directory, 'otherFiles'))
+  while (again.node.trims.length === 0) await passes({ ...again, clock })
+  t.equal(again.store.room.foreignBytes, 0, 'the operator has accepted them')
+  await again.store.stop()
 })
 
-t.test('the leader makes room for a member whose disk is fuller than its own', async t => {
-  const opened = await filled(t.testdir(), { fileReservedMs: 1_000 * HOUR_MS })
-  const { store, node, clock } = opened
-  node.peerMatchIndexes = [100, 100]
-  const [, , third, fourth] = node.segments()
-  node.peerTrimTo = third!.firstPosition + 1
-  while (node.trims.length === 0) {
-    clock.advance(1_000)
-    await turn()
-  }
-  for (let i = 0; i < 50; i++) {
-    clock.advance(1_000)
-    await turn()
-  }
+t.test('only a majority of the voters has messages deleted early, and it is told', async t => {
+  const logger = new RecordingLogger()
+  const opened = await filled(t.testdir(), { fileReservedMs: 1_000 * HOUR_MS, logger })
+  const { store, node, log, clock } = opened
+  const offsets = [{ group: 'g', topic: 'T', queueId: 0, offset: 2 }]
+  await store.execute({ type: 'setOffsets', offsets })
+  node.peerMatchIndexes = [100, 100, 100]
+  const [, , third, fourth, fifth] = node.segments()
+  const much = { trimTo: fifth!.firstPosition }
+  node.peerFacts = [much, {}, { ...much, voter: false }]
+  await passes(opened)
+  t.strictSame(node.trims, [], 'one voter and a slave')
+  node.peerFacts = [much, { trimTo: third!.firstPosition + 1 }, { voter: false }]
+  while (node.trims.length === 0) await passes(opened)
+  await passes(opened)
   t.strictSame(
     node.trims.map(({ position }) => position),
     [fourth!.firstPosition],
-    'what it asked for, once, and no more'
+    'what both need, once, and no more'
   )
+  t.match(store.losses.of('early'), { total: 5 })
+  t.match(store.losses.of('disk'), { total: 3, topics: [{ topic: 'T', groups: ['g'] }] })
+  t.match(logger.messages('warn').join(), 'Deleted unconsumed messages to make room')
+  log.timeMs += 25 * HOUR_MS
+  clock.advance(25 * HOUR_MS)
+  node.peerFacts = [much, much, { voter: false }]
+  while (node.trims.length === 1) await passes(opened)
+  t.match(store.losses.of('disk'), { total: 5, recent: 2 }, 'a day later')
   await store.stop()
 })
 
 t.test('each member tells how much of the log its disk cannot keep', async t => {
-  const platform = createRealPlatform()
-  const disk = Object.create(platform.disk) as typeof platform.disk
-  let space = { totalBytes: 10_000, freeBytes: 5_000 }
-  disk.space = async () => space
-  const percents = { diskForcePercent: 85, diskFullPercent: 90 }
-  const { store, node, log, clock } = await filled(t.testdir(), percents, { ...platform, disk })
+  const directory = t.testdir()
+  const { use, platform } = smallDisk(directory)
+  const logger = new RecordingLogger()
+  const opened = await filled(directory, { ...young, logger }, platform)
+  const { store, node, log } = opened
   node.follow()
-  const seen = async (next: typeof space): Promise<number> => {
-    space = next
-    clock.advance(1_000)
-    for (let i = 0; i < 5; i++) await turn()
+  const seen = async (own: number, others = 1_000): Promise<number> => {
+    Object.assign(use, { own, others })
+    await passes(opened)
     return node.trimTo
   }
-  t.equal(await seen({ totalBytes: 10_000, freeBytes: 1_500 }), 0, '85 % are in use')
-  t.equal(await seen({ totalBytes: 10_000, freeBytes: 1_200 }), log.startPosition + 300)
+  t.equal(await seen(7_500), 0, '85 % are in use')
+  t.equal(await seen(7_800), log.startPosition + 300)
+  t.equal(await seen(7_800, 2_000), log.startPosition + 300, 'and no more for a new file')
   node.isFreeing = true
-  t.equal(await seen({ totalBytes: 10_000, freeBytes: 1_000 }), log.startPosition + 300)
+  t.equal(await seen(8_000), log.startPosition + 300)
   node.isFreeing = false
-  t.equal(await seen({ totalBytes: 1e9, freeBytes: 0 }), 0, 'other things fill the disk')
-  t.equal(await seen({ totalBytes: 10_000, freeBytes: 1_200 }), log.startPosition + 300)
-  t.equal(await seen({ totalBytes: 10_000, freeBytes: 5_000 }), 0)
+  t.equal(await seen(4_000), 0)
+  node.peerMatchIndexes = [0, 0]
+  node.peerFacts = [{ diskBytes: 1e9 }, { diskBytes: 1e9 }]
+  await passes(opened)
+  t.equal(logger.messages('warn').filter(text => text.includes('smaller')).length, 1)
   await store.stop()
 })
 

@@ -23,7 +23,8 @@ const cleanUnusedTopics: Handler = {
   async handle(_request, caller, broker) {
     for (const topic of broker.store.queues.topics()) {
       if (broker.topics.find(topic) !== undefined || broker.topics.isSystem(topic)) continue
-      await broker.store.execute({ type: 'deleteTopic', topic })
+      const lost = broker.store.lossesOfTopic(topic)
+      await broker.store.losses.execute({ type: 'deleteTopic', topic }, lost)
       broker.logger.info('Queues of an unused topic deleted', { topic, by: caller.address })
     }
     return success()

@@ -99,7 +99,15 @@ const deleteGroup: Handler = {
     const cleanOffsets =
       optionalBoolean(request.extFields, 'removeOffset') === true ||
       optionalBoolean(request.extFields, 'cleanOffset') === true
-    const { changed } = await broker.store.execute({ type: 'deleteGroup', group, cleanOffsets })
+    const { store } = broker
+    // The group's offsets are past the messages in flight, so nobody gets them again.
+    const lost = [...store.tables.pops.all()]
+      .filter(pop => pop.group === group)
+      .map(pop => ({ topic: pop.topic, messages: pop.remainingOffsets().length }))
+      .filter(({ messages }) => messages > 0)
+      .map(each => ({ cause: 'command' as const, groups: [group], ...each }))
+    const command = { type: 'deleteGroup', group, cleanOffsets } as const
+    const { changed } = await store.losses.execute(command, lost)
     if (cleanOffsets) broker.resets.forget({ group })
     // Otherwise the next member of a shared subscription would get all messages since its start.
     if (broker.store.tables.values(SHARES_SPACE).has(group))

@@ -110,8 +110,9 @@ const deleteTopic: Handler = {
     if (isForbiddenForSending(topic) || (validates && broker.topics.isSystem(topic)))
       return invalidParameter(request, systemTopicText(topic))
     if (broker.config.values.clearRetryTopicWhenDeleteTopic) await deleteRetryTopics(topic, broker)
+    const lost = broker.store.lossesOfTopic(topic)
     if (isLiteParent(broker.topics.find(topic))) await broker.lite.clear(topic)
-    const { changed } = await broker.store.execute({ type: 'deleteTopic', topic })
+    const { changed } = await broker.store.losses.execute({ type: 'deleteTopic', topic }, lost)
     await deleteRetained(topic, broker)
     broker.resets.forget({ topic })
     await broker.forbidden.forget({ topic })
@@ -138,7 +139,10 @@ async function deleteRetryTopics(topic: string, broker: BrokerContext): Promise<
   for (const group of broker.store.tables.groupsOf(topic))
     for (const name of popRetryTopics(topic, group))
       if (broker.topics.find(name) !== undefined)
-        await broker.store.execute({ type: 'deleteTopic', topic: name })
+        await broker.store.losses.execute(
+          { type: 'deleteTopic', topic: name },
+          broker.store.lossesOfTopic(name)
+        )
 }
 
 /** GET_ALL_TOPIC_CONFIG (21): the replicated table. Every member answers. */

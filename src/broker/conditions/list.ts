@@ -1,5 +1,6 @@
 import { expiryOf } from '../../platform/index.ts'
 import type { MemberStatus } from '../../raft/index.ts'
+import type { LossCause } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { retainedFiller, sessionsFiller } from '../gateways/index.ts'
 
@@ -25,6 +26,10 @@ export interface Condition {
 /** Time left to renew certificates between members. */
 const CERTIFICATE_DAYS = 30
 const DAY_MS = 86_400_000
+const HOUR_MS = 3_600_000
+const MIB = 1024 * 1024
+/** Topics with lost messages that a finding names. The broker's log has more. */
+const TOPICS_NAMED = 3
 /** Clocks that differ by less are as good as equal, ms. */
 const CLOCK_OFF_MS = 1_000
 
@@ -33,19 +38,62 @@ export const conditions: readonly Condition[] = [
     name: 'diskFull',
     severity: 'critical',
     says: 'The disk is full',
-    find: broker => diskUse(broker, percent => percent > broker.config.settings.diskFullPercent)
+    find: ({ store }) => (isFull(store) ? `${store.room.usedPercent} %` : null)
   },
   {
     name: 'diskFillsUp',
     severity: 'warning',
     says: 'The disk is nearly full',
-    find: broker =>
-      diskUse(
-        broker,
-        percent =>
-          percent >= broker.config.settings.diskForcePercent &&
-          percent <= broker.config.settings.diskFullPercent
-      )
+    find({ store, config }) {
+      const { usedPercent } = store.room
+      const holds = usedPercent >= config.settings.diskForcePercent && !isFull(store)
+      return holds ? `${usedPercent} %` : null
+    }
+  },
+  {
+    name: 'otherFilesFillDisk',
+    severity: 'warning',
+    says: 'Files of other programs fill the disk, and no message is deleted for them',
+    find({ store }) {
+      const { foreignBytes } = store.room
+      return foreignBytes > 0 ? `${Math.ceil(foreignBytes / MIB)} MiB` : null
+    }
+  },
+  {
+    name: 'diskTooSmall',
+    severity: 'warning',
+    says: "The disk is smaller than the others', and too small for the group's log",
+    find: ({ store }) => (store.room.trimTo > 0 ? store.room.smaller : null)
+  },
+  {
+    name: 'retentionCutShort',
+    severity: 'warning',
+    says: 'Messages were deleted before fileReservedTime, because the disks are too small',
+    find: broker => recentLosses(broker, 'early')
+  },
+  {
+    name: 'deletedUnconsumed',
+    severity: 'warning',
+    says: 'Unconsumed messages were deleted to make room',
+    find: broker => recentLosses(broker, 'disk')
+  },
+  {
+    name: 'expiredUnconsumed',
+    severity: 'warning',
+    says: 'Unconsumed messages have expired',
+    find: broker => recentLosses(broker, 'expired')
+  },
+  {
+    name: 'messagesDropped',
+    severity: 'warning',
+    says: 'Waiting messages could not be delivered and were dropped',
+    find: broker => recentLosses(broker, 'dropped')
+  },
+  {
+    name: 'transactionsGivenUp',
+    severity: 'warning',
+    says: 'Transactions were given up because nobody decided them',
+    find: broker => recentLosses(broker, 'transaction')
   },
   {
     name: 'sessionsFull',
@@ -131,9 +179,21 @@ function ownPart({ raft }: BrokerContext['store']): MemberStatus | null {
   return members.find(({ id }) => id === selfId) ?? null
 }
 
-function diskUse({ store }: BrokerContext, holds: (percent: number) => boolean): string | null {
-  const percent = Math.round(store.runtime().diskRatio * 100)
-  return holds(percent) ? `${percent} %` : null
+function isFull(store: BrokerContext['store']): boolean {
+  return store.room.isFull || ownPart(store)?.diskFull === true
+}
+
+/** Describes the group's losses if the last one is younger than `lossWarningHours`; else null. */
+function recentLosses({ store, config }: BrokerContext, cause: LossCause): string | null {
+  const account = store.losses.of(cause)
+  if (account === null) return null
+  const ageMs = Math.max(0, store.raft.timeMs() - account.lastMs)
+  if (ageMs >= config.values.lossWarningHours * HOUR_MS) return null
+  const topics = account.topics.slice(0, TOPICS_NAMED).map(({ topic, groups, messages }) => {
+    const whose = groups.length > 0 ? ` (${groups.join(', ')})` : ''
+    return `${messages} of ${topic || 'unknown topics'}${whose}`
+  })
+  return `${account.recent} messages, such as ${topics.join(', ')}`
 }
 
 /** Returns the whole days for which the certificate for other members is valid; null if none is used. */

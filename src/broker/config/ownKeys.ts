@@ -132,6 +132,13 @@ export const ownKeys = {
     0,
     10_737_418_240
   ),
+  lossWarningHours: intKey(
+    24,
+    'now',
+    'Time for which mqadmin check and alerts warn after messages were lost; 0 ends the warning.',
+    0,
+    8_760
+  ),
   scrubIntervalHours: intKey(
     168,
     'start',

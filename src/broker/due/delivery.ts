@@ -59,6 +59,7 @@ export async function readWaiting(
   if (stored !== null) return stored
   if (physicalOffset >= store.runtime().logStartPosition) return 'unreadable'
   logger.warn('Waiting message dropped: it is gone from the log', { physicalOffset })
+  store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
   return null
 }
 
@@ -77,6 +78,7 @@ export async function deliveryAt(
   if (message !== null)
     return await storedElsewhere(finish(message, stored), physicalOffset, broker)
   broker.logger.warn('Waiting message dropped: it names no topic', { physicalOffset })
+  broker.store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
   return null
 }
 

@@ -150,6 +150,7 @@ export class DueWork<T> {
       bornTimestamp,
       refused
     })
+    this.#broker.store.losses.report({ cause: 'dropped', topic, groups: [], messages: 1 })
     return this.#send(job, [], job.markOf(done, [null]), done) ?? taken
   }
 

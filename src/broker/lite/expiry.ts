@@ -1,7 +1,7 @@
 import { type Clock, pause, reasonOf, type Timer } from '../../platform/index.ts'
 import { liteTopicOf } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
-import { hasClients, type LightQueue } from '../../store/index.ts'
+import { hasClients, type LightQueue, type Loss } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Audiences } from './audiences.ts'
 import { liteGroupOf } from './liteGroup.ts'
@@ -76,16 +76,23 @@ export class LiteExpiry {
     const { store } = this.#broker
     const lives = this.#lives()
     let drops: { name: string; maxOffset: number }[] = []
+    const lost: Loss[] = []
     let looked = 0
     const flush = async (): Promise<void> => {
       if (drops.length === 0) return
       const dropped = drops
       drops = []
-      await store.execute({ type: 'lightDrop', drops: dropped })
+      await store.losses.execute({ type: 'lightDrop', drops: dropped }, lost.splice(0))
       this.#broker.logger.info('Lite topics removed', { count: dropped.length })
     }
     for (const queue of store.tables.light.all()) {
-      if (this.#isOver(queue, lives)) drops.push({ name: queue.name, maxOffset: queue.maxOffset })
+      if (this.#isOver(queue, lives)) {
+        const { name, minOffset, maxOffset, readers } = queue
+        drops.push({ name, maxOffset })
+        const topic = liteTopicOf(name)?.parent ?? name
+        if (readers === null && maxOffset > minOffset)
+          lost.push({ cause: 'noGroup', topic, groups: [], messages: maxOffset - minOffset })
+      }
       if (drops.length >= DROPS_MAX) await flush()
       if (++looked % SLICE === 0) await pause(this.#clock, PAUSE_MS)
       if (this.#timer === null) return

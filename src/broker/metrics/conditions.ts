@@ -1,3 +1,4 @@
+import { LOSS_CAUSES, type LossCause } from '../../store/index.ts'
 import { conditions, findings } from '../conditions/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Families } from './families.ts'
@@ -12,5 +13,20 @@ export async function conditionMetrics(broker: BrokerContext, families: Families
       const { name, severity, says } = condition
       return [{ condition: name, severity, says }, found.has(condition) ? 1 : 0]
     })
+  )
+}
+
+/** Adds the group's lost messages. All members tell the same, also after a restart. */
+export function lossMetrics({ store }: BrokerContext, families: Families): void {
+  const total = (cause: LossCause): number => store.losses.of(cause)?.total ?? 0
+  families.counter(
+    'ledgermq_messages_deleted_early_total',
+    'Messages that the group deleted before fileReservedTime to make room, consumed or not',
+    [[{}, total('early')]]
+  )
+  families.counter(
+    'ledgermq_messages_deleted_unconsumed_total',
+    'Acknowledged messages that the group deleted or dropped before they were consumed',
+    LOSS_CAUSES.filter(cause => cause !== 'early').map(cause => [{ cause }, total(cause)])
   )
 }

@@ -1,7 +1,7 @@
 import type { MetricFamily } from '../../platform/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { clientMetrics } from './clients.ts'
-import { conditionMetrics } from './conditions.ts'
+import { conditionMetrics, lossMetrics } from './conditions.ts'
 import { Families } from './families.ts'
 import { lagMetrics } from './lag.ts'
 import { limitMetrics } from './limits.ts'
@@ -21,6 +21,7 @@ export async function collectMetrics(broker: BrokerContext): Promise<readonly Me
   clientMetrics(broker, families)
   transactionMetrics(broker, families)
   limitMetrics(broker, families)
+  lossMetrics(broker, families)
   await conditionMetrics(broker, families)
   await raftMetrics(broker, families)
   await stateMetrics(broker, families)

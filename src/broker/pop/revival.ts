@@ -197,6 +197,7 @@ export class Revival {
       if (isThere || place !== (await placeOf(store, checkpoint, offset)))
         throw new Error(`no message can be read at ${place}`)
       logger.warn('Message in flight dropped: it is gone', { group, topic, queueId, offset })
+      store.losses.report({ cause: 'dropped', topic, groups: [group], messages: 1 })
       return null
     }
     if (getReconsumeTimes(stored, 0) + checkpoint.failures > retriesOf(settings)) {

@@ -241,6 +241,7 @@ export class TransactionService {
       return
     }
     logger.error('A half message is gone from the log, its transaction with it', { physicalOffset })
+    store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
     await this.#endings.alone(physicalOffset, async () => {
       if (!signal.aborted) await this.#endings.close(physicalOffset, null)
     })
@@ -294,7 +295,7 @@ export class TransactionService {
 
   /** Stores a copy for operators and closes the transaction. */
   async #giveUp(half: HalfMessage, signal: AbortSignal): Promise<void> {
-    const { store, logger, storeHost } = this.#broker
+    const { store, storeHost } = this.#broker
     const { physicalOffset } = half.stored
     await this.#ensureTopic(SystemTopic.TRANS_CHECK_MAX_TIME)
     await this.#endings.alone(physicalOffset, async () => {
@@ -302,13 +303,10 @@ export class TransactionService {
       if (transaction === undefined || signal.aborted) return
       const copy = givenUpMessage(half, storeHost, transaction.checks)
       const ending = await this.#endings.close(physicalOffset, copy)
-      if (ending === 'ended')
-        logger.warn('A transaction was given up: nobody decided it', {
-          group: half.group,
-          topic: half.realTopic,
-          checks: transaction.checks
-        })
-      else if (ending !== 'notInDoubt' && !signal.aborted)
+      if (ending === 'ended') {
+        const { group, realTopic: topic } = half
+        store.losses.report({ cause: 'transaction', topic, groups: [group], messages: 1 })
+      } else if (ending !== 'notInDoubt' && !signal.aborted)
         this.#due.add(this.#broker.store.raft.timeMs() + SLEEP_MS_MAX, physicalOffset)
     })
   }

@@ -16,6 +16,8 @@ const raftMemberInfoFields = {
    * Whether its disk has no room for messages. Known to the leader, and to each node about itself.
    */
   diskFull: boolean(),
+  /** Whether it gets no entries because it cannot write them. Known to the leader only. */
+  paused: boolean(),
   /**
    * Whether no name server lists it, so that clients do not find it. Known to the leader, and to each
    * node about itself.

@@ -14,12 +14,15 @@ const PROCESS_ID_BYTES = 8
 
 /** Composes this node's Hello, and judges those of others. */
 export class Handshakes {
+  /** Size of this node's disk; 0 if unknown. */
+  diskBytes = 0
   readonly #options: RaftOptions
   readonly #core: RaftCore
   readonly #ask: (event: Event) => Refusal | null
   readonly #addressChanged: (peerId: string) => void
   readonly #brokerAddresses = new Map<string, string>()
   readonly #features = new Map<string, number>()
+  readonly #disks = new Map<string, number>()
   readonly #processId: string
   readonly #startedMs: number
   readonly #settings: string
@@ -57,6 +60,11 @@ export class Handshakes {
     return this.#features.get(id) ?? null
   }
 
+  /** Returns the size of a member's disk in bytes; 0 if it has not told. */
+  diskBytesOf(id: string): number {
+    return this.#disks.get(id) ?? 0
+  }
+
   hello(): Hello {
     const { group, segmentBytes, platform } = this.#options
     const facts = this.#core.hello()
@@ -67,6 +75,7 @@ export class Handshakes {
       group,
       features: OWN_FEATURES,
       segmentBytes,
+      diskBytes: this.diskBytes,
       processId: this.#processId,
       aliveMs: Math.floor(platform.clock.monotonicMs() - this.#startedMs),
       settings: this.#settings,
@@ -134,6 +143,7 @@ export class Handshakes {
   #remember(hello: Hello): void {
     this.#compareSettings(hello)
     this.#features.set(hello.nodeId, hello.features)
+    this.#disks.set(hello.nodeId, hello.diskBytes)
     if (this.#brokerAddresses.get(hello.nodeId) === hello.brokerAddress) return
     this.#brokerAddresses.set(hello.nodeId, hello.brokerAddress)
     this.#addressChanged(hello.nodeId)

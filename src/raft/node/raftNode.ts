@@ -158,6 +158,7 @@ export class Node implements RaftNode {
   }
 
   spaceSeen(space: DiskSpace, trimTo: number): void {
+    this.#driver.handshakes.diskBytes = space.totalBytes
     if (this.#phase === 'running') this.#driver.watch.seen(space, trimTo)
   }
 
@@ -199,6 +200,7 @@ export class Node implements RaftNode {
     const members = memberStatuses(this.#driver, this.#options)
     return {
       group: this.#options.group,
+      logId: core.configuration?.clusterId ?? '',
       selfId: this.#options.selfId,
       term: core.term,
       role: stopped ? 'stopped' : core.role,

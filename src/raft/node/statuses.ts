@@ -1,4 +1,4 @@
-import { Listing, ROOM_PERMILLE } from '../core/index.ts'
+import { AppendResult, Listing, ROOM_PERMILLE } from '../core/index.ts'
 import type { MemberStatus, PeerStatus, RaftOptions } from '../types.ts'
 import type { Driver } from './driver.ts'
 
@@ -16,6 +16,9 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
       matchIndex: leading.get(id)?.matchIndex ?? 0,
       active: leading.get(id)?.active ?? false,
       trimTo: leading.get(id)?.trimTo ?? 0,
+      voter: core.configuration?.members.some(m => m.id === id && m.role === 'voter') ?? true,
+      paused: leading.get(id)?.result === AppendResult.diskFull,
+      diskBytes: handshakes.diskBytesOf(id),
       brokerAddress: handshakes.addressOf(id),
       features: handshakes.featuresOf(id)
     }))
@@ -52,6 +55,7 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
       diskFull: isSelf
         ? watch.level !== 'room'
         : peer !== undefined && peer.freePermille < ROOM_PERMILLE,
+      paused: peer?.result === AppendResult.diskFull,
       unlisted: (isSelf ? core.listing : peer?.listing) === Listing.unlisted,
       clockAheadMs: reading === null ? null : entryClock.aheadMs(reading),
       problem: isSelf ? null : transport.problemOf(id)

@@ -72,7 +72,9 @@ const helloTable = {
   /** Random number of the sender for this connection; '' without a secret. */
   nonce: ['string', 24],
   /** Proof that the sender knows the group's secret; '' before both nonces are known. */
-  proof: ['string', 25]
+  proof: ['string', 25],
+  /** Size of the sender's disk; 0 if unknown. */
+  diskBytes: ['uint64', 26]
 } as const
 
 /**

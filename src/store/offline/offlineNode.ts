@@ -184,6 +184,7 @@ export class OfflineNode implements RaftNode {
       lacksState: false,
       membership: 'voter',
       configurationVersion: 0,
+      logId: '',
       configurationCommitted: false,
       members: [],
       stopReason: null,

@@ -1,18 +1,20 @@
 /**
  * Decides when old messages are deleted. Every 10 s the leader checks the age of whole segments,
  * and how full the disks are. Its decision is a command in the log, which every replica carries out
- * (trimmer.ts). Each member watches its own disk and tells the leader up to where the log must be
- * deleted. Also decides whether this node has room for sends.
+ * (trimmer.ts). Each member judges its own disk (room.ts) and tells the leader. Messages are deleted
+ * before their time only if the log does not fit on a majority of the voters. Each deletion goes
+ * through losses.ts, which tells the operator what it costs.
  */
-import type { Clock, Disk, DiskSpace, Logger, Timer } from '../../platform/index.ts'
-import { NotLeaderError, type RaftNode, type SegmentInfo } from '../../raft/index.ts'
-import type { Appender } from '../append/appender.ts'
+import type { Timer } from '../../platform/index.ts'
+import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
-import type { Lookups } from '../read/lookups.ts'
 import type { Tables } from '../state/tables.ts'
 import { TIMER_REGION_BYTES } from '../state/timers.ts'
 import { SCHEDULE_TOPIC } from '../tagsCode.ts'
+import type { Losses } from './losses.ts'
+import { ofMajority, Room, type RoomHost, type RoomSettings } from './room.ts'
 import type { Trimmer } from './trimmer.ts'
+import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 
 const SPACE_INTERVAL_MS = 1_000
 /** Maximum number of segments deleted in one pass, as in RocketMQ. */
@@ -29,27 +31,18 @@ const STEP_MS = 1_000
  */
 const PINNED_BYTES = 16 * 1024 * 1024
 
-export interface RetentionSettings {
+export interface RetentionSettings extends RoomSettings {
   fileReservedMs: number
   deleteWhenHours: readonly number[]
   diskMaxUsedPercent: number
-  diskForcePercent: number
-  diskFullPercent: number
-  cleanFileForcibly: boolean
   cleanIntervalMs: number
 }
 
-export interface RetentionHost {
-  readonly clock: Clock
-  readonly disk: Disk
-  readonly logger: Logger
-  readonly directory: string
+export interface RetentionHost extends RoomHost, CountingHost {
   readonly tables: Tables
   readonly queues: QueueTable
-  readonly lookups: Lookups
   readonly trimmer: Trimmer
-  node(): RaftNode
-  readonly appender: Appender
+  readonly losses: Losses
   /** See `Store.onPinned`. */
   pinned(position: number): void
 }
@@ -59,29 +52,23 @@ export class Retention {
   readonly #settings: RetentionSettings
   #timer: Timer | null = null
   #busy = false
+  #cleaning: Promise<boolean> = Promise.resolve(false)
   #cleanDueMs: number
   /** Time of day minus log time, and the monotonic time since when it has been the same, ms. */
   #distance = { ms: 0, sinceMs: 0 }
-  /** Used share of the disk in percent, rounded up as in RocketMQ. */
-  usedPercent = 0
-  diskFull = false
-  /**
-   * Position at which the log must start for this disk to have room; 0 if it has room, or other
-   * files fill it.
-   */
-  #trimTo = 0
-  #saidForeign = false
+  readonly room: Room
 
   constructor(host: RetentionHost, settings: RetentionSettings) {
     this.#host = host
     this.#settings = settings
+    this.room = new Room(host, settings)
     const nowMs = host.clock.monotonicMs()
     this.#cleanDueMs = nowMs + settings.cleanIntervalMs
     this.#distance.sinceMs = nowMs
   }
 
   async start(): Promise<void> {
-    await this.#lookAtDisk()
+    await this.room.look(false)
     this.#timer = this.#host.clock.every(SPACE_INTERVAL_MS, () => this.#tick())
   }
 
@@ -132,98 +119,54 @@ export class Retention {
     return storedMs >= 0 && storedMs + fileReservedMs < node().wallMs()
   }
 
-  get mustTrim(): boolean {
-    return this.usedPercent > this.#settings.diskForcePercent && this.#settings.cleanFileForcibly
-  }
-
   async #pass(): Promise<void> {
-    await this.#lookAtDisk()
+    await this.room.look(true)
     const nowMs = this.#host.clock.monotonicMs()
-    const isAsked = this.#trimAsked() > this.#host.node().log.startPosition
-    const urgent = isAsked || this.usedPercent > this.#settings.diskForcePercent
+    const isAsked = this.#roomFrom() > this.#host.node().log.startPosition
+    const urgent = isAsked || this.room.usedPercent > this.#settings.diskForcePercent
     if (nowMs < this.#cleanDueMs && !urgent) return
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
     this.#host.trimmer.look()
     await this.#clean(false)
   }
 
-  async #lookAtDisk(): Promise<void> {
-    const { disk, directory, logger } = this.#host
-    const space = await disk.space(directory)
-    const { totalBytes, freeBytes } = space
-    this.usedPercent = totalBytes === 0 ? 0 : Math.ceil((1 - freeBytes / totalBytes) * 100)
-    this.#judgeLog(space)
-    this.#host.node().spaceSeen(space, this.#trimTo)
-    const full = this.usedPercent > this.#settings.diskFullPercent
-    const cleared = this.usedPercent <= this.#settings.diskForcePercent
-    if (full && !this.diskFull) {
-      logger.error('The disk is full: sends are refused', { directory, percent: this.usedPercent })
-    }
-    // Between the two limits the state stays as it was.
-    if (full) this.diskFull = true
-    else if (cleared) {
-      if (this.diskFull)
-        logger.info('The disk has room again: sends are accepted', { percent: this.usedPercent })
-      this.diskFull = false
-    }
-  }
-
   /**
-   * Determines how much of the log must be deleted for the disk to have room. If the log is not
-   * what fills the disk, it stays.
+   * Returns the position at which the log must start to fit on a majority of the voters; 0 if it
+   * fits. The others, and slaves, are paused when they are full.
    */
-  #judgeLog({ totalBytes, freeBytes }: DiskSpace): void {
-    const { node, tables, logger, directory } = this.#host
-    const { startPosition, committedPosition } = node().log
-    if (!this.mustTrim) {
-      this.#trimTo = 0
-      this.#saidForeign = false
-      return
-    }
+  #roomFrom(): number {
+    const node = this.#host.node()
     // While trimmed segments still occupy space, it is unknown whether more must be deleted.
-    if (node().isFreeing || tables.trim.position > startPosition) return
-    const maxUsedBytes = (totalBytes * this.#settings.diskForcePercent) / 100
-    const missingBytes = Math.max(1, Math.ceil(totalBytes - freeBytes - maxUsedBytes))
-    const isForeign = missingBytes > committedPosition - startPosition
-    this.#trimTo = isForeign ? 0 : startPosition + missingBytes
-    if (isForeign && !this.#saidForeign)
-      logger.error('The disk is full of files other than the log: delete some of them', {
-        directory,
-        percent: this.usedPercent
-      })
-    this.#saidForeign = isForeign
+    const own = node.isFreeing ? 0 : this.room.trimTo
+    return ofMajority(node.status(), own, ({ active, trimTo }) => (active ? trimTo : 0))
   }
 
-  /**
-   * Returns the highest position that another member asks for; 0 if none does, or if this node is
-   * not the leader.
-   */
-  #trimAsked(): number {
-    let position = 0
-    for (const { active, trimTo } of this.#host.node().status().peers)
-      if (active) position = Math.max(position, trimTo)
-    return position
+  /** Runs one deletion at a time, so that no message is counted twice. */
+  #clean(manual: boolean): Promise<boolean> {
+    const done = this.#cleaning.then(() => this.#deleteSegments(manual))
+    this.#cleaning = done.catch(() => false)
+    return done
   }
 
-  async #clean(manual: boolean): Promise<boolean> {
-    const { node, appender, tables, logger } = this.#host
+  async #deleteSegments(manual: boolean): Promise<boolean> {
+    const { node, losses, tables, logger } = this.#host
     if (!node().ready) return false
     const segments = node().segments()
-    // While trimmed segments still occupy space, it is unknown whether more must be deleted.
-    const own = node().isFreeing ? 0 : this.#trimTo
-    const asked = this.#trimAsked()
-    const first = segments[await this.#countToDrop(segments, manual, Math.max(own, asked))]
-    if (first === undefined || first.firstPosition <= tables.trim.position) return false
+    const { count, expired } = await this.#countToDrop(segments, manual, this.#roomFrom())
+    const first = segments[count]
+    const from = tables.trim.position
+    if (count === 0 || first === undefined || first.firstPosition <= from) return false
     const { firstIndex: index, firstPosition: position } = first
+    const early = Math.max(from, segments[expired]!.firstPosition)
+    const lost = await lossesOfTrim(this.#host, { from, early, to: position })
     logger.info('Deleting old segments of the log', {
       index,
       position,
-      forced: own > 0,
-      percent: this.usedPercent,
-      askedByOthers: asked > (segments[0]?.firstPosition ?? 0)
+      forced: early < position,
+      percent: this.room.usedPercent
     })
     try {
-      await appender.execute({ type: 'trimPrefix', index, position })
+      await losses.execute({ type: 'trimPrefix', index, position }, lost)
       return true
     } catch (error) {
       if (error instanceof NotLeaderError) return false
@@ -231,39 +174,41 @@ export class Retention {
     }
   }
 
-  /** `roomFrom`: position at which the log must start for all disks to have room. */
+  /** Returns how many segments are to be deleted, and how many of those have expired. */
   async #countToDrop(
     segments: readonly SegmentInfo[],
     manual: boolean,
     roomFrom: number
-  ): Promise<number> {
+  ): Promise<{ count: number; expired: number }> {
     const { node } = this.#host
     const settings = this.#settings
     const byTime =
       manual ||
-      this.usedPercent > settings.diskMaxUsedPercent ||
+      this.room.usedPercent > settings.diskMaxUsedPercent ||
+      node().status().peers.some(isShortOfRoom) ||
       settings.deleteWhenHours.includes(new Date(this.#host.node().wallMs()).getHours())
     const isUrgent = roomFrom > (segments[0]?.firstPosition ?? 0)
-    if (!byTime && !isUrgent) return 0
+    if (!byTime && !isUrgent) return { count: 0, expired: 0 }
     const needed = isUrgent ? Number.POSITIVE_INFINITY : this.#firstNeeded()
     const pinned = await this.#firstPinned(segments)
     let count = 0
+    let expired = 0
     // Segments of `count` that can be deleted now.
     let free = 0
     while (count < SEGMENTS_A_PASS && count + 1 < segments.length) {
       const segment = segments[count]!
       const next = segments[count + 1]!
-      const isInTheWay = segment.firstPosition < roomFrom
       if (!segment.sealed || next.firstIndex === 0) break
       // Keep what a lagging member still needs, to save it a copy of the whole log.
       if (next.firstIndex > needed || (!isUrgent && next.firstPosition > node().snapshotFloor))
         break
-      if (!isInTheWay && !(byTime && (await this.#isExpired(segment, next, manual)))) break
+      if (await this.#isExpired(segment, next, manual)) expired = count + 1
+      else if (segment.firstPosition >= roomFrom) break
       count += 1
       if (next.firstPosition <= pinned) free = count
     }
     if (free < count) this.#tellPinned(segments.slice(free, count + 1))
-    return free
+    return { count: free, expired: Math.min(expired, free) }
   }
 
   /** `segments`: those that would be deleted, and the one after them. */
@@ -281,10 +226,11 @@ export class Retention {
   #firstNeeded(): number {
     const { node } = this.#host
     let index = Number.POSITIVE_INFINITY
-    // A member that does not respond, or is already behind the log's start, gets a snapshot.
+    // A member that does not respond, is paused, or is behind the log's start gets a snapshot.
+    // Waiting for one with a full disk would fill the others' too.
     const start = node().segments()[0]?.firstIndex ?? 0
-    for (const { active, matchIndex } of node().status().peers)
-      if (active && matchIndex + 1 >= start) index = Math.min(index, matchIndex + 1)
+    for (const { active, paused, matchIndex } of node().status().peers)
+      if (active && !paused && matchIndex + 1 >= start) index = Math.min(index, matchIndex + 1)
     return index
   }
 
@@ -320,4 +266,9 @@ export class Retention {
     const timers = await this.#host.lookups.timersBefore(end, Number.POSITIVE_INFINITY)
     return timers.reduce((first, { position }) => Math.min(first, position), end)
   }
+}
+
+/** Any member may have expired segments deleted outside the hours of `deleteWhen`. */
+function isShortOfRoom({ active, trimTo }: RaftStatus['peers'][number]): boolean {
+  return active && trimTo > 0
 }

@@ -14,6 +14,7 @@ import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { Tables } from '../state/tables.ts'
+import { offsetAt } from './unconsumed.ts'
 
 /** Light queues that are looked at in one turn of the event loop, about a millisecond. */
 const LIGHT_A_TURN = 10_000
@@ -116,17 +117,8 @@ export class Trimmer {
    */
   async #moveMin(queue: ConsumeQueue, position: number): Promise<boolean> {
     const { lookups, machine } = this.#host
-    let low = queue.minOffset
-    let high = queue.maxOffset
-    const first = low
-    while (low < high) {
-      // Most queues have nothing to trim, so check the first unit first.
-      const middle = low === first && high === queue.maxOffset ? low : Math.floor((low + high) / 2)
-      const unit = await lookups.unitOf(queue, middle)
-      // A missing unit belongs to a trimmed message.
-      if (unit === null || unit.physicalOffset < position) low = middle + 1
-      else high = middle
-    }
+    const first = queue.minOffset
+    const low = await offsetAt(lookups, queue, position)
     if (low === first || queue.removed) return false
     queue.minOffset = low
     machine.noteChanged(queue)

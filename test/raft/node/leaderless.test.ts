@@ -16,6 +16,7 @@ function member(id: string, changes: Partial<MemberStatus> = {}): MemberStatus {
     lagEntries: 0,
     active: false,
     diskFull: false,
+    paused: false,
     unlisted: false,
     clockAheadMs: 0,
     problem: null,

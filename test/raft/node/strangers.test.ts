@@ -37,6 +37,7 @@ const HELLO: Hello = {
   empty: false,
   recovering: false,
   features: 0,
+  diskBytes: 0,
   brokerAddress: '',
   incarnation: 1,
   configurationVersion: 0,

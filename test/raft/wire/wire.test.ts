@@ -33,6 +33,7 @@ const reply: HelloReply = {
   empty: false,
   recovering: true,
   features: 0,
+  diskBytes: 0,
   brokerAddress: '127.0.0.1:30911',
   incarnation: 12,
   configurationVersion: 4,

@@ -1,0 +1,193 @@
+/**
+ * Judges this member's disk: how full it is, and who fills it. Files that have been beside the store
+ * since its first start, such as the operating system, make the disk smaller. Files that came later
+ * never cost a message: the log is judged as if they were not there.
+ */
+import { join } from 'node:path'
+import type { Clock, Disk, DiskSpace, Logger } from '../../platform/index.ts'
+import type { RaftNode, RaftStatus } from '../../raft/index.ts'
+import type { Tables } from '../state/tables.ts'
+import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
+
+/** Interval at which the store's files are added up while the disk has room, ms. */
+const MEASURE_MS = 600_000
+/** Adding up the files of many queues is slow. It is followed by a pause this many times as long. */
+const PAUSE_FACTOR = 4
+const PAUSE_MS_MAX = 30_000
+/** Changes of other files below this share of the disk are neither saved nor reported. */
+const NOISE_SHARE = 0.002
+/** A disk is smaller than those of the group if it has less than this share of their size. */
+const SMALLER_SHARE = 0.8
+const MIB = 1024 * 1024
+
+export interface RoomSettings {
+  diskForcePercent: number
+  diskFullPercent: number
+  cleanFileForcibly: boolean
+}
+
+export interface RoomHost {
+  readonly clock: Clock
+  readonly disk: Disk
+  readonly logger: Logger
+  readonly directory: string
+  readonly tables: Tables
+  node(): RaftNode
+}
+
+/** State of this member's disk, at most a few seconds old. */
+export interface RoomView {
+  /** Used share in percent, rounded up as in RocketMQ. */
+  readonly usedPercent: number
+  /** Whether this node takes no sends. */
+  readonly isFull: boolean
+  /** Bytes of other programs that push the disk beyond `diskForcePercent`; 0 if none do. */
+  readonly foreignBytes: number
+  /** Position at which the log must start to fit on this disk; 0 if it fits. */
+  readonly trimTo: number
+  /** Both sizes in words if the disk is smaller than those of a majority; null if it is not. */
+  readonly smaller: string | null
+}
+
+export class Room implements RoomView {
+  usedPercent = 0
+  isFull = false
+  foreignBytes = 0
+  trimTo = 0
+  smaller: string | null = null
+  readonly #host: RoomHost
+  readonly #settings: RoomSettings
+  /** Monotonic times from which on the files may, and must, be added up again, ms. */
+  #measureMs = { may: 0, must: 0 }
+  /** Content of OTHER_FILES while it cannot be written. */
+  #unsavedBytes: number | null = null
+
+  constructor(host: RoomHost, settings: RoomSettings) {
+    this.#host = host
+    this.#settings = settings
+  }
+
+  get mustTrim(): boolean {
+    return this.#isTight && this.#settings.cleanFileForcibly
+  }
+
+  get #isTight(): boolean {
+    return this.usedPercent > this.#settings.diskForcePercent
+  }
+
+  /** Reads the free space and tells the Raft node. `thorough`: also finds out who uses the rest. */
+  async look(thorough: boolean): Promise<void> {
+    const { disk, directory, node } = this.#host
+    const space = await disk.space(directory)
+    const { totalBytes, freeBytes } = space
+    this.usedPercent = totalBytes === 0 ? 0 : Math.ceil((1 - freeBytes / totalBytes) * 100)
+    if (!this.#isTight) this.foreignBytes = 0
+    if (!this.mustTrim) this.trimTo = 0
+    this.#judgeFull()
+    if (thorough && totalBytes > 0) {
+      this.#compareSize(totalBytes)
+      await this.#judgeLog(space)
+    }
+    node().spaceSeen(space, this.trimTo)
+  }
+
+  #judgeFull(): void {
+    const { logger, directory } = this.#host
+    const percent = this.usedPercent
+    const { diskFullPercent } = this.#settings
+    // Between the two limits the state stays as it was, unless no deletion will reach the lower one.
+    const staysTight = this.foreignBytes > 0 && this.trimTo === 0 && percent < diskFullPercent
+    const isFull = percent > diskFullPercent || (this.isFull && this.#isTight && !staysTight)
+    if (isFull === this.isFull) return
+    this.isFull = isFull
+    if (isFull) logger.error('The disk is full: sends are refused', { directory, percent })
+    else logger.info('The disk has room again: sends are accepted', { percent })
+  }
+
+  #compareSize(ownBytes: number): void {
+    const status = this.#host.node().status()
+    const usualBytes = ofMajority(status, ownBytes, ({ diskBytes }) => diskBytes)
+    const wasSmaller = this.smaller !== null
+    const [own, usual] = [ownBytes, usualBytes].map(bytes => Math.round(bytes / MIB))
+    const isSmaller = ownBytes < usualBytes * SMALLER_SHARE
+    this.smaller = isSmaller ? `${own} MiB, most voters have ${usual} MiB` : null
+    if (!isSmaller || wasSmaller) return
+    this.#host.logger.warn(
+      "This member's disk is smaller than the others'. Nothing is deleted early for it: it is paused when it is full",
+      { details: this.smaller }
+    )
+  }
+
+  async #judgeLog(before: DiskSpace): Promise<void> {
+    const { clock, disk, directory, node } = this.#host
+    const beganMs = clock.monotonicMs()
+    if (beganMs < (this.#isTight ? this.#measureMs.may : this.#measureMs.must)) return
+    const { startPosition } = node().log
+    if (!this.#isSettledAt(startPosition)) return
+    const ownBytes = await bytesBelow(disk, directory, OWN_NAMES)
+    const after = await disk.space(directory)
+    const nowMs = clock.monotonicMs()
+    const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_FACTOR * (nowMs - beganMs))
+    this.#measureMs = { may: nowMs + pauseMs, must: nowMs + MEASURE_MS }
+    if (!this.#isSettledAt(startPosition)) return
+    // Whatever changed meanwhile counts as foreign, which deletes nothing.
+    const usedBytes = Math.max(...[before, after].map(each => each.totalBytes - each.freeBytes))
+    const otherBytes = Math.max(0, usedBytes - ownBytes)
+    const noiseBytes = after.totalBytes * NOISE_SHARE
+    const newBytes = otherBytes - (await this.#lastingBytes(otherBytes, noiseBytes))
+    if (!this.#isTight) return
+    const limitBytes = (after.totalBytes * this.#settings.diskForcePercent) / 100
+    const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
+    // The disk would be too full even without the log.
+    const isHopeless = missingBytes > node().log.committedPosition - startPosition
+    this.foreignBytes = isHopeless ? otherBytes : newBytes > noiseBytes ? newBytes : 0
+    const needsRoom = this.mustTrim && missingBytes > 0 && !isHopeless
+    this.trimTo = needsRoom ? startPosition + missingBytes : 0
+  }
+
+  /** Whether no trim is under way: while its segments occupy space, its effect is unknown. */
+  #isSettledAt(startPosition: number): boolean {
+    const { node, tables } = this.#host
+    return !node().isFreeing && tables.trim.position <= startPosition
+  }
+
+  /**
+   * Returns the least that other files have ever taken. It is saved, because a restart must not turn
+   * a foreign file into a part of the disk. Operators delete the file to accept what is there.
+   */
+  async #lastingBytes(otherBytes: number, noiseBytes: number): Promise<number> {
+    const { disk, directory } = this.#host
+    const path = join(directory, OTHER_FILES)
+    const text = (await disk.exists(path)) ? String(await disk.readFile(path)) : ''
+    const saved = /^\d+\n?$/.test(text) ? Number(text) : Number.POSITIVE_INFINITY
+    const least = Math.min(saved, this.#unsavedBytes ?? saved, otherBytes)
+    if (least >= saved - noiseBytes) return least
+    this.#unsavedBytes = await disk.writeFileAtomic(path, Buffer.from(`${least}\n`)).then(
+      () => null,
+      () => least
+    )
+    return least
+  }
+}
+
+/** Returns the highest value that a majority of the voters reach. `own` is this node's. */
+export function ofMajority(
+  { peers, membership }: RaftStatus,
+  own: number,
+  valueAt: (peer: RaftStatus['peers'][number]) => number
+): number {
+  const values = peers.filter(({ voter }) => voter).map(valueAt)
+  if (membership === 'voter') values.push(own)
+  return values.sort((a, b) => b - a)[Math.floor(values.length / 2)] ?? 0
+}
+
+/** Adds up the space that the entries of a directory take; with `names`, only that of those. */
+async function bytesBelow(disk: Disk, path: string, names?: ReadonlySet<string>): Promise<number> {
+  let sum = 0
+  for (const { name, isDirectory, bytes, takenBytes } of await disk.list(path)) {
+    if (names?.has(name) === false) continue
+    sum += takenBytes ?? bytes
+    if (isDirectory) sum += await bytesBelow(disk, join(path, name))
+  }
+  return sum
+}

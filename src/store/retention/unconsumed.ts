@@ -1,0 +1,150 @@
+/** Counts the messages that a deletion takes, and those of them that groups have not consumed. */
+import type { Clock } from '../../platform/index.ts'
+import { isSystemTopic, liteTopicOf, RETRY_PREFIX } from '../../protocol/index.ts'
+import type { Lookups } from '../read/lookups.ts'
+import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
+import type { StoreTables } from '../state/tables.ts'
+import type { Loss } from './losses.ts'
+
+/** Queues that are looked at in one turn of the event loop. */
+const QUEUES_A_TURN = 2_000
+
+export interface CountingHost {
+  readonly clock: Clock
+  readonly tables: StoreTables
+  readonly readable: ReadableQueues
+  readonly lookups: Lookups
+}
+
+type Queues = Pick<CountingHost, 'tables' | 'readable'>
+
+/** Log positions of a trim. Messages from `early` on have not expired. */
+export interface TrimRange {
+  readonly from: number
+  readonly early: number
+  readonly to: number
+}
+
+/** Groups with their offsets in one queue. */
+type Readers = readonly (readonly [group: string, offset: number])[]
+
+/** Returns the offset of the queue's first message at or after a position of the log. */
+export async function offsetAt(
+  lookups: Lookups,
+  queue: ReadableQueue,
+  position: number
+): Promise<number> {
+  const first = queue.minOffset
+  let low = first
+  let high = queue.maxOffset
+  while (low < high) {
+    // Most queues have nothing before the position, so check the first unit first.
+    const middle = low === first ? low : Math.floor((low + high) / 2)
+    const unit = await lookups.unitOf(queue, middle)
+    // A missing unit belongs to a trimmed message.
+    if (unit === null || unit.physicalOffset < position) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
+/** Returns what is lost by a trim. Waiting messages and those in flight are carried on before it. */
+export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promise<Loss[]> {
+  const { clock, lookups, readable } = host
+  const losses: Loss[] = []
+  let looked = 0
+  for (const { topic, name, queueId, readers, isLight } of queuesOf(host, null)) {
+    if (++looked % QUEUES_A_TURN === 0) await new Promise<void>(resolve => clock.turnEnd(resolve))
+    const queue = readable.find(name, queueId)
+    if (queue === undefined || (isLight && lagging(readers, 0, queue.maxOffset) === null)) continue
+    const to = await offsetAt(lookups, queue, range.to)
+    if (to === queue.minOffset) continue
+    // The trim before this one may not have moved the queue's start yet.
+    const from = await offsetAt(lookups, queue, range.from)
+    const early = await offsetAt(lookups, queue, range.early)
+    if (!isLight && to > early)
+      losses.push({ cause: 'early', topic, groups: [], messages: to - early })
+    const expired = lagging(readers, from, early)
+    if (expired !== null)
+      losses.push({ cause: expired.groups.length > 0 ? 'expired' : 'noGroup', topic, ...expired })
+    const forced = lagging(readers, early, to)
+    if (forced !== null) losses.push({ cause: 'disk', topic, ...forced })
+  }
+  return losses
+}
+
+/** Returns what is lost if the topic is deleted now. */
+export function lossesOfTopic(host: Queues, topic: string): Loss[] {
+  const losses: Loss[] = []
+  for (const { name, queueId, readers } of queuesOf(host, topic)) {
+    const { minOffset = 0, maxOffset = 0 } = host.readable.find(name, queueId) ?? {}
+    const left = lagging(readers, minOffset, maxOffset)
+    if (left !== null) losses.push({ cause: 'command', topic, ...left })
+  }
+  for (const pop of host.tables.pops.all()) {
+    const messages = pop.topic === topic ? pop.remainingOffsets().length : 0
+    if (messages > 0) losses.push({ cause: 'command', topic, groups: [pop.group], messages })
+  }
+  return losses
+}
+
+/**
+ * Returns how many messages in [from, to) at least one group has not consumed; all of them if the
+ * queue has no group. null if there are none, or if others count them.
+ */
+function lagging(
+  readers: Readers | null,
+  from: number,
+  to: number
+): Pick<Loss, 'groups' | 'messages'> | null {
+  if (readers === null || to <= from) return null
+  const behind = readers.filter(([, offset]) => offset < to).sort((a, b) => a[1] - b[1])
+  if (behind.length === 0 && readers.length > 0) return null
+  const messages = to - Math.max(from, behind[0]?.[1] ?? from)
+  return { groups: behind.map(([group]) => group), messages }
+}
+
+/** Lists the queues that applications read, of one topic or of all. Lite topics go by their parent. */
+function* queuesOf(
+  { tables, readable }: Queues,
+  only: string | null
+): Generator<{
+  topic: string
+  name: string
+  queueId: number
+  /** null: its messages are read through lite topics. */
+  readers: Readers | null
+  isLight: boolean
+}> {
+  const groupsOf = new Map<string, string[]>()
+  for (const key of tables.offsets.keys()) {
+    const at = key.indexOf('@')
+    const groups = groupsOf.get(key.slice(0, at)) ?? []
+    groupsOf.set(key.slice(0, at), groups)
+    groups.push(key.slice(at + 1))
+  }
+  const isLiteParent = (topic: string): boolean =>
+    tables.topics.get(topic)?.attributes?.['message.type'] === 'LITE'
+  for (const topic of only === null ? readable.topics() : [only]) {
+    if (isSystemTopic(topic)) continue
+    const owners = topic.startsWith(RETRY_PREFIX) ? [topic.slice(RETRY_PREFIX.length)] : []
+    const groups = groupsOf.get(topic) ?? owners
+    for (const queueId of readable.queueIds(topic)) {
+      const readers: Readers | null = isLiteParent(topic)
+        ? null
+        : groups.map(group => [group, tables.consumerOffset(group, topic, queueId)])
+      yield { topic, name: topic, queueId, readers, isLight: false }
+    }
+  }
+  if (only !== null && !isLiteParent(only)) return
+  for (const { name, readers: first } of tables.light.all()) {
+    const parent = liteTopicOf(name)?.parent
+    if (only !== null && parent !== only) continue
+    const readers: [string, number][] = []
+    for (let reader = first; reader !== null; reader = reader.next)
+      readers.push([reader.group, reader.offset])
+    // Consumers of other light queues may keep their offsets themselves.
+    if (parent === undefined && readers.length === 0) continue
+    yield { topic: parent ?? name, name, queueId: 0, readers, isLight: true }
+  }
+}

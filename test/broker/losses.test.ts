@@ -1,0 +1,131 @@
+/** Messages that go unconsumed reach the log, the conditions and the metrics. */
+import t from 'tap'
+import { findings } from '../../src/broker/conditions/index.ts'
+import type { Broker } from '../../src/broker/index.ts'
+import { collectMetrics } from '../../src/broker/metrics/index.ts'
+import { newTopic } from '../../src/broker/topics/index.ts'
+import { lightQueueOf, RequestCode } from '../../src/protocol/index.ts'
+import { RecordingLogger } from '../helpers/recordingLogger.ts'
+import { halt, newDirectory, serving, startBroker, TestClient, until } from './helpers.ts'
+import { Group } from './threeMembers.ts'
+
+const SEGMENT_BYTES = 65_536
+const expiring = { mappedFileSizeCommitLog: String(SEGMENT_BYTES) }
+
+async function lossFindings(broker: Broker): Promise<string[]> {
+  const found = (await findings(broker)).filter(({ details }) => details.includes('messages'))
+  return found.map(({ condition, details }) => `${condition.name}: ${details}`)
+}
+
+async function unconsumed(broker: Broker, cause: string): Promise<number | undefined> {
+  const families = await collectMetrics(broker)
+  const family = families.find(({ name }) => name === 'ledgermq_messages_deleted_unconsumed_total')
+  return family?.values.find(({ labels }) => labels['cause'] === cause)?.value
+}
+
+async function send(client: TestClient, topic: string, count: number, props = {}): Promise<void> {
+  for (let i = 0; i < count; i++) {
+    const { code, remark } = await client.send(topic, 'm', { props })
+    if (code !== 0) throw new Error(`${code} ${remark}`)
+  }
+}
+
+/** Closes the segment, and deletes it. */
+async function expire(client: TestClient, { store }: Broker): Promise<void> {
+  for (let i = 0; i < 3; i++) await client.send('Filler', Buffer.alloc(SEGMENT_BYTES / 2))
+  store.configure({ fileReservedMs: 0 })
+  await until(() => store.raft.timeMs() > store.tables.timeMs + 1)
+  while (!(await store.cleanExpired())) await client.send('Filler', 'm')
+}
+
+function commit({ store }: Broker, topic: string, offsets: Record<string, number>) {
+  const all = Object.entries(offsets).map(([group, offset]) => ({ group, offset }))
+  return store.execute({ type: 'setOffsets', offsets: all.map(o => ({ ...o, topic, queueId: 0 })) })
+}
+
+t.test('messages that expire unconsumed are told, also after a restart', async t => {
+  const logger = new RecordingLogger()
+  const settings = { ...expiring, storePathRootDir: newDirectory() }
+  const broker = await startBroker(t, settings, logger)
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  for (const topic of ['Orders', 'Done', 'Broadcast']) await send(client, topic, 5)
+  await commit(broker, 'Orders', { billing: 2, mail: 4, audit: 5 })
+  await commit(broker, 'Done', { billing: 5 })
+  await expire(client, broker)
+  t.match(logger.messages('warn').join(), 'Deleted unconsumed messages after fileReservedTime')
+  const told = ['expiredUnconsumed: 3 messages, such as 3 of Orders (billing, mail)']
+  t.strictSame(await lossFindings(broker), told)
+  t.ok(broker.store.losses.of('noGroup')?.topics.some(({ topic }) => topic === 'Broadcast'))
+  await halt(broker)
+  const again = await startBroker(t, settings)
+  await serving(again)
+  t.strictSame(await lossFindings(again), told)
+  again.config.update([['lossWarningHours', '0']])
+  t.strictSame(await lossFindings(again), [])
+  t.equal(await unconsumed(again, 'expired'), 3)
+})
+
+t.test('the next leader knows what the last one deleted', async t => {
+  const group = await Group.start(t, expiring)
+  const { leader } = await group.settled()
+  const client = new TestClient(t, leader.address)
+  await send(client, 'Orders', 5)
+  await commit(leader, 'Orders', { billing: 1 })
+  await expire(client, leader)
+  await group.kill(leader)
+  const { leader: next } = await group.settled()
+  t.match(await lossFindings(next), ['expiredUnconsumed: 4 messages'])
+})
+
+t.test('lite topics count by their own offsets, under the name of their parent', async t => {
+  const broker = await startBroker(t, {
+    ...expiring,
+    enableLmq: 'true',
+    enableMultiDispatch: 'true'
+  })
+  await serving(broker)
+  const topic = { ...newTopic('Chats', 1), attributes: { 'message.type': 'LITE' } }
+  await broker.store.execute({ type: 'putTopic', topic })
+  await broker.lite.begin()
+  const client = new TestClient(t, broker.address)
+  for (const name of ['read', 'half']) await send(client, 'Chats', 4, { __LITE_TOPIC: name })
+  await commit(broker, lightQueueOf('Chats', 'read'), { agents: 4 })
+  await commit(broker, lightQueueOf('Chats', 'half'), { agents: 1 })
+  await expire(client, broker)
+  t.strictSame(await lossFindings(broker), [
+    'expiredUnconsumed: 3 messages, such as 3 of Chats (agents)'
+  ])
+})
+
+t.test('a deleted topic is counted, and raises no warning in check', async t => {
+  const logger = new RecordingLogger()
+  const broker = await startBroker(t, {}, logger)
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  await send(client, 'Orders', 5)
+  await commit(broker, 'Orders', { billing: 2 })
+  await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Orders' })
+  t.match(logger.messages('warn').join(), 'Deleted unconsumed messages with their topic')
+  t.equal(await unconsumed(broker, 'command'), 3)
+  t.strictSame(await lossFindings(broker), [])
+})
+
+t.test('transactions that are given up are added up', async t => {
+  const broker = await startBroker(t, {
+    transactionTimeOut: '1',
+    transactionCheckInterval: '10',
+    transactionCheckMax: '0'
+  })
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  for (const key of ['a', 'b', 'c'])
+    await client.send('Orders', 'm', {
+      sysFlag: 4,
+      props: { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: key }
+    })
+  await until(() => broker.store.losses.of('transaction')?.total === 3)
+  t.strictSame(await lossFindings(broker), [
+    'transactionsGivenUp: 3 messages, such as 3 of Orders (PG)'
+  ])
+})
