@@ -12,6 +12,7 @@ import { openStore, type Store, type StoreOptions, type StoreSettings } from '..
 import { AccessControl } from './acl/index.ts'
 import { Broker } from './broker.ts'
 import { type LiveConfig, reportKeys, type Settings } from './config/index.ts'
+import { mustHaveOwnName } from './registration/index.ts'
 import { noteAhead, openAsMaster, setAside } from './slaves/index.ts'
 
 export interface BrokerOptions {
@@ -70,6 +71,7 @@ export async function openBroker(
     if (settings.listenPort === 0) await server.start()
     const port = settings.listenPort === 0 ? server.port : settings.listenPort
     const address = hostText({ address: settings.publicHost, port })
+    await mustHaveOwnName(settings, address, platform.disk, client)
     await setAside(settings, platform.disk, logger)
     const store = await openAsMaster({ settings, platform, logger }, () =>
       openStoreFor(config, platform, logger, address, options)

@@ -19,7 +19,8 @@ import type { RequestHandler } from '../remoting/index.ts'
 import type { NameServerContext } from './context.ts'
 import { kvBody } from './kvHandlers.ts'
 import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
-import { NO_VERSION, type Registration, type TopicQueues } from './routeTypes.ts'
+import { NameHolders } from './nameHolders.ts'
+import { LEADER_ID, NO_VERSION, type Registration, type TopicQueues } from './routeTypes.ts'
 
 const NAME_CHARACTERS_MAX = 255
 /** Most filter servers of a broker. Nobody runs them any longer. */
@@ -31,6 +32,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
   /** A refusal repeats with every registration, so each is logged once until another one occurs. */
   const lastRefusal = new Map<string, string>()
   const lastTables = new LastTables()
+  const holders = new NameHolders()
 
   /** Whether the broker's last refusal was a different one. */
   const isNewRefusal = (brokerAddr: string, text: string): boolean => {
@@ -57,8 +59,18 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
   const register: RequestHandler = (request, connection) => {
     if (!crcMatches(request)) return response(ResponseCode.SYSTEM_ERROR, 'crc32 not match')
     const registration = readRegistration(request, lastTables)
-    const result = table.register(registration, connection, context.nowMs())
     const { brokerName, brokerAddr, brokerId, clusterName, version } = registration
+    const leader = table.groups.get(brokerName)?.members.get(LEADER_ID)
+    const conflict = holders.conflict(registration, leader)
+    if (conflict?.isRefused === true) {
+      const note = `it is empty, and the name belongs to ${conflict.address}`
+      lastTables.forget(brokerAddr)
+      if (isNewRefusal(brokerAddr, note))
+        log.warn('Broker registration refused', { brokerName, brokerAddr, note })
+      return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
+    }
+    const result = table.register(registration, connection, context.nowMs())
+    const header: Record<string, string> = {}
     const fields = {
       clusterName,
       brokerName,
@@ -74,8 +86,13 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
       if (result.outcome === 'new') log.info('Broker registered', fields)
       if (result.outcome === 'changed') log.info('Broker registration changed', fields)
       reportLeftOut(registration, result.withoutRoom)
+      holders.accepted(registration)
+      if (conflict !== null && brokerId === LEADER_ID) {
+        const before = conflict.address
+        header['nameTakenFrom'] = before
+        log.warn('An empty broker took over a broker name', { brokerName, brokerAddr, before })
+      }
     }
-    const header: Record<string, string> = {}
     if (result.haServerAddr !== null) header['haServerAddr'] = result.haServerAddr
     if (result.masterAddr !== null) header['masterAddr'] = result.masterAddr
     const body = config.values.returnOrderTopicConfigToBroker
@@ -153,7 +170,10 @@ function readRegistration(request: RemotingCommand, lastTables: LastTables): Reg
   const optionalName = (field: string): string | null =>
     optionalText(extFields, field) === null ? null : name(field, 0)
   const timeoutMs = optionalLong(extFields, 'heartbeatTimeoutMillis')
+  const empty = optionalText(extFields, 'empty')
   return {
+    logId: optionalName('logId') ?? undefined,
+    empty: empty === 'new' || empty === 'replica' ? empty : undefined,
     clusterName: name('clusterName'),
     brokerName: name('brokerName'),
     brokerAddr: name('brokerAddr'),

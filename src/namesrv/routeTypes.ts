@@ -22,6 +22,13 @@ export interface Registration {
   readonly haServerAddr: string
   /** `leaderAddress` of a LedgerMQ broker; null if it has none. */
   readonly leaderAddress: string | null
+  /** Id of a LedgerMQ broker's log, the same on all members of its group. */
+  readonly logId?: string | undefined
+  /**
+   * Set if that log has never had a message. `replica`: its configuration takes it for a copy of
+   * another broker (`enableControllerMode`), so it never replaces one.
+   */
+  readonly empty?: 'new' | 'replica' | undefined
   readonly zoneName: string | null
   /** null if the field was missing (4.9 brokers). */
   readonly enableActingMaster: boolean | null

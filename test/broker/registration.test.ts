@@ -141,9 +141,13 @@ t.test('a second broker of a name leaves the first its clients, and is told so',
   await serving(first)
   await routes.wait('TBW102')
   const logger = new RecordingLogger()
-  await startBroker(t, settings, logger)
+  // An empty one would be refused: ownName.test.ts.
+  const second = await startBroker(t, {}, logger)
+  await serving(second)
+  await new TestClient(t, second.address).send('Orders', 'm')
+  second.config.update([['namesrvAddr', settings.namesrvAddr]])
   await until(() => logger.messages('warn').some(text => text.includes('the same brokerName')))
-  t.match(logger.messages('warn').join(), first.address)
+  t.equal(second.registration.rival, first.address)
   const route = await routes.wait('TBW102')
   t.strictSame([...route.brokerDatas[0]!.brokerAddrs.values()], [first.address])
 })
@@ -171,7 +175,8 @@ t.test('a new topic is registered without the others', async t => {
       requests: new RegistrationRequests({ store, config, address, brokerId: () => 0 }),
       timeoutMs: () => 1_000,
       isMember: () => true,
-      answered: () => {}
+      answered: () => {},
+      nameConflict: () => {}
     })
     await nameServer.registerTopics(['Old'])
     t.ok(tableOf(commands.pop()!).topicConfigTable.size > 2, 'the first has all topics')

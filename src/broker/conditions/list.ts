@@ -134,6 +134,22 @@ export const conditions: readonly Condition[] = [
     find: ({ registration }) => registration.failures.join('; ') || null
   },
   {
+    name: 'nameHeldByOther',
+    severity: 'critical',
+    says: 'Another broker has the same brokerName, so clients do not find this one',
+    find: ({ registration }) => registration.rival
+  },
+  {
+    name: 'nameTakenOver',
+    severity: 'warning',
+    says: 'This broker started empty and took over the name of one whose messages it lacks',
+    find({ registration: { replaced }, platform, config }) {
+      if (replaced === null) return null
+      const ageMs = platform.clock.monotonicMs() - replaced.atMs
+      return ageMs < config.values.lossWarningHours * HOUR_MS ? replaced.address : null
+    }
+  },
+  {
     name: 'memberRefused',
     severity: 'warning',
     says: 'Another member refuses the connection, or is refused',

@@ -1,1 +1,2 @@
+export { mustHaveOwnName } from './ownName.ts'
 export { Registration } from './registration.ts'

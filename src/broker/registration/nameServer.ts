@@ -24,6 +24,8 @@ export interface NameServerHost {
   isMember(): boolean
   /** Called with the body of the answer to a whole table. */
   answered(body: Buffer): void
+  /** Called if this broker is empty, and the one at `address` has or had its name. */
+  nameConflict(address: string, isRefused: boolean): void
 }
 
 /**
@@ -60,6 +62,10 @@ export class NameServer {
   constructor(address: string, host: NameServerHost) {
     this.address = address
     this.#host = host
+  }
+
+  get rival(): string | null {
+    return this.#rival
   }
 
   get failure(): string | null {
@@ -174,8 +180,10 @@ export class NameServer {
     const { command, ...sent } = this.#host.requests.table()
     const { body, version, extFields } = await this.#invoke(command)
     this.#version = version
+    const other = extFields?.['nameHeldBy'] ?? extFields?.['nameTakenFrom']
+    if (other !== undefined) this.#host.nameConflict(other, extFields?.['nameHeldBy'] === other)
     const isLeader = sent.brokerId === 0
-    if (isLeader) this.#compareLeader(command, extFields?.['masterAddr'])
+    this.#compareLeader(command, isLeader ? extFields?.['masterAddr'] : undefined)
     this.#tableTerm = isLeader && this.#rival === null ? sent.term : null
     this.#host.logger.debug('Registered', { nameServer: this.address, ...sent })
     if (body !== null && body.length > 0) this.#host.answered(body)

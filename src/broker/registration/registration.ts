@@ -4,6 +4,7 @@ import type { RemotingClient } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
 import { NameServer, type NameServerHost } from './nameServer.ts'
+import { nameIsHeld } from './ownName.ts'
 import { RegistrationRequests } from './requests.ts'
 
 /** Changes within this time are registered together, ms. */
@@ -42,6 +43,10 @@ export class Registration {
   #looking: Timer | null = null
   #gather: Timer | null = null
   #running: boolean = false
+  /** Broker for which a name server refused this empty one. It stays out until it is restarted. */
+  #refusedFor: string | null = null
+  /** Broker whose name this one took while it was empty, and the monotonic time, ms. */
+  replaced: { readonly address: string; readonly atMs: number } | null = null
 
   constructor(o: {
     clock: Clock
@@ -59,7 +64,7 @@ export class Registration {
     this.#logger = o.logger
     this.#config = o.config
     this.#store = o.store
-    this.#isMember = o.isMember
+    this.#isMember = () => this.#refusedFor === null && o.isMember()
     this.#requests = new RegistrationRequests(o)
     this.#host = {
       clock: o.clock,
@@ -67,7 +72,8 @@ export class Registration {
       client: o.client,
       requests: this.#requests,
       timeoutMs: () => o.config.settings.registerTimeoutMs,
-      isMember: o.isMember,
+      isMember: this.#isMember,
+      nameConflict: (address, isRefused) => this.#nameConflict(address, isRefused),
       answered: body => this.#orderTopics(body)
     }
     this.#nameServers = o.config.settings.nameServers.map(
@@ -91,6 +97,24 @@ export class Registration {
   /** Whether no name server is configured. */
   get isAlone(): boolean {
     return this.#nameServers.length === 0
+  }
+
+  /** Address of a broker outside this group that clients get for its name; null if none. */
+  get rival(): string | null {
+    const { members } = this.#store.raft.status()
+    const isStranger = (address: string | null): boolean =>
+      address !== null && members.every(({ brokerAddress }) => brokerAddress !== address)
+    return this.#refusedFor ?? this.#nameServers.map(({ rival }) => rival).find(isStranger) ?? null
+  }
+
+  #nameConflict(address: string, isRefused: boolean): void {
+    if (!isRefused) this.replaced = { address, atMs: this.#clock.monotonicMs() }
+    if (!isRefused || this.#refusedFor !== null) return
+    this.#refusedFor = address
+    this.#logger.error(
+      `Name servers refuse this broker: ${nameIsHeld(this.#config.settings, address)}`
+    )
+    this.registerNow()
   }
 
   /** Name servers that fail, each with the reason. */

@@ -132,7 +132,8 @@ export class RegistrationRequests {
     const self = peers.find(({ id }) => id === selfId)!
     const header = {
       ...this.#identity(brokerId),
-      // RocketMQ's name servers do not read this field.
+      // RocketMQ's name servers do not read these fields.
+      ...this.#logFields(),
       ...(leaderAddress === null ? {} : { leaderAddress }),
       haServerAddr: `${self.host}:${self.port}`,
       compressed: String(compressed),
@@ -142,6 +143,16 @@ export class RegistrationRequests {
       request(RequestCode.REGISTER_BROKER, header, body),
       this.#config.settings.innerCredentials
     )
+  }
+
+  /** Lets name servers tell an empty broker from the one whose name it has. */
+  #logFields(): Record<string, string> {
+    const { logId } = this.#store.raft.status()
+    if (logId === '') return {}
+    const { values, settings } = this.#config
+    if (this.#store.runtime().queueCount > 0 || settings.part === 'slave') return { logId }
+    const isReplica = values.enableControllerMode && settings.part === 'master'
+    return { logId, empty: isReplica ? 'replica' : 'new' }
   }
 
   #registerTopic(topic: TopicSettings): RemotingCommand {

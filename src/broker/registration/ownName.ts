@@ -1,0 +1,53 @@
+/** Keeps an empty broker from taking the name of another one, whose messages it would hide. */
+import { join } from 'node:path'
+import type { Disk } from '../../platform/index.ts'
+import { ClusterInfo, parseHostText, RequestCode, request } from '../../protocol/index.ts'
+import type { RemotingClient } from '../../remoting/index.ts'
+import type { Settings } from '../config/index.ts'
+
+const ASK_TIMEOUT_MS = 1_000
+const LEADER_ID = 0
+
+/**
+ * Rejects if this is a single broker without a store, and a name server lists another one with its
+ * name. Works with RocketMQ's name servers too. Ours also refuse it later (`NameHolders`).
+ */
+export async function mustHaveOwnName(
+  settings: Settings,
+  address: string,
+  disk: Disk,
+  client: RemotingClient
+): Promise<void> {
+  const { part, rocketmqMasters, rootDirectory, nameServers, brokerName } = settings
+  if (part !== 'master' || rocketmqMasters.length > 0) return
+  if (await disk.exists(join(rootDirectory, 'raft'))) return
+  const answers = await Promise.allSettled(
+    nameServers.map(async nameServer => {
+      const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
+      const { body } = await client.invoke(nameServer, command, ASK_TIMEOUT_MS)
+      return ClusterInfo.decode(body).brokerAddrTable.get(brokerName)?.brokerAddrs.get(LEADER_ID)
+    })
+  )
+  for (const answer of answers) {
+    if (answer.status === 'rejected' || answer.value === undefined) continue
+    if (answer.value !== address) throw new Error(nameIsHeld(settings, answer.value))
+  }
+}
+
+/** Returns why this broker is refused, and the settings that help. */
+export function nameIsHeld({ brokerName, peers, part }: Settings, holder: string): string {
+  const refusal = `${holder} has the same brokerName, ${brokerName}. This broker is empty and would hide its messages.`
+  const otherwise = `For a broker of its own, set another brokerName. To replace ${holder} without its messages, stop it, remove enableControllerMode, and start this one when the name servers have dropped it (two minutes at most).`
+  const first = parseHostText(holder)
+  if (part !== 'master' || first === null) return `${refusal} ${otherwise}`
+  const { host, port } = peers[0]!
+  return [
+    `${refusal} No controller is needed to make them one group. Add to both files, and restart ${holder} first:`,
+    '  enableDLegerCommitLog=true',
+    `  dLegerGroup=${brokerName}`,
+    `  dLegerPeers=n0-${first.address}:${first.port + 1};n1-${host}:${port}`,
+    '  raftJoin=true',
+    `Add dLegerSelfId=n0 there, and dLegerSelfId=n1 here, with an empty storePathRootDir. Add a third member, so that one may fail (docs/raft.md).`,
+    otherwise
+  ].join('\n')
+}

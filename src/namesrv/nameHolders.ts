@@ -1,0 +1,37 @@
+import { LEADER_ID, type Member, type Registration } from './routeTypes.ts'
+
+/** Most broker names that are remembered; the one that registered longest ago is forgotten. */
+const NAMES_MAX = 10_000
+
+/**
+ * Remembers whose log each broker name stands for, also after its brokers are gone. An empty broker
+ * with the same name would hide the messages of that log from clients.
+ */
+export class NameHolders {
+  readonly #holders = new Map<string, { logId: string; address: string }>()
+
+  /**
+   * Returns the address of the broker whose name this empty one claims, and whether the claim is
+   * refused; null if there is no such conflict. `leader` has id 0 now.
+   */
+  conflict(
+    { brokerName, brokerAddr, logId, empty }: Registration,
+    leader: Member | undefined
+  ): { address: string; isRefused: boolean } | null {
+    const holder = this.#holders.get(brokerName)
+    if (holder === undefined || empty === undefined || holder.logId === logId) return null
+    const isAlive = leader !== undefined && leader.connection !== null
+    // At the same address it is the holder itself with a new disk.
+    const isRefused = holder.address !== brokerAddr && (isAlive || empty === 'replica')
+    return { address: holder.address, isRefused }
+  }
+
+  /** Notes a registration that was accepted. */
+  accepted({ brokerName, brokerAddr, brokerId, logId }: Registration): void {
+    if (brokerId !== LEADER_ID) return
+    this.#holders.delete(brokerName)
+    if (logId === undefined) return
+    this.#holders.set(brokerName, { logId, address: brokerAddr })
+    if (this.#holders.size > NAMES_MAX) this.#holders.delete(this.#holders.keys().next().value!)
+  }
+}
