@@ -1,6 +1,12 @@
 import { Command } from 'commander'
 import { type Broker, IMPORTANT_KEYS, openBroker } from '../broker/index.ts'
-import { allowGarbage, closeToOthers, findSupervisor, OwnPorts } from '../platform/index.ts'
+import {
+  allowGarbage,
+  closeToOthers,
+  findSupervisor,
+  OwnPorts,
+  releaseProgramLater
+} from '../platform/index.ts'
 import type { ProxyServer } from '../proxy/index.ts'
 import { storeNames } from '../store/index.ts'
 import { openBrokerConfig } from './brokerConfig.ts'
@@ -66,6 +72,7 @@ await main(async () => {
     return
   }
   allowGarbage(GARBAGE_BYTES)
+  releaseProgramLater()
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async fail => {
     const { settings, values } = config

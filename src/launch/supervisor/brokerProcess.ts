@@ -1,12 +1,12 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import process from 'node:process'
+import { releaseProgramLater } from '../../platform/releaseProgram.ts'
 import {
   type FromBroker,
   type FromSupervisor,
   SITUATION_VARIABLE,
   type Situation
 } from '../../platform/supervision.ts'
-import { releaseProgram } from './memory.ts'
 import { Ports } from './ports.ts'
 
 /** Pauses before restarts of a broker that does not run for `STEADY_MS`, ms. */
@@ -88,7 +88,7 @@ export class BrokerProcess {
     if (message.type === 'ready') {
       this.#hasServed = true
       this.#refusals = 0
-      void releaseProgram()
+      releaseProgramLater()
     }
   }
 

@@ -1,15 +1,23 @@
 import { readFileSync } from 'node:fs'
-import { systemFunction } from '../../platform/systemFunction.ts'
+import { systemFunction } from './systemFunction.ts'
 
 /** Linux: MADV_DONTNEED. */
 const DONT_NEED = 4
+/** Time after which a start is over, with the first election and V8's collections, ms. */
+const SETTLED_MS = 50_000
 
 /**
- * Gives back the memory into which Linux has read the program Node.js itself, some 30 MB. Most of it
- * was needed for the start only; the rest comes back from the page cache when it is used.
+ * Gives back, once the start is over, the memory into which Linux has read the program Node.js
+ * itself, some 30 MB. Most of it was needed for the start only; the rest comes back from the page
+ * cache when it is used.
  */
-export async function releaseProgram(): Promise<void> {
-  if (process.platform !== 'linux') return
+export function releaseProgramLater(): void {
+  if (process.platform === 'linux') setTimeout(() => void release(), SETTLED_MS).unref()
+}
+
+async function release(): Promise<void> {
+  const trim = await systemFunction<(keptBytes: number) => number>('int malloc_trim(size_t pad)')
+  trim?.(0)
   const advise = await systemFunction<(address: number, bytes: number, advice: number) => number>(
     'int madvise(uintptr_t address, size_t bytes, int advice)'
   )
