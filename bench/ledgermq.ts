@@ -30,7 +30,7 @@ export const PLACES = {
   start: 4,
   accounts: 5,
   tls: 6,
-  other: 7
+  others: 7
 } as const
 const WARM_POLL_MS = 200
 const WARM_TIMEOUT_MS = 120_000
@@ -74,14 +74,14 @@ export class LedgerMq implements System {
   /** `settings`: `key=value` each, for the configuration of all three brokers. */
   constructor(
     space: Space,
-    place: keyof typeof PLACES = space,
+    place: keyof typeof PLACES | number = space,
     settings: readonly string[] = [],
     { security = 'open', checkout }: Variant = {}
   ) {
     this.security = security
     this.#root = this.#checkout = resolve(checkout ?? '.')
     this.space = space
-    this.#place = PLACES[place]
+    this.#place = typeof place === 'number' ? place : PLACES[place]
     this.#settings = [
       ...(space === 'warm' ? ['warmMapedFileEnable=true'] : []),
       ...SECURITY_SETTINGS[security],

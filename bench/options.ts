@@ -132,8 +132,8 @@ export interface Options {
   /** Ours and the floor are measured in each. */
   spaces: Space[]
   floor: boolean
-  /** Another built checkout, which is measured in turns with this one. */
-  against: string | null
+  /** Other built checkouts, which are measured in turns with this one. */
+  against: string[]
   /** `key=value` each, for the configuration of our brokers. */
   settings: string[]
   sizes: Sizes
@@ -183,7 +183,7 @@ export function parseOptions(argv: readonly string[]): Options {
       peers: { type: 'string', default: '' },
       space: { type: 'string', default: SPACES.join(',') },
       'no-floor': { type: 'boolean', default: false },
-      against: { type: 'string' },
+      against: { type: 'string', multiple: true, default: [] },
       set: { type: 'string', multiple: true, default: [] },
       'read-mib': { type: 'string' },
       'log-mib': { type: 'string' },
@@ -218,7 +218,7 @@ export function parseOptions(argv: readonly string[]): Options {
     peers: names('peers', values.peers, PEERS),
     spaces: [...spaces],
     floor: !values['no-floor'],
-    against: values.against ?? null,
+    against: values.against,
     settings: values.set,
     sizes: {
       readMib: whole('read-mib', values['read-mib'], sizes.readMib, MIB_MAX),

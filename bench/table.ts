@@ -6,7 +6,7 @@ import { fillBacklog, readBacklog, readDuring, sendToGroups } from './consume.ts
 import { PAIRS_HEAD, pairLine, type Series, TABLE_HEAD, tableLine } from './figures.ts'
 import { longBacklog, manyClients, manyQueues } from './flat.ts'
 import { Floor } from './floor.ts'
-import { LedgerMq } from './ledgermq.ts'
+import { LedgerMq, PLACES } from './ledgermq.ts'
 import { openLoop } from './openLoop.ts'
 import { LOADS, type Load, type Options, type PeerName, type RowName } from './options.ts'
 import { measureProducer, resolveProducer } from './peers/javaProducer.ts'
@@ -123,7 +123,8 @@ function variantsOf({ rows, spaces: [space], settings, against }: Options): Ledg
   if (rows.includes('secured'))
     variants.push(new LedgerMq(space, 'accounts', settings, { security: 'accounts' }))
   if (rows.includes('tls')) variants.push(new LedgerMq(space, 'tls', settings, { security: 'tls' }))
-  if (against !== null) variants.push(new LedgerMq(space, 'other', settings, { checkout: against }))
+  for (const [i, checkout] of against.entries())
+    variants.push(new LedgerMq(space, PLACES.others + i, settings, { checkout }))
   return variants
 }
 

@@ -14,7 +14,7 @@ t.test('without a word: ours and the floor in both spaces, no peer', async t => 
     peers: [],
     spaces: ['warm', 'fresh'],
     floor: true,
-    against: null,
+    against: [],
     settings: [],
     jsonFile: null
   })
