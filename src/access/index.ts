@@ -28,6 +28,7 @@ export {
   usernameOf
 } from './model.ts'
 export { nameServerRules, proxyRules } from './nameServerRules.ts'
+export { operatorsGate } from './operatorsGate.ts'
 export { compilePolicies, type Policies } from './policies.ts'
 export { GET, PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'
 export { groupNeed, handleNeeds, topicNeed } from './things.ts'

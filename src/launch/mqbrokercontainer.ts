@@ -1,6 +1,8 @@
 import { Command } from 'commander'
+import { initialUsers, operatorsGate } from '../access/index.ts'
 import { reasonOf } from '../platform/index.ts'
 import {
+  ConfigError,
   type KeySpec,
   nettyKeys,
   parseEntries,
@@ -30,6 +32,8 @@ const STOP_LIMIT_MS = 60_000
 const KEYS = new Map<string, KeySpec>(
   Object.entries({
     ...nettyKeys,
+    initAuthenticationUser: stringKey('', 'start', 'With this account, requests need one.'),
+    innerClientAuthenticationCredentials: stringKey('', 'start', 'Another account.'),
     namesrvAddr: stringKey('', 'start', 'Name servers, separated by ";".'),
     brokerConfigPaths: stringKey('', 'start', 'Config files of its brokers, separated by ":".')
   })
@@ -66,6 +70,14 @@ await main(async () => {
   const port = Number(values.get('listenPort') ?? LISTEN_PORT)
   const files = options.brokerConfigFiles ?? given('brokerConfigPaths') ?? ''
   const host = given('bindAddress')
+  const problems: string[] = []
+  const accounts = {
+    initAuthenticationUser: given('initAuthenticationUser') ?? '',
+    innerClientAuthenticationCredentials: given('innerClientAuthenticationCredentials') ?? ''
+  }
+  // Without rules, every request is for these accounts.
+  const gate = operatorsGate(initialUsers(accounts, problems), new Map(), logger)
+  if (problems.length > 0) throw new ConfigError(problems)
 
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
     const container = new BrokerContainer({
@@ -85,18 +97,24 @@ await main(async () => {
       secondPort: undefined,
       limits: serverLimitsOn(platform.host)
     })
-    server.handle(RequestCode.ADD_BROKER, request =>
-      answered(
-        async () => void (await container.add(requiredText(request.extFields, 'configPath')))
-      )
+    server.handle(
+      RequestCode.ADD_BROKER,
+      (request, connection) =>
+        gate.refusal(request, connection) ??
+        answered(
+          async () => void (await container.add(requiredText(request.extFields, 'configPath')))
+        )
     )
-    server.handle(RequestCode.REMOVE_BROKER, ({ extFields }) =>
-      answered(async () => {
-        const names = ['brokerClusterName', 'brokerName', 'brokerId']
-        const identity = names.map(name => requiredText(extFields, name)).join(':')
-        if (await container.remove(identity)) return
-        return response(ResponseCode.BROKER_NOT_EXIST, `Broker not exist: ${identity}`)
-      })
+    server.handle(
+      RequestCode.REMOVE_BROKER,
+      (request, connection) =>
+        gate.refusal(request, connection) ??
+        answered(async () => {
+          const names = ['brokerClusterName', 'brokerName', 'brokerId']
+          const identity = names.map(name => requiredText(request.extFields, name)).join(':')
+          if (await container.remove(identity)) return
+          return response(ResponseCode.BROKER_NOT_EXIST, `Broker not exist: ${identity}`)
+        })
     )
     await server.start()
     try {

@@ -1,11 +1,11 @@
 import { dirname } from 'node:path'
+import { nameServerRules, operatorsGate } from '../access/index.ts'
 import { type Logger, type Platform, replaceFile, type Timer } from '../platform/index.ts'
 import { writePropertiesFile } from '../protocol/index.ts'
 import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
 import { configHandlers } from './configHandlers.ts'
 import type { NameServerContext } from './context.ts'
-import { nameServerGate } from './gate.ts'
 import { kvHandlers } from './kvHandlers.ts'
 import { KvTable } from './kvTable.ts'
 import { registrationHandlers } from './registrationHandlers.ts'
@@ -70,7 +70,7 @@ export class NameServer {
     })
     const context = this.#context(this.#kv)
     const handlers = [registrationHandlers, routeHandlers, kvHandlers, configHandlers]
-    const gate = nameServerGate(config.users, this.#log)
+    const gate = operatorsGate(config.users, nameServerRules, this.#log)
     for (const [code, handler] of handlers.flatMap(make => make(context)))
       server.handle(
         code,

@@ -2,6 +2,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
+import { TestClient } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { answers, bin, Program, runProgram } from './programs.ts'
 
@@ -26,7 +28,12 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
   const port = await freePort()
   const file = join(home, 'container.conf')
   const paths = [await fileOf('a'), await fileOf('b')].join(':')
-  writeFileSync(file, `listenPort=${port}   # of the container\nbrokerConfigPaths=${paths}\n`)
+  // The account of conf/tools.yml.
+  const account = 'initAuthenticationUser={"username":"rocketmq2","password":"12345678"}'
+  writeFileSync(
+    file,
+    `listenPort=${port}   # of the container\nbrokerConfigPaths=${paths}\n${account}\n`
+  )
   const container = new Program(t, bin('mqbrokercontainer'), ['-c', file])
   await container.says(/The broker container boot success/)
   t.match(container.stdout, /The broker\[a, 127.0.0.1:\d+\] boot success/)
@@ -37,6 +44,9 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
     return { status, text: stdout + stderr }
   }
   const address = `127.0.0.1:${port}`
+  const stranger = new TestClient(t, address)
+  for (const code of [RequestCode.ADD_BROKER, RequestCode.REMOVE_BROKER])
+    t.equal((await stranger.ask(code)).code, ResponseCode.NO_PERMISSION)
   const third = await fileOf('c')
   t.match(await admin('addBroker', '-c', address, '-b', third), {
     status: 0,

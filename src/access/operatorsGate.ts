@@ -1,8 +1,19 @@
-import { AccessGate, Account, type InitialUser, nameServerRules, words5 } from '../access/index.ts'
 import type { Logger } from '../platform/index.ts'
+import { Account } from './account.ts'
+import { AccessGate } from './gate.ts'
+import type { InitialUser } from './initialUsers.ts'
+import type { Rules } from './rules.ts'
+import { words5 } from './words.ts'
 
-/** Creates the access control of a name server. Without users it lets everything pass. */
-export function nameServerGate(users: readonly InitialUser[], logger: Logger): AccessGate {
+/**
+ * Creates the access control of a server that knows only the super users of its configuration, such
+ * as a name server. Without users it lets everything pass.
+ */
+export function operatorsGate(
+  users: readonly InitialUser[],
+  rules: Rules,
+  logger: Logger
+): AccessGate {
   const accounts = new Map(
     users.map(({ username: name, password: secretKey }) => [
       name,
@@ -12,7 +23,7 @@ export function nameServerGate(users: readonly InitialUser[], logger: Logger): A
   const exempt = accounts.size === 0 ? null : new Set<number>()
   return new AccessGate({
     accounts: { find: name => accounts.get(name), trusts: () => false, onChange: () => {} },
-    rules: nameServerRules,
+    rules,
     cluster: '',
     words: words5,
     logger,
