@@ -8,6 +8,8 @@ import { groupOfDeadLetters } from './things.ts'
 const DECISIONS_MAX = 10_000
 /** Most addresses for which decisions are kept. */
 const HOSTS_MAX = 1_000
+/** Longer names are of no topic, group or light queue, characters. */
+const NAME_CHARACTERS_MAX = 512
 /** No action: every account may do it. */
 const NOTHING: readonly Action[] = []
 
@@ -84,6 +86,11 @@ export class Account {
     const names = this.#namesOf(type, actions, this.#dependsOnHost ? host.remoteHost : '')
     const known = names.get(name)
     if (known !== undefined) return known
+    if (name.length > NAME_CHARACTERS_MAX) {
+      // Not kept, since a name can have megabytes.
+      const resource = { type, name: `${name.slice(0, NAME_CHARACTERS_MAX)}…` }
+      return { account: this, need: { resource, actions }, outcome: null }
+    }
     const need = { resource: { type, name }, actions }
     const isOpen = this.isSuper || actions.length === 0
     const outcome = isOpen ? 'allow' : this.#decide(need, host.remoteHostBytes)

@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { parseAclFile } from '../../src/broker/acl/accounts.ts'
 import type { Broker } from '../../src/broker/index.ts'
@@ -14,8 +14,16 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../src/protocol/index.ts'
-import { newDirectory, type Settings, serving, startBroker, until } from './helpers.ts'
-import { commitOf, grant, makeTeams, secretOf, UserClient, withUsers } from './teams.ts'
+import { type Settings, serving, startBroker, until } from './helpers.ts'
+import {
+  commitOf,
+  grant,
+  homeWithAccounts,
+  makeTeams,
+  secretOf,
+  UserClient,
+  withUsers
+} from './teams.ts'
 import { Group } from './threeMembers.ts'
 
 const { NO_PERMISSION, SUCCESS } = ResponseCode
@@ -171,6 +179,17 @@ t.test('retries and dead letters belong to their group', async t => {
   }
 })
 
+t.test('a name that is longer than any is refused, and not repeated', async t => {
+  const { broker, as } = await teams(t)
+  await grant(broker, 'all', ['Topic:*'])
+  const answer = await as('all').ask(RequestCode.GET_MAX_OFFSET, {
+    topic: 'x'.repeat(10_000),
+    queueId: 0
+  })
+  t.equal(answer.code, NO_PERMISSION)
+  t.ok(answer.remark!.length < 1_000)
+})
+
 t.test('a request without a topic needs the topics that it finds', async t => {
   const { broker, as, operator } = await teams(t)
   await grant(broker, 'groups', ['Group:*'], ['All'])
@@ -286,14 +305,12 @@ t.test('a user that loses a permission loses its waiting pull', async t => {
 })
 
 t.test('an account of 4.x gets nothing of a topic that is denied to it', async t => {
-  const rocketmqHome = newDirectory()
-  mkdirSync(`${rocketmqHome}/conf`, { recursive: true })
-  const account = (name: string, more: string) =>
-    `- {accessKey: ${name}, secretKey: ${secretOf(name)}, ${more}}\n`
-  writeFileSync(
-    `${rocketmqHome}/conf/plain_acl.yml`,
-    `accounts:\n${account('operator', 'admin: true')}${account('nothing', 'defaultTopicPerm: DENY, defaultGroupPerm: DENY')}${account('all-but', 'defaultTopicPerm: PUB|SUB, defaultGroupPerm: SUB, topicPerms: [Payments=DENY]')}${account('starred', "defaultGroupPerm: SUB, topicPerms: ['Pay*=SUB', Orders=DENY, Orders=PUB]")}`
-  )
+  const rocketmqHome = homeWithAccounts({
+    operator: 'admin: true',
+    nothing: 'defaultTopicPerm: DENY, defaultGroupPerm: DENY',
+    'all-but': 'defaultTopicPerm: PUB|SUB, defaultGroupPerm: SUB, topicPerms: [Payments=DENY]',
+    starred: "defaultGroupPerm: SUB, topicPerms: ['Pay*=SUB', Orders=DENY, Orders=PUB]"
+  })
   const broker = await startBroker(t, { aclEnable: 'true', rocketmqHome })
   await serving(broker)
   const as = (user: string) => new UserClient(t, broker.address, user)

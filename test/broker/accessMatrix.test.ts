@@ -17,7 +17,15 @@ import {
   type Touched
 } from './accessRequests.ts'
 import { newDirectory, serving, startBroker } from './helpers.ts'
-import { grant, makeTeams, secretOf, UserClient, withOperator, withUsers } from './teams.ts'
+import {
+  grant,
+  homeWithAccounts,
+  makeTeams,
+  secretOf,
+  UserClient,
+  withOperator,
+  withUsers
+} from './teams.ts'
 
 const PAGE = 'docs/security.md'
 /** Codes with which members prove themselves and forward; memberProof.test.ts has them. */
@@ -186,6 +194,26 @@ t.test('a broker decides each request for each user and each kind of name', asyn
     ['owner', '`All`'],
     ['operator', 'operator']
   ])
+})
+
+t.test('an account of 4.x with DENY for everything is refused every request', async t => {
+  const rocketmqHome = homeWithAccounts({
+    nothing: 'defaultTopicPerm: DENY, defaultGroupPerm: DENY',
+    operator: 'admin: true'
+  })
+  const broker = await startBroker(t, { aclEnable: 'true', rocketmqHome })
+  await serving(broker)
+  const operator = new UserClient(t, broker.address, 'operator')
+  const [message, half] = [await operator.put('Orders', 'm'), await operator.half('Orders', 'h')]
+  const client = new UserClient(t, broker.address, 'nothing')
+  const passed = new Set<number>()
+  for (const code of brokerRules.keys())
+    for (const topic of ['Orders', '']) {
+      const named = { topic, group: 'G', clientId: client.id, message, half }
+      const { remark } = await client.ask(code, fieldsOf(named), bodyOf(code, named))
+      if (remark?.includes('AclException') !== true) passed.add(code)
+    }
+  t.strictSame([...passed], [RequestCode.CHECK_CLIENT_CONFIG])
 })
 
 const BY_CLIENT_ID: readonly number[] = [

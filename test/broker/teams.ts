@@ -1,3 +1,4 @@
+import { mkdirSync, writeFileSync } from 'node:fs'
 import type { Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/topics/index.ts'
@@ -9,7 +10,7 @@ import {
   RequestCode,
   signed
 } from '../../src/protocol/index.ts'
-import { type Settings, until } from './helpers.ts'
+import { newDirectory, type Settings, until } from './helpers.ts'
 import { LiteClient } from './liteClient.ts'
 
 export const secretOf = (user: string): string => `secret of ${user}`
@@ -122,4 +123,15 @@ export async function makeTeams(leader: Broker): Promise<void> {
     await leader.groups.ensure(team)
     await grant(leader, team, [`Topic:${topic}`, `Group:${team}`])
   }
+}
+
+/** Returns a `rocketmqHome` with these accounts of 4.x: the fields in YAML, by access key. */
+export function homeWithAccounts(accounts: Record<string, string>): string {
+  const home = newDirectory()
+  const lines = Object.entries(accounts).map(
+    ([name, fields]) => `- {accessKey: ${name}, secretKey: ${secretOf(name)}, ${fields}}\n`
+  )
+  mkdirSync(`${home}/conf`, { recursive: true })
+  writeFileSync(`${home}/conf/plain_acl.yml`, `accounts:\n${lines.join('')}`)
+  return home
 }

@@ -10,6 +10,7 @@ import {
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import { type PopOrder, Shares, type TopicSettings } from '../../store/index.ts'
+import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import type { FairLimit } from '../limits/index.ts'
@@ -96,7 +97,11 @@ export class PopPath {
         requirePopFields(request)
         const nowMs = platform.clock.monotonicMs()
         const pop = new PopRequest(request, caller, nowMs, store.dates.wallMs())
-        if (pop.gateway !== undefined) this.#gateways.reported(pop.gateway, pop.connection)
+        const { gate } = this.#broker
+        // A report decides when the gateway's messages are given out again.
+        const isReport =
+          pop.gateway !== undefined && gate.allows(clientOf(request, caller), gate.operating[0]!)
+        if (isReport) this.#gateways.reported(pop.gateway, pop.connection)
         return this.#run(pop)
       }
     }
