@@ -43,7 +43,7 @@ export { runningInfoBody } from './runningInfo.ts'
 export { DEAD_LETTER_REASON } from './sendBack.ts'
 export { type QueueChoice, roundRobin, Sender } from './sender.ts'
 export type { SendParts } from './sendRequest.ts'
-export { pause } from './sleeper.ts'
+export { atMost, pause } from './sleeper.ts'
 export { subscriptionStart } from './startOffset.ts'
 export {
   accepts,

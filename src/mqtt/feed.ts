@@ -9,7 +9,7 @@ import {
 import { reasonOf } from '../platform/index.ts'
 import { retainedSpace } from '../protocol/index.ts'
 import { Retained } from './retained.ts'
-import { Source, type SourceHost } from './source.ts'
+import { type Lane, Source, type SourceHost } from './source.ts'
 
 const OFFSET_WITHIN_MS = 10_000
 const RETRY_MS = 1_000
@@ -23,6 +23,7 @@ export class Feed<Reader> {
   readonly topic: string
   readonly retained: Retained
   readonly #host: FeedHost<Reader>
+  readonly #laneOf: (brokerName: string) => Lane<Reader>
   readonly #sources = new Map<string, Source<Reader>>()
   /** Resolves when it is known whether the topic existed at first. */
   searched: Promise<unknown> = Promise.resolve()
@@ -38,7 +39,13 @@ export class Feed<Reader> {
   #catchingUp: Promise<void> = Promise.resolve()
   #nextCatchUp: Promise<void> | null = null
 
-  constructor(topic: string, host: FeedHost<Reader>, sinceMs: number) {
+  constructor(
+    topic: string,
+    host: FeedHost<Reader>,
+    sinceMs: number,
+    laneOf: (brokerName: string) => Lane<Reader>
+  ) {
+    this.#laneOf = laneOf
     this.topic = topic
     this.retained = new Retained(topic)
     this.#host = host
@@ -51,6 +58,15 @@ export class Feed<Reader> {
 
   get sources(): Iterable<Source<Reader>> {
     return this.#sources.values()
+  }
+
+  /** Resolves to the queues of one broker group, when they are read. */
+  async sourcesAt(brokerName: string): Promise<readonly Source<Reader>[]> {
+    const own = (): Source<Reader>[] =>
+      [...this.sources].filter(({ queue }) => queue.brokerName === brokerName)
+    const isThere = this.#route?.queues.some(each => each.brokerName === brokerName) === true
+    if (isThere && own().length === 0) await this.ready
+    return own()
   }
 
   /**
@@ -73,7 +89,15 @@ export class Feed<Reader> {
     isNew: boolean
   ): Promise<void> {
     const sources = await Promise.all(
-      queues.map(async queue => new Source(queue, await this.#beginOf(queue, isNew), this.#host))
+      queues.map(
+        async queue =>
+          new Source(
+            queue,
+            await this.#beginOf(queue, isNew),
+            this.#host,
+            this.#laneOf(queue.brokerName)
+          )
+      )
     )
     // The positions are known before, so that no message falls between both.
     await Promise.all(

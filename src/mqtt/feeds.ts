@@ -1,10 +1,12 @@
 import { NameServerAdmin, type TopicRoute } from '../client/index.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
 import { replyTopic, retainedSpace } from '../protocol/index.ts'
+import { CatchUp } from './catchUp.ts'
 import { Feed, type FeedHost } from './feed.ts'
+import { Merge } from './merge.ts'
 import type { MqttMessage } from './message.ts'
 import { firstLevelOf, rocketTopicOf } from './names.ts'
-import type { Source } from './source.ts'
+import type { Lane, Source } from './source.ts'
 
 /** Interval at which missing topics are looked for, ms. Gateways also tell each other. */
 const LOOK_MS = 1_000
@@ -17,6 +19,8 @@ const FEEDS_MAX = 10_000
 export class Feeds<Reader> {
   readonly #host: FeedHost<Reader>
   readonly #feeds = new Map<string, Feed<Reader>>()
+  /** By broker group. */
+  readonly #lanes = new Map<string, Lane<Reader>>()
   /** Number of filters that begin with a wildcard: they need all topics. */
   #wildcards = 0
   /** Settles when all topics of that time are read for them; null if there are none. */
@@ -134,7 +138,9 @@ export class Feeds<Reader> {
         return null
       }
       const { clock } = this.#host.backend.platform
-      feed = new Feed(topic, this.#host, isNew ? this.#lookedMs : clock.wallMs())
+      feed = new Feed(topic, this.#host, isNew ? this.#lookedMs : clock.wallMs(), name =>
+        this.#laneOf(name)
+      )
       this.#feeds.set(topic, feed)
       const known = this.#host.backend.routes.known(topic)
       if (known === null) feed.searched = this.#find(feed, isNew)
@@ -144,6 +150,28 @@ export class Feeds<Reader> {
       feed.searched = Promise.all([feed.searched, this.#find(feed, true)])
     }
     return feed
+  }
+
+  #laneOf(brokerName: string): Lane<Reader> {
+    let lane = this.#lanes.get(brokerName)
+    if (lane === undefined) {
+      const { clock } = this.#host.backend.platform
+      const merge = new Merge<Reader>(clock, topic => this.#sourcesAt(topic, brokerName))
+      lane = { merge, catchUp: new CatchUp() }
+      this.#lanes.set(brokerName, lane)
+    }
+    return lane
+  }
+
+  /** Resolves to a topic's queues that subscribers need, also if it was made a moment ago. */
+  async #sourcesAt(topic: string, brokerName: string): Promise<readonly Source<Reader>[]> {
+    const feed = this.#feeds.get(topic)
+    if (feed === undefined) {
+      if (this.#wildcards > 0 && (await this.#route(topic)) !== null)
+        await this.#addAll([topic], true)
+    } else await feed.searched
+    if (this.#feeds.get(topic)?.exists === false) await this.#open(topic, true)?.searched
+    return (await this.#feeds.get(topic)?.sourcesAt(brokerName)) ?? []
   }
 
   #sweep(): void {

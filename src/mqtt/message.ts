@@ -31,6 +31,8 @@ const Name = {
   qos: 'qosLevel',
   publisher: 'clientId',
   retain: 'mqttRetain',
+  /** RocketMQ topics with earlier messages of the publisher, separated by commas; see `Merge`. */
+  after: 'mqttAfter',
   expirySeconds: 'mqttExpirySeconds',
   payloadFormat: 'mqttPayloadFormat',
   contentType: 'mqttContentType',
@@ -69,13 +71,14 @@ export function areStorable(properties: PublishProperties = {}): boolean {
 export function storedProperties(
   topic: string,
   rocketTopic: string,
-  publisher: string,
+  { clientId: publisher, after = '' }: { readonly clientId: string; readonly after?: string },
   { qos, retain, properties }: Pick<IPublishPacket, 'qos' | 'retain' | 'properties'>
 ): Buffer {
   const tag = tagOf(topic, rocketTopic)
   let text = `${ORIGIN_TOPIC}\u0001${topic}\u0002${Name.qos}\u0001${qos}\u0002`
   if (tag !== '') text += `${MessageProperty.TAGS}\u0001${tag}\u0002`
   if (publisher !== '') text += `${Name.publisher}\u0001${publisher}\u0002`
+  if (after !== '') text += `${Name.after}\u0001${after}\u0002`
   if (retain) text += `${Name.retain}\u0001true\u0002`
   if (properties !== undefined) text += propertiesText(pairsOf(properties))
   return Buffer.from(text)
@@ -109,6 +112,11 @@ export interface StoredMqttMessage {
   readonly body: Buffer
   readonly bornTimestamp: number
   readonly properties: ReadonlyMap<string, string>
+}
+
+/** Returns the RocketMQ topics in which a message may have predecessors, separated by commas. */
+export function afterOf({ properties }: StoredMqttMessage): string | undefined {
+  return properties.get(Name.after)
 }
 
 /** Returns a stored message as subscribers get it. */

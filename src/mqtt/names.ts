@@ -96,13 +96,24 @@ export function isTopicFilter(text: string): boolean {
   )
 }
 
+/** Characters of a refused name that a log line shows. */
+export const LOGGED_LENGTH = 200
+
 /** Whether clients may publish to this topic, or subscribe to this filter. */
 export function isSupported(text: string): boolean {
-  if (text === NOTICE_TOPIC || CONTROL.test(text) || text.includes(NOT_UTF8)) return false
-  if (Buffer.byteLength(text) > NAME_BYTES_MAX) return false
+  return whyUnsupported(text) === null
+}
+
+/** Returns why clients may not use this topic or filter; null if they may. */
+export function whyUnsupported(text: string): string | null {
+  if (text === NOTICE_TOPIC) return 'the topic is reserved for gateways'
+  if (CONTROL.test(text) || text.includes(NOT_UTF8))
+    return 'the topic has a control character or is not UTF-8'
+  if (Buffer.byteLength(text) > NAME_BYTES_MAX)
+    return `the topic has more than ${NAME_BYTES_MAX} bytes`
   let levels = 1
   for (let at = text.indexOf('/'); at >= 0; at = text.indexOf('/', at + 1)) levels += 1
-  return levels <= LEVELS_MAX
+  return levels <= LEVELS_MAX ? null : `the topic has more than ${LEVELS_MAX} levels`
 }
 
 /** A subscription's filter, without the name of its share. */

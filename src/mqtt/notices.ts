@@ -57,7 +57,12 @@ export class Notices {
       spread: 0,
       bornTimestamp: Math.round(clock.wallMs()),
       bornHost: NO_HOST,
-      properties: storedProperties(NOTICE_TOPIC, GATEWAY_TOPIC, '', { qos: 1, retain: false }),
+      properties: storedProperties(
+        NOTICE_TOPIC,
+        GATEWAY_TOPIC,
+        { clientId: '' },
+        { qos: 1, retain: false }
+      ),
       body: Buffer.from(notices.sign(notice))
     }
     home.send(message, [], null)

@@ -76,8 +76,8 @@ export class Outbox<Reader> {
   backlog: Delivery<Reader>[] = []
   /** Retained messages in `backlog`. */
   #retained: Set<MqttMessage> | null = null
-  /** Last message of QoS 0 in `backlog`. Later ones do not overtake it. */
-  #lastQos0: Delivery<Reader> | null = null
+  /** Resolves when the last message that waits for its session to be stored is sent; null if none does. */
+  #deferred: Promise<void> | null = null
   #link: Link | null = null
   #lastId = 0
   #isPumping: boolean = false
@@ -91,7 +91,7 @@ export class Outbox<Reader> {
   offer(source: Source<Reader>, offset: number, message: MqttMessage, grant: Grant): boolean {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
-    if (qos === 0 && (link === null || this.#lastQos0 === null)) {
+    if (qos === 0 && (link === null || this.#isIdle)) {
       if (link?.isChoked === false) this.#publish(link, message, grant, 0, false, false)
       return true
     }
@@ -116,9 +116,13 @@ export class Outbox<Reader> {
     return true
   }
 
+  /** Whether a message that is sent now overtakes none. */
+  get #isIdle(): boolean {
+    return this.backlog.length === 0 && !this.#isPumping && this.#deferred === null
+  }
+
   #wait(delivery: Delivery<Reader>): void {
     this.backlog.push(delivery)
-    if (delivery.qos === 0) this.#lastQos0 = delivery
     this.pump()
   }
 
@@ -153,7 +157,7 @@ export class Outbox<Reader> {
   offerRetained(message: MqttMessage, grant: Grant): void {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
-    if (qos === 0 && (link === null || (this.#lastQos0 === null && !link.isChoked))) {
+    if (qos === 0 && (link === null || (this.#isIdle && !link.isChoked))) {
       if (link !== null) this.#publish(link, message, grant, 0, false, true)
       return
     }
@@ -172,12 +176,11 @@ export class Outbox<Reader> {
 
   detach(): void {
     this.#link = null
+    // Messages of QoS 0 are for this connection only.
+    this.backlog = this.backlog.filter(({ qos }) => qos > 0)
     if (this.#retained !== null) {
-      // Messages of QoS 0 are for this connection only.
-      this.backlog = this.backlog.filter(({ qos }) => qos > 0)
       const waiting = this.backlog.filter(({ source }) => source === null)
       this.#retained = new Set(waiting.map(({ message }) => message!))
-      this.#lastQos0 = null
     }
     for (const [id, { settled }] of this.inFlight) {
       if (settled === undefined) continue
@@ -238,7 +241,6 @@ export class Outbox<Reader> {
         return
       }
       this.backlog.shift()
-      if (next === this.#lastQos0) this.#lastQos0 = null
       if (next.source === null) this.#retained?.delete(next.message)
       this.#send(next, next.message)
     }
@@ -256,10 +258,8 @@ export class Outbox<Reader> {
 
   async #fetch(delivery: Delivery<Reader>): Promise<void> {
     const message = await this.#read(delivery)
-    if (message === null) {
-      this.backlog = this.backlog.filter(each => each !== delivery)
-      if (delivery === this.#lastQos0) this.#lastQos0 = null
-    } else delivery.message = message
+    if (message === null) this.backlog = this.backlog.filter(each => each !== delivery)
+    else delivery.message = message
   }
 
   #send(delivery: Delivery<Reader>, message: MqttMessage): void {
@@ -267,7 +267,9 @@ export class Outbox<Reader> {
     if (grant === null) return
     if (delivery.qos === 0) {
       const isRetained = delivery.source === null
-      if (this.#link !== null) this.#publish(this.#link, message, grant, 0, false, isRetained)
+      this.#inTurn(null, () => {
+        if (this.#link !== null) this.#publish(this.#link, message, grant, 0, false, isRetained)
+      })
       return
     }
     const id = this.#newId()
@@ -283,8 +285,20 @@ export class Outbox<Reader> {
         this.pump()
       } else if (delivery.source !== null) delivery.message = null
     }
-    if (delivery.qos === 2) this.#whenSaved(transmit)
-    else transmit()
+    this.#inTurn(delivery.qos === 2 ? this.#host.save() : null, transmit)
+  }
+
+  /** Calls `transmit` when `saved` has resolved, and after those of earlier messages. */
+  #inTurn(saved: Promise<void> | null, transmit: () => void): void {
+    if (saved === null && this.#deferred === null) {
+      transmit()
+      return
+    }
+    const deferred = Promise.all([this.#deferred, saved]).then(() => {
+      if (this.#deferred === deferred) this.#deferred = null
+      transmit()
+    })
+    this.#deferred = deferred
   }
 
   #publish(

@@ -31,6 +31,8 @@ export interface Origin {
   readonly clientId: string
   /** Its address, see `encodeHost`. */
   readonly host: Buffer
+  /** See `Trail.next`. */
+  after?: string
 }
 
 export interface PublisherHost {
@@ -75,7 +77,7 @@ export class Publisher {
   /** Stores a message. `changes` are made with it, or not at all. */
   publish(
     publication: Publication,
-    { clientId, host }: Origin,
+    origin: Origin,
     changes: readonly GatewayChange[],
     waiter: StoreWaiter | null
   ): void {
@@ -86,8 +88,8 @@ export class Publisher {
       topic: rocketTopic,
       spread,
       bornTimestamp: Math.round(this.#host.backend.platform.clock.wallMs()),
-      bornHost: host,
-      properties: storedProperties(topic, rocketTopic, clientId, publication),
+      bornHost: origin.host,
+      properties: storedProperties(topic, rocketTopic, origin, publication),
       body: typeof payload === 'string' ? Buffer.from(payload) : payload
     }
     const all = publication.retain

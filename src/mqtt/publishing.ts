@@ -4,8 +4,9 @@ import type { GatewayChange } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { Connection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
+import { Trail } from './merge.ts'
 import { areStorable } from './message.ts'
-import { isSupported, isTopicName } from './names.ts'
+import { isTopicName, LOGGED_LENGTH, whyUnsupported } from './names.ts'
 import { idsText } from './packetIds.ts'
 import { type Origin, RECEIVED_SPACE } from './publisher.ts'
 import { Reason, reasonOfRefusal } from './reasons.ts'
@@ -17,6 +18,9 @@ export class Publishing {
   readonly #connection: Connection
   readonly #connected: Connected
   readonly #origin: Origin
+  readonly #trail = new Trail()
+  /** Reasons of refusals that the log has, one line for each. */
+  #said: Set<Reason> | null = null
   #aliases: Map<number, string> | null = null
   /** QoS 1 messages without an answer. */
   #pending = 0
@@ -31,11 +35,16 @@ export class Publishing {
   publish(packet: IPublishPacket): void | Promise<void> {
     const problem = this.#problemOf(packet)
     if (problem !== null) {
+      this.#say(problem, packet.topic, 'the packet violates MQTT')
       this.#connection.close(problem)
       return undefined
     }
-    if (!isSupported(packet.topic)) {
-      this.#refuse(packet.messageId ?? 0, packet.qos, Reason.TOPIC_INVALID)
+    const unsupported = whyUnsupported(packet.topic)
+    if (unsupported !== null) {
+      this.#say(Reason.TOPIC_INVALID, packet.topic, unsupported)
+      // A message of QoS 0 has no answer that could name the reason.
+      if (packet.qos === 0) this.#connection.close(Reason.TOPIC_INVALID)
+      else this.#refuse(packet.messageId ?? 0, packet.qos, Reason.TOPIC_INVALID)
       return undefined
     }
     const refusal = this.#gateway.access.publishRefusal(this.#connected.account, packet.topic)
@@ -43,7 +52,10 @@ export class Publishing {
     if (refusal === null && ready === null) return this.#store(packet)
     return Promise.all([refusal, ready]).then(([reason]) => {
       if (reason === null) this.#store(packet)
-      else this.#refuse(packet.messageId ?? 0, packet.qos, Reason.NOT_AUTHORIZED)
+      else {
+        this.#say(Reason.NOT_AUTHORIZED, packet.topic, reason)
+        this.#refuse(packet.messageId ?? 0, packet.qos, Reason.NOT_AUTHORIZED)
+      }
     })
   }
 
@@ -69,13 +81,13 @@ export class Publishing {
     const { storage } = publisher.placeOf(topic)
     if (storage.isFull) this.#gateway.storages.hold(this.#connection)
     if (qos === 0) {
-      publisher.publish(packet, this.#origin, [], null)
+      this.#send(packet, [], null)
       return
     }
     if (qos === 1) {
       this.#pending += 1
       if (this.#pending > this.#gateway.settings.receiveMaximum) this.#connection.pause()
-      publisher.publish(packet, this.#origin, [], new Confirmation(this, id, qos))
+      this.#send(packet, [], new Confirmation(this, id, qos))
       return
     }
     const known = session.received.get(id)
@@ -87,7 +99,16 @@ export class Publishing {
     if (!this.#admits()) return
     session.received.set(id, { storage, isStored: false })
     const changes = session.isDurable ? [markOf(session, storage)] : []
-    publisher.publish(packet, this.#origin, changes, new Confirmation(this, id, qos))
+    this.#send(packet, changes, new Confirmation(this, id, qos))
+  }
+
+  #send(
+    packet: IPublishPacket,
+    changes: readonly GatewayChange[],
+    waiter: StoreWaiter | null
+  ): void {
+    this.#origin.after = this.#trail.next(packet.topic)
+    this.#gateway.publisher.publish(packet, this.#origin, changes, waiter)
   }
 
   /**
@@ -124,6 +145,19 @@ export class Publishing {
     // MQTT 3.1.1 has no negative answer (3.3.5).
     if (this.#connection.version !== 5) this.#connection.close(null)
     else if (qos > 0) this.#connected.client.confirm(id, qos, reason)
+  }
+
+  /** Logs a refusal: MQTT 3.1.1 cannot tell the client why its connection ends. */
+  #say(reason: Reason, topic: string, why: string): void {
+    this.#said ??= new Set()
+    if (this.#said.has(reason)) return
+    this.#said.add(reason)
+    this.#gateway.logger.warn('A message was refused', {
+      clientId: this.#origin.clientId,
+      topic: topic.slice(0, LOGGED_LENGTH),
+      reason: `0x${reason.toString(16)}`,
+      why
+    })
   }
 
   #answered(): void {

@@ -38,7 +38,8 @@ export class Router {
   /** Offers a new message to all sessions that are not late. */
   arrived(source: Source<Session>, offset: number, message: MqttMessage): void {
     for (const [session, grant] of this.#match(message, source, null))
-      if (!this.#offer(session, source, offset, message, grant))
+      if (source.defers(session, offset)) session.changed()
+      else if (!this.#offer(session, source, offset, message, grant))
         source.continueAt(session, offset, true)
   }
 

@@ -3,7 +3,15 @@ import type { Connected } from './connecting.ts'
 import type { Connection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { beginsWithWildcard } from './feeds.ts'
-import { isShared, isSupported, isTopicFilter, rocketTopicOf, splitShare } from './names.ts'
+import {
+  isShared,
+  isSupported,
+  isTopicFilter,
+  LOGGED_LENGTH,
+  rocketTopicOf,
+  splitShare,
+  whyUnsupported
+} from './names.ts'
 import { Reason } from './reasons.ts'
 import { sourcesOf } from './restore.ts'
 import type { Subscription } from './subscription.ts'
@@ -37,6 +45,14 @@ export async function subscribe(
   for (const wanted of subscriptions) {
     const subscription = await accept(gateway, connected, wanted, identifier)
     if (typeof subscription === 'number') {
+      // One line for each packet: it may have thousands of filters.
+      if (granted.every(code => code < Reason.UNSPECIFIED))
+        gateway.logger.warn('A subscription was refused', {
+          clientId: session.clientId,
+          filter: wanted.topic.slice(0, LOGGED_LENGTH),
+          reason: `0x${subscription.toString(16)}`,
+          why: whyUnsupported(wanted.topic) ?? undefined
+        })
       granted.push(connection.version === 5 ? subscription : Reason.UNSPECIFIED)
       continue
     }

@@ -5,15 +5,15 @@ import type { Source } from '../../src/mqtt/source.ts'
 
 const source = {} as Source<object>
 
-function message(text: string, qos: 0 | 1): MqttMessage {
+function message(text: string, qos: 0 | 1 | 2): MqttMessage {
   const payload = Buffer.from(text)
   const times = { bornMs: 0, expiresMs: null }
   return { topic: 'a', payload, qos, retain: false, publisher: null, properties: null, ...times }
 }
 
 /** The outbox of a client that takes one message of QoS 1 at a time, and what it was sent. */
-function connected() {
-  const host = { save: () => null, changed() {}, roomy() {} } as Partial<OutboxHost> as OutboxHost
+function connected(save: OutboxHost['save'] = () => null) {
+  const host = { save, changed() {}, roomy() {} } as Partial<OutboxHost> as OutboxHost
   const outbox = new Outbox<object>(host)
   const sent: string[] = []
   const link = {
@@ -23,12 +23,12 @@ function connected() {
     release() {}
   }
   outbox.attach(link)
-  const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
+  const grant = { qos: 2, retainAsPublished: false, identifiers: [] } as const
   return {
     outbox,
     link,
     sent,
-    arrives: (text: string, qos: 0 | 1) => outbox.offer(source, 0, message(text, qos), grant),
+    arrives: (text: string, qos: 0 | 1 | 2) => outbox.offer(source, 0, message(text, qos), grant),
     retained: (text: string, qos: 0 | 1) => outbox.offerRetained(message(text, qos), grant)
   }
 }
@@ -69,4 +69,16 @@ t.test('a client that is away keeps its share of positions, and then searches', 
   t.equal(outbox.offer(source, 0, message('news', 1), grant), false)
   outbox.attach(connected().link)
   t.equal(isRoomy, true)
+})
+
+t.test('no message overtakes one of a higher QoS', async t => {
+  const saved = Promise.resolve()
+  const { outbox, sent, arrives } = connected(() => saved)
+  arrives('stored first', 2)
+  arrives('second', 0)
+  arrives('no room', 1)
+  arrives('last', 0)
+  await new Promise(resolve => setImmediate(resolve))
+  outbox.acknowledged(1)
+  t.strictSame(sent, ['stored first', 'second', 'no room', 'last'])
 })

@@ -14,10 +14,13 @@ t.test('refused topics do not let a client send more than it may', async t => {
     publish: (_: unknown, __: unknown, ___: unknown, waiter: StoreWaiter) => waiting.push(waiter)
   }
   const settings = { receiveMaximum: 2, topicAliasMaximum: 0 }
-  const gateway = { publisher, settings, access: { publishRefusal: () => null } }
+  const said: unknown[] = []
+  const logger = { warn: (_: string, fields: object) => said.push(fields) }
+  const gateway = { publisher, settings, logger, access: { publishRefusal: () => null } }
   const calls: string[] = []
   const connection = {
     version: 5,
+    close: (reason: number) => calls.push(`close ${reason.toString(16)}`),
     pause: () => calls.push('pause'),
     resume: () => calls.push('resume')
   }
@@ -28,10 +31,14 @@ t.test('refused topics do not let a client send more than it may', async t => {
     connected as unknown as Connected,
     Buffer.alloc(0)
   )
-  const publish = (topic: string): unknown =>
-    publishing.publish({ cmd: 'publish', topic, qos: 1, messageId: 1 } as IPublishPacket)
+  const publish = (topic: string, qos = 1): unknown =>
+    publishing.publish({ cmd: 'publish', topic, qos, messageId: 1 } as IPublishPacket)
 
-  for (const topic of ['a', 'a\u0001', 'a', 'a\u0001', 'a']) publish(topic)
+  for (const topic of ['a', '/'.repeat(128), 'a', 'a\u0001', 'a']) publish(topic)
   t.equal(waiting.length, 3)
   t.strictSame(calls, ['pause'])
+  publish('/'.repeat(128), 0)
+  t.strictSame(calls, ['pause', 'close 90'], 'QoS 0 has no other way to a reason code')
+  t.equal(said.length, 1)
+  t.match(said, [{ reason: '0x90', why: /more than 128 levels/ }])
 })

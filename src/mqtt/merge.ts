@@ -1,0 +1,163 @@
+/**
+ * Keeps the order of what one client publishes to several topics. Its messages are in different
+ * queues, but in one log: the publisher's gateway notes where predecessors may be, and the
+ * subscribers' gateways pass on those queues in the order of the log.
+ */
+import { atMost, type ReceivedMessage } from '../client/parts.ts'
+import type { Clock } from '../platform/index.ts'
+import { afterOf } from './message.ts'
+import { rocketTopicOf } from './names.ts'
+import { ORDER_WITHIN_MS, type Source } from './source.ts'
+
+/** Most RocketMQ topics that a message names. Earlier messages name the ones before. */
+const TRAIL_MAX = 16
+
+/** The RocketMQ topics to which a connection has published lately. */
+export class Trail {
+  #last = ''
+  #topics: readonly string[] = []
+  #text = ''
+
+  /**
+   * Notes a message. Returns the RocketMQ topics of its predecessors, separated by commas; empty if
+   * it is the first one, or follows the last one in the same queue.
+   */
+  next(topic: string): string {
+    if (topic === this.#last) return ''
+    this.#last = topic
+    const before = this.#text
+    const rocketTopic = rocketTopicOf(topic)
+    if (!this.#topics.includes(rocketTopic)) {
+      this.#topics = [...this.#topics, rocketTopic].slice(-TRAIL_MAX)
+      this.#text = this.#topics.join(',')
+    }
+    return before
+  }
+}
+
+/** Messages of one pull that wait for their turn. */
+interface Batch {
+  readonly messages: readonly ReceivedMessage[]
+  at: number
+  readonly passed: () => void
+}
+
+/** Passes on the new messages of one broker group's queues. */
+export class Merge<Reader> {
+  readonly #clock: Clock
+  readonly #sourcesOf: (topic: string) => Promise<readonly Source<Reader>[]>
+  readonly #waiting = new Map<Source<Reader>, Batch>()
+  #isRunning: boolean = false
+  #wake: () => void = () => {}
+
+  /** `sourcesOf`: resolves to the group's queues of a topic that this gateway has to read. */
+  constructor(clock: Clock, sourcesOf: (topic: string) => Promise<readonly Source<Reader>[]>) {
+    this.#clock = clock
+    this.#sourcesOf = sourcesOf
+  }
+
+  /** Resolves when the messages are passed on; at once if none has a predecessor elsewhere. */
+  async pass(source: Source<Reader>, messages: readonly ReceivedMessage[]): Promise<void> {
+    if (messages.every(message => afterOf(message) === undefined)) {
+      for (const message of messages) source.pass(message)
+      return
+    }
+    await new Promise<void>(passed => {
+      this.#waiting.set(source, { messages, at: 0, passed })
+      this.moved()
+      if (!this.#isRunning) void this.#run()
+    })
+  }
+
+  /** Called when a source has read on. */
+  moved(): void {
+    this.#wake()
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    while (this.#waiting.size > 0) await this.#round()
+    this.#isRunning = false
+  }
+
+  /** Passes on what waits now, and all that the log has before it in the queues of predecessors. */
+  async #round(): Promise<void> {
+    let last = 0
+    for (const { messages } of this.#waiting.values())
+      for (const { commitLogOffset } of messages) last = Math.max(last, commitLogOffset)
+    /** Topics, and lists of them, whose queues were asked for their ends in this round. */
+    const asked = new Set<string>()
+    const ends = new Map<Source<Reader>, number>()
+    for (let first = this.#first(); first !== null; first = this.#first()) {
+      const [source, batch] = first
+      const message = batch.messages[batch.at]!
+      if (message.commitLogOffset > last) return
+      const after = afterOf(message)
+      if (after !== undefined && !asked.has(after)) {
+        await atMost(
+          this.#clock,
+          ORDER_WITHIN_MS,
+          this.#ask(asked, ends).catch(() => {})
+        )
+        continue
+      }
+      if (this.#isBehind(ends)) {
+        await atMost(this.#clock, ORDER_WITHIN_MS, this.#reached(ends))
+        // A queue that cannot be read must not stop the others.
+        if (this.#isBehind(ends)) ends.clear()
+        continue
+      }
+      source.pass(message)
+      if (++batch.at < batch.messages.length) continue
+      this.#waiting.delete(source)
+      batch.passed()
+    }
+  }
+
+  /** Returns the batch whose next message is first in the log; null if none waits. */
+  #first(): [Source<Reader>, Batch] | null {
+    let first: [Source<Reader>, Batch] | null = null
+    let lowest = Number.POSITIVE_INFINITY
+    for (const entry of this.#waiting) {
+      const { commitLogOffset } = entry[1].messages[entry[1].at]!
+      if (commitLogOffset >= lowest) continue
+      lowest = commitLogOffset
+      first = entry
+    }
+    return first
+  }
+
+  /** Finds the ends of all queues in which waiting messages may have predecessors. */
+  async #ask(asked: Set<string>, ends: Map<Source<Reader>, number>): Promise<void> {
+    const topics = new Set<string>()
+    const lists = new Set<string>()
+    for (const { messages } of this.#waiting.values())
+      for (const message of messages) lists.add(afterOf(message) ?? '')
+    for (const list of lists)
+      for (const topic of list.split(',', TRAIL_MAX))
+        if (!asked.has(topic) && rocketTopicOf(topic) === topic) topics.add(topic)
+    for (const name of [...lists, ...topics]) asked.add(name)
+    await Promise.all(
+      [...topics].map(async topic => {
+        const sources = (await this.#sourcesOf(topic)).filter(({ isStuck }) => !isStuck)
+        await Promise.all(sources.map(async source => ends.set(source, await source.end())))
+      })
+    )
+  }
+
+  /** Whether a queue has messages before its end that are not here yet. */
+  #isBehind(ends: Map<Source<Reader>, number>): boolean {
+    for (const [source, end] of ends) {
+      if (source.position >= end || source.isStuck) ends.delete(source)
+      else if (!this.#waiting.has(source)) return true
+    }
+    return false
+  }
+
+  async #reached(ends: Map<Source<Reader>, number>): Promise<void> {
+    while (this.#isBehind(ends))
+      await new Promise<void>(resolve => {
+        this.#wake = resolve
+      })
+  }
+}
