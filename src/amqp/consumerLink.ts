@@ -34,6 +34,7 @@ export class ConsumerLink implements Consumer {
   seen = 0
   #isReady: boolean = false
   #isClosed: boolean = false
+  #isTransacted: boolean = false
   /** Messages sent in this turn. */
   #unsent = 0
   #tags = 0
@@ -108,7 +109,8 @@ export class ConsumerLink implements Consumer {
 
   /**
    * Gives back what the client has not settled. Clients that leave in order have told before which
-   * messages failed. If the connection broke, the client may have seen all of them.
+   * messages failed. If the connection broke, the program was at the oldest one, unless its
+   * transaction has the ones that it took.
    */
   close(): void {
     if (this.#isClosed) return
@@ -117,7 +119,8 @@ export class ConsumerLink implements Consumer {
     feed.leave(this)
     const left = [...this.#taken.values()]
     this.#taken.clear()
-    feed.returned(left, !this.#sender.is_closed())
+    if (this.#sender.is_closed()) feed.returned(left, false)
+    else feed.interrupted(left, this.#isTransacted ? undefined : left[0])
   }
 
   #settled(delivery: Delivery): void {
@@ -126,6 +129,7 @@ export class ConsumerLink implements Consumer {
     this.#taken.delete(delivery)
     const { feed, transactions } = this.#parts
     const state = delivery.remote_state as { constructor: { composite_type?: string } } | undefined
+    this.#isTransacted ||= state instanceof OtherOutcome
     if (state instanceof OtherOutcome) transactions.acknowledge(state, item, feed)
     else {
       const { undeliverable_here: isRefused, delivery_failed: hasFailed } = (state ?? {}) as {

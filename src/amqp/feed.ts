@@ -1,15 +1,19 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import { pause } from '../client/parts.ts'
-import { type Clock, type Logger, reasonOf } from '../platform/index.ts'
+import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
 import { javaHash } from '../protocol/index.ts'
-import { groupOf, priorityOf } from './message.ts'
+import { groupOf, placeOf, priorityOf } from './message.ts'
 
 /** Messages that a feed holds for its consumers, above which it reads no more. */
 const READY_MAX = 1_000
 const READY_BYTES_MAX = 16 * 1024 * 1024
-/** Messages that no consumer's selector wants, above which a feed reads no more. */
+/** Messages that no consumer with room can have, above which a feed needs `maySearch`. */
 const UNWANTED_MAX = 10_000
 const UNWANTED_BYTES_MAX = 64 * 1024 * 1024
+/** Such messages from which on a feed reads faster for a selector. */
+const SEARCH_FROM = 256
+/** Memory that a waiting message takes besides its stored size, bytes. */
+const ITEM_BYTES = 2_048
 const RETRY_MS = 200
 /** Time after which a read without an answer means that nothing is there, ms. */
 const NOTHING_MS = 100
@@ -24,6 +28,9 @@ export interface Item {
   readonly priority: number
   /** Number of the message group; null for none. */
   readonly group: number | null
+  /** Time and log position at which it was stored first. */
+  readonly storedMs: number
+  readonly position: number
   /** Number of deliveries that failed. */
   failures: number
   /** Number of this arrival or return, see `Consumer.seen`. */
@@ -51,9 +58,10 @@ export interface Origin {
 export interface OriginPart {
   /**
    * Resolves to new messages, after a while also to none; null at the end of a part that has one.
-   * Without an end, fewer than `READ_FULL` mean that no others were there.
+   * Without an end, fewer than `READ_FULL` mean that no others were there. `isSearching`: most
+   * of them will be unwanted.
    */
-  read(): Promise<readonly ReceivedMessage[] | null>
+  read(isSearching?: boolean): Promise<readonly ReceivedMessage[] | null>
 }
 
 export interface Consumer {
@@ -75,6 +83,10 @@ export interface FeedOptions {
   readonly skipsUnwanted: boolean
   /** Deliveries after which a message is dead. */
   readonly deliveriesMax: number
+  /** Pauses after the first, second, … failed delivery, ms; the last one holds for later ones. */
+  readonly pausesMs?: readonly number[]
+  /** Returns whether the gateway has memory for more messages that no selector wants. */
+  readonly maySearch?: () => boolean
   /** Called when new messages wait that none of the consumers selects. */
   readonly unwanted?: () => void
   /** Called when a consumer has come. */
@@ -105,6 +117,14 @@ export class Feed {
   /** Last reads: monotonic times of their begin, and of that of the last one that found the end. */
   readonly #reads = new Map<OriginPart, { begunMs: number; endSeenMs: number }>()
   #isOffering: boolean = false
+  /** The first `count` waiting messages have no stamp above `stamp`: few consumers look at them. */
+  #checked = { count: 0, stamp: 0 }
+  /** Waiting messages that have failed, with the end of their pause. */
+  readonly #paused = new Map<Item, Timer>()
+  /** Number of these in each message group, whose other messages wait with them. */
+  readonly #pausedGroups = new Map<number | null, number>()
+  #isStopping: boolean = false
+  #hasSaidFull: boolean = false
 
   constructor(origin: Origin, options: FeedOptions) {
     this.#origin = origin
@@ -114,12 +134,23 @@ export class Feed {
     this.opened.catch(() => {})
   }
 
+  /** Passes on nothing more, and counts no more failures: the gateway ends all connections. */
+  stop(): void {
+    this.#isStopping = true
+  }
+
+  /** Memory that the waiting messages take, bytes. */
+  get memoryBytes(): number {
+    return this.#readyBytes + this.#ready.length * ITEM_BYTES
+  }
+
   /** Gives everything back that no consumer has. `isOver`: nobody may have it any more. */
   close(isOver = false): void {
     this.#isClosed = true
     this.#isOver = isOver
     this.#wakeAll()
     this.#origin.close()
+    for (const timer of this.#paused.values()) timer.cancel()
     for (const item of this.#ready) this.#leave(item)
     this.#ready = []
   }
@@ -139,6 +170,7 @@ export class Feed {
     this.consumers.delete(consumer)
     // Perhaps no other consumer selects the same messages.
     this.#told = 0
+    this.#checked.count = 0
     const groups = [...this.#owners].filter(([, owner]) => owner === consumer)
     for (const [group] of groups) this.#owners.delete(group)
     // The others may have its groups now.
@@ -156,12 +188,62 @@ export class Feed {
   /** A consumer did not take the messages; `hasFailed` if it had seen them. */
   returned(items: readonly Item[], hasFailed: boolean): void {
     for (const item of items) {
-      if (hasFailed) item.failures += 1
-      if (item.failures >= this.#options.deliveriesMax) this.#origin.dead(item)
-      else if (this.#isClosed) this.#leave(item)
-      else this.#insert(item)
+      if (hasFailed) this.#count(item, true)
+      if (this.#putBack(item) && hasFailed) this.#pause(item)
     }
     this.offer()
+  }
+
+  /**
+   * A consumer's connection has ended. It may have seen any of the messages, but only `inHand` has
+   * failed: the others may have waited in its buffer.
+   */
+  interrupted(items: readonly Item[], inHand: Item | undefined): void {
+    for (const item of items) {
+      this.#count(item, item === inHand)
+      this.#putBack(item)
+    }
+    this.offer()
+  }
+
+  /** Counts a delivery. One that has not failed counts once, to mark the message as redelivered. */
+  #count(item: Item, hasFailed: boolean): void {
+    if (item.failures === 0 || (hasFailed && !this.#isStopping)) item.failures += 1
+  }
+
+  /** Returns whether the message waits here again. */
+  #putBack(item: Item): boolean {
+    if (item.failures >= this.#options.deliveriesMax) this.#origin.dead(item)
+    else if (this.#isClosed) this.#leave(item)
+    else {
+      this.#insert(item)
+      return true
+    }
+    return false
+  }
+
+  #pause(item: Item): void {
+    const { clock, pausesMs = [] } = this.#options
+    const pauseMs = pausesMs[Math.min(item.failures, pausesMs.length) - 1] ?? 0
+    if (pauseMs === 0) return
+    const { group } = item
+    const countGroup = (more: number): void => {
+      const count = (this.#pausedGroups.get(group) ?? 0) + more
+      if (count > 0 && group !== null) this.#pausedGroups.set(group, count)
+      else this.#pausedGroups.delete(group)
+    }
+    countGroup(1)
+    const over = (): void => {
+      this.#paused.delete(item)
+      countGroup(-1)
+      // Consumers have passed over it, and over the rest of its group.
+      this.#stamp += 1
+      for (const each of this.#ready)
+        if (each === item || (group !== null && each.group === group)) each.stamp = this.#stamp
+      this.#checked.count = 0
+      this.offer()
+    }
+    this.#paused.set(item, clock.after(pauseMs, over))
   }
 
   /** Passes on what consumers want. Call it when one of them has room. */
@@ -170,15 +252,16 @@ export class Feed {
     if (this.#isOffering) return
     this.#isOffering = true
     let wanting = this.#wanting
-    let kept: Item[] = []
-    for (const [at, item] of this.#ready.entries()) {
-      if (wanting.length === 0) {
-        kept = at === 0 ? this.#ready : [...kept, ...this.#ready.slice(at)]
-        break
-      }
+    const ready = this.#ready
+    const { count, stamp } = this.#checked
+    const from = wanting.every(({ seen }) => seen >= stamp) ? count : 0
+    let kept = from
+    let at = from
+    for (; at < ready.length && wanting.length > 0; at++) {
+      const item = ready[at]!
       const taker = this.#takerOf(item, wanting)
       if (taker === undefined && !(this.#options.skipsUnwanted && this.#isUnwanted(item))) {
-        kept.push(item)
+        ready[kept++] = item
         continue
       }
       this.#readyBytes -= item.message.storeSizeBytes
@@ -191,14 +274,19 @@ export class Feed {
         wanting = this.#wanting
       }
     }
-    this.#ready = kept
+    ready.splice(kept, at - kept)
+    if (wanting.length > 0) this.#checked = { count: ready.length, stamp: this.#stamp }
+    else this.#checked.count = from
     for (const consumer of wanting) consumer.seen = this.#stamp
     this.#isOffering = false
-    this.#tell()
+    this.#tell(this.#told >= stamp ? from : 0)
     this.#wakeAll()
   }
 
-  #takerOf({ message, group, stamp }: Item, wanting: readonly Consumer[]): Consumer | undefined {
+  #takerOf(item: Item, wanting: readonly Consumer[]): Consumer | undefined {
+    const { message, group, stamp } = item
+    if (this.#paused.size > 0 && (this.#paused.has(item) || this.#pausedGroups.has(group)))
+      return undefined
     const owner = group === null ? undefined : this.#owners.get(group)
     const others =
       owner?.matches(message) === true ? wanting.filter(each => each === owner) : wanting
@@ -207,18 +295,20 @@ export class Feed {
     return taker
   }
 
-  #tell(): void {
+  /** `from`: place of the first message that may be new. */
+  #tell(from: number): void {
     const { unwanted, roomy } = this.#options
     if (unwanted !== undefined && this.consumers.size > 0) {
       const before = this.#told
       this.#told = this.#stamp
-      if (this.#ready.some(item => item.stamp > before && this.#isUnwanted(item))) unwanted()
+      if (this.#ready.slice(from).some(item => item.stamp > before && this.#isUnwanted(item)))
+        unwanted()
     }
     if (roomy !== undefined && this.room > 0) roomy()
   }
 
   get #wanting(): readonly Consumer[] {
-    return [...this.consumers].filter(({ wants }) => wants)
+    return this.#isStopping ? [] : [...this.consumers].filter(({ wants }) => wants)
   }
 
   /** Whether messages wait that none of the consumers selects. */
@@ -244,6 +334,7 @@ export class Feed {
       if (isWanted(item.message) && this.#isUnwanted(item)) passed.add(item)
     }
     this.#ready = this.#ready.filter(item => !passed.has(item))
+    this.#checked.count = 0
     for (const item of passed) {
       this.#readyBytes -= item.message.storeSizeBytes
       this.#origin.passedOn(item)
@@ -280,19 +371,46 @@ export class Feed {
   }
 
   #insert(item: Item): void {
-    const at = this.#ready.findLastIndex(other => isBefore(other, item)) + 1
+    let at = 0
+    for (let end = this.#ready.length; at < end; ) {
+      const middle = (at + end) >>> 1
+      if (isBefore(item, this.#ready[middle]!)) end = middle
+      else at = middle + 1
+    }
+    this.#checked.count = Math.min(this.#checked.count, at)
     this.#stamp += 1
     item.stamp = this.#stamp
     this.#ready.splice(at, 0, item)
     this.#readyBytes += item.message.storeSizeBytes
   }
 
+  /** Whether many messages wait that a consumer with a selector does not want. */
+  get #isSearching(): boolean {
+    const isMany = this.#ready.length >= SEARCH_FROM || this.#readyBytes >= READY_BYTES_MAX
+    return isMany && this.#wanting.some(({ selector }) => selector !== '')
+  }
+
   get #isFull(): boolean {
-    const isWanted = [...this.consumers].some(({ wants }) => wants)
-    // Messages that wait although a consumer has room match no selector.
-    return isWanted
-      ? this.#ready.length >= UNWANTED_MAX || this.#readyBytes >= UNWANTED_BYTES_MAX
-      : this.#ready.length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
+    const { length } = this.#ready
+    if (this.#wanting.length === 0)
+      return length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
+    // Messages that wait although a consumer has room match no selector, or have failed.
+    if (length < UNWANTED_MAX && this.#readyBytes < UNWANTED_BYTES_MAX) {
+      this.#hasSaidFull = false
+      return false
+    }
+    if (!this.#isSearching) return true
+    if (this.#options.maySearch?.() === true) return false
+    if (!this.#hasSaidFull)
+      this.#options.logger.warn(
+        'A selector finds nothing: consume the messages that it does not want',
+        {
+          topic: this.#ready[0]?.message.topic,
+          unwanted: length
+        }
+      )
+    this.#hasSaidFull = true
+    return true
   }
 
   async #follow(part: OriginPart): Promise<void> {
@@ -307,7 +425,7 @@ export class Feed {
       const begunMs = clock.monotonicMs()
       this.#reads.set(part, { begunMs, endSeenMs })
       try {
-        const messages = await part.read()
+        const messages = await part.read(this.#isSearching)
         if (messages === null) break
         if (messages.length < READ_FULL) endSeenMs = begunMs
         this.#arrived(messages)
@@ -325,7 +443,14 @@ export class Feed {
       const { reconsumeTimes: failures } = message
       const name = groupOf(message)
       const group = name === null ? null : javaHash(name) & (GROUPS - 1)
-      const item = { message, priority: priorityOf(message), group, failures, stamp: 0 }
+      const item = {
+        message,
+        priority: priorityOf(message),
+        group,
+        ...placeOf(message),
+        failures,
+        stamp: 0
+      }
       if (this.#isClosed) this.#leave(item)
       else this.#insert(item)
     }
@@ -341,7 +466,5 @@ export class Feed {
 
 function isBefore(a: Item, b: Item): boolean {
   if (a.priority !== b.priority) return a.priority > b.priority
-  const { storeTimestamp: aMs, commitLogOffset: aOffset } = a.message
-  const { storeTimestamp: bMs, commitLogOffset: bOffset } = b.message
-  return aMs === bMs ? aOffset < bOffset : aMs < bMs
+  return a.storedMs === b.storedMs ? a.position < b.position : a.storedMs < b.storedMs
 }

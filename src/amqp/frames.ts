@@ -7,6 +7,20 @@ export const FRAME_BYTES_MAX = 1024 * 1024
 const FRAME_BYTES_MIN = 8
 /** First bytes of a protocol header, which is no frame. */
 const AMQP = Buffer.from('AMQP')
+/** Protocol ids in the header (AMQP 1.0 part 2, 2.2, and part 5, 5.3.1). */
+const PLAIN_ID = 0
+const SASL_ID = 3
+/** Beginnings of what clients of other protocols send first, as Latin-1. */
+const OTHERS: readonly (readonly [begin: string, protocol: string])[] = [
+  ['AMQP\x00\x00\x09\x01', 'AMQP 0-9-1'],
+  ['AMQP\x01\x01\x00\x09', 'AMQP 0-9'],
+  ['AMQP\x01\x01\x00\x0a', 'AMQP 0-10'],
+  ['AMQP\x01\x01\x08\x00', 'AMQP 0-8'],
+  ['CONNECT', 'STOMP'],
+  ['STOMP', 'STOMP'],
+  ['GET ', 'HTTP'],
+  ['\x10', 'MQTT']
+]
 /** Output that a client has not taken, above which it gets no more messages. */
 const CHOKED_BYTES = 1024 * 1024
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024
@@ -16,7 +30,7 @@ const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
 
 /**
  * The socket as `rhea` expects it: passes on whole frames only, none above the limit, and writes
- * once a turn.
+ * once a turn. Emits `foreign` with the name of the protocol if a client begins with another one.
  */
 export class FrameSocket extends EventEmitter implements Reception {
   readonly socket: Socket
@@ -29,6 +43,7 @@ export class FrameSocket extends EventEmitter implements Reception {
   /** Whether the output leaves at the end of this turn. */
   #isDue: boolean = false
   #isClosed: boolean = false
+  #protocol: 'unknown' | 'amqp' | 'foreign' = 'unknown'
 
   constructor(socket: Socket, clock: Clock) {
     super()
@@ -53,9 +68,10 @@ export class FrameSocket extends EventEmitter implements Reception {
   }
 
   received(bytes: number): void {
-    if (this.#isClosed) return
+    if (this.#isClosed || this.#protocol === 'foreign') return
     this.#parts.push(Buffer.from(room.subarray(0, bytes)))
     this.#partBytes += bytes
+    if (this.#protocol === 'unknown' && !this.#hasHeader()) return
     const first = this.#parts[0]!
     if (this.#parts.length > 1 && first.length >= 4 && this.#partBytes < sizeAt(first, 0)) return
     const all = this.#parts.length === 1 ? first : Buffer.concat(this.#parts)
@@ -73,6 +89,18 @@ export class FrameSocket extends EventEmitter implements Reception {
     this.#parts = rest.length === 0 ? [] : [rest]
     this.#partBytes = rest.length
     if (end > 0) this.emit('data', all.subarray(0, end))
+  }
+
+  /** Returns whether the client has begun with a header of AMQP 1.0. */
+  #hasHeader(): boolean {
+    if (this.#partBytes < FRAME_BYTES_MIN) return false
+    const header = Buffer.concat(this.#parts, FRAME_BYTES_MIN)
+    const isOurs = [false, true].some(isSasl => header.equals(protocolHeader(isSasl)))
+    this.#protocol = isOurs ? 'amqp' : 'foreign'
+    if (isOurs) return true
+    const [, known] = OTHERS.find(([begin]) => header.toString('latin1').startsWith(begin)) ?? []
+    this.emit('foreign', known ?? `unknown, begins with 0x${header.toString('hex')}`)
+    return false
   }
 
   write(bytes: Buffer): boolean {
@@ -116,6 +144,11 @@ export class FrameSocket extends EventEmitter implements Reception {
   destroy(): void {
     this.socket.destroy()
   }
+}
+
+/** Returns the header of AMQP 1.0, which a client of another protocol gets too (part 2, 2.2). */
+export function protocolHeader(isSasl: boolean): Buffer {
+  return Buffer.from([...AMQP, isSasl ? SASL_ID : PLAIN_ID, 1, 0, 0])
 }
 
 /** Returns the size of a frame or protocol header. */

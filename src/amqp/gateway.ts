@@ -27,7 +27,7 @@ import type { GatewayContext } from './context.ts'
 import { Conversation } from './conversation.ts'
 import { Exchange, NOTICE_TAG } from './exchange.ts'
 import { Feed, type FeedOptions } from './feed.ts'
-import { FRAME_BYTES_MAX, FrameSocket } from './frames.ts'
+import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
 import { isJms } from './jms.ts'
 import { type Connection, createContainer, sasl, types } from './library.ts'
 import { storedProperties } from './message.ts'
@@ -56,6 +56,8 @@ const KEPT_MAX = 64
 const START_AGAIN_MS = 1_000
 /** Deliveries of a message before it becomes a dead letter, as for RocketMQ's consumers. */
 const DELIVERIES_MAX = 16
+/** Memory for the waiting messages of all queues, up to which selectors search on, bytes. */
+const SEARCH_BYTES_MAX = 384 * 1024 * 1024
 /** Text that clients' passwords sign, so that brokers can check them. */
 const SIGNED_TEXT = 'amqp'
 
@@ -139,6 +141,8 @@ export class AmqpGateway {
     const turnEnd = (): Promise<void> => new Promise(resolve => clock.turnEnd(resolve))
     const closed = this.#listener?.close()
     await this.#storages?.flushed()
+    await this.#pops.announceStop()
+    for (const { feed } of this.#feeds.values()) feed.stop()
     for (const socket of this.#sockets) socket.destroy()
     await closed
     while (this.#sockets.size > 0) await turnEnd()
@@ -200,7 +204,9 @@ export class AmqpGateway {
         return this.#feed(new BrowsingOrigin(this.#backend, this.#pops, browsed), true)
       },
       reading: (subscription, skipsUnwanted) =>
-        this.#feed(new ReadingOrigin(this.#tails, subscription), skipsUnwanted),
+        this.#feed(new ReadingOrigin(this.#tails, subscription), skipsUnwanted, {
+          pausesMs: this.#pausesOf(subscription.topic)
+        }),
       newId: () => platform.random.bytes(16).toString('hex')
     }
   }
@@ -208,12 +214,23 @@ export class AmqpGateway {
   #feed(
     origin: ConstructorParameters<typeof Feed>[0],
     skipsUnwanted: boolean,
-    listeners: Pick<FeedOptions, 'unwanted' | 'joined' | 'roomy'> = {}
+    more: Partial<FeedOptions> = {}
   ): Feed {
     const { platform, logger } = this.#options
     const { clock } = platform
     const options = { clock, logger, skipsUnwanted, deliveriesMax: DELIVERIES_MAX }
-    return new Feed(origin, { ...options, ...listeners })
+    return new Feed(origin, { ...options, ...more })
+  }
+
+  #pausesOf(topic: string): readonly number[] {
+    const { pausesMsByTopic, redeliveryPausesMs } = this.#options.settings
+    return pausesMsByTopic.get(topic) ?? redeliveryPausesMs
+  }
+
+  #maySearch(): boolean {
+    let bytes = 0
+    for (const { feed } of this.#feeds.values()) bytes += feed.memoryBytes
+    return bytes < SEARCH_BYTES_MAX
   }
 
   async #openExchange({ home }: GatewayStorages): Promise<Exchange> {
@@ -295,13 +312,17 @@ export class AmqpGateway {
       const listeners = isSubscription
         ? {}
         : {
+            maySearch: () => this.#maySearch(),
             unwanted: () => this.#exchange?.unwanted(group),
             joined: () => this.#exchange?.joined(group),
             roomy: () => this.#exchange?.roomy(group)
           }
       const options = { group, topic, subscribed }
       const origin = new GroupOrigin(this.#backend, this.#pops, options)
-      const feed = this.#feed(origin, isSubscription, listeners)
+      const feed = this.#feed(origin, isSubscription, {
+        ...listeners,
+        pausesMs: this.#pausesOf(topic)
+      })
       shared = { feed, users: 0, closing: null }
       this.#feeds.set(key, shared)
       this.#groups.set(feed, group)
@@ -364,6 +385,14 @@ export class AmqpGateway {
     }
     const frames = new FrameSocket(socket, platform.clock)
     this.#sockets.add(frames)
+    frames.on('foreign', (protocol: string) => {
+      logger.warn('A client speaks another protocol than AMQP 1.0', {
+        address: socket.remoteAddress,
+        protocol
+      })
+      frames.write(protocolHeader(this.#access !== null))
+      frames.end()
+    })
     let claimant: Claimant | null = null
     const container = createContainer({
       id: `ledgermq-${this.#backend.clientId}`,

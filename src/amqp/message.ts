@@ -1,5 +1,10 @@
 import type { ReceivedMessage } from '../client/index.ts'
-import { MessageProperty, PROPERTIES_BYTES_MAX, propertiesText } from '../protocol/index.ts'
+import {
+  FIRST_PLACE,
+  MessageProperty,
+  PROPERTIES_BYTES_MAX,
+  propertiesText
+} from '../protocol/index.ts'
 import { messages, type Typed, types } from './library.ts'
 import { decode, type Part, partsOf, Section } from './sections.ts'
 import type { Value } from './selector.ts'
@@ -33,6 +38,7 @@ const Name = {
 const OWN: ReadonlySet<string> = new Set([
   ...Object.values(Name),
   ...Object.values(MessageProperty),
+  FIRST_PLACE,
   '__BORNHOST',
   'BORN_TIMESTAMP',
   'TRACE_CONTEXT'
@@ -72,6 +78,8 @@ export function readSent(bytes: Buffer, nowMs: number): SentMessage {
   let to: string | null = null
   let subject: string | null = null
   let hasId = false
+  // Clients leave out a header that has only defaults.
+  let isDurable = false
   let priority = PRIORITY_DEFAULT
   for (const part of partsOf(bytes)) {
     const { code, start, valueAt, end } = part
@@ -82,7 +90,7 @@ export function readSent(bytes: Buffer, nowMs: number): SentMessage {
     }
     if (code === Section.header) {
       const [durable, given, ttl] = simpleFieldsAt(bytes, valueAt)
-      if (durable !== true) properties.push([Name.durable, 'false'])
+      isDurable = durable === true
       if (typeof given === 'number') priority = given
       if (typeof ttl === 'number') properties.push([Name.expires, String(nowMs + ttl)])
       continue
@@ -114,6 +122,7 @@ export function readSent(bytes: Buffer, nowMs: number): SentMessage {
         else if (!OWN.has(name)) copies.push([name, text])
       }
   }
+  if (!isDurable) properties.push([Name.durable, 'false'])
   properties.push([MessageProperty.PRIORITY, String(priority)])
   if (keys.length > 0) properties.push([MessageProperty.KEYS, keys.join(' ')])
   let room = ROOM_BYTES - sizeOf([MessageProperty.TAGS, subject ?? ''])
@@ -184,6 +193,15 @@ export function priorityOf({ properties }: ReceivedMessage): number {
 /** Returns the name of the message group, which RocketMQ's older clients call sharding key; null for none. */
 export function groupOf({ properties }: ReceivedMessage): string | null {
   return properties.get(MessageProperty.SHARDING_KEY) ?? null
+}
+
+/** Returns where the message was stored first: one that a gateway gave back is stored again. */
+export function placeOf(message: ReceivedMessage): { storedMs: number; position: number } {
+  const [storedMs = 0, position = 0] =
+    message.properties.get(FIRST_PLACE)?.split(' ').map(Number) ?? []
+  return storedMs > 0 && position >= 0
+    ? { storedMs, position }
+    : { storedMs: message.storeTimestamp, position: message.commitLogOffset }
 }
 
 /** Returns whether the message's time has ended. */

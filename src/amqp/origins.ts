@@ -10,6 +10,7 @@ import {
   subscriptionStart
 } from '../client/parts.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
+import { decodePopHandle, RetryMark } from '../protocol/index.ts'
 import type { Item, Origin, OriginPart } from './feed.ts'
 import { TailReader, type Tails } from './tails.ts'
 
@@ -19,6 +20,13 @@ export const PLACE_WITHIN_MS = 10_000
 const LOOK_MS = 500
 /** Time until another gateway gets a message that nobody took here, ms. */
 const AGAIN_MS = 1
+/** Messages that came back and are read together, to be put into their old order. */
+const RETURNED_MAX = 10_000
+const RETURNED_BYTES_MAX = 64 * 1024 * 1024
+/** Pops at a time while a selector searches: each waits for a commit. */
+const SEARCHING_POPS = 8
+/** Invisible time of their messages, ms. Most of them stay for long, and renewals cost an entry. */
+const SEARCHED_INVISIBLE_MS = 600_000
 
 export function isPopped(message: ReceivedMessage): message is PoppedMessage {
   return 'handle' in message
@@ -83,6 +91,8 @@ class Places {
 /** Begin of a subscription: wall-clock time, ms; `now` for one that gets what is sent from now on. */
 export type Subscribed = number | 'now'
 
+type Target = Parameters<GatewayPops['pop']>[1]
+
 /** Messages that a consumer group shares. Each has to be acknowledged. */
 export class GroupOrigin implements Origin {
   readonly ends = false
@@ -93,6 +103,7 @@ export class GroupOrigin implements Origin {
   readonly #subscribed: Subscribed | null
   readonly #places: Places
   readonly #brokers = new Set<string>()
+  #isClosed: boolean = false
   #add: (part: OriginPart) => void = () => {}
 
   /** `subscribed`: null for the consumers of a queue, who get everything. */
@@ -115,6 +126,7 @@ export class GroupOrigin implements Origin {
   }
 
   close(): void {
+    this.#isClosed = true
     this.#places.close()
     this.#messages.close()
   }
@@ -130,16 +142,47 @@ export class GroupOrigin implements Origin {
     for (const { brokerName } of route.queues) {
       if (this.#brokers.has(brokerName)) continue
       this.#brokers.add(brokerName)
-      const target = { topic: this.#topic, brokerName }
-      this.#add({ read: () => this.#read(target) })
+      const targets = Array.from({ length: SEARCHING_POPS }, () => ({
+        topic: this.#topic,
+        brokerName
+      }))
+      this.#add({ read: isSearching => this.#read(targets, isSearching === true) })
     }
   }
 
-  async #read(target: { topic: string; brokerName: string }): Promise<readonly ReceivedMessage[]> {
-    const popped = await this.#pops.pop(this.#group, target)
-    if (popped.length === 0) await this.#pops.notified(this.#group, target)
-    for (const message of popped) this.#messages.take(message)
-    return popped
+  /** Messages that came back are popped first, in any order: they are returned together. */
+  async #read(
+    targets: readonly Target[],
+    isSearching: boolean
+  ): Promise<readonly ReceivedMessage[]> {
+    const all: PoppedMessage[] = []
+    const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : undefined
+    let bytes = 0
+    for (
+      let hasReturned = true;
+      hasReturned && all.length < RETURNED_MAX && bytes < RETURNED_BYTES_MAX;
+    ) {
+      const results = await Promise.allSettled(
+        targets
+          .slice(0, isSearching ? undefined : 1)
+          .map(target => this.#pops.pop(this.#group, target, undefined, invisibleMs))
+      )
+      hasReturned = false
+      for (const result of results) {
+        if (result.status === 'rejected') continue
+        const [first] = result.value
+        hasReturned ||= first !== undefined && decodePopHandle(first.handle).mark !== RetryMark.none
+        for (const message of result.value) {
+          this.#messages.take(message, invisibleMs)
+          bytes += message.storeSizeBytes
+          all.push(message)
+        }
+      }
+      if (all.length === 0 && results[0]?.status === 'rejected') throw results[0].reason
+      if (this.#isClosed) return all
+    }
+    if (all.length === 0) await this.#pops.notified(this.#group, targets[0]!)
+    return all
   }
 
   accepted({ message }: Item): void {

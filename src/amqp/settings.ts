@@ -1,8 +1,17 @@
 import { z } from 'zod'
 import { parsePropertiesFile } from '../protocol/index.ts'
+import { addressOf } from './addresses.ts'
 
 const port = z.coerce.number().int().min(0).max(65_535)
 const ADDRESS = /^(.+):(\d+)$/
+/** Beginning of the keys with the pauses of one queue or topic. */
+const PAUSES_OF = 'redeliveryPausesMs.'
+const DAY_MS = 86_400_000
+
+const pauses = z
+  .string()
+  .transform(text => text.split(',').map(Number))
+  .pipe(z.array(z.number().int().min(0).max(DAY_MS)))
 
 /** Keys of `conf/amqp.conf`. Port 0 is any free one. */
 const form = z.object({
@@ -21,6 +30,8 @@ const form = z.object({
     .min(1_024)
     .max(0x7fff_ffff)
     .default(4 * 1024 * 1024),
+  /** Pauses after the first, second, … failed delivery; the last one holds for later ones. */
+  redeliveryPausesMs: pauses.default([0, 1_000, 2_000, 4_000, 8_000, 15_000, 30_000, 60_000]),
   /** Gateways that clients with a `failover:` URL learn of: `HOST:PORT`, separated by commas. */
   gateways: z
     .string()
@@ -38,7 +49,10 @@ const form = z.object({
     )
 })
 
-export type AmqpSettings = z.output<typeof form>
+export type AmqpSettings = z.output<typeof form> & {
+  /** Replaces `redeliveryPausesMs`, by RocketMQ topic. */
+  readonly pausesMsByTopic: ReadonlyMap<string, readonly number[]>
+}
 
 /** Parses the file. Throws an Error for an invalid value. */
 export function parseAmqpSettings(text: string): {
@@ -52,6 +66,18 @@ export function parseAmqpSettings(text: string): {
     const [issue] = read.error.issues
     throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
   }
-  const ignored = [...entries.keys()].filter(key => !Object.hasOwn(form.shape, key))
-  return { settings: read.data, ignored }
+  const pausesMsByTopic = new Map<string, readonly number[]>()
+  const ignored: string[] = []
+  for (const [key, value] of entries) {
+    if (!key.startsWith(PAUSES_OF)) {
+      if (!Object.hasOwn(form.shape, key)) ignored.push(key)
+      continue
+    }
+    const address = addressOf(key.slice(PAUSES_OF.length), null)
+    if (typeof address === 'string') throw new Error(`${key}: ${address}`)
+    const own = pauses.safeParse(value)
+    if (!own.success) throw new Error(`${key}: ${own.error.issues[0]?.message}`)
+    pausesMsByTopic.set(address.rocketTopic, own.data)
+  }
+  return { settings: { ...read.data, pausesMsByTopic }, ignored }
 }

@@ -1,25 +1,45 @@
 import type { Timer } from '../platform/index.ts'
-import type { GatewayPops } from './gatewayPops.ts'
+import { type GatewayPops, INVISIBLE_MS } from './gatewayPops.ts'
 import type { PoppedMessage } from './pop.ts'
 
 /** Interval at which messages are renewed, see `GatewayPops.renew`, ms. */
 const RENEW_MS = 20_000
+/** Most messages with a longer invisible time that are renewed at once. */
+const LONG_RENEWALS_MAX = 10_000
+
+interface Held {
+  readonly message: PoppedMessage
+  readonly invisibleMs: number
+  /** Time since the pop or the last renewal at most, ms. */
+  ageMs: number
+}
 
 /** Messages that a gateway has popped for a consumer group, and that its clients may keep for long. */
 export class GatewayMessages {
   readonly #pops: GatewayPops
   readonly #group: string
   /** Messages whose fate is open, by their handle. */
-  readonly #held = new Map<string, PoppedMessage>()
+  readonly #held = new Map<string, Held>()
   readonly #renewing: Timer
   #isClosed: boolean = false
 
   constructor(pops: GatewayPops, group: string) {
     this.#pops = pops
     this.#group = group
-    this.#renewing = pops.clock.every(RENEW_MS, () => {
-      for (const message of this.#held.values()) pops.renew(group, message)
-    })
+    this.#renewing = pops.clock.every(RENEW_MS, () => this.#renew())
+  }
+
+  /** Renews the messages whose invisible time is over by a third. */
+  #renew(): void {
+    let long = 0
+    for (const held of this.#held.values()) {
+      const { message, invisibleMs } = held
+      held.ageMs += RENEW_MS
+      if (3 * held.ageMs < invisibleMs) continue
+      if (invisibleMs > INVISIBLE_MS && ++long > LONG_RENEWALS_MAX) continue
+      held.ageMs = 0
+      this.#pops.renew(this.#group, message, invisibleMs)
+    }
   }
 
   /** Number of messages whose fate is open. */
@@ -27,10 +47,10 @@ export class GatewayMessages {
     return this.#held.size
   }
 
-  /** Keeps a popped message from all others until its fate is told. */
-  take(message: PoppedMessage): void {
+  /** Keeps a popped message from all others until its fate is told. `invisibleMs`: of its pop. */
+  take(message: PoppedMessage, invisibleMs = INVISIBLE_MS): void {
     if (this.#held.size === 0) this.#pops.holds(this)
-    this.#held.set(message.handle, message)
+    this.#held.set(message.handle, { message, invisibleMs, ageMs: 0 })
   }
 
   /** Leaves the message to another gateway, which has taken it. */

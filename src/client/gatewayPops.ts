@@ -19,11 +19,14 @@ import {
   popNotification
 } from './pop.ts'
 import type { MessageQueue } from './queue.ts'
+import { atMost } from './sleeper.ts'
 import { subscriptionStart } from './startOffset.ts'
 import { tagSubscription } from './subscription.ts'
 
 /** Time after which a message without an answer or a renewal comes again, ms. */
-const INVISIBLE_MS = 60_000
+export const INVISIBLE_MS = 60_000
+/** Longest wait of a gateway that stops until the brokers know it, ms. */
+const ANNOUNCE_WITHIN_MS = 2_000
 const MESSAGES_PER_POP = 32
 /**
  * Time for which a broker holds a question for new messages, ms. It tells one gateway of a message,
@@ -59,6 +62,7 @@ export class GatewayPops {
   /** Those that have messages whose fate is open. */
   readonly #holders = new Set<object>()
   #reporting: Timer | null = null
+  #isStopping: boolean = false
 
   constructor(backend: ClientInstance) {
     this.#backend = backend
@@ -81,14 +85,15 @@ export class GatewayPops {
   }
 
   /**
-   * Resolves to messages that wait. They come again after a minute, unless they are renewed or their
+   * Resolves to messages that wait. They come again after `invisibleMs`, unless they are renewed or their
    * fate is told. Rejects with a ClientError; call it again with the same `target` object, because the
    * answer may have been lost.
    */
   pop(
     group: string,
     target: PopTarget,
-    maxMessages = MESSAGES_PER_POP
+    maxMessages = MESSAGES_PER_POP,
+    invisibleMs = INVISIBLE_MS
   ): Promise<readonly PoppedMessage[]> {
     const { clientId, platform } = this.#backend
     const attemptId = this.#attempts.get(target) ?? platform.random.bytes(12).toString('hex')
@@ -97,7 +102,7 @@ export class GatewayPops {
     const popping = pop(this.#backend, optionsOf(group), target, {
       subscription: tagSubscription(target.topic, '*', 0),
       maxMessages: Math.min(maxMessages, MESSAGES_PER_POP),
-      invisibleMs: INVISIBLE_MS,
+      invisibleMs,
       // A pop that waited would take messages after the last client has left.
       waitMs: 0,
       attemptId,
@@ -131,15 +136,28 @@ export class GatewayPops {
       this.#endReports()
       return
     }
+    void this.#send()
+  }
+
+  /** Makes other gateways wait for the messages that this one is about to give back. */
+  async announceStop(): Promise<void> {
+    this.#isStopping = true
+    if (this.#holders.size > 0) await atMost(this.clock, ANNOUNCE_WITHIN_MS, this.#send())
+  }
+
+  #send(): Promise<unknown> {
     const { clientId: gateway, caller, routes } = this.#backend
-    const body = encodeGatewayStore(GatewayHead.of({ gateway }), [])
-    for (const brokerName of this.#asked)
-      this.#backend
-        .leader(ROUTE_TOPIC, brokerName)
-        .then(address => caller.ask(address, GATEWAY_STORE, {}, { body }))
-        // The next report may reach another leader. RocketMQ's own brokers do not know it.
-        .catch((error: unknown) => (isCuredByLeader(error) ? routes.refresh(ROUTE_TOPIC) : null))
-        .catch(() => {})
+    const body = encodeGatewayStore(GatewayHead.of({ gateway, isStopping: this.#isStopping }), [])
+    return Promise.all(
+      [...this.#asked].map(brokerName =>
+        this.#backend
+          .leader(ROUTE_TOPIC, brokerName)
+          .then(address => caller.ask(address, GATEWAY_STORE, {}, { body }))
+          // The next report may reach another leader. RocketMQ's own brokers do not know it.
+          .catch((error: unknown) => (isCuredByLeader(error) ? routes.refresh(ROUTE_TOPIC) : null))
+          .catch(() => {})
+      )
+    )
   }
 
   #endReports(): void {
@@ -147,9 +165,9 @@ export class GatewayPops {
     this.#reporting = null
   }
 
-  /** Keeps the message from coming again for another minute. */
-  renew(group: string, message: PoppedMessage): void {
-    const renewing = changeInvisibleTime(this.#backend, group, message, INVISIBLE_MS, {
+  /** Keeps the message from coming again for `invisibleMs`. */
+  renew(group: string, message: PoppedMessage, invisibleMs = INVISIBLE_MS): void {
+    const renewing = changeInvisibleTime(this.#backend, group, message, invisibleMs, {
       keepsHandle: true,
       gateway: this.#backend.clientId
     })
@@ -167,7 +185,8 @@ export class GatewayPops {
 
   /** Lets another consumer have the message after `delayMs`, with so many more failed deliveries. */
   giveBack(group: string, message: PoppedMessage, delayMs: number, failures: number): void {
-    this.#tell(group, changeInvisibleTime(this.#backend, group, message, delayMs, { failures }))
+    const how = { failures, gateway: this.#backend.clientId }
+    this.#tell(group, changeInvisibleTime(this.#backend, group, message, delayMs, how))
   }
 
   /** Makes the message a dead letter. */

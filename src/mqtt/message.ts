@@ -1,5 +1,5 @@
 import type { IPublishPacket, QoS, UserProperties } from 'mqtt-packet'
-import { MessageProperty, propertiesText } from '../protocol/index.ts'
+import { FIRST_PLACE, MessageProperty, propertiesText } from '../protocol/index.ts'
 import { mqttTopicOf, ORIGIN_TOPIC, tagOf } from './names.ts'
 
 /** Properties of a message in MQTT 5. */
@@ -48,6 +48,7 @@ const OWN: ReadonlySet<string> = new Set([
   ...Object.values(Name),
   ...Object.values(MessageProperty),
   ORIGIN_TOPIC,
+  FIRST_PLACE,
   '__BORNHOST',
   'BORN_TIMESTAMP',
   'TRACE_CONTEXT'

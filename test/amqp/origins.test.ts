@@ -51,7 +51,15 @@ t.test('subscriptions get no old messages of a broker group that comes later', a
       ['new']
     )
     for (const message of messages)
-      origins[i]!.accepted({ message, priority: 0, group: null, failures: 0, stamp: 0 })
+      origins[i]!.accepted({
+        message,
+        priority: 0,
+        group: null,
+        storedMs: 0,
+        position: 0,
+        failures: 0,
+        stamp: 0
+      })
   }
   for (const origin of origins) origin.close()
   await pops.settled()

@@ -70,3 +70,12 @@ t.test('the time of a message is that of its client', async t => {
   const message = { properties: new Map(properties), body, bornTimestamp: 7 }
   t.equal(lookupOf(message as unknown as ReceivedMessage)('JMSTimestamp'), 5)
 })
+
+t.test('a message without a header is not persistent', async t => {
+  const body = Buffer.from('005377a100', 'hex')
+  const modeOf = (header: string): unknown => {
+    const { properties } = readSent(Buffer.concat([Buffer.from(header, 'hex'), body]), 0)
+    return lookupOf({ properties: new Map(properties) } as never)('JMSDeliveryMode')
+  }
+  t.strictSame(['', '005370c0020141'].map(modeOf), ['NON_PERSISTENT', 'PERSISTENT'])
+})

@@ -32,7 +32,7 @@ async function inAllWays(
     properties: encodeProperties(new Map(Object.entries(properties))),
     body
   }
-  const head = { changes: [], acks: [], repeated: [], isTransaction: false }
+  const head = { changes: [], acks: [], repeated: [], isTransaction: false, isStopping: false }
   const stored = await client.ask(
     GATEWAY_STORE,
     null,

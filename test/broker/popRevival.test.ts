@@ -364,10 +364,18 @@ t.test('what a dead gateway has popped is given out again at once', async t => {
       await stage.pass(1_000)
     }
   }
+  const topic = { topicName: 'T', readQueueNums: 1 } as Parameters<Gateways['holdsBack']>[1]
+  // One more failure would make a dead letter.
+  stage.deliveries = 2
   await pass(2)
   t.equal(stage.appends.length, 0, 'it may come back')
+  t.strictSame(
+    ['G', 'other'].map(group => stage.gateways.holdsBack(group, topic)),
+    [true, false]
+  )
   await pass(1)
   t.strictSame(stage.appends.at(-1)?.bodies, ['m2'])
+  t.match(stage.appends.at(-1), { topics: ['%RETRY%G_T'], reconsumeTimes: [2] })
   await stage.commit()
   await pass(6)
   t.equal(stage.appends.length, 1)
@@ -375,6 +383,7 @@ t.test('what a dead gateway has popped is given out again at once', async t => {
   await pass(1)
   t.strictSame(stage.appends.at(-1)?.bodies, ['m3'])
   await stage.commit()
+  t.equal(stage.gateways.holdsBack('G', topic), false)
   t.equal(stage.appends.length, 2, 'a leader that stood still has heard of nobody')
   stage.gateways.stop()
   stage.service.stop()

@@ -74,8 +74,9 @@ const REFUSED_BEFORE: Refusal = {
 }
 
 /** What gateways say about each message. */
-function told(at: number, { code, remark }: Refusal): GatewayStored['refused'][number] {
-  return { at, code, reason: remark }
+function told(at: number, { code, remark, setting }: Refusal): GatewayStored['refused'][number] {
+  const hint = setting === undefined ? '' : `. The brokers' ${setting} sets the limit`
+  return { at, code, reason: `${remark}${hint}` }
 }
 
 /**
@@ -94,7 +95,7 @@ export function gatewayStore(path: SendPath, pops: PopService, rooms: Rooms): Ha
     repeatable: true,
     async handle({ body }, { address, connection }, broker) {
       const { head, messages } = decodeGatewayStore(body)
-      pops.gateways.reported(crc32(head.gateway), connection)
+      pops.gateways.reported(crc32(head.gateway), connection, head.isStopping)
       const problem = changesProblem(head.changes)
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
       let answer: RemotingCommand | null = null

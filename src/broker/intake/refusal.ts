@@ -8,6 +8,8 @@ export interface Refusal {
   readonly code: number
   /** A sentence for the client. */
   readonly remark: string
+  /** Key that sets the limit, if RocketMQ's remark does not name it. */
+  readonly setting?: string
 }
 
 /** The body is empty or too long, or the properties are too long. */

@@ -1,5 +1,7 @@
 import type { Timer } from '../../platform/index.ts'
+import { popRetryTopics } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
+import type { TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Revival } from './revival.ts'
 
@@ -8,10 +10,15 @@ const LOOK_MS = 1_000
 const SILENT_MS = 10_000
 /** The same if its connection has ended. */
 const GONE_MS = 3_000
+/** Silence after which other gateways no longer wait for its messages, ms. */
+const FORGET_MS = 15_000
 
 interface Report {
   atMs: number
   connection: Connection | null
+  isStopping?: boolean
+  /** Whether its messages were given out again. */
+  isReleased?: boolean
 }
 
 /**
@@ -49,10 +56,30 @@ export class Gateways {
   }
 
   /** The gateway lives. */
-  reported(gateway: number, connection: Connection): void {
+  reported(gateway: number, connection: Connection, stops = false): void {
     if (this.#timer === null) return
     const atMs = this.#broker.platform.clock.monotonicMs()
-    this.#reports.set(gateway, { atMs, connection })
+    const isStopping = stops || this.#reports.get(gateway)?.isStopping === true
+    this.#reports.set(gateway, { atMs, connection, isStopping })
+  }
+
+  /**
+   * Returns whether a gateway that stops or seems dead has messages of the group. Other gateways
+   * wait until these are back: their clients would get later messages first.
+   */
+  holdsBack(group: string, { topicName, readQueueNums }: TopicSettings): boolean {
+    const { platform, store } = this.#broker
+    const nowMs = platform.clock.monotonicMs()
+    const leaving = new Set<number | undefined>()
+    for (const [gateway, { atMs, connection, isStopping }] of this.#reports)
+      if (isStopping || connection?.closed || nowMs - atMs >= GONE_MS) leaving.add(gateway)
+    if (leaving.size === 0) return false
+    const queues = popRetryTopics(topicName, group).map(topic => ({ group, topic, queueId: 0 }))
+    for (let queueId = 0; queueId < readQueueNums; queueId++)
+      queues.push({ group, topic: topicName, queueId })
+    for (const queue of queues)
+      for (const { gateway } of store.tables.pops.of(queue)) if (leaving.has(gateway)) return true
+    return false
   }
 
   #look(): void {
@@ -64,8 +91,9 @@ export class Gateways {
       if (pausedMs > LOOK_MS) report.atMs += pausedMs
       const silentMs = nowMs - report.atMs
       if (silentMs < (report.connection?.closed === true ? GONE_MS : SILENT_MS)) continue
-      this.#reports.delete(gateway)
-      this.#revival.release(gateway)
+      if (report.isReleased !== true) this.#revival.release(gateway)
+      report.isReleased = true
+      if (silentMs >= FORGET_MS) this.#reports.delete(gateway)
     }
   }
 }

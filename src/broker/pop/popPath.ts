@@ -129,6 +129,8 @@ export class PopPath {
     if ('code' in topic) return topic
     if (this.commits.isFull)
       return response(ResponseCode.SYSTEM_BUSY, 'too many pops wait for the log, try again')
+    if (pop.gateway !== undefined && this.#gateways.holdsBack(pop.group, topic))
+      return response(ResponseCode.SYSTEM_BUSY, 'another gateway has earlier messages, try again')
     this.running.add(pop.group)
     try {
       // Commands of a pop count only for groups in the table.

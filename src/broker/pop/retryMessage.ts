@@ -4,6 +4,7 @@ import {
   encodeHost,
   encodePopHandle,
   encodeProperties,
+  FIRST_PLACE,
   MessageProperty,
   offsetMessageId,
   type PopHandle,
@@ -18,7 +19,9 @@ import { hostBits, storedAgain } from '../due/index.ts'
 /** Returns an unacknowledged message as it is stored in its retry topic. */
 export function revivedMessage(
   stored: Buffer,
-  checkpoint: Pick<PopCheckpoint, 'popTime' | 'failures'>,
+  checkpoint: Pick<PopCheckpoint, 'popTime' | 'failures'> & {
+    readonly gateway?: number | undefined
+  },
   retryTopic: string,
   storeHost: Buffer
 ): MessageInput {
@@ -27,6 +30,8 @@ export function revivedMessage(
   properties.delete(MessageProperty.POP_CK)
   if (message.reconsumeTimes === 0 || !properties.has(MessageProperty.FIRST_POP_TIME))
     properties.set(MessageProperty.FIRST_POP_TIME, String(checkpoint.popTime))
+  if (checkpoint.gateway !== undefined && !properties.has(FIRST_PLACE))
+    properties.set(FIRST_PLACE, `${message.storeTimestamp} ${message.physicalOffset}`)
   return retried(stored, retryTopic, properties, checkpoint.failures, storeHost)
 }
 

@@ -40,6 +40,8 @@ export class Revival {
   readonly #broker: BrokerContext
   readonly #inFlight: InFlight
   #due = new DueQueue<PopCheckpoint>()
+  /** Batches of dead gateways. */
+  readonly #released = new WeakSet<PopCheckpoint>()
   /** null while another node leads. */
   #work: DueWork<Popped> | null = null
   /** Messages given out again since the start, and those of them that went to the dead letters. */
@@ -77,8 +79,14 @@ export class Revival {
   /** Gives out again at once what a gateway has popped. */
   release(gateway: number): void {
     const nowMs = this.#broker.store.raft.timeMs()
-    for (const checkpoint of this.#broker.store.tables.pops.all())
-      if (checkpoint.gateway === gateway) this.#due.add(nowMs, checkpoint)
+    const held = [...this.#broker.store.tables.pops.all()]
+      .filter(checkpoint => checkpoint.gateway === gateway && checkpoint.dueMs > nowMs)
+      .sort(inLogOrder)
+    for (const [at, checkpoint] of held.entries()) {
+      this.#released.add(checkpoint)
+      // Times in the past keep their order in the queue.
+      this.#due.add(nowMs - held.length + at, checkpoint)
+    }
     this.#work?.wake()
   }
 
@@ -111,9 +119,11 @@ export class Revival {
       work.signal.throwIfAborted()
       await this.#revive(
         work,
-        due.flatMap(checkpoint =>
-          checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset }))
-        )
+        due
+          .sort(inLogOrder)
+          .flatMap(checkpoint =>
+            checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset }))
+          )
       )
     } finally {
       if (!work.signal.aborted) {
@@ -200,14 +210,22 @@ export class Revival {
       store.losses.report({ cause: 'dropped', topic, groups: [group], messages: 1 })
       return null
     }
-    if (getReconsumeTimes(stored, 0) + checkpoint.failures > retriesOf(settings)) {
+    const before = getReconsumeTimes(stored, 0)
+    // A gateway's death is no fault of the message. It counts once, to be marked as redelivered.
+    const failures = this.#released.has(checkpoint) ? Math.max(0, 1 - before) : checkpoint.failures
+    if (before + failures > retriesOf(settings)) {
       await topics.ensureDeadLetter(group)
-      return deadMessage(stored, checkpoint, storeHost)
+      return deadMessage(stored, { group, topic, failures }, storeHost)
     }
     const retryTopic = topic.startsWith(RETRY_PREFIX)
       ? topic
       : popRetryTopic(topic, group, config.values.enableRetryTopicV2)
     await topics.ensure(newTopic(retryTopic, 1))
-    return revivedMessage(stored, checkpoint, retryTopic, storeHost)
+    const { popTime, gateway } = checkpoint
+    return revivedMessage(stored, { popTime, gateway, failures }, retryTopic, storeHost)
   }
+}
+
+function inLogOrder(a: PopCheckpoint, b: PopCheckpoint): number {
+  return a.position - b.position || a.startOffset - b.startOffset
 }

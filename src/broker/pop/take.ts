@@ -108,11 +108,13 @@ export class Taker {
     const taken = new Taken(store.dates.wallMs(), reviveQueueId)
     const chance = platform.random.below(100)
     const byPriority = this.#goesByPriority(pop, topic, chance)
+    // Gateways restore the order of messages that came back.
     const retryFirst =
+      pop.gateway !== undefined ||
       chance <
-      (byPriority
-        ? config.values.popFromRetryProbabilityForPriority
-        : config.values.popFromRetryProbability)
+        (byPriority
+          ? config.values.popFromRetryProbabilityForPriority
+          : config.values.popFromRetryProbability)
     const first = byPriority ? 0 : chance
     const isReversed = byPriority && config.values.priorityOrderAsc
     const v1 = enableRetryTopicV2 && retrieveMessageFromPopRetryTopicV1 && chance % 2 === 0

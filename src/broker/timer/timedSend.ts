@@ -22,7 +22,7 @@ export type Timing =
    * UNIQ_KEY or is a retry.
    */
   | { kind: 'later'; handle: string | null }
-  | { kind: 'refused'; code: number; remark: string }
+  | { kind: 'refused'; code: number; remark: string; setting?: string }
   /** The properties have become too long. */
   | { kind: 'tooLong' }
 
@@ -75,7 +75,8 @@ export function timeMessage(
     return {
       kind: 'refused',
       code: ResponseCode.MESSAGE_ILLEGAL,
-      remark: `timer message illegal, the delay time should not be bigger than the max delay ${maxMs}ms; or if set del msg, the delay time should be bigger than the current time`
+      remark: `timer message illegal, the delay time should not be bigger than the max delay ${maxMs}ms; or if set del msg, the delay time should be bigger than the current time`,
+      setting: 'timerMaxDelaySec'
     }
   if (dueMs <= nowMs) return { kind: 'now' }
   const { stored } = scan

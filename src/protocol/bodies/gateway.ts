@@ -27,6 +27,12 @@ export function retainedSpace(rocketTopic: string): string {
   return `${RETAINED_SPACES}${rocketTopic}`
 }
 
+/**
+ * Property of a message that a gateway had popped and that comes again: the store time and the log
+ * position that it had first, separated by a blank. They are its place in the order.
+ */
+export const FIRST_PLACE = 'GATEWAY_FIRST_PLACE'
+
 /** Most changes in one request. */
 export const GATEWAY_CHANGES_MAX = 1_000
 
@@ -64,7 +70,9 @@ export const GatewayHead = bean('GatewayHead', {
    * Whether all is stored or nothing: a refused message refuses the others, and so does an
    * acknowledged one that was given out again.
    */
-  isTransaction: boolean()
+  isTransaction: boolean(),
+  /** Whether the gateway is about to give back all that it has popped. */
+  isStopping: boolean()
 })
 export type GatewayHead = Of<typeof GatewayHead>
 

@@ -74,6 +74,7 @@ export {
 export {
   decodeGatewayStore,
   encodeGatewayStore,
+  FIRST_PLACE,
   GATEWAY_CHANGES_MAX,
   GATEWAY_READ,
   GATEWAY_SPACE,

@@ -214,6 +214,7 @@ export interface PopView {
    * and their end.
    */
   ranges(queue: PopQueueRef): [first: number, end: number][]
+  of(queue: PopQueueRef): Iterable<PopCheckpoint>
   all(): Iterable<PopCheckpoint>
 }
 
@@ -257,6 +258,10 @@ export class PopTable implements PopView {
       else last[1] = offset + 1
     }
     return ranges
+  }
+
+  of(queue: PopQueueRef): Iterable<PopCheckpoint> {
+    return this.#queues.get(queueName(queue))?.checkpoints.values() ?? []
   }
 
   *all(): Iterable<PopCheckpoint> {
