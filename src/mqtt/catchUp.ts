@@ -1,5 +1,4 @@
 import type { ReceivedMessage } from '../client/parts.ts'
-import type { Source } from './source.ts'
 
 /** Messages of a queue that late readers have missed. */
 export interface Part {
@@ -9,13 +8,23 @@ export interface Part {
   readonly messages: readonly ReceivedMessage[]
 }
 
+/** A queue with late readers; see `Source`. */
+interface Missed<Reader> {
+  readonly position: number
+  readonly isStuck: boolean
+  positionOf(reader: Reader): number
+  readPast(offset: number): Promise<Part | null>
+  passMissed(message: ReceivedMessage, isServed: (reader: Reader) => boolean): void
+  advance(reader: Reader, offset: number): void
+}
+
 /**
  * Serves the readers that have missed messages of one broker group: together, and each in the order
  * of the log. A reader that is late in one queue gets no new messages of the others.
  */
 export class CatchUp<Reader> {
   /** Queues in which each reader is late. */
-  readonly #sources = new Map<Reader, Set<Source<Reader>>>()
+  readonly #sources = new Map<Reader, Set<Missed<Reader>>>()
   /** Late readers that have room. */
   readonly #awake = new Set<Reader>()
   #isRunning: boolean = false
@@ -28,12 +37,12 @@ export class CatchUp<Reader> {
     return this.#awake.has(reader)
   }
 
-  add(reader: Reader, source: Source<Reader>): void {
+  add(reader: Reader, source: Missed<Reader>): void {
     const sources = this.#sources.get(reader) ?? new Set()
     this.#sources.set(reader, sources.add(source))
   }
 
-  remove(reader: Reader, source: Source<Reader>): void {
+  remove(reader: Reader, source: Missed<Reader>): void {
     const sources = this.#sources.get(reader)
     if (sources?.delete(source) !== true || sources.size > 0) return
     this.#sources.delete(reader)
@@ -57,15 +66,15 @@ export class CatchUp<Reader> {
   }
 
   /** Reads each queue from the first offset that a reader with room has missed. */
-  async #read(): Promise<ReadonlyMap<Source<Reader>, Part>> {
-    const earliest = new Map<Source<Reader>, number>()
+  async #read(): Promise<ReadonlyMap<Missed<Reader>, Part>> {
+    const earliest = new Map<Missed<Reader>, number>()
     for (const reader of this.#awake)
       for (const source of this.#sources.get(reader)!)
         earliest.set(
           source,
           Math.min(earliest.get(source) ?? source.position, source.positionOf(reader))
         )
-    const parts = new Map<Source<Reader>, Part>()
+    const parts = new Map<Missed<Reader>, Part>()
     await Promise.all(
       [...earliest].map(async ([source, offset]) => {
         const part = await source.readPast(offset)
@@ -75,7 +84,7 @@ export class CatchUp<Reader> {
     return parts
   }
 
-  #serve(parts: ReadonlyMap<Source<Reader>, Part>): void {
+  #serve(parts: ReadonlyMap<Missed<Reader>, Part>): void {
     const limits = new Map([...this.#awake].map(reader => [reader, this.#limitOf(reader, parts)]))
     const missed = [...parts].flatMap(([source, part]) =>
       part.messages
@@ -102,7 +111,7 @@ export class CatchUp<Reader> {
   }
 
   /** Returns the position in the log up to which the parts have all that the reader has missed. */
-  #limitOf(reader: Reader, parts: ReadonlyMap<Source<Reader>, Part>): number {
+  #limitOf(reader: Reader, parts: ReadonlyMap<Missed<Reader>, Part>): number {
     let limit = Number.POSITIVE_INFINITY
     for (const source of this.#sources.get(reader)!) {
       const part = parts.get(source)

@@ -156,7 +156,7 @@ export class Feeds<Reader> {
     let lane = this.#lanes.get(brokerName)
     if (lane === undefined) {
       const { clock } = this.#host.backend.platform
-      const merge = new Merge<Reader>(clock, topic => this.#sourcesAt(topic, brokerName))
+      const merge = new Merge(clock, topic => this.#sourcesAt(topic, brokerName))
       lane = { merge, catchUp: new CatchUp() }
       this.#lanes.set(brokerName, lane)
     }

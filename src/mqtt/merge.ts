@@ -7,8 +7,9 @@ import { atMost, type ReceivedMessage } from '../client/parts.ts'
 import type { Clock } from '../platform/index.ts'
 import { afterOf } from './message.ts'
 import { rocketTopicOf } from './names.ts'
-import { ORDER_WITHIN_MS, type Source } from './source.ts'
 
+/** Longest wait of messages for their predecessors in a queue that cannot be read, ms. */
+export const ORDER_WITHIN_MS = 5_000
 /** Most RocketMQ topics that a message names. Earlier messages name the ones before. */
 const TRAIL_MAX = 16
 
@@ -35,6 +36,14 @@ export class Trail {
   }
 }
 
+/** A queue that is read; see `Source`. */
+export interface Merged {
+  readonly position: number
+  readonly isStuck: boolean
+  end(): Promise<number>
+  pass(message: ReceivedMessage): void
+}
+
 /** Messages of one pull that wait for their turn. */
 interface Batch {
   readonly messages: readonly ReceivedMessage[]
@@ -43,21 +52,21 @@ interface Batch {
 }
 
 /** Passes on the new messages of one broker group's queues. */
-export class Merge<Reader> {
+export class Merge {
   readonly #clock: Clock
-  readonly #sourcesOf: (topic: string) => Promise<readonly Source<Reader>[]>
-  readonly #waiting = new Map<Source<Reader>, Batch>()
+  readonly #sourcesOf: (topic: string) => Promise<readonly Merged[]>
+  readonly #waiting = new Map<Merged, Batch>()
   #isRunning: boolean = false
   #wake: () => void = () => {}
 
   /** `sourcesOf`: resolves to the group's queues of a topic that this gateway has to read. */
-  constructor(clock: Clock, sourcesOf: (topic: string) => Promise<readonly Source<Reader>[]>) {
+  constructor(clock: Clock, sourcesOf: (topic: string) => Promise<readonly Merged[]>) {
     this.#clock = clock
     this.#sourcesOf = sourcesOf
   }
 
   /** Resolves when the messages are passed on; at once if none has a predecessor elsewhere. */
-  async pass(source: Source<Reader>, messages: readonly ReceivedMessage[]): Promise<void> {
+  async pass(source: Merged, messages: readonly ReceivedMessage[]): Promise<void> {
     if (messages.every(message => afterOf(message) === undefined)) {
       for (const message of messages) source.pass(message)
       return
@@ -87,7 +96,7 @@ export class Merge<Reader> {
       for (const { commitLogOffset } of messages) last = Math.max(last, commitLogOffset)
     /** Topics, and lists of them, whose queues were asked for their ends in this round. */
     const asked = new Set<string>()
-    const ends = new Map<Source<Reader>, number>()
+    const ends = new Map<Merged, number>()
     for (let first = this.#first(); first !== null; first = this.#first()) {
       const [source, batch] = first
       const message = batch.messages[batch.at]!
@@ -115,8 +124,8 @@ export class Merge<Reader> {
   }
 
   /** Returns the batch whose next message is first in the log; null if none waits. */
-  #first(): [Source<Reader>, Batch] | null {
-    let first: [Source<Reader>, Batch] | null = null
+  #first(): [Merged, Batch] | null {
+    let first: [Merged, Batch] | null = null
     let lowest = Number.POSITIVE_INFINITY
     for (const entry of this.#waiting) {
       const { commitLogOffset } = entry[1].messages[entry[1].at]!
@@ -128,7 +137,7 @@ export class Merge<Reader> {
   }
 
   /** Finds the ends of all queues in which waiting messages may have predecessors. */
-  async #ask(asked: Set<string>, ends: Map<Source<Reader>, number>): Promise<void> {
+  async #ask(asked: Set<string>, ends: Map<Merged, number>): Promise<void> {
     const topics = new Set<string>()
     const lists = new Set<string>()
     for (const { messages } of this.#waiting.values())
@@ -146,7 +155,7 @@ export class Merge<Reader> {
   }
 
   /** Whether a queue has messages before its end that are not here yet. */
-  #isBehind(ends: Map<Source<Reader>, number>): boolean {
+  #isBehind(ends: Map<Merged, number>): boolean {
     for (const [source, end] of ends) {
       if (source.position >= end || source.isStuck) ends.delete(source)
       else if (!this.#waiting.has(source)) return true
@@ -154,7 +163,7 @@ export class Merge<Reader> {
     return false
   }
 
-  async #reached(ends: Map<Source<Reader>, number>): Promise<void> {
+  async #reached(ends: Map<Merged, number>): Promise<void> {
     while (this.#isBehind(ends))
       await new Promise<void>(resolve => {
         this.#wake = resolve

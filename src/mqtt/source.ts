@@ -11,7 +11,7 @@ import {
 import { reasonOf } from '../platform/index.ts'
 import { GATEWAY_GROUP, type MessageQueue } from '../protocol/index.ts'
 import type { CatchUp, Part } from './catchUp.ts'
-import type { Merge } from './merge.ts'
+import { type Merge, ORDER_WITHIN_MS } from './merge.ts'
 import { type MqttMessage, readMessage } from './message.ts'
 
 /** Time that a broker holds a pull without messages, ms. */
@@ -21,12 +21,9 @@ const RETRY_MS = 100
 /** Longest wait of a new subscriber for a source that is behind, ms. */
 const CATCH_UP_WITHIN_MS = 2_000
 
-/** Longest wait of messages for their predecessors in a queue that cannot be read, ms. */
-export const ORDER_WITHIN_MS = 5_000
-
 /** Parts that the queues of one broker group share, because they are in one log. */
 export interface Lane<Reader> {
-  readonly merge: Merge<Reader>
+  readonly merge: Merge
   readonly catchUp: CatchUp<Reader>
 }
 
