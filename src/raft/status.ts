@@ -126,6 +126,8 @@ export interface PeerStatus {
   readonly id: string
   /** Whether this node's stream to it is connected. */
   readonly connected: boolean
+  /** As in `MemberStatus`, also before the group's first start. */
+  readonly problem: string | null
   /** Highest index known to be durable there; 0 if unknown or this node does not lead. */
   readonly matchIndex: number
   /** Whether it answered within the last election timeout; false if this node does not lead. */

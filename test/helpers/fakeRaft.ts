@@ -414,6 +414,7 @@ export class FakeNode implements RaftNode {
         diskBytes: 0,
         brokerAddress: null,
         features: null,
+        problem: null,
         ...this.peerFacts[at]
       })),
       membership: 'voter',

@@ -1,5 +1,5 @@
 import type { RaftCore } from '../core/index.ts'
-import type { MemberStatus } from '../types.ts'
+import type { MemberStatus, PeerStatus } from '../types.ts'
 
 /** Returns why there is no leader, as far as a member can see; null if it knows no group. */
 export function whyLeaderless(members: readonly MemberStatus[]): string | null {
@@ -14,6 +14,12 @@ export function whyLeaderless(members: readonly MemberStatus[]): string | null {
       : `${id} is not connected${problem === null ? '' : ` (${problem})`}`
   )
   return `${needed} of ${voters.length} voters are needed: ${reasons.join('; ')}`
+}
+
+/** Returns the refusals that keep a group from its first start; null if there are none. */
+export function whyNotBegun(peers: readonly PeerStatus[]): string | null {
+  const refused = peers.filter(({ problem }) => problem !== null)
+  return refused.map(({ id, problem }) => `${id} is not connected (${problem})`).join('; ') || null
 }
 
 /** Returns what keeps a node from its full part in the group; null if nothing does. */

@@ -27,7 +27,7 @@ import {
 import { encodeConfiguration, type FileRange } from '../wire/index.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
-import { troubleOf, whyLeaderless } from './leaderless.ts'
+import { troubleOf, whyLeaderless, whyNotBegun } from './leaderless.ts'
 import { replicationOf, termPlacesOf } from './replication.ts'
 import { memberStatuses, peerStatuses } from './statuses.ts'
 
@@ -198,6 +198,7 @@ export class Node implements RaftNode {
     const stopped = this.#phase === 'stopped'
     const { leaderId } = this
     const members = memberStatuses(this.#driver, this.#options)
+    const peers = peerStatuses(this.#driver, this.#options)
     return {
       group: this.#options.group,
       logId: core.configuration?.clusterId ?? '',
@@ -206,7 +207,7 @@ export class Node implements RaftNode {
       role: stopped ? 'stopped' : core.role,
       ready: this.ready,
       leaderId,
-      leaderless: leaderId === null ? whyLeaderless(members) : null,
+      leaderless: leaderId === null ? (whyLeaderless(members) ?? whyNotBegun(peers)) : null,
       leaderBrokerAddress: leaderId === null ? null : handshakes.addressOf(leaderId),
       commitIndex: core.commitIndex,
       behind: core.behind,
@@ -216,7 +217,7 @@ export class Node implements RaftNode {
       trouble: troubleOf(core),
       lacksState: core.lacksState,
       stopReason: this.#stopReason,
-      peers: peerStatuses(this.#driver, this.#options),
+      peers,
       membership: core.membership,
       configurationVersion: core.configuration?.version ?? 0,
       configurationCommitted:

@@ -13,6 +13,7 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
     .map(id => ({
       id,
       connected: transport.connected(id),
+      problem: transport.problemOf(id),
       matchIndex: leading.get(id)?.matchIndex ?? 0,
       active: leading.get(id)?.active ?? false,
       trimTo: leading.get(id)?.trimTo ?? 0,
