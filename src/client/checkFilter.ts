@@ -1,5 +1,6 @@
 import { CheckClientRequestBody, RequestCode } from '../protocol/index.ts'
 import type { ClientInstance } from './instance.ts'
+import { patiently } from './patiently.ts'
 import { leaderAddress } from './route.ts'
 import { type Subscription, subscriptionBody } from './subscription.ts'
 
@@ -8,20 +9,25 @@ import { type Subscription, subscriptionBody } from './subscription.ts'
  * so that no consumer starts with a filter that never matches.
  */
 export async function checkFilter(
-  group: { readonly instance: ClientInstance; readonly options: { readonly group: string } },
+  group: {
+    readonly instance: ClientInstance
+    readonly options: { readonly group: string; readonly retryWithinMs: number }
+  },
   subscription: Subscription
 ): Promise<void> {
   const { instance, options } = group
-  const route = await instance.routes.get(subscription.topic)
+  const { topic } = subscription
   const body = CheckClientRequestBody.encode({
     clientId: instance.clientId,
     group: options.group,
     subscriptionData: subscriptionBody(subscription)
   })
-  for (const broker of route?.brokers ?? []) {
-    const address = leaderAddress(broker)
-    if (address !== null) {
-      await instance.caller.ask(address, RequestCode.CHECK_CLIENT_CONFIG, {}, { body })
+  await patiently(instance, topic, options.retryWithinMs, async () => {
+    for (const broker of (await instance.routes.get(topic))?.brokers ?? []) {
+      const address = leaderAddress(broker)
+      if (address !== null) {
+        await instance.caller.ask(address, RequestCode.CHECK_CLIENT_CONFIG, {}, { body })
+      }
     }
-  }
+  })
 }

@@ -43,6 +43,8 @@ export interface PushConsumerOptions extends ClientOptions {
    * `orderly`. Default -1.
    */
   maxReconsumeTimes?: number
+  /** Time for which `start` waits for a name server or a leader, ms. Default 10000. */
+  retryWithinMs?: number
   /**
    * Time after which a message that a listener still holds is sent back, ms. Concurrent clustering
    * consumers only. Default 900000.
@@ -85,6 +87,7 @@ export interface ResolvedConsumerOptions {
   readonly messagesPerCall: number
   readonly messagesPerPull: number
   readonly maxReconsumeTimes: number
+  readonly retryWithinMs: number
   readonly consumeTimeoutMs: number
   readonly pullSuspendMs: number
   readonly queueMessagesMax: number
@@ -119,6 +122,7 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
     messagesPerCall: whole('messagesPerCall', options.messagesPerCall, 1, 1),
     messagesPerPull: whole('messagesPerPull', options.messagesPerPull, 32, 1),
     maxReconsumeTimes: retries === -1 ? (orderly ? UNLIMITED : RETRIES_DEFAULT) : retries,
+    retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
     consumeTimeoutMs: positive('consumeTimeoutMs', options.consumeTimeoutMs, 900_000),
     pullSuspendMs: positive('pullSuspendMs', options.pullSuspendMs, 15_000),
     queueMessagesMax: whole('queueMessagesMax', options.queueMessagesMax, 1_000, 1),

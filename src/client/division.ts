@@ -15,6 +15,8 @@ export interface DivisionHooks {
   topics(): readonly string[]
   /** Reports the queues of one topic that now belong to this client. */
   divided(topic: string, queues: readonly MessageQueue[]): Promise<void> | void
+  /** Reports a topic that does not exist. */
+  missing?(topic: string): Promise<void>
 }
 
 /**
@@ -75,7 +77,8 @@ export class Division {
     for (const topic of this.#hooks.topics()) {
       const queues = await assignTopic(this.#group, topic, known)
       if (this.#stopped) return
-      if (queues === null) unfinished = true
+      if (queues === 'missing') await this.#hooks.missing?.(topic)
+      if (queues === null || queues === 'missing') unfinished = true
       else await this.#hooks.divided(topic, queues)
     }
     const members = known.at(-1)

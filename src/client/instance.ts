@@ -1,5 +1,11 @@
 import type { LogFields, Logger, Platform, Timer } from '../platform/index.ts'
-import { type ConsumeFromWhere, HeartbeatData, RequestCode } from '../protocol/index.ts'
+import {
+  type ConsumeFromWhere,
+  HeartbeatData,
+  RETRY_PREFIX,
+  RequestCode,
+  SystemTopic
+} from '../protocol/index.ts'
 import { Caller } from './caller.ts'
 import { asError, ClientError } from './errors.ts'
 import { Events } from './events.ts'
@@ -164,6 +170,8 @@ export class ClientInstance {
 
   /** Sends heartbeats and resolves when each broker has answered or failed. */
   async greetAll(): Promise<void> {
+    // Any broker may get a missing topic, and must know who waits for it. All have this topic.
+    if (this.#awaitsTopic()) await this.routes.get(SystemTopic.SELF_TEST).catch(() => null)
     await Promise.all(this.#addresses().map(address => this.#greet(address)))
   }
 
@@ -194,6 +202,14 @@ export class ClientInstance {
       )
     )
     await this.caller.close()
+  }
+
+  #awaitsTopic(): boolean {
+    const { consumer, topics } = this.#membership
+    if (consumer?.messageModel !== 'CLUSTERING' || topics !== undefined) return false
+    return consumer
+      .subscriptions()
+      .some(({ topic }) => !topic.startsWith(RETRY_PREFIX) && this.routes.known(topic) === null)
   }
 
   /**

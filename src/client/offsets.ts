@@ -120,7 +120,12 @@ export class LocalOffsetStore implements OffsetStore {
       throw error
     })
     await this.#loading
-    return this.current(queue)
+    return this.current(queue) ?? this.current(anyQueueOf(queue.topic))
+  }
+
+  /** Makes all queues of a topic that does not exist yet start at 0. `persist` stores it. */
+  async awaitTopic(topic: string): Promise<void> {
+    if ((await this.read(anyQueueOf(topic))) === null) this.update(anyQueueOf(topic), 0)
   }
 
   update(queue: MessageQueue, offset: number): void {
@@ -204,6 +209,11 @@ export class LocalOffsetStore implements OffsetStore {
     }
     return []
   }
+}
+
+/** Returns the entry of an offsets file that stands for queues without one of their own. */
+function anyQueueOf(topic: string): MessageQueue {
+  return { topic, brokerName: '', queueId: -1 }
 }
 
 /**

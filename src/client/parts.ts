@@ -24,7 +24,7 @@ export { GatewayStorages } from './gatewayStorages.ts'
 export { ClientInstance, type ConsumerMembership } from './instance.ts'
 export { commitOffset, queryProgress, queueEdge } from './offsets.ts'
 export { type ResolvedOptions, resolveOptions } from './options.ts'
-export { isCuredByLeader, patiently } from './patiently.ts'
+export { isCuredByLeader, LEADER_WITHIN_MS, patiently } from './patiently.ts'
 export {
   batchAckBody,
   changeInvisibleTime,

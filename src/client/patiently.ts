@@ -4,8 +4,8 @@ import type { ClientInstance } from './instance.ts'
 import { pause } from './sleeper.ts'
 
 const RETRY_PAUSE_MS = 100
-/** Time for which consumers wait for a name server at their start, ms: that of a container. */
-export const REACH_WITHIN_MS = 10_000
+/** Time for which sends and other calls wait for a leader by default, ms. */
+export const LEADER_WITHIN_MS = 10_000
 
 /**
  * Repeats a call, with a refreshed route, while a new leader may cure its failure; for `withinMs`

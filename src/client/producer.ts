@@ -135,12 +135,16 @@ export class Producer {
 
   /**
    * Returns the queues that the topic's messages may go to. Rejects with NO_ROUTE if the topic does
-   * not exist and sending does not create it, with NO_LEADER while no queue is writable.
+   * not exist and sending does not create it, with NO_LEADER if no queue is writable within
+   * `retryWithinMs`.
    */
   async queues(topic: string): Promise<readonly MessageQueue[]> {
     this.#checkStarted()
     const { namespace } = this.#instance
-    const queues = await this.#sender.queues(namespace.full(topic))
+    const full = namespace.full(topic)
+    const { retryWithinMs } = this.#options
+    const find = (): Promise<readonly MessageQueue[]> => this.#sender.queues(full)
+    const queues = await patiently(this.#instance, full, retryWithinMs, find)
     return queues.map(queue => namespace.plainQueue(queue))
   }
 

@@ -15,7 +15,7 @@ import {
   queueEdge
 } from './offsets.ts'
 import { checkTopic, resolveOptions } from './options.ts'
-import { patiently, REACH_WITHIN_MS, reachNameServer } from './patiently.ts'
+import { patiently, reachNameServer } from './patiently.ts'
 import { type PullOptions, type PullResult, pull } from './pull.ts'
 import { servePullConsumer } from './pullCallbacks.ts'
 import {
@@ -114,7 +114,7 @@ export class PullConsumer {
   async start(): Promise<void> {
     if (this.#state === 'closed') throw new ClientError('CLOSED', 'the consumer was closed')
     if (this.#state === 'started') return
-    await reachNameServer(this.#instance, REACH_WITHIN_MS)
+    await reachNameServer(this.#instance, this.#options.retryWithinMs)
     await Promise.all(
       [...this.#subscriptions.keys()].map(topic => this.#instance.routes.refresh(topic))
     )

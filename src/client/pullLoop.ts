@@ -29,6 +29,9 @@ export interface PullLoopHooks {
 
 /** Pulls messages for one process queue until it is taken away. */
 export class PullLoop {
+  /** Resolves when the start position is known, or the first try to find it has failed. */
+  readonly placed: Promise<void>
+  #place!: () => void
   readonly #group: ConsumerGroup
   readonly #queue: ProcessQueue
   readonly #service: ConsumeService
@@ -51,6 +54,9 @@ export class PullLoop {
     this.#service = service
     this.#hooks = hooks
     this.#sleeper = new Sleeper(group.instance.platform.clock)
+    this.placed = new Promise(resolve => {
+      this.#place = resolve
+    })
   }
 
   /** Resolves after `stop` or `end`. */
@@ -64,6 +70,7 @@ export class PullLoop {
         if (this.#ended) return
         pauseMs = this.#failed(error)
       }
+      this.#place()
       if (pauseMs > 0) await this.#sleeper.sleep(pauseMs)
     }
   }
@@ -83,6 +90,7 @@ export class PullLoop {
   /** Stops pulling. Messages already pulled may still be consumed. */
   end(): void {
     this.#ended = true
+    this.#place()
     this.#interrupt?.()
     this.#sleeper.stop()
   }
@@ -96,6 +104,7 @@ export class PullLoop {
     }
     if (this.#ended) return 0
     queue.nextPullOffset ??= await this.#startOffset()
+    this.#place()
     if (this.#ended) return 0
     if (this.#isFull()) return FULL_PAUSE_MS
     const result = await this.#pull(queue.nextPullOffset)

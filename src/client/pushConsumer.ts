@@ -17,7 +17,7 @@ import { ListenerFrame } from './listenerFrame.ts'
 import { LocalOffsetStore, RemoteOffsetStore } from './offsets.ts'
 import { checkTopic, resolveOptions } from './options.ts'
 import { OrderlyService } from './orderlyService.ts'
-import { REACH_WITHIN_MS, reachNameServer } from './patiently.ts'
+import { reachNameServer } from './patiently.ts'
 import { ProcessQueue } from './processQueue.ts'
 import { PullLoop } from './pullLoop.ts'
 import { type MessageQueue, queueKey } from './queue.ts'
@@ -30,6 +30,8 @@ import { Tracer } from './tracer.ts'
 
 /** Time in which `close` repeats the last commit, ms: longer than an election. */
 const CLOSE_COMMIT_WITHIN_MS = 3_000
+/** Time for which `start` waits for the start positions of its queues, ms. */
+const PLACED_WITHIN_MS = 5_000
 
 /** Delivers messages of subscribed topics to a listener. */
 export class PushConsumer {
@@ -83,7 +85,7 @@ export class PushConsumer {
     this.#sender = new Sender(instance, {
       group: 'CLIENT_INNER_PRODUCER',
       sendTimeoutMs: 3_000,
-      retryWithinMs: 10_000,
+      retryWithinMs: consumer.retryWithinMs,
       retries: 2,
       newTopicQueues: 4,
       binaryHeaders: common.binaryHeaders
@@ -148,11 +150,11 @@ export class PushConsumer {
    * later. `close()` also after a failure.
    */
   async start(): Promise<void> {
-    const { instance, options, subscriptions } = this.#group
+    const { instance, options, subscriptions, offsets } = this.#group
     if (this.#state === 'closed') throw new ClientError('CLOSED', 'the consumer was closed')
     if (this.#state === 'started') return
     if (subscriptions.size === 0) throw badArgument('subscribe to a topic before start()')
-    await reachNameServer(instance, REACH_WITHIN_MS)
+    await reachNameServer(instance, options.retryWithinMs)
     const topics = [...subscriptions.keys()]
     await Promise.all(topics.map(topic => instance.routes.refresh(topic)))
     await this.#checkFilters()
@@ -171,9 +173,16 @@ export class PushConsumer {
     }
     this.#division = new Division(this.#group, options.rebalanceIntervalMs, {
       topics: () => [...subscriptions.keys()],
-      divided: (topic, queues) => this.#adopt(topic, queues)
+      divided: (topic, queues) => this.#adopt(topic, queues),
+      // Brokers remember this for clustering groups.
+      missing: async topic => {
+        if (offsets instanceof LocalOffsetStore) await offsets.awaitTopic(topic)
+      }
     })
     await this.#division.run()
+    // A new group starts at the end of a queue, which must not move past the caller's next send.
+    const placed = [...this.#loops.values()].map(loop => loop.placed)
+    await atMost(clock, PLACED_WITHIN_MS, Promise.all(placed))
   }
 
   /**

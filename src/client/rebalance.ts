@@ -9,9 +9,9 @@ import { anyAddress, leaderAddress, subscribeQueues, type TopicRoute } from './r
 
 /**
  * Queues of one topic after a rebalance; null to keep the old assignment, because the members are
- * unknown.
+ * unknown; `missing` if the topic does not exist.
  */
-export type Assignment = readonly MessageQueue[] | null
+export type Assignment = readonly MessageQueue[] | 'missing' | null
 
 /** A consumer's properties that a division needs. */
 export interface DividedGroup {
@@ -38,7 +38,7 @@ export async function assignTopic(
   const { instance, options } = group
   try {
     const route = await instance.routes.get(topic)
-    if (route === null) return null
+    if (route === null) return 'missing'
     const queues = subscribeQueues(route)
     if (!options.clustering) return queues
     const members = await groupMembers(group, route, known)

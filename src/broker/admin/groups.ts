@@ -16,6 +16,7 @@ import {
 import type { GroupSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
+import { forgetAwaited } from '../groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../topics/index.ts'
 import {
   type AttributeRules,
@@ -113,6 +114,7 @@ const deleteGroup: Handler = {
     if (broker.store.tables.values(SHARES_SPACE).has(group))
       await broker.store.execute({ type: 'putValue', room: SHARES_SPACE, key: group, value: null })
     await broker.forbidden.forget({ group })
+    await forgetAwaited(broker.store, (_, waiting) => waiting === group)
     if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetGroup(group)
     if (changed)
       broker.logger.info('Subscription group deleted', { group, cleanOffsets, by: caller.address })

@@ -20,6 +20,7 @@ import {
 } from '../../protocol/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import { forgetAwaited } from '../groups/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../staticTopics/index.ts'
 import { StatName } from '../stats/index.ts'
 import { isLiteParent, queueCount } from '../topics/index.ts'
@@ -116,6 +117,7 @@ const deleteTopic: Handler = {
     await deleteRetained(topic, broker)
     broker.resets.forget({ topic })
     await broker.forbidden.forget({ topic })
+    await forgetAwaited(broker.store, awaited => awaited === topic)
     if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetTopic(topic)
     if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })
     return success()

@@ -11,6 +11,7 @@ import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
+import { awaitTopics } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { idRefusal, ownerElsewhere } from './clientIds.ts'
 import { nameCharactersMax, type Registrant } from './clientInfo.ts'
@@ -150,6 +151,10 @@ async function makeGroup(consumer: ConsumerData, broker: BrokerContext): Promise
   if (!broker.isLeader() || !(broker.groups.find(name) || broker.groups.mayBeMade(name))) return
   try {
     const group = await broker.groups.ensure(name)
+    if (consumer.messageModel === 'CLUSTERING') {
+      const topics = consumer.subscriptionDataSet.map(({ topic }) => topic)
+      await awaitTopics(broker.store, name, topics)
+    }
     // Tools find a group by the route of its retry topic as soon as its first member runs.
     await broker.topics.ensureRetry(name, Math.max(1, group.retryQueueNums), consumer.unitMode)
   } catch (error) {

@@ -9,6 +9,7 @@ import { NotLeaderError } from '../../raft/index.ts'
 import type { GroupSettings, Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
+import { forgetAwaited } from './awaitedTopics.ts'
 import { newGroup, UnusedGroups } from './unusedGroups.ts'
 
 /** Pause after a search that found no unused group, ms. */
@@ -145,6 +146,7 @@ export class GroupService {
       // Checked again and proposed in the same turn, so that nothing comes between in the log.
       const unused = found.filter(group => this.#unused.isUnused(group))
       await Promise.all(unused.map(group => this.#remove(group, cleanOffsets)))
+      await forgetAwaited(this.#store, (_, group) => this.find(group) === undefined)
       if (unused.length > 0)
         this.#logger.info('Unused groups removed to make room', { groups: unused.length })
       else this.#clearAgainMs = this.#clock.monotonicMs() + LOOK_AGAIN_MS

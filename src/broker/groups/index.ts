@@ -1,2 +1,3 @@
+export { awaitedTopics, awaitTopics, forgetAwaited, isAwaited } from './awaitedTopics.ts'
 export { ForbiddenReads } from './forbiddenReads.ts'
 export { GroupService } from './groupService.ts'

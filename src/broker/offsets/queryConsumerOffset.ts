@@ -10,6 +10,7 @@ import {
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import { isAwaited } from '../groups/index.ts'
 
 /**
  * QUERY_CONSUMER_OFFSET (14). Stays unanswered without a leader: Java clients of 4.9 take every
@@ -59,6 +60,10 @@ export const queryConsumerOffset: Handler = {
         ResponseCode.QUERY_NOT_FOUND,
         'Not found, do not set to zero, maybe this group boot first'
       )
+    if (isAwaited(broker.store, group, topic)) {
+      const first = Math.max(0, broker.store.queues.minOffset(topic, queueId))
+      return response(ResponseCode.SUCCESS, null, { offset: String(first) })
+    }
     // A new group on a young queue starts at its beginning, whatever the consumer asked for.
     if (isYoung) return response(ResponseCode.SUCCESS, null, { offset: '0' })
     return response(

@@ -20,6 +20,7 @@ import {
   type TopicSettings
 } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
+import { isAwaited } from '../groups/index.ts'
 import type { FairLimit } from '../limits/index.ts'
 import type { PopRequest } from './popRequest.ts'
 import type { PopPositions } from './positions.ts'
@@ -262,10 +263,11 @@ export class Taker {
     }
   }
 
-  async #firstOffset(pop: PopRequest, { topic, queueId }: PopQueueRef): Promise<number> {
+  async #firstOffset(pop: PopRequest, { group, topic, queueId }: PopQueueRef): Promise<number> {
     const { store, config } = this.#broker
     const minOffset = store.queues.minOffset(topic, queueId)
-    if (!pop.fromMax || topic.startsWith(RETRY_PREFIX)) return minOffset
+    if (!pop.fromMax || topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic))
+      return minOffset
     const isYoung =
       config.values.initPopOffsetByCheckMsgInMem &&
       minOffset <= 0 &&

@@ -8,12 +8,15 @@ import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
 
 type Tuning = Omit<
   PushConsumerOptions,
-  keyof ClientOptions | 'listener' | 'messagesPerCall' | 'maxReconsumeTimes'
+  keyof ClientOptions | 'listener' | 'messagesPerCall' | 'maxReconsumeTimes' | 'retryWithinMs'
 >
 
 /** Options of `consume`. Only `group` is needed. */
 export interface ConsumeOptions extends Tuning {
-  /** Deliveries after the first, until a message becomes a dead letter. Default 16. */
+  /**
+   * Deliveries after the first, until a message becomes a dead letter. Default 16; no limit if
+   * `orderly`, where a failing message blocks its queue meanwhile.
+   */
   retries?: number
   /** Only messages with one of these tags. Default all. */
   tags?: string | readonly string[]

@@ -354,6 +354,18 @@ t.test('with one broker', async t => {
     t.strictSame(await seen.reach(3), [1, 2, 3])
   })
 
+  t.test('`retries` limits how long a message blocks an orderly consumer', async t => {
+    const seen = new Collector<string>()
+    for (const value of ['bad', 'good']) await mq.send('Blocked', value, { shardingKey: 'k' })
+    const options = { group: 'blocked', orderly: true, retries: 2 }
+    await using _ = await mq.consume('Blocked', options, (value, { attempt }) => {
+      seen.add(`${value} ${attempt}`)
+      if (value === 'bad') throw new RetryLater({ afterMs: 10 })
+    })
+    t.strictSame(await seen.reach(4), ['bad 1', 'bad 2', 'bad 3', 'good 1'])
+    t.equal(cluster.leader().store.queues.maxOffset('%DLQ%blocked', 0), 1)
+  })
+
   t.test('dead letters are read, and sent to their group again', async t => {
     const got = new Collector<unknown>()
     const others = new Collector<unknown>()

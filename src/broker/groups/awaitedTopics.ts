@@ -1,0 +1,50 @@
+/**
+ * Topics to which a group subscribed before they existed. All their messages came after the
+ * subscription, so the group starts at the oldest one, however late it comes back. RocketMQ does so
+ * only while the first message of a queue is in memory.
+ */
+import { RETRY_PREFIX, topicProblem } from '../../protocol/index.ts'
+import type { Store } from '../../store/index.ts'
+
+/** Key-value room of the log. Keys are `topic@group`, as those of offsets. */
+const ROOM = 'awaitedTopics'
+/** Most pairs of topic and group. Further ones start as in RocketMQ. */
+const AWAITED_MAX = 50_000
+
+/** Returns the pairs, as `topic@group`. */
+export function awaitedTopics(store: Store): Iterable<string> {
+  return store.tables.values(ROOM).keys()
+}
+
+/** Returns whether the group subscribed to the topic before it existed here. */
+export function isAwaited(store: Store, group: string, topic: string): boolean {
+  return store.tables.values(ROOM).has(`${topic}@${group}`)
+}
+
+/** Records those of a group's topics that do not exist. Rejects as `Store.execute`. */
+export async function awaitTopics(store: Store, group: string, topics: string[]): Promise<void> {
+  const missing = topics.filter(
+    topic =>
+      !store.tables.topics.has(topic) &&
+      !topic.startsWith(RETRY_PREFIX) &&
+      topicProblem(topic) === null &&
+      !isAwaited(store, group, topic)
+  )
+  const free = Math.max(0, AWAITED_MAX - store.tables.values(ROOM).size)
+  await Promise.all(missing.slice(0, free).map(topic => put(store, `${topic}@${group}`, '1')))
+}
+
+/** Removes the pairs of deleted topics or groups. Rejects as `Store.execute`. */
+export async function forgetAwaited(
+  store: Store,
+  isDeleted: (topic: string, group: string) => boolean
+): Promise<void> {
+  const keys = [...awaitedTopics(store)].filter(key =>
+    isDeleted(...(key.split('@') as [string, string]))
+  )
+  await Promise.all(keys.map(key => put(store, key, null)))
+}
+
+function put(store: Store, key: string, value: string | null): Promise<unknown> {
+  return store.execute({ type: 'putValue', room: ROOM, key, value })
+}
