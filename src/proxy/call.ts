@@ -1,3 +1,5 @@
+import { LEADER_WITHIN_MS } from '../client/parts.ts'
+import type { Clock } from '../platform/index.ts'
 import { hostText } from '../protocol/index.ts'
 import type { GrpcCall } from './grpc/grpcCall.ts'
 import type { TopicType } from './metadata.ts'
@@ -26,6 +28,14 @@ export interface Call {
 const ID_CHARACTERS_MAX = 1_024
 /** Java clients before 5.2 end their start on a topic whose message type they do not know. */
 const WITHOUT_PRIORITY = /^5\.[01]\./
+
+/** Reserve for the answer before the client's deadline, ms. */
+const ANSWER_MS = 100
+
+/** Returns the time for which a call may wait for a leader, ms. */
+export function patienceMs({ deadlineMs }: Call, clock: Clock): number {
+  return Math.max(1, Math.min(LEADER_WITHIN_MS, deadlineMs - clock.wallMs() - ANSWER_MS))
+}
 
 /** Returns the type that the client is told for a topic, and may send to it. */
 export function typeFor({ language, version }: Call, type: TopicType): TopicType {

@@ -1,7 +1,15 @@
-import { type AnyBroker, type ClientInstance, Recent, readBody } from '../client/parts.ts'
+import {
+  type AnyBroker,
+  type ClientInstance,
+  LEADER_WITHIN_MS,
+  patiently,
+  Recent,
+  readBody
+} from '../client/parts.ts'
 import {
   RequestCode,
   SubscriptionGroupConfig,
+  SystemTopic,
   TopicConfigAndQueueMapping
 } from '../protocol/index.ts'
 import { Refusal } from './status.ts'
@@ -42,8 +50,12 @@ export class Metadata {
     this.#backend = backend
     this.#brokers = brokers
     const { clock } = backend.platform
-    this.#types = new Recent(clock, LIFE_MS, topic => this.#askType(topic))
-    this.#groups = new Recent(clock, LIFE_MS, group => this.#askGroup(group))
+    this.#types = new Recent(clock, LIFE_MS, topic =>
+      patiently(backend, topic, LEADER_WITHIN_MS, () => this.#askType(topic))
+    )
+    this.#groups = new Recent(clock, LIFE_MS, group =>
+      patiently(backend, SystemTopic.SELF_TEST, LEADER_WITHIN_MS, () => this.#askGroup(group))
+    )
   }
 
   topicType(topic: string): Promise<TopicType> {

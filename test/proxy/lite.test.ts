@@ -2,15 +2,17 @@ import t from 'tap'
 import { Admin } from '../../src/client/index.ts'
 import { RequestCode, SubscriptionGroupConfig } from '../../src/protocol/index.ts'
 import { ClientType, Code, type Draft, type Settings } from '../../src/proxy/wire/index.ts'
-import { until } from '../broker/helpers.ts'
+import { halt, newDirectory, startBroker, until } from '../broker/helpers.ts'
 import { startCluster } from '../client/cluster.ts'
+import { freePort } from '../helpers/freePorts.ts'
 import { type Part, RpcClient, startProxy } from './rpcClient.ts'
 
 const PARENT = { name: 'P' }
 const seconds = (s: number) => ({ seconds: s, nanos: 0 })
 
 t.test('lite topics through the proxy', async t => {
-  const cluster = await startCluster(t, 1)
+  const own = { storePathRootDir: newDirectory(), listenPort: String(await freePort()) }
+  const cluster = await startCluster(t, 1, own)
   await cluster.settled()
   const proxy = await startProxy(t, cluster.nameServer)
   const admin = new Admin({ nameServers: cluster.nameServer })
@@ -126,5 +128,18 @@ t.test('lite topics through the proxy', async t => {
     await sync(one, 'E', 0, 'x')
     await sync(two, 'E', 0, 'x')
     t.equal(await told, 'x')
+  })
+
+  t.test('wait for a leader, as sends do', async t => {
+    await group('W')
+    await group('Unasked')
+    const one = client('w')
+    await one.settle(settingsOf('W', ClientType.LITE_SIMPLE_CONSUMER))
+    await halt(cluster.brokers[0]!)
+    const calls = [sync(one, 'W', 0, 'a'), sync(client('u'), 'Unasked', 0, 'b')]
+    const next = await startBroker(t, { ...own, namesrvAddr: cluster.nameServer })
+    for (const { status } of await Promise.all(calls))
+      t.equal(status?.code, Code.OK, status?.message ?? '')
+    t.ok(next.store.tables.light.client('W', 'w'))
   })
 })

@@ -1,11 +1,12 @@
 import { subscribeQueues } from '../../client/index.ts'
-import type { ClientInstance } from '../../client/parts.ts'
+import { type ClientInstance, LEADER_WITHIN_MS, patiently } from '../../client/parts.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
   LiteSubscription,
   LiteSubscriptionCtlRequestBody,
   RequestCode
 } from '../../protocol/index.ts'
+import { patienceMs } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryCalls, UnaryHandler } from '../handlers.ts'
@@ -48,7 +49,8 @@ export class LiteSubscriptions {
     const client = this.#context.clients.find(call.clientId)
     const offsetOption = action === 'PARTIAL_ADD' ? optionOf(request) : undefined
     const clientId = call.clientId
-    await tellBrokers(client?.instance ?? this.#context.backend, topic, {
+    const instance = client?.instance ?? this.#context.backend
+    await tellBrokers(instance, topic, patienceMs(call, instance.platform.clock), {
       ...LiteSubscription.of({ action, clientId, group, topic, version: request.version ?? 0 }),
       liteTopicSet: [...liteTopicSet],
       offsetOption
@@ -78,7 +80,7 @@ export class LiteSubscriptions {
       group: consumer.group,
       topic
     })
-    await tellBrokers(backend, topic, change).catch(error =>
+    await tellBrokers(backend, topic, LEADER_WITHIN_MS, change).catch(error =>
       backend.logger.warn('Ending lite subscriptions failed, they end after three minutes', {
         clientId: client.id,
         reason: reasonOf(error)
@@ -87,10 +89,11 @@ export class LiteSubscriptions {
   }
 }
 
-/** Any broker may get messages of a lite topic. */
+/** Tells all broker groups, as any may get messages of a lite topic. Waits for their leaders. */
 async function tellBrokers(
   instance: ClientInstance,
   topic: string,
+  withinMs: number,
   change: LiteSubscription
 ): Promise<void> {
   const route = await instance.routes.get(topic)
@@ -99,10 +102,12 @@ async function tellBrokers(
   const body = LiteSubscriptionCtlRequestBody.encode({ subscriptionSet: [change] })
   const names = new Set(subscribeQueues(route).map(({ brokerName }) => brokerName))
   await Promise.all(
-    [...names].map(async name => {
-      const address = await instance.leader(topic, name)
-      await instance.caller.ask(address, RequestCode.LITE_SUBSCRIPTION_CTL, {}, { body })
-    })
+    [...names].map(name =>
+      patiently(instance, topic, withinMs, async () => {
+        const address = await instance.leader(topic, name)
+        await instance.caller.ask(address, RequestCode.LITE_SUBSCRIPTION_CTL, {}, { body })
+      })
+    )
   )
 }
 

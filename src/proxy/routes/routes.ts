@@ -1,6 +1,7 @@
 import type { TopicRoute } from '../../client/index.ts'
+import { pause } from '../../platform/index.ts'
 import { parseHostText } from '../../protocol/index.ts'
-import { type Call, typeFor } from '../call.ts'
+import { type Call, patienceMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { liteParentOf } from '../lite/liteGroups.ts'
@@ -11,6 +12,8 @@ import { type EndpointsOf, endpointsAt, queuesOf } from './queues.ts'
 
 /** Queue id that stands for all queues of a broker. */
 const ALL_QUEUES = -1
+/** Pause between questions for a route without a leader, ms. */
+const LEADERLESS_PAUSE_MS = 100
 
 /** Answers which proxies clients should use to send and receive. */
 export class Routes {
@@ -51,17 +54,26 @@ export class Routes {
   async #queues(topic: Resource | undefined, asked: Endpoints | undefined, call: Call) {
     const name = topicOf(topic)
     const type = typeFor(call, await this.#context.metadata.topicType(name))
-    const route = await this.#led(name)
+    const route = await this.#led(name, call)
     return queuesOf(route, topic!, type, this.#endpointsOf(asked))
   }
 
-  /** Returns a route with a leader. Refreshes the known one if it has none. */
-  async #led(topic: string): Promise<TopicRoute> {
-    const { routes } = this.#context.backend
-    const isLed = (route: TopicRoute | null): route is TopicRoute =>
+  /** Returns a route with a leader. Waits for one as long as a send would. */
+  async #led(topic: string, call: Call): Promise<TopicRoute> {
+    const { backend } = this.#context
+    const {
+      routes,
+      platform: { clock }
+    } = backend
+    const untilMs = clock.monotonicMs() + patienceMs(call, clock) - LEADERLESS_PAUSE_MS
+    const isLed = (route: TopicRoute | null): boolean =>
       route?.brokers.some(broker => broker.addresses.has(0)) === true
     let route = await routes.get(topic)
     if (!isLed(route)) route = await routes.refresh(topic)
+    while (route !== null && !isLed(route) && clock.monotonicMs() < untilMs && !backend.closed) {
+      await pause(clock, LEADERLESS_PAUSE_MS)
+      route = await routes.refresh(topic)
+    }
     if (route === null)
       throw new Refusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
     if (!isLed(route))

@@ -1,6 +1,12 @@
 import type { SendResult } from '../../client/index.ts'
-import { type QueueChoice, recallMessage, roundRobin, Sender } from '../../client/parts.ts'
-import { type Call, typeFor } from '../call.ts'
+import {
+  LEADER_WITHIN_MS,
+  type QueueChoice,
+  recallMessage,
+  roundRobin,
+  Sender
+} from '../../client/parts.ts'
+import { type Call, patienceMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { topicOf } from '../names.ts'
@@ -16,10 +22,6 @@ type Entry = NonNullable<Draft<typeof SendMessageResponse>['entries']>[number]
 /** Most messages of one call. Clients send one. */
 const MESSAGES_MAX = 1_024
 const SEND_TIMEOUT_MS = 3_000
-/** Longest time for a send, also for one without a deadline, ms. */
-const WITHIN_MS = 10_000
-/** Reserve for the answer before the client's deadline, ms. */
-const ANSWER_MS = 100
 const RETRIES = 2
 /** Queues of topics that their first message creates. Clients of 5.x cannot send to such topics. */
 const NEW_TOPIC_QUEUES = 4
@@ -43,7 +45,7 @@ export class Sending {
     this.#sender = new Sender(backend, {
       group: 'LEDGERMQ_PROXY',
       sendTimeoutMs: SEND_TIMEOUT_MS,
-      retryWithinMs: WITHIN_MS,
+      retryWithinMs: LEADER_WITHIN_MS,
       retries: RETRIES,
       newTopicQueues: NEW_TOPIC_QUEUES,
       binaryHeaders: true
@@ -89,7 +91,7 @@ export class Sending {
       group: topic,
       topic,
       recallHandle: request.recallHandle,
-      withinMs: this.#leftMs(call)
+      withinMs: patienceMs(call, this.#context.backend.platform.clock)
     })
     return { status: OK, messageId }
   }
@@ -102,7 +104,7 @@ export class Sending {
       const { messageGroup, liteTopic } = message.systemProperties ?? {}
       const group = messageGroup || liteTopic || ''
       const choice = group === '' ? this.#anyQueue : queueOfGroup(group)
-      const withinMs = this.#leftMs(call)
+      const withinMs = patienceMs(call, this.#context.backend.platform.clock)
       const result = await this.#sender.send(parts, choice, { withinMs })
       return {
         status: statusOf(STATUS[result.status]),
@@ -117,10 +119,5 @@ export class Sending {
     } catch (error) {
       return { status: failureStatus(error), messageId }
     }
-  }
-
-  #leftMs({ deadlineMs }: Call): number {
-    const leftMs = deadlineMs - this.#context.backend.platform.clock.wallMs() - ANSWER_MS
-    return Math.max(1, Math.min(WITHIN_MS, leftMs))
   }
 }
