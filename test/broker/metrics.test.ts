@@ -3,7 +3,8 @@ import t from 'tap'
 import { collectMetrics } from '../../src/broker/index.ts'
 import type { MetricFamily, MetricValue } from '../../src/platform/index.ts'
 import { MessageSysFlag, parseOffsetMessageId, RequestCode } from '../../src/protocol/index.ts'
-import { serving, startBroker, TestClient, until } from './helpers.ts'
+import { halt, newDirectory, serving, startBroker, TestClient, until } from './helpers.ts'
+import { PopClient } from './popClient.ts'
 
 const on = { metricsExporterType: 'PROM', metricsLabel: 'zone:a,nonsense,te-am:b' }
 const common = { zone: 'a', te_am: 'b', cluster: 'C', node_type: 'broker', node_id: 'b' }
@@ -116,6 +117,60 @@ t.test('what comes in, goes out and waits is counted by topic and group', async 
     counts.map(({ value }) => value),
     [4]
   )
+})
+
+t.test(
+  'lag outlives the consumers of a group and the leader, until the group is deleted',
+  async t => {
+    const settings = { ...on, storePathRootDir: newDirectory() }
+    const first = await startBroker(t, settings)
+    await serving(first)
+    const client = new PopClient(t, first.address)
+    await client.heartbeat('Early', { T: {} })
+    for (const body of 'abcde') await client.send('T', body)
+    for (const group of ['Pulls', 'Pops', 'Revived']) await first.groups.ensure(group)
+    const updated = { consumerGroup: 'Pulls', topic: 'T', queueId: 0, commitOffset: 1 }
+    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, updated)
+    await client.pop('T', { group: 'Pops', max: 2, invisibleMs: 600_000 })
+    await client.pop('T', { group: 'Revived', invisibleMs: 1 })
+    await until(
+      () => first.store.tables.pops.inFlight({ group: 'Revived', topic: 'T', queueId: 0 }) === 0
+    )
+    await halt(first)
+
+    const broker = await startBroker(t, settings)
+    await serving(broker)
+    const lag = async (
+      name: string,
+      group: string,
+      is_retry = 'false'
+    ): Promise<number | undefined> =>
+      valueWith(await collectMetrics(broker), `rocketmq_consumer_${name}`, {
+        consumer_group: group,
+        topic: 'T',
+        is_retry
+      })
+    t.equal(await lag('lag_messages', 'Pulls'), 4)
+    t.equal(await lag('lag_messages', 'Early'), 5)
+    t.equal(await lag('lag_messages', 'Pops'), 5)
+    t.equal(await lag('inflight_messages', 'Pops'), 2)
+    t.equal(await lag('lag_messages', 'Revived'), 0)
+    t.equal(await lag('lag_messages', 'Revived', 'true'), 5)
+    await new TestClient(t, broker.address).ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, {
+      groupName: 'Pulls'
+    })
+    t.equal(await lag('lag_messages', 'Pulls'), undefined)
+  }
+)
+
+t.test('a dead letter counts also if it was sent to the retry topic', async t => {
+  const broker = await startBroker(t, on)
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  await client.heartbeat('G', { T: {} })
+  await client.send('%RETRY%G', 'given up', { reconsumeTimes: 3, maxReconsumeTimes: 2 })
+  const families = await collectMetrics(broker)
+  t.equal(valueWith(families, 'rocketmq_send_to_dlq_messages_total', { consumer_group: 'G' }), 1)
 })
 
 t.test('transactions count as in doubt, committed or rolled back', async t => {

@@ -1,6 +1,7 @@
-import { RETRY_PREFIX } from '../../protocol/index.ts'
+import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../protocol/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { Pace } from '../dispatch/largeAnswers.ts'
+import { awaitedTopics, isAwaited } from '../groups/index.ts'
 import type { Families, Labels } from './families.ts'
 import { groupLabels } from './messages.ts'
 
@@ -18,8 +19,8 @@ interface Lag {
 }
 
 /**
- * Adds the lag of connected groups. Leader only: it knows what was committed, and a sum over all
- * members would count it several times.
+ * Adds the lag of all groups, connected or not. Leader only: it knows what was committed, and a sum
+ * over all members would count it several times.
  */
 export async function lagMetrics(broker: BrokerContext, families: Families): Promise<void> {
   const lags = broker.isLeader() ? await collect(broker) : []
@@ -43,45 +44,81 @@ export async function lagMetrics(broker: BrokerContext, families: Families): Pro
 }
 
 async function collect(broker: BrokerContext): Promise<Lag[]> {
-  const { consumers, topics, store, platform } = broker
-  await store.offsets.settle()
-  const pace = new Pace(platform.clock)
+  await broker.store.offsets.settle()
+  const pace = new Pace(broker.platform.clock)
   const lags: Lag[] = []
-  for (const { name: group, subscriptions } of consumers.groups())
-    for (const topic of subscriptions.keys()) {
-      const settings = topics.find(topic)
-      if (settings === undefined || topic.startsWith(RETRY_PREFIX)) continue
-      const labels = { ...groupLabels(topic, group), is_retry: 'false' }
+  for (const key of consumed(broker)) {
+    const [topic, group] = key.split('@') as [string, string]
+    if (broker.topics.find(topic) === undefined) continue
+    const isRetry = topic === retryTopic(group)
+    if (topic.startsWith(RETRY_PREFIX) && !isRetry) continue
+    const lagOn = async (sources: readonly string[], is_retry: boolean): Promise<void> => {
+      const labels = { ...groupLabels(topic, group), is_retry: String(is_retry) }
       const nothing = Number.POSITIVE_INFINITY
       const lag = { labels, messages: 0, inFlight: 0, sinceMs: nothing, unreadSinceMs: nothing }
-      for (let queueId = 0; queueId < settings.writeQueueNums; queueId++) {
-        await pace.step()
-        await addQueue(lag, group, topic, queueId, broker)
-      }
-      lags.push(lag)
+      for (const source of sources) await addTopic(lag, group, source, broker, pace)
+      if (lag.messages > 0 || !is_retry) lags.push(lag)
     }
-  return lags
+    await lagOn([topic], isRetry)
+    if (!isRetry) await lagOn(popRetryTopics(topic, group), true)
+  }
+  // The limit of values drops the last ones.
+  return lags.sort((a, b) => b.messages - a.messages)
 }
 
-async function addQueue(
+/**
+ * Returns `topic@group` for the subscriptions of connected groups. For the others, it is what the
+ * log says that they read, which outlives their last consumer and the leader.
+ */
+function consumed({ consumers, groups, store }: BrokerContext): Set<string> {
+  const keys = new Set<string>()
+  for (const { name, subscriptions } of consumers.groups())
+    for (const topic of subscriptions.keys()) keys.add(`${topic}@${name}`)
+  for (const key of [...store.tables.offsets.keys(), ...awaitedTopics(store)]) {
+    const [topic, group] = key.split('@') as [string, string]
+    const isConnected = (consumers.find(group)?.subscriptions.size ?? 0) > 0
+    // A deleted group may keep its offsets.
+    if (isConnected || groups.find(group) === undefined || topic.startsWith(DLQ_PREFIX)) continue
+    keys.add(key)
+  }
+  return keys
+}
+
+async function addTopic(
   lag: Lag,
   group: string,
   topic: string,
-  queueId: number,
-  { store, stats }: BrokerContext
+  { store, stats, topics }: BrokerContext,
+  pace: Pace
 ): Promise<void> {
-  const end = store.queues.maxOffset(topic, queueId)
-  const consumed = store.tables.consumerOffset(group, topic, queueId)
+  const { tables, queues, lookups } = store
+  const settings = topics.find(topic)
+  if (settings === undefined) return
+  const readsAll = topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic)
   // As in 5.3, a group that has consumed nothing yet is not behind: it may start at the end.
-  if (consumed < 0 || consumed >= end) return
-  const givenOut = stats.pulledOffset(group, topic, queueId, { consumed, end })
-  lag.messages += end - consumed
-  lag.inFlight += givenOut - consumed
-  lag.sinceMs = Math.min(lag.sinceMs, await storedMs(consumed))
-  if (givenOut < end) lag.unreadSinceMs = Math.min(lag.unreadSinceMs, await storedMs(givenOut))
-
-  async function storedMs(offset: number): Promise<number> {
-    const timeMs = await store.lookups.storeTimeAt(topic, queueId, offset)
-    return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
+  if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return
+  for (let queueId = 0; queueId < settings.readQueueNums; queueId++) {
+    await pace.step()
+    const first = Math.max(0, queues.minOffset(topic, queueId))
+    const end = queues.maxOffset(topic, queueId)
+    const stored = tables.consumerOffset(group, topic, queueId)
+    if (stored < 0 && first > 0 && !readsAll) continue
+    // Deleted messages have no time, and no longer wait.
+    const consumed = Math.min(end, Math.max(first, stored))
+    const givenOut = stats.pulledOffset(group, topic, queueId, { consumed, end })
+    // A pop moves the offset before its messages are acknowledged.
+    const queue = { group, topic, queueId }
+    const popped = tables.pops.inFlight(queue)
+    const oldest = Math.min(consumed, Math.max(first, tables.pops.ranges(queue)[0]?.[0] ?? end))
+    lag.messages += end - consumed + popped
+    lag.inFlight += givenOut - consumed + popped
+    const storedMs = async (offset: number): Promise<number> => {
+      const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset) : -1
+      return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
+    }
+    const sinceMs = await storedMs(oldest)
+    lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
+    const unreadMs = givenOut === oldest ? sinceMs : await storedMs(givenOut)
+    lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
   }
 }

@@ -1,4 +1,11 @@
-import { isSystemGroup, isSystemTopic, RETRY_PREFIX, SystemTopic } from '../../protocol/index.ts'
+import {
+  DLQ_PREFIX,
+  isSystemGroup,
+  isSystemTopic,
+  RETRY_PREFIX,
+  retryTopic,
+  SystemTopic
+} from '../../protocol/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { type Histogram, StatName } from '../stats/index.ts'
 import type { Families, Labels, Values } from './families.ts'
@@ -75,6 +82,13 @@ function deadLetters({ stats }: BrokerContext): Values {
   for (const [key, { value }] of stats.items(StatName.SNDBCK2DLQ_TIMES)) {
     const [group, topic] = key.split('@').reverse().slice(1)
     const place = `${topic}@${group}`
+    totals.set(place, (totals.get(place) ?? 0) + value)
+  }
+  // Orderly consumers, proxies and POP store dead letters without sending them back (36).
+  for (const [topic, { value }] of stats.items(StatName.TOPIC_PUT_NUMS)) {
+    if (!topic.startsWith(DLQ_PREFIX)) continue
+    const group = topic.slice(DLQ_PREFIX.length)
+    const place = `${retryTopic(group)}@${group}`
     totals.set(place, (totals.get(place) ?? 0) + value)
   }
   return Array.from(totals, ([place, value]) => [outgoing(place), value])
