@@ -307,6 +307,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RaftRequestCode.RAFT_FORCE_RECOVER, operators],
   [RaftRequestCode.RAFT_MAKE_BACKUP, operators],
   [RaftRequestCode.RAFT_READ_BACKUP, operators],
+  [RaftRequestCode.RAFT_BACKUP_DONE, operators],
   [RaftRequestCode.RAFT_TAKE_OVER, operators],
   [GATEWAY_STORE, operators],
   [GATEWAY_READ, operators]

@@ -176,6 +176,15 @@ export class BrokerAdmin {
   }
 
   /**
+   * RAFT_BACKUP_DONE: tells the group of a complete backup with the `timeMs` of `makeBackup`, so that
+   * it can warn when backups stop.
+   */
+  async backupDone(broker: string, timeMs: number): Promise<void> {
+    const fields = { storeTime: Math.floor(timeMs) }
+    await this.#instance.caller.ask(broker, RaftRequestCode.RAFT_BACKUP_DONE, fields)
+  }
+
+  /**
    * RAFT_READ_BACKUP: reads from `offset` on, 1 MiB at most. Rejects with REFUSED if the broker no
    * longer keeps the snapshot.
    */

@@ -9,7 +9,9 @@ import {
   timeText,
   value
 } from '../admin/index.ts'
+import { isRefusal } from '../client/index.ts'
 import { keepingOwner, reasonOf } from '../platform/index.ts'
+import { ResponseCode } from '../protocol/index.ts'
 import type { BackupPlan, BackupSource, BackupTarget } from '../store/index.ts'
 import { readEnvironment } from './environment.ts'
 import { errorsTo, loadStore, mustBeConfirmed } from './storeAccess.ts'
@@ -84,8 +86,13 @@ async function backUp(
   const { takeBackup } = await loadStore()
   const { brokers } = context.admin
   const { group } = await brokers.raftStatus(broker)
+  let madeMs = 0
   const source: BackupSource = {
-    make: () => brokers.makeBackup(broker),
+    async make() {
+      const made = await brokers.makeBackup(broker)
+      madeMs = made.timeMs
+      return made
+    },
     read: (snapshotId, name, offset, length) =>
       brokers.readBackup(broker, { snapshotId, name, offset, length })
   }
@@ -94,6 +101,11 @@ async function backUp(
     target: await openTarget(context, group),
     keepMs,
     progress: (done, all) => context.progress(`copying ${group}`, done, all)
+  })
+  await brokers.backupDone(broker, madeMs).catch((error: unknown) => {
+    // Brokers of 0.1.0 do not watch backups.
+    if (isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return
+    context.warn(`${group}: the backup is complete, but the group was not told: ${reasonOf(error)}`)
   })
   const removed = removedPoints === 0 ? '' : `, removed old backups: ${removedPoints}`
   context.print(

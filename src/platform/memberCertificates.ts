@@ -61,7 +61,17 @@ export async function writeMemberCertificates(
   return { isNewAuthority, expiresMs: Date.now() + days * DAY_MS }
 }
 
-/** Returns when the first certificate of a PEM file expires, ms since 1970. */
-export async function expiryOf(disk: Disk, path: string): Promise<number> {
-  return Date.parse(new X509Certificate(await disk.readFile(path)).validTo)
+/**
+ * Returns when the certificates of a PEM file expire, ms since 1970: a chain with its earliest one,
+ * a list of authorities with its latest one. Rejects if the file has none.
+ */
+export async function expiryOf(
+  disk: Disk,
+  path: string,
+  kind: 'chain' | 'authorities' = 'chain'
+): Promise<number> {
+  const certificates = (await disk.readFile(path)).toString().match(PEM)
+  if (certificates === null) throw new Error('it has no certificate')
+  const ends = certificates.map(pem => Date.parse(new X509Certificate(pem).validTo))
+  return kind === 'chain' ? Math.min(...ends) : Math.max(...ends)
 }

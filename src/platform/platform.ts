@@ -20,6 +20,8 @@ export interface Platform {
   network: Network
   host: Host
   blocks: Blocks
+  /** TLS settings of `network` for RocketMQ's clients, if they are not the defaults. */
+  tls?: TlsSettings | undefined
 }
 
 /**
@@ -33,6 +35,7 @@ export function createRealPlatform(tls?: TlsSettings, logger?: Logger): Platform
     disk: realDisk,
     network: createRealNetwork(tls, logger),
     host: realHost,
-    blocks: new ReusedBlocks()
+    blocks: new ReusedBlocks(),
+    tls
   }
 }

@@ -28,6 +28,8 @@ export const RaftRequestCode = {
    * has 1 MiB at most.
    */
   RAFT_READ_BACKUP: 710_007,
+  /** Reports a complete backup. Field: `storeTime` of RAFT_MAKE_BACKUP. Forwarded to the leader. */
+  RAFT_BACKUP_DONE: 710_008,
   /**
    * Puts the group in the place of the RocketMQ master that it copies. Answered at once: ask again
    * while the refusal is `running`. To the leader. Answer: RaftAnswerBody.

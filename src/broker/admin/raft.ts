@@ -8,6 +8,7 @@ import {
   SLAVE_PRIORITY
 } from '../../protocol/index.ts'
 import type { MembershipChange } from '../../raft/index.ts'
+import { recordBackup } from '../conditions/index.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { invalidParameter, success, systemError } from './refusals.ts'
 
@@ -171,6 +172,19 @@ const readBackup: Handler = {
   }
 }
 
+const backupDone: Handler = {
+  code: RaftRequestCode.RAFT_BACKUP_DONE,
+  needsLeader: true,
+  repeatable: true,
+  async handle(request, _caller, broker) {
+    const { storeTime = '' } = request.extFields ?? {}
+    if (!WHOLE.test(storeTime))
+      return invalidParameter(request, `storeTime = ${storeTime}: use ms since 1970`)
+    await recordBackup(broker, Number(storeTime))
+    return success()
+  }
+}
+
 const takeOver: Handler = {
   code: RaftRequestCode.RAFT_TAKE_OVER,
   ofMember: true,
@@ -191,5 +205,6 @@ export const raftAdminHandlers: readonly Handler[] = [
   transferLeader,
   forceRecover,
   makeBackup,
-  readBackup
+  readBackup,
+  backupDone
 ]

@@ -1,8 +1,15 @@
-import { expiryOf } from '../../platform/index.ts'
 import type { MemberStatus } from '../../raft/index.ts'
 import type { LossCause } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { retainedFiller, sessionsFiller } from '../gateways/index.ts'
+import { backupAgeMs } from './backups.ts'
+import {
+  clientCertificates,
+  expired,
+  expiring,
+  memberCertificates,
+  unreadable
+} from './certificates.ts'
 
 /**
  * Something that an operator has to know. One entry in the list below makes it a line in the log, a
@@ -23,9 +30,6 @@ export interface Condition {
   find(broker: BrokerContext): string | null | Promise<string | null>
 }
 
-/** Time left to renew certificates between members. */
-const CERTIFICATE_DAYS = 30
-const DAY_MS = 86_400_000
 const HOUR_MS = 3_600_000
 const MIB = 1024 * 1024
 /** Topics with lost messages that a finding names. The broker's log has more. */
@@ -154,7 +158,7 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'Another member refuses the connection, or is refused',
     find({ store }) {
-      const refused = store.raft.status().members.filter(({ problem }) => problem !== null)
+      const refused = store.raft.status().peers.filter(({ problem }) => problem !== null)
       return refused.map(({ id, problem }) => `${id}: ${problem}`).join('; ') || null
     }
   },
@@ -173,18 +177,42 @@ export const conditions: readonly Condition[] = [
     name: 'certificateExpired',
     severity: 'critical',
     says: 'The certificate for other members has expired',
-    async find(broker) {
-      const days = await certificateDays(broker)
-      return days !== null && days < 0 ? `${-days} days ago` : null
-    }
+    find: broker => expired(broker, memberCertificates(broker))
   },
   {
     name: 'certificateExpires',
     severity: 'warning',
     says: 'The certificate for other members expires soon',
-    async find(broker) {
-      const days = await certificateDays(broker)
-      return days !== null && days >= 0 && days < CERTIFICATE_DAYS ? `in ${days} days` : null
+    find: broker => expiring(broker, memberCertificates(broker))
+  },
+  {
+    name: 'clientCertificateExpired',
+    severity: 'critical',
+    says: 'The certificate for clients has expired',
+    find: broker => expired(broker, clientCertificates(broker))
+  },
+  {
+    name: 'clientCertificateExpires',
+    severity: 'warning',
+    says: 'The certificate for clients expires soon',
+    find: broker => expiring(broker, clientCertificates(broker))
+  },
+  {
+    name: 'certificateUnreadable',
+    severity: 'warning',
+    says: 'A certificate cannot be read',
+    find: broker =>
+      unreadable(broker, [...memberCertificates(broker), ...clientCertificates(broker)])
+  },
+  {
+    name: 'backupOld',
+    severity: 'warning',
+    says: 'The last backup is too old',
+    find(broker) {
+      const hours = (backupAgeMs(broker) ?? 0) / HOUR_MS
+      const { backupMaxAgeHours } = broker.config.values
+      if (backupMaxAgeHours === 0 || hours <= backupMaxAgeHours) return null
+      return `${Math.floor(hours)} hours, backupMaxAgeHours is ${backupMaxAgeHours}`
     }
   }
 ]
@@ -210,12 +238,4 @@ function recentLosses({ store, config }: BrokerContext, cause: LossCause): strin
     return `${messages} of ${topic || 'unknown topics'}${whose}`
   })
   return `${account.recent} messages, such as ${topics.join(', ')}`
-}
-
-/** Returns the whole days for which the certificate for other members is valid; null if none is used. */
-async function certificateDays({ config, platform }: BrokerContext): Promise<number | null> {
-  const { memberTls } = config.settings
-  if (memberTls === null) return null
-  const expiresMs = await expiryOf(platform.disk, memberTls.certPath).catch(() => 0)
-  return Math.floor((expiresMs - platform.clock.wallMs()) / DAY_MS)
 }

@@ -125,6 +125,13 @@ export const ownKeys = {
     65_536,
     10_737_418_240
   ),
+  backupMaxAgeHours: intKey(
+    26,
+    'now',
+    'A group that was backed up once warns when its last backup is older, h; 0: never.',
+    0,
+    87_600
+  ),
   scrubBytesPerSecond: longKey(
     8_388_608,
     'start',

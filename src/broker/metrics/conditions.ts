@@ -1,5 +1,5 @@
 import { LOSS_CAUSES, type LossCause } from '../../store/index.ts'
-import { conditions, findings } from '../conditions/index.ts'
+import { backupAgeMs, conditions, findings } from '../conditions/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Families } from './families.ts'
 
@@ -13,6 +13,17 @@ export async function conditionMetrics(broker: BrokerContext, families: Families
       const { name, severity, says } = condition
       return [{ condition: name, severity, says }, found.has(condition) ? 1 : 0]
     })
+  )
+  const ageMs = backupAgeMs(broker)
+  families.gauge(
+    'ledgermq_backup_age_seconds',
+    'Age of the last complete backup, if there is one; from the leader',
+    ageMs === null ? [] : [[{}, ageMs / 1000]]
+  )
+  families.gauge(
+    'ledgermq_time_seconds',
+    'Time of day by the clocks of most members, since 1970',
+    broker.store.dates.wallMs() / 1000
   )
 }
 

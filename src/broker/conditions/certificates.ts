@@ -1,0 +1,65 @@
+import { expiryOf, reasonOf } from '../../platform/index.ts'
+import type { BrokerContext } from '../dispatch/context.ts'
+
+const DAY_MS = 86_400_000
+/** Time left to renew a certificate. */
+const RENEWAL_MS = 30 * DAY_MS
+
+type File = readonly [path: string | null, kind: 'chain' | 'authorities']
+
+/** Returns the certificate files for connections between members. */
+export function memberCertificates({ config }: BrokerContext): File[] {
+  const { memberTls } = config.settings
+  if (memberTls === null) return []
+  return [
+    [memberTls.certPath, 'chain'],
+    [memberTls.caPath, 'authorities']
+  ]
+}
+
+/** Returns the certificate files in use for connections with clients and name servers. */
+export function clientCertificates({ platform: { tls } }: BrokerContext): File[] {
+  if (tls === undefined || tls.testMode) return []
+  const sides = [
+    ...(tls.mode === 'disabled' ? [] : [tls.server]),
+    ...(tls.connects ? [tls.client] : [])
+  ]
+  return sides.flatMap(({ certPath, trustCertPath, verifiesPeer }): File[] => [
+    [certPath, 'chain'],
+    [verifiesPeer ? trustCertPath : null, 'authorities']
+  ])
+}
+
+/** Names the files that have expired; null if none has. */
+export function expired(broker: BrokerContext, files: File[]): Promise<string | null> {
+  return describe(broker, files, leftMs => leftMs < 0)
+}
+
+/** Names the files that are due for renewal; null if none is. */
+export function expiring(broker: BrokerContext, files: File[]): Promise<string | null> {
+  return describe(broker, files, leftMs => leftMs >= 0 && leftMs < RENEWAL_MS)
+}
+
+/** Names the files without a readable certificate, each with the reason; null if there is none. */
+export function unreadable(broker: BrokerContext, files: File[]): Promise<string | null> {
+  return describe(broker, files, null)
+}
+
+async function describe(
+  { platform, store }: BrokerContext,
+  files: File[],
+  holds: ((leftMs: number) => boolean) | null
+): Promise<string | null> {
+  const texts: string[] = []
+  for (const [path, kind] of new Map(files)) {
+    if (path === null) continue
+    try {
+      const endMs = await expiryOf(platform.disk, path, kind)
+      if (holds?.(endMs - store.dates.wallMs()))
+        texts.push(`${path} is valid until ${new Date(endMs).toISOString()}`)
+    } catch (error) {
+      if (holds === null) texts.push(`${path}: ${reasonOf(error)}`)
+    }
+  }
+  return texts.join('; ') || null
+}
