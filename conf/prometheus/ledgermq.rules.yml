@@ -1,5 +1,6 @@
 # Alert rules for brokers with metricsExporterType=PROM. Load them with `rule_files` in prometheus.yml.
 # Tested by ledgermq.test.yml: promtool test rules ledgermq.test.yml
+# "Alerts" in docs/production.md has the remedies; `npm run alerts` fires each on a real cluster.
 groups:
   - name: ledgermq
     rules:
@@ -11,6 +12,40 @@ groups:
         annotations:
           summary: '{{ $labels.instance }}: {{ $labels.says }}'
           action: 'mqadmin check has the details, docs/production.md the remedy.'
+
+      # Dead brokers report nothing, so the group is known from the day before. After that day, or
+      # if Prometheus has never seen it, the name of the job has to do.
+      - alert: LedgerMQGroupDown
+        expr: |
+          group by (cluster, node_id) (present_over_time(ledgermq_raft_term[1d]))
+            unless group by (cluster, node_id) (ledgermq_raft_term)
+          or
+          max by (job) (up{job=~".*ledgermq.*"}) == 0
+            unless on (job) present_over_time(ledgermq_raft_term[1d])
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: 'No broker of {{ or $labels.node_id $labels.job }} answers Prometheus'
+          action: 'Start the brokers. If they run, mqadmin check says whether clients reach them.'
+
+      - alert: LedgerMQBrokerDown
+        expr: |
+          up == 0 and on (job, instance)
+            (up{job=~".*ledgermq.*"} or present_over_time(ledgermq_raft_term[1d]))
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} does not answer Prometheus: nothing watches it'
+
+      # Members compare their clocks with each other (the condition clockOff). This finds a single
+      # broker, or most members, with a wrong one.
+      - alert: LedgerMQClockOff
+        expr: max by (cluster, node_id) (abs(ledgermq_time_seconds - timestamp(ledgermq_time_seconds))) > 30
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The time of group {{ $labels.node_id }} is {{ $value | humanizeDuration }} off that of Prometheus'
+          action: 'Repair NTP on the brokers, or on the machine of Prometheus.'
 
       - alert: LedgerMQNoLeader
         expr: max by (cluster, node_id) (ledgermq_raft_leads) == 0
@@ -96,15 +131,24 @@ groups:
           summary: 'Group {{ $labels.node_id }} refuses more than 1 % of all sends'
           action: 'The label response_code of rocketmq_rpc_latency_milliseconds_count says why; see "Failed sends" in docs/raft.md.'
 
+      # Only leaders report lag. The range bridges an election, which would end the alert.
       - alert: LedgerMQConsumersBehind
-        expr: max by (cluster, consumer_group, topic) (rocketmq_consumer_lag_latency_milliseconds) > 10 * 60 * 1000
+        expr: |
+          max by (cluster, consumer_group, topic) (max_over_time(rocketmq_consumer_lag_latency_milliseconds[2m]))
+            > 10 * 60 * 1000
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'Group {{ $labels.consumer_group }} has not consumed messages of {{ $labels.topic }} for {{ $value | humanize }} ms'
+          action: 'Start its consumers, or find the message that blocks an orderly one. Delete a group that is no longer used.'
 
+      # The counter of a group appears with its first dead letter, which increase() does not see.
       - alert: LedgerMQDeadLetters
-        expr: sum by (cluster, consumer_group) (increase(rocketmq_send_to_dlq_messages_total[15m])) > 0
+        expr: |
+          sum by (cluster, consumer_group) (
+            increase(rocketmq_send_to_dlq_messages_total[15m]) > 0
+            or (rocketmq_send_to_dlq_messages_total unless rocketmq_send_to_dlq_messages_total offset 15m)
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: 'Messages of group {{ $labels.consumer_group }} were given up and are in %DLQ%{{ $labels.consumer_group }}'

@@ -90,3 +90,163 @@ tests:
               summary: 'n0: The disk is full'
               action: 'mqadmin check has the details, docs/production.md the remedy.'
       - { eval_time: 9m, alertname: LedgerMQCondition, exp_alerts: [] }
+
+  - name: all brokers of one group die, and come back
+    interval: 1m
+    input_series:
+      - { series: 'ledgermq_raft_term{cluster="C", node_id="b", instance="n0", job="mq"}', values: '1x4 stale _x9 2x9' }
+      - { series: 'up{instance="n0", job="mq"}', values: '1x4 0x10 1x9' }
+      - { series: 'ledgermq_raft_term{cluster="C", node_id="other", instance="m0", job="mq"}', values: '1x25' }
+      - { series: 'up{instance="m0", job="mq"}', values: '1x25' }
+      - { series: 'up{instance="db", job="postgres"}', values: '0x25' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: LedgerMQGroupDown, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: LedgerMQGroupDown
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: C, node_id: b }
+            exp_annotations:
+              summary: 'No broker of b answers Prometheus'
+              action: 'Start the brokers. If they run, mqadmin check says whether clients reach them.'
+      - eval_time: 10m
+        alertname: LedgerMQBrokerDown
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n0, job: mq }
+            exp_annotations:
+              summary: 'n0 does not answer Prometheus: nothing watches it'
+      - { eval_time: 20m, alertname: LedgerMQGroupDown, exp_alerts: [] }
+      - { eval_time: 20m, alertname: LedgerMQBrokerDown, exp_alerts: [] }
+
+  - name: Prometheus starts while all brokers are dead
+    interval: 1m
+    input_series:
+      - { series: 'up{instance="n0", job="ledgermq"}', values: '0x9 1x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: LedgerMQGroupDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ledgermq }
+            exp_annotations:
+              summary: 'No broker of ledgermq answers Prometheus'
+              action: 'Start the brokers. If they run, mqadmin check says whether clients reach them.'
+      - { eval_time: 12m, alertname: LedgerMQGroupDown, exp_alerts: [] }
+
+  - name: the clock of a single broker is an hour ahead
+    interval: 1m
+    input_series:
+      - { series: 'ledgermq_time_seconds{cluster="C", node_id="b", instance="n0"}', values: '0+60x4 3900+60x4 600+60x9' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: LedgerMQClockOff, exp_alerts: [] }
+      - eval_time: 9m
+        alertname: LedgerMQClockOff
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, node_id: b }
+            exp_annotations:
+              summary: 'The time of group b is 1h 0m 0s off that of Prometheus'
+              action: 'Repair NTP on the brokers, or on the machine of Prometheus.'
+      - { eval_time: 12m, alertname: LedgerMQClockOff, exp_alerts: [] }
+
+  - name: lag stays an alert while the leader changes
+    interval: 1m
+    input_series:
+      - { series: 'rocketmq_consumer_lag_latency_milliseconds{consumer_group="g", topic="T", cluster="C", node_id="b", instance="n0"}', values: '900000x9 stale' }
+      - { series: 'rocketmq_consumer_lag_latency_milliseconds{consumer_group="g", topic="T", cluster="C", node_id="b", instance="n1"}', values: '_x11 900000x3 0x9' }
+    alert_rule_test:
+      - eval_time: 10m30s
+        alertname: LedgerMQConsumersBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, consumer_group: g, topic: T }
+            exp_annotations:
+              summary: 'Group g has not consumed messages of T for 900k ms'
+              action: 'Start its consumers, or find the message that blocks an orderly one. Delete a group that is no longer used.'
+      - eval_time: 12m
+        alertname: LedgerMQConsumersBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, consumer_group: g, topic: T }
+            exp_annotations:
+              summary: 'Group g has not consumed messages of T for 900k ms'
+              action: 'Start its consumers, or find the message that blocks an orderly one. Delete a group that is no longer used.'
+      - { eval_time: 18m, alertname: LedgerMQConsumersBehind, exp_alerts: [] }
+
+  - name: the first dead letter of a group is an alert, as later ones are
+    interval: 1m
+    input_series:
+      - { series: 'rocketmq_send_to_dlq_messages_total{consumer_group="g", topic="T", cluster="C", node_id="b"}', values: '_x5 1x24 2x30' }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: LedgerMQDeadLetters
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, consumer_group: g }
+            exp_annotations:
+              summary: 'Messages of group g were given up and are in %DLQ%g'
+      - eval_time: 31m
+        alertname: LedgerMQDeadLetters
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, consumer_group: g }
+            exp_annotations:
+              summary: 'Messages of group g were given up and are in %DLQ%g'
+      - { eval_time: 25m, alertname: LedgerMQDeadLetters, exp_alerts: [] }
+      - { eval_time: 50m, alertname: LedgerMQDeadLetters, exp_alerts: [] }
+
+  - name: a member falls behind, is impaired and stalls
+    interval: 1m
+    input_series:
+      - { series: 'ledgermq_raft_member_behind_bytes{cluster="C", node_id="b", instance="n0", member="n1"}', values: '536870912x14 0x9' }
+      - { series: 'ledgermq_raft_impaired{cluster="C", node_id="b", instance="n0"}', values: '1x14 0x9' }
+      - { series: 'nodejs_eventloop_lag_p99_seconds{cluster="C", node_id="b", instance="n0", node_type="broker"}', values: '0.5x14 0.01x9' }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: LedgerMQMemberBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, member: n1 }
+            exp_annotations:
+              summary: 'Member n1 of b lacks 512MiB of the log'
+              action: 'Compare its disk and network with those of the others.'
+      - eval_time: 12m
+        alertname: LedgerMQMemberImpaired
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0 }
+            exp_annotations:
+              summary: 'n0 has not recovered from damage or a power loss'
+              action: 'Its log says what it waits for. Usually another member has to be started.'
+      - eval_time: 12m
+        alertname: LedgerMQBrokerStalls
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, node_type: broker }
+            exp_annotations:
+              summary: 'n0 stalls for 500ms: it lacks processor time'
+      - { eval_time: 16m, alertname: LedgerMQMemberBehind, exp_alerts: [] }
+      - { eval_time: 16m, alertname: LedgerMQMemberImpaired, exp_alerts: [] }
+      - { eval_time: 16m, alertname: LedgerMQBrokerStalls, exp_alerts: [] }
+
+  - name: a slow disk slows commits and causes elections
+    interval: 1m
+    input_series:
+      - { series: 'ledgermq_raft_sync_seconds_total{cluster="C", node_id="b", instance="n0"}', values: '0+60x19 1140x20' }
+      - { series: 'ledgermq_raft_syncs_total{cluster="C", node_id="b", instance="n0"}', values: '0+60x40' }
+      - { series: 'ledgermq_raft_commit_seconds_total{cluster="C", node_id="b", instance="n0"}', values: '0+120x19 2280x20' }
+      - { series: 'ledgermq_raft_entries_total{cluster="C", node_id="b", instance="n0"}', values: '0+60x40' }
+      - { series: 'ledgermq_raft_elections_total{cluster="C", node_id="b", instance="n0"}', values: '0+1x19 19x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: LedgerMQSlowDisk
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0 }
+            exp_annotations:
+              summary: 'The disk of n0 needs 1s for a sync'
+      - eval_time: 15m
+        alertname: LedgerMQSlowCommits
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0 }
+            exp_annotations:
+              summary: 'Sends to b wait 2s for a majority'
+      - eval_time: 15m
+        alertname: LedgerMQManyElections
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, node_id: b }
+            exp_annotations:
+              summary: 'Group b changes its leader again and again'
+              action: 'Look for a stalling disk, a paused machine or a lossy network.'
+      - { eval_time: 36m, alertname: LedgerMQSlowDisk, exp_alerts: [] }
+      - { eval_time: 36m, alertname: LedgerMQSlowCommits, exp_alerts: [] }
+      - { eval_time: 36m, alertname: LedgerMQManyElections, exp_alerts: [] }

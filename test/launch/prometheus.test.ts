@@ -50,6 +50,20 @@ t.test('all metrics of the alert rules and of the board exist', async t => {
   for (const name of new Set(names)) t.ok(known.has(name.replace(/_count$/, '')), name)
 })
 
+t.test(
+  'each alert has a case in which it fires, a scene on a real cluster and a remedy',
+  async t => {
+    const cases = readFileSync('conf/prometheus/ledgermq.test.yml', 'utf8')
+    const scenes = readFileSync('test/alerts/scenes.ts', 'utf8')
+    const guide = readFileSync('docs/production.md', 'utf8')
+    for (const [, name = ''] of readFileSync(RULES, 'utf8').matchAll(/- alert: LedgerMQ(\w+)/g)) {
+      t.match(cases, new RegExp(`alertname: LedgerMQ${name}\\s+exp_alerts:\\s+- `), name)
+      t.ok(scenes.includes(`'${name}'`), name)
+      t.ok(guide.includes(`| \`LedgerMQ${name}\` |`), name)
+    }
+  }
+)
+
 t.test('the alerts fire when they should, and only then', async t => {
   try {
     await run('promtool', ['test', 'rules', 'ledgermq.test.yml'], { cwd: 'conf/prometheus' })
