@@ -8,13 +8,14 @@ import {
   rmSync,
   writeFileSync
 } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 
 /**
  * Runs the compiled tests and writes TAP reports: `runTests.js REPORTS [--fast]`, where REPORTS is a
- * folder, for `countTests.ts`. TAP_JOBS processes (default: 4, in CI 2) run at a time.
+ * folder, for `countTests.ts`. TAP_JOBS processes (default: 4 for each core) run at a time.
  */
 
 const ROOT = 'build/test'
@@ -27,15 +28,33 @@ const FAST_FOLDERS =
 /** … except for names of files that restart brokers, copy stores or simulate. */
 const SLOW_NAMES =
   /(copy|crash|damage|failover|group|import|master|masterLink|recovery|registration|simulation|slaves|snapshot|takeOver|timer|transaction)\.test\.js$/i
-/**
- * Folders whose files change the process that they run in, and need one of their own. So does a file
- * with a teardown outside of its tests: tap ends the process' tests with it.
- */
-const ALONE = /^(amqp|chaos|client|ha|launch|mqtt|packages|robustness|sim)\//
+/** Files that change the process that they run in, and need one of their own. */
+const ALONE = /^(ha\/|client\/telemetry|sim\/sim\.)/
+/** Files that take longest, in the order of their start: a late one would leave cores idle. */
+const LONG = [
+  'launch/disks',
+  'launch/fastTry',
+  'launch/',
+  'packages/packages',
+  'amqp/gateway',
+  'robustness/',
+  'client/',
+  'mqtt/',
+  'amqp/',
+  'broker/',
+  'proxy/',
+  'raft/node/',
+  'dashboard/'
+]
+/** Processes for each core: tests wait more than half of their time. */
+const JOBS_PER_CORE = 4
+const JOBS_MAX = 12
 /** Time limit of a file, s. */
 const FILE_LIMIT_S = 480
-/** Time limit of a process, ms. Only a busy one gets there: others end themselves before. */
-const PROCESS_LIMIT_MS = 900_000
+/** Time limit of a file whose process is too busy to notice the one above, ms. */
+const BUSY_LIMIT_MS = 600_000
+/** Characters shown of the error output of a process that fails. */
+const LAST_WORDS_MAX = 4000
 /** Files that take longer are named, ms. */
 const NAMED_MS = 5000
 
@@ -46,22 +65,28 @@ const files = readdirSync(ROOT, { recursive: true, encoding: 'utf8' })
   // The compiler leaves the tests of sources that were moved or deleted.
   .filter(file => existsSync(join('test', file.replace(/js$/, 'ts'))))
   .sort()
+  .sort((a, b) => rank(a) - rank(b))
   .filter(file => !isFast || (FAST_FOLDERS.test(file) && !SLOW_NAMES.test(file)))
 const alone = files.filter(file => ALONE.test(file))
 const shared = files.filter(file => !ALONE.test(file))
 const troubles: string[] = []
 
-// Machines of CI are shared, and a test that fails by chance costs more there than a minute.
-const jobs = Number(process.env['TAP_JOBS'] ?? (process.env['CI'] === 'true' ? 2 : 4))
+const jobs = Number(
+  process.env['TAP_JOBS'] ?? Math.min(JOBS_MAX, JOBS_PER_CORE * availableParallelism())
+)
 await Promise.all(Array.from({ length: jobs }, (_, index) => runInTurn(index)))
 writeFileSync(join(reports, 'processes.tap'), troubles.map(text => `not ok - ${text}\n`).join(''))
 
+function rank(file: string): number {
+  const at = LONG.findIndex(prefix => file.startsWith(prefix))
+  return at < 0 ? LONG.length : at
+}
+
 async function runInTurn(index: number): Promise<void> {
   for (let file = alone.shift(); file !== undefined; file = alone.shift()) {
-    const name = file.replace('.test.js', '')
     const startedMs = performance.now()
-    await start(file, name.replaceAll('/', '-')).ended
-    tellTime(name, startedMs)
+    await start(file, file.replace('.test.js', '').replaceAll('/', '-')).ended
+    tellTime(file, startedMs)
   }
   for (let round = 1; shared.length > 0; round += 1) await runShared(`shared-${index}-${round}`)
 }
@@ -99,20 +124,26 @@ interface Started {
 function start(program: string, name: string, argv: string[] = []): Started {
   const report = join(reports, `${name}.tap`)
   const output = openSync(report, 'w')
+  // Clients warn of each fault that a test causes, which would look like failures.
+  const log = join(reports, `${name}.log`)
+  const errors = openSync(log, 'w')
   const child = fork(join(ROOT, program), argv, {
     execArgv: ['--enable-source-maps', '--import', WITHOUT_DOMAINS],
     // tap removes a test's directory before its teardown stops the servers that write there.
     env: { ...process.env, TAP_TIMEOUT: String(FILE_LIMIT_S), TAP_SAVE_FIXTURE: '1' },
-    stdio: ['ignore', output, 'inherit', 'ipc'],
-    timeout: PROCESS_LIMIT_MS,
-    killSignal: 'SIGKILL'
+    stdio: ['ignore', output, errors, 'ipc']
   })
   closeSync(output)
+  closeSync(errors)
+  const limit = setTimeout(() => child.kill('SIGKILL'), BUSY_LIMIT_MS)
+  child.on('message', () => limit.refresh())
   const ended = new Promise<void>(done => {
     child.once('exit', (status, signal) => {
+      clearTimeout(limit)
       const failed = /^ *not ok\b/m.test(readFileSync(report, 'utf8'))
       if (status !== 0 && !failed) troubles.push(`${name} ended with ${signal ?? status}`)
-      if (status !== 0) console.error(`FAILED: ${name}`)
+      if (status !== 0)
+        console.error(`FAILED: ${name}\n${readFileSync(log, 'utf8').slice(-LAST_WORDS_MAX)}`)
       removeFixtures([program, ...argv].join('-'))
       done()
     })
@@ -128,7 +159,7 @@ function removeFixtures(program: string): void {
       rmSync(join(FIXTURES, name), { recursive: true, force: true, maxRetries: 3 })
 }
 
-function tellTime(name: string, startedMs: number): void {
+function tellTime(file: string, startedMs: number): void {
   const ms = performance.now() - startedMs
-  if (ms > NAMED_MS) console.error(`${(ms / 1000).toFixed(0)} s: ${name}`)
+  if (ms > NAMED_MS) console.error(`${(ms / 1000).toFixed(0)} s: ${file.replace('.test.js', '')}`)
 }

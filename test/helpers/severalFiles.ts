@@ -8,6 +8,12 @@ import t from 'tap'
 
 const LIMIT_MS = Number(process.env['TAP_TIMEOUT']) * 1000
 
+/** Teardowns outside of a file's tests. They run after that file: tap would end the process. */
+const teardowns: (() => unknown)[] = []
+t.teardown = t.after = teardown => {
+  teardowns.push(teardown)
+}
+
 process.on('message', (file: string) => {
   void run(file)
 })
@@ -21,6 +27,7 @@ async function run(file: string): Promise<void> {
     t.error(error, `${file} cannot be loaded`)
   }
   while (!t.idle) await new Promise(resolve => t.once('idle', resolve))
+  for (const teardown of teardowns.splice(0).reverse()) await teardown()
   // tap released it with the first output. It keeps the process alive until the next file comes.
   process.channel?.ref()
   process.send!({ done: file })
