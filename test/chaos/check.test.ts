@@ -299,14 +299,12 @@ t.test(
   }
 )
 
-t.test('the faults that the scripts name are there', async t => {
+t.test('the faults that CI names are there', async t => {
   const names = new Set(FAULTS.map(({ name }) => name))
   let found = 0
-  for (const script of ['.ci/run', 'scripts/test.sh']) {
-    for (const [, share = ''] of readFileSync(script, 'utf8').matchAll(/"\d+ ([a-z0-9,-]+)"/g)) {
-      for (const name of share.split(',')) t.ok(names.has(name), `${script}: ${name}`)
-      found += 1
-    }
+  for (const [, share = ''] of readFileSync('.ci/run', 'utf8').matchAll(/"\d+ ([a-z0-9,-]+)"/g)) {
+    for (const name of share.split(',')) t.ok(names.has(name), name)
+    found += 1
   }
-  t.equal(found, 4)
+  t.equal(found, 3)
 })

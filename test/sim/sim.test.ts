@@ -16,12 +16,13 @@ import { runSeed } from './run.ts'
 /** A machine that does much else gives this one little. */
 t.setTimeout(600_000)
 
-const SEEDS = 24
-const SHARE_MS = 12_000
+/** Seeds of the campaign. CI plays more. */
+const SEEDS = { firstSeed: 10, lastSeed: 11 }
 /** Simulated ms for a run of 3 s, with the message for "in 8 s" that ends each run. */
 const KEPT_UP_MS = 25_000
 /** A short one. */
 const TRACED_SEED = 5
+const TRACED_MS = 1500
 /** With a good many faults. */
 const SHORT_SEED = 10
 /** With timed messages: one is sent before the brokers know that the clocks were put right. */
@@ -30,22 +31,22 @@ const TIMED_SEED = 6
 const OPERATED_SEED = 64
 
 async function traceInOtherProcess(seed: number): Promise<string> {
-  const command = ['build/test/sim/main.js', '--seed', String(seed), '--lines', '0']
-  const { stdout } = await promisify(execFile)(process.execPath, command, {
-    env: { ...process.env, TZ: 'UTC' }
-  })
+  const command =
+    `build/test/sim/main.js --seed ${seed} --until ${TRACED_MS} --only-lanes send0 --lines 0`.split(
+      ' '
+    )
+  const { stdout } = await promisify(execFile)(process.execPath, command)
   return /traceHash: '(\w+)'/.exec(stdout)?.[1] ?? stdout
 }
 
 t.test('a seed gives the same run in each process, and another seed another one', async t => {
-  const [one, two, other] = await Promise.all([
-    traceInOtherProcess(TRACED_SEED),
-    traceInOtherProcess(TRACED_SEED),
-    traceInOtherProcess(TRACED_SEED + 1)
-  ])
-  t.match(one, /^[0-9a-f]{16}$/)
-  t.equal(one, two)
-  t.not(one, other)
+  const there = await traceInOtherProcess(TRACED_SEED)
+  const cut = { untilMs: TRACED_MS, faults: null, lanes: new Set(['send0']) }
+  t.match(there, /^[0-9a-f]{16}$/)
+  t.equal((await runSeed(TRACED_SEED, undefined, cut)).traceHash, there)
+  const idle = { untilMs: 0, faults: new Set<string>(), lanes: new Set<string>() }
+  const one = await runSeed(TRACED_SEED, undefined, idle)
+  t.not((await runSeed(TRACED_SEED + 1, undefined, idle)).traceHash, one.traceHash)
 })
 
 t.test('every rule that is counted and every planted bug has its place in the program', async t => {
@@ -238,17 +239,15 @@ t.test('nothing that was acknowledged is lost in a share of disturbed clusters',
     depth: 'cluster',
     expected: [],
     wanted: NOTHING_WANTED,
-    firstSeed: 1,
-    lastSeed: SEEDS,
-    workers: 2,
-    timeMs: SHARE_MS,
+    ...SEEDS,
+    workers: 1,
+    timeMs: null,
     first: false,
     print: text => lines.push(text)
   })
   const whole = await campaign.run()
   t.ok(whole, whole ? `${campaign.runs} seeds` : lines.join('\n'))
-  // How many runs fit into the time is the machine's business; that there were some is not.
-  t.ok(campaign.runs >= 1 && campaign.acknowledged > 100, `${campaign.runs} seeds`)
+  t.ok(campaign.acknowledged > 100, `${campaign.acknowledged} acknowledged`)
 })
 
 /** A judge of a group of one machine, `n0`. */

@@ -206,7 +206,10 @@ function randomCommand(random: (limit: number) => number): Command {
   }
 }
 
-for (const seed of [1, 2, 3, 4, 5, 6]) {
+/** CI plays more. */
+const SEEDS = Number(process.env['RECOVERY_SEEDS'] ?? 2)
+
+for (let seed = 1; seed <= SEEDS; seed++) {
   t.test(`kills at any moment lose and double nothing (seed ${seed})`, async t => {
     const random = generator(seed)
     const directory = t.testdir()

@@ -1,0 +1,19 @@
+import { execFileSync } from 'node:child_process'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import t from 'tap'
+
+t.test('a clone without test tools builds what its programs need', async t => {
+  const folder = mkdtempSync(join(tmpdir(), 'ledgermq clone-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const files = execFileSync('git', ['ls-files', '-z'], { encoding: 'utf8' }).split('\0')
+  for (const file of files.filter(name => name !== '')) cpSync(file, join(folder, file))
+  const run = (program: string, ...argv: string[]): string =>
+    execFileSync(join(folder, program), argv, {
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'pipe']
+    })
+  run('scripts/build.sh')
+  t.match(run('bin/mqadmin', '--version'), /\d+\.\d+\.\d+/)
+})
