@@ -8,6 +8,7 @@ import { Producer, PushConsumer } from '../../src/client/index.ts'
 import { createRealPlatform, ownVersion } from '../../src/platform/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { Collector, startCluster, until } from '../client/cluster.ts'
+import { hurried } from '../helpers/hurried.ts'
 
 const platform = createRealPlatform()
 
@@ -398,42 +399,12 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     })
   })
 
-  t.test('the quick start sends a thousand messages, and receives them', async t => {
-    await cluster.topic('TopicTest', 4)
-    const lines = new Collector<string>()
-    let stop: () => void = () => {}
-    const stopped = new Promise<void>(resolve => {
-      stop = resolve
-    })
-    const stderr = (text: string): void => {
-      t.equal(text, '', 'nothing on stderr')
-    }
+  // test/launch/servers.test.ts runs both with a broker.
+  t.test('the quick start says why it cannot run', async t => {
     const prefix = 'org.apache.rocketmq.example.quickstart.'
-    const consuming = runQuickstart(
-      `${prefix}Consumer`,
-      [],
-      { stdout: text => lines.add(text), stderr, env, platform },
-      { stop: stopped }
-    )
-    await lines.reach(1)
-    t.equal(lines.items[0], 'Consumer Started.\n')
-    const sent: string[] = []
-    const io = { stdout: (text: string) => void sent.push(text), stderr, env, platform }
-    t.equal(await runQuickstart(`${prefix}Producer`, [], io), 0)
-    t.equal(sent.length, 1_000)
-    t.match(
-      sent[0],
-      /^SendResult \[sendStatus=SEND_OK, msgId=[0-9A-F]{32}, offsetMsgId=[0-9A-F]{32}, messageQueue=MessageQueue \[topic=TopicTest, brokerName=b, queueId=\d\], queueOffset=\d+\]\n$/
-    )
-    await lines.reach(1_001, 20_000)
-    t.match(
-      lines.items[1],
-      /^ConsumeMessageThread_please_rename_unique_group_name_4_1 Receive New Messages: \[MessageExt \[brokerName=b, .*\]\] \n$/
-    )
-    stop()
-    t.equal(await consuming, 0)
     const errors: string[] = []
-    const wrong = { ...io, stderr: (text: string) => void errors.push(text) }
+    const stderr = (text: string): void => void errors.push(text)
+    const wrong = { stdout: stderr, stderr, env, platform: hurried(platform) }
     const nowhere = { ...wrong, env: { NAMESRV_ADDR: '127.0.0.1:1' } }
     for (const program of ['Producer', 'Consumer']) {
       t.equal(await runQuickstart(`${prefix}${program}`, [], nowhere), 1)

@@ -166,11 +166,18 @@ t.test('a reader takes each queue from its start to its end', async t => {
 
 t.test('a reader begins again at the end of a queue, for the given time', async t => {
   const { broker, at } = await brokerFor(t, pulled)
-  const times = ['--warmup', '0.1', '--seconds', '0.3']
-  const report = await run('pullLoad.js', ...at, '--queues', '2', '--mode', 'again', ...times)
-  t.ok(report.messagesPerSecond > 0)
-  const starts = broker.asked.filter(({ extFields }) => extFields?.['queueOffset'] === '0')
-  t.ok(starts.length > 2)
+  // A busy machine needs more time for a second round.
+  for (let seconds = 0.3; seconds < 20; seconds *= 4) {
+    broker.asked.length = 0
+    const times = ['--warmup', '0.1', '--seconds', String(seconds)]
+    const report = await run('pullLoad.js', ...at, '--queues', '2', '--mode', 'again', ...times)
+    const starts = broker.asked.filter(({ extFields }) => extFields?.['queueOffset'] === '0')
+    if (report.messagesPerSecond > 0 && starts.length > 2) {
+      t.pass(`within ${seconds} s`)
+      return
+    }
+  }
+  t.fail('no queue was read twice')
 })
 
 t.test('groups follow from the end on, wait for messages, and tell how far they are', async t => {

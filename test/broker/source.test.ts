@@ -84,6 +84,7 @@ t.test('clients go on while a group takes the place of their master', async t =>
       const { code, extFields } = await producer.send('Fill1', String(offsets.length))
       if (code !== ResponseCode.SUCCESS) t.fail(`answered with ${code}`)
       offsets.push(Number(extFields?.['queueOffset']))
+      await pause(platform.clock, 2)
     }
     return offsets
   })()

@@ -50,6 +50,7 @@ t.test('a failover passes unnoticed (3 brokers)', async t => {
       } catch (error) {
         failures.push(error)
       }
+      await new Promise(resolve => setTimeout(resolve, 2))
     }
   })()
   await got.reach(50)

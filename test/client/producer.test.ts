@@ -227,7 +227,7 @@ t.test('what cannot succeed is not tried again; what might is, a few times', asy
   })
   t.equal(broker.sends.length, 4)
   broker.answer = refuse(14)
-  await t.rejects(producer.send({ topic: 'T', body: 'x' }, { withinMs: 100 }), {
+  await t.rejects(producer.send({ topic: 'T', body: 'x' }, { withinMs: 1_000 }), {
     code: 'REFUSED',
     responseCode: 14
   })

@@ -29,7 +29,15 @@ t.test('with one broker', async t => {
     t.equal(long!.body.toString(), `${'c'.repeat(100)}!`.repeat(100), 'compressed on its way')
     t.match(long!.topic, /_REPLY_TOPIC$/)
     const silent = { topic: 'Asked', body: 'x', tag: 'silence' }
-    await t.rejects(asker.request(silent, { timeoutMs: 200 }), {
+    const ask = (): Promise<Error> =>
+      asker.request(silent, { timeoutMs: 200 }).then(
+        () => new Error('it was answered'),
+        (thrown: Error) => thrown
+      )
+    let error = await ask()
+    // A busy broker may not even store the request in time.
+    while (error.message.includes('did not answer')) error = await ask()
+    t.match(error, {
       code: 'TIMEOUT',
       message: /nobody replied to the request to Asked within 200 ms/
     })

@@ -97,15 +97,23 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
     await t.rejects(other.fetch(queue!, 0), { message: /No default permission for group:F/ })
   })
 
-  await t.test('checks a request where its client is connected, and only there', async t => {
-    await group.admin.brokers.raftTransferLeader(group.address(await group.leader()), 'n0')
-    await group.until('n0 to lead', async () => (await group.leader()) === 'n0')
+  await t.test('checks a request where its client is connected, and at the leader', async t => {
     const guest = new Admin({ nameServers, ...GUEST })
     t.teardown(() => guest.close())
     const topic = { topicName: 'Guests', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
-    await t.rejects(guest.topics.put(group.address('n0'), topic), /No acl config for guest-of-n1/)
-    await t.rejects(guest.topics.put(group.address('n2'), topic), /No acl config for guest-of-n1/)
-    await guest.topics.put(group.address('n1'), topic)
+    const lead = (id: string): Promise<void> =>
+      group.until(`${id} to lead`, async () => {
+        const leader = await group.leader()
+        if (leader === id) return true
+        await group.admin.brokers.raftTransferLeader(group.address(leader), id).catch(() => {})
+        return false
+      })
+    const put = (id: string): Promise<unknown> => guest.topics.put(group.address(id), topic)
+    await lead('n0')
+    await t.rejects(put('n1'), /No acl config for guest-of-n1/, 'the leader does not know it')
+    await lead('n1')
+    await t.rejects(put('n2'), /No acl config for guest-of-n1/, 'the follower does not know it')
+    await put('n1')
   })
 
   await t.test('takes what mqadmin signs with conf/tools.yml', async t => {
@@ -135,7 +143,8 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
     t.teardown(() => admin.close())
     const living = group.ids.filter(id => group.isRunning(id))
     t.equal(living.length, 2)
-    for (const id of living) t.ok(await admin.brokers.config(group.address(id)), id)
+    for (const id of living)
+      await t.rejects(admin.brokers.config(group.address(id)), /Need admin permission.*newcomer/)
     await t.rejects(
       admin.access.deleteAccount(group.address(leader), 'newcomer'),
       /Need admin permission for request code=51/

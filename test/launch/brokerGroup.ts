@@ -5,7 +5,7 @@ import type { Test } from 'tap'
 import { Admin, Producer, PullConsumer, type SendResult } from '../../src/client/index.ts'
 import { brokerOf } from '../../src/launch/processList.ts'
 import { freePort } from '../helpers/freePorts.ts'
-import { bin, type Ended, Program, root, runProgram } from './programs.ts'
+import { type Ended, mqadmin, Program, root } from './programs.ts'
 
 const GROUP = 'RaftNode00'
 export const CLUSTER = 'RaftCluster'
@@ -262,12 +262,7 @@ export class BrokerGroup {
   }
 
   /** Runs mqadmin; its status with all that it printed. */
-  async mqadmin(...argv: string[]): Promise<{ status: number | null; text: string }> {
-    const { status, stdout, stderr } = await runProgram(this.#t, bin('mqadmin'), [
-      ...argv,
-      '-n',
-      this.nameServer
-    ])
-    return { status, text: `${stdout}${stderr}` }
+  mqadmin(...argv: string[]): Promise<{ status: number; text: string }> {
+    return mqadmin(...argv, '-n', this.nameServer)
   }
 }

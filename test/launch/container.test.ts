@@ -5,7 +5,7 @@ import t from 'tap'
 import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { TestClient } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
-import { answers, bin, Program, runProgram } from './programs.ts'
+import { answers, bin, mqadmin, Program, runProgram } from './programs.ts'
 
 // Many processes one after the other, on a machine that may be slow.
 t.setTimeout(480_000)
@@ -39,27 +39,26 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
   t.match(container.stdout, /The broker\[a, 127.0.0.1:\d+\] boot success/)
   t.strictSame([await answers(ports['a']!), await answers(ports['b']!)], [true, true])
 
-  const admin = async (...argv: string[]): Promise<{ status: number | null; text: string }> => {
-    const { status, stdout, stderr } = await runProgram(t, bin('mqadmin'), argv)
-    return { status, text: stdout + stderr }
-  }
   const address = `127.0.0.1:${port}`
   const stranger = new TestClient(t, address)
   for (const code of [RequestCode.ADD_BROKER, RequestCode.REMOVE_BROKER])
     t.equal((await stranger.ask(code)).code, ResponseCode.NO_PERMISSION)
   const third = await fileOf('c')
-  t.match(await admin('addBroker', '-c', address, '-b', third), {
+  t.match(await mqadmin('addBroker', '-c', address, '-b', third), {
     status: 0,
     text: `add broker to ${address} success\n`
   })
   t.equal(await answers(ports['c']!), true, 'it serves when the command ends')
-  t.match(await admin('addBroker', '-c', address, '-b', third), { status: 1, text: /runs already/ })
-  t.match(await admin('removeBroker', '-c', address, '-b', 'DefaultCluster:b:0'), {
+  t.match(await mqadmin('addBroker', '-c', address, '-b', third), {
+    status: 1,
+    text: /runs already/
+  })
+  t.match(await mqadmin('removeBroker', '-c', address, '-b', 'DefaultCluster:b:0'), {
     status: 0,
     text: `remove broker from ${address} success\n`
   })
   t.equal(await answers(ports['b']!), false)
-  t.match(await admin('removeBroker', '-c', address, '-b', 'DefaultCluster:b:0'), {
+  t.match(await mqadmin('removeBroker', '-c', address, '-b', 'DefaultCluster:b:0'), {
     status: 1,
     text: /Broker not exist: DefaultCluster:b:0/
   })

@@ -124,7 +124,7 @@ t.test('disks that are not those of before', async t => {
       t.match(await ask('n1', 'n9'), /n9 is no voter; voters are n0, n1, n2/)
       const argv = ['raftForceRecover', '-b', group.address('n1'), '-i', 'n0']
       const forced = await group.mqadmin(...argv)
-      t.match(forced, { status: 0, text: /ONLY THEY HAVE WILL BE MISSING.*WARNING/s })
+      t.match(forced, { status: 0, text: /WARNING.*ONLY THEY HAVE WILL BE MISSING/s })
       await group.leader(['n1', 'n2'])
       const instead = await group.send('instead')
       t.same(await group.bodies(instead), ['instead'])

@@ -1,7 +1,16 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
 import t, { type Test } from 'tap'
-import { bin, type Ended, fakeNode, holdPort, root, runProgram } from './programs.ts'
+import { parsePortOffset } from '../../src/launch/fastTry/layout.ts'
+import {
+  bin,
+  type Ended,
+  fakeNode,
+  holdPort,
+  root,
+  mqadmin as runMqadmin,
+  runProgram
+} from './programs.ts'
 
 const script = `${root}/scripts/fast-try.sh`
 
@@ -28,9 +37,9 @@ t.test('the life of a cluster', async t => {
     return stdout
   }
   const mqadmin = async (...argv: string[]): Promise<string> => {
-    const { status, stdout, stderr } = await runProgram(t, bin('mqadmin'), [...argv, '-n', namesrv])
-    if (status !== 0) throw new Error(`mqadmin ${argv.join(' ')}: ${status} ${stdout}${stderr}`)
-    return stdout
+    const { status, text } = await runMqadmin(...argv, '-n', namesrv)
+    if (status !== 0) throw new Error(`mqadmin ${argv.join(' ')}: ${status} ${text}`)
+    return text
   }
   const leaderNow = async (): Promise<string> => {
     for (;;) {
@@ -160,14 +169,12 @@ t.test('the life of a cluster', async t => {
 
 t.test('refusals are one sentence and a status', async t => {
   t.test('a PORT_OFFSET that is none', async t => {
-    for (const offset of ['abc', '-1', '1.5', '99999']) {
-      const { status, stderr } = await fastTry(t, offset, 'status')
-      t.equal(status, 1)
-      t.equal(
-        stderr,
-        `PORT_OFFSET=${offset}: use a whole number from 0 to 24620, for example 1000.\n`
-      )
-    }
+    const sentence = (offset: string): string =>
+      `PORT_OFFSET=${offset}: use a whole number from 0 to 24620, for example 1000.`
+    const { status, stderr } = await fastTry(t, 'abc', 'status')
+    t.strictSame([status, stderr], [1, `${sentence('abc')}\n`])
+    for (const offset of ['-1', '1.5', '99999'])
+      t.throws(() => parsePortOffset(offset), { message: sentence(offset) })
   })
 
   t.test('unknown words', async t => {

@@ -2,8 +2,9 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { Producer, PullConsumer, type SendResult } from '../../src/client/index.ts'
+import { PATIENCE_MS } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
-import { bin, Program, runProgram } from './programs.ts'
+import { bin, Program, mqadmin as runMqadmin } from './programs.ts'
 
 /** Growing and shrinking a group as an operator does it: processes of bin, and mqadmin. */
 
@@ -56,13 +57,9 @@ t.test('a group grows from three to five and shrinks to three under load', async
   writeFileSync(file, `listenPort=${port}\nkvConfigPath=${t.testdirName}/kv.json\n`)
   await new Program(t, bin('mqnamesrv'), ['-c', file]).says(/boot success/)
   const mqadmin = async (...argv: string[]): Promise<string> => {
-    const { status, stdout, stderr } = await runProgram(t, bin('mqadmin'), [
-      ...argv,
-      '-n',
-      nameServer
-    ])
-    if (status !== 0) throw new Error(`mqadmin ${argv.join(' ')}: ${stderr}${stdout}`)
-    return stdout
+    const { status, text } = await runMqadmin(...argv, '-n', nameServer)
+    if (status !== 0) throw new Error(`mqadmin ${argv.join(' ')}: ${text}`)
+    return text
   }
   const founders = await Promise.all(['n0', 'n1', 'n2'].map(drawNode))
   const brokers = founders.map(node => startBroker(t, nameServer, node, founders))
@@ -84,6 +81,8 @@ t.test('a group grows from three to five and shrinks to three under load', async
         result => sent.push(result),
         error => failed.push(error)
       )
+      // Sends without a pause would take a core for as long as the test runs.
+      await new Promise(resolve => setTimeout(resolve, 10))
     }
   })()
   await until(
@@ -104,7 +103,8 @@ t.test('a group grows from three to five and shrinks to three under load', async
       `${id} is a voter of the group`
     )
   }
-  t.match(await mqadmin('clusterList'), new RegExp(`${GROUP} +5 +127.0.0.1:${n4.port}`))
+  const listed = new RegExp(`${GROUP} +5 +127.0.0.1:${n4.port}`)
+  await until(async () => listed.test(await mqadmin('clusterList')), 'n4 in the cluster list')
   // The leader goes too: it hands over first.
   const leader = /#Leader +(n\d)/.exec(await mqadmin('raftStatus', '-c', CLUSTER))?.[1] ?? ''
   const other = founders.find(({ id }) => id !== leader)!.id
@@ -143,7 +143,7 @@ async function until(
   condition: () => boolean | Promise<boolean>,
   what: string | (() => string)
 ): Promise<void> {
-  const deadline = performance.now() + 40_000
+  const deadline = performance.now() + PATIENCE_MS
   while (!(await condition())) {
     if (performance.now() > deadline) {
       throw new Error(`waited in vain for ${typeof what === 'string' ? what : what()}`)

@@ -4,6 +4,9 @@ import { createConnection, createServer } from 'node:net'
 import { join } from 'node:path'
 import process from 'node:process'
 import type { Test } from 'tap'
+import { runMqadmin } from '../../src/admin/index.ts'
+import { commandIo } from '../../src/launch/environment.ts'
+import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
 
 /** The repository, or a folder that looks like it. */
 export const root = process.cwd()
@@ -39,6 +42,8 @@ export class Program {
         LEDGERMQ_LOG_DIR: join(home, 'logs'),
         ROCKETMQ_HOME: undefined,
         NAMESRV_ADDR: undefined,
+        // These programs end before the optimizing compiler pays off.
+        LEDGERMQ_NODE_OPTIONS: '--max-opt=1',
         ...env
       },
       stdio: ['ignore', 'pipe', 'pipe']
@@ -89,6 +94,17 @@ export function runProgram(
   options: RunOptions = {}
 ): Promise<Ended> {
   return new Program(t, file, argv, options).ended
+}
+
+/** Runs a command of mqadmin in this process, which saves the start of one. `text`: all output. */
+export async function mqadmin(...argv: string[]): Promise<{ status: number; text: string }> {
+  let text = ''
+  const print = (more: string): void => {
+    text += more
+  }
+  const io = { ...commandIo(), stdout: print, stderr: print, env: { ROCKETMQ_HOME: root } }
+  const status = await runMqadmin(argv, io, STORE_COMMANDS)
+  return { status, text }
 }
 
 /** A program of `bin`, by its name. */

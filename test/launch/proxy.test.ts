@@ -8,7 +8,7 @@ import { parseProxySettings } from '../../src/proxy/index.ts'
 import { Code, Permission } from '../../src/proxy/wire/index.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { RpcClient } from '../proxy/rpcClient.ts'
-import { bin, Program, runProgram } from './programs.ts'
+import { bin, mqadmin, Program, runProgram } from './programs.ts'
 
 // Many processes one after the other, on a machine that may be slow.
 t.setTimeout(480_000)
@@ -55,7 +55,7 @@ t.test('a proxy as a process', async t => {
 
   t.test('names itself as the client found it, or where its broker is', async t => {
     const argv = `updateTopic -n ${nameServer} -c DefaultCluster -t SELF -r 1 -w 1`.split(' ')
-    const { status } = await runProgram(t, bin('mqadmin'), argv)
+    const { status } = await mqadmin(...argv)
     t.equal(status, 0)
     const cluster = await routeAt(alone)
     t.match(cluster, { permission: Permission.READ_WRITE, broker: { id: 0, endpoints: given } })

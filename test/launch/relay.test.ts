@@ -31,7 +31,7 @@ const { clock } = createRealPlatform()
 async function startMember(
   t: Test,
   tls = TLS_DEFAULTS
-): Promise<{ address: string; release: () => void }> {
+): Promise<{ address: string; release: () => void; stop: () => Promise<void> }> {
   const { network } = createRealPlatform(tls)
   const server = new RemotingServer({ clock, network, logger: silentLogger, port: 0 })
   let release = (): void => {}
@@ -55,7 +55,7 @@ async function startMember(
   server.handle(RequestCode.PULL_MESSAGE, () => null)
   await server.start()
   t.after(() => server.stop())
-  return { address: `127.0.0.1:${server.port}`, release }
+  return { address: `127.0.0.1:${server.port}`, release, stop: () => server.stop() }
 }
 
 /** A client with a connection to a broker that is gone. */
@@ -203,16 +203,24 @@ t.test('a connection that another supervisor relays is refused at once', async t
 })
 
 t.test('a member that ends costs its clients the connection, and they repeat', async t => {
-  const other = net.createServer(socket => {
-    socket.once('data', () => {
-      for (const part of encodeCommand(response(ResponseCode.SUCCESS))) socket.write(part)
-      socket.once('data', () => socket.destroy())
-    })
+  const member = await startMember(t)
+  const client = await Client.connect(t, [member.address])
+  client.send(RequestCode.SEND_MESSAGE, 1)
+  client.send(RequestCode.HEART_BEAT, 2)
+  t.match(await client.answer(), { opaque: 2 })
+  await member.stop()
+  await client.closed
+  await client.ended
+})
+
+t.test('a client loses its connection if no member takes it in time', async t => {
+  let nowMs = 0
+  // Each look at the clock finds a minute gone.
+  t.capture(performance, 'now', () => {
+    nowMs += 60_000
+    return nowMs
   })
-  await new Promise<void>(resolve => other.listen(0, '127.0.0.1', resolve))
-  t.after(() => other.close())
-  const { port } = other.address() as net.AddressInfo
-  const client = await Client.connect(t, [`127.0.0.1:${port}`])
+  const client = await Client.connect(t, ['127.0.0.1:1'])
   client.send(RequestCode.HEART_BEAT, 1)
   await client.closed
   await client.ended

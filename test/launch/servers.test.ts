@@ -1,11 +1,12 @@
+import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { openBrokerConfig } from '../../src/launch/brokerConfig.ts'
 import { readEnvironment } from '../../src/launch/environment.ts'
-import { createRealPlatform } from '../../src/platform/index.ts'
+import { platform, TestClient, until } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
-import { answers, bin, holdPort, Program, runProgram } from './programs.ts'
+import { answers, bin, holdPort, mqadmin, Program, runProgram } from './programs.ts'
 
 /** Statuses of the original: -3 for a start that was refused. */
 const START_FAILED = 253
@@ -125,18 +126,20 @@ t.test('mqbroker', async t => {
       { env }
     )
     await consumer.says(/^Consumer Started\.$/m)
-    const received = new Set<string>()
-    while (received.size < 1000) {
-      await consumer.says(/ Receive New Messages: /)
-      for (const [, key] of consumer.stdout.matchAll(/UNIQ_KEY=([0-9A-F]{32})/g)) received.add(key!)
-      await new Promise(resolve => consumer.child.stdout!.once('data', resolve))
-      for (const [, key] of consumer.stdout.matchAll(/UNIQ_KEY=([0-9A-F]{32})/g)) received.add(key!)
-    }
-    t.equal(received.size, 1000)
+    t.match(
+      produced.stdout,
+      /^SendResult \[sendStatus=SEND_OK, msgId=[0-9A-F]{32}, offsetMsgId=[0-9A-F]{32}, messageQueue=MessageQueue \[topic=TopicTest, brokerName=broker-a, queueId=\d\], queueOffset=\d+\]\n/
+    )
+    await consumer.says(
+      /^ConsumeMessageThread_please_rename_unique_group_name_4_1 Receive New Messages: \[MessageExt \[brokerName=broker-a, .*\]\] $/m
+    )
+    while (new Set(consumer.stdout.match(/UNIQ_KEY=[0-9A-F]{32}/g)).size < 1000)
+      await once(consumer.child.stdout!, 'data')
+    t.strictSame([produced.stderr, consumer.stderr], ['', ''])
     consumer.child.kill('SIGKILL')
 
     const update = ['updateBrokerConfig', '-b', `127.0.0.1:${port}`, '-k', 'fileReservedTime']
-    const updated = await runProgram(t, bin('mqadmin'), [...update, '-v', '71'], { env })
+    const updated = await mqadmin(...update, '-v', '71', '-n', namesrv)
     t.equal(updated.status, 0)
     t.match(
       readFileSync(file, 'utf8'),
@@ -150,15 +153,10 @@ t.test('mqbroker', async t => {
 
     const again = new Program(t, bin('mqbroker'), ['-c', file, '-n', namesrv])
     await again.says(/boot success/)
-    const shown = await runProgram(
-      t,
-      bin('mqadmin'),
-      ['getBrokerConfig', '-b', `127.0.0.1:${port}`],
-      { env }
-    )
-    t.match(shown.stdout, /^fileReservedTime += +71$/m)
-    const status = await runProgram(t, bin('mqadmin'), ['topicStatus', '-t', 'TopicTest'], { env })
-    const counts = [...status.stdout.matchAll(/^broker-a +\d+ +0 +(\d+) /gm)].map(row =>
+    const shown = await mqadmin('getBrokerConfig', '-b', `127.0.0.1:${port}`, '-n', namesrv)
+    t.match(shown.text, /^fileReservedTime += +71$/m)
+    const status = await mqadmin('topicStatus', '-t', 'TopicTest', '-n', namesrv)
+    const counts = [...status.text.matchAll(/^broker-a +\d+ +0 +(\d+) /gm)].map(row =>
       Number(row[1])
     )
     t.equal(
@@ -283,7 +281,7 @@ t.test('mqbroker', async t => {
   })
 
   t.test('a path in the file may begin with the home directory', async t => {
-    const env = { JAVA_OPT_EXT: '-Duser.home=/opt' }
+    const environment = { ...readEnvironment(), userHome: '/opt' }
     const root = t.testdir({
       tilde: 'storePathRootDir=~/a\r\n',
       java: `storePathRootDir=\${user.home}/a`,
@@ -294,10 +292,8 @@ t.test('mqbroker', async t => {
       ['java', '/opt/a'],
       ['other', '/a/~/b']
     ]) {
-      const { stdout } = await runProgram(t, bin('mqbroker'), ['-p', '-c', `${root}/${file}`], {
-        env
-      })
-      t.match(stdout, `\nstorePathRootDir=${path}\n`)
+      const config = await openBrokerConfig(`${root}/${file}`, undefined, environment, platform)
+      t.equal(config.values.storePathRootDir, path)
     }
   })
 
@@ -315,7 +311,7 @@ t.test('mqbroker', async t => {
         javaProperties: new Map(Object.entries(properties))
       }
       const { file } = await brokerFile(t, 'diskSpaceWarningLevelRatio=70\n')
-      const config = await openBrokerConfig(file, undefined, environment, createRealPlatform())
+      const config = await openBrokerConfig(file, undefined, environment, platform)
       t.equal(config.settings.diskFullPercent, 98)
       t.equal(config.values.aclPlainFile, '/conf/accounts.yml')
       t.strictSame(config.unknown, ['-Drocketmq.broker.multiPathSplitter'])
@@ -323,18 +319,10 @@ t.test('mqbroker', async t => {
   )
 
   t.test('a second signal hurries a leader that waits for its clients', async t => {
-    const { port: namesrvPort } = await startNamesrv(t)
     const { file, port } = await brokerFile(t, 'shutdownGraceSeconds=300\n')
-    const program = new Program(t, bin('mqbroker'), ['-c', file, '-n', `127.0.0.1:${namesrvPort}`])
+    const program = new Program(t, bin('mqbroker'), ['-c', file])
     await program.says(/boot success/)
-    const consumer = new Program(
-      t,
-      bin('tools.sh'),
-      ['org.apache.rocketmq.example.quickstart.Consumer'],
-      { env: { NAMESRV_ADDR: `127.0.0.1:${namesrvPort}` } }
-    )
-    await consumer.says(/^Consumer Started\.$/m)
-    t.equal(await answers(port), true)
+    t.match(await new TestClient(t, `127.0.0.1:${port}`).heartbeat('G', { T: {} }), { code: 0 })
     program.child.kill('SIGTERM')
     await program.says(/Broker stopping/)
     program.child.kill('SIGTERM')
@@ -349,15 +337,10 @@ t.test('mqbroker', async t => {
     program.child.stderr!.destroy()
     const update = ['updateBrokerConfig', '-b', `127.0.0.1:${port}`, '-k', 'fileReservedTime', '-v']
     for (const value of ['70', '71'])
-      t.equal(
-        (await runProgram(t, bin('mqadmin'), [...update, value, '-n', '127.0.0.1:1'])).status,
-        0
-      )
+      t.equal((await mqadmin(...update, value, '-n', '127.0.0.1:1')).status, 0)
     t.equal(program.child.exitCode, null)
     t.equal(await answers(port), true)
-    t.match(
-      readFileSync(join(t.testdirName, 'logs', 'broker.log'), 'utf8'),
-      /Configuration changed [^\n]*\n[^\n]*fileReservedTime/
-    )
+    const log = (): string => readFileSync(join(t.testdirName, 'logs', 'broker.log'), 'utf8')
+    await until(() => /Configuration changed .*fileReservedTime[\s\S]*fileReservedTime/.test(log()))
   })
 })

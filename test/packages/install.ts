@@ -24,11 +24,13 @@ export function installPacked(): string {
   cpSync('test/packages/project', project, { recursive: true })
   cpSync(join(project, 'types.mts'), join(project, 'types.cts'))
   const installed: Record<string, string> = {}
-  for (const folder of PACKAGES) {
-    // The build is that of this run; "prepack" would make the same again.
-    const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', project]
-    const packed = execFileSync('npm', args, { cwd: folder, encoding: 'utf8' })
-    const [, file] = /"filename": "([^"]+)"/.exec(packed)!
+  // The build is that of this run; "prepack" would make the same again.
+  const folders = PACKAGES.map(folder => resolve(folder))
+  const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', project, ...folders]
+  const packed = execFileSync('npm', args, { encoding: 'utf8' })
+  const files = [...packed.matchAll(/"filename": "([^"]+)"/g)].map(([, file]) => file)
+  for (const [index, folder] of folders.entries()) {
+    const file = files[index]
     const { name, dependencies, peerDependencies } = JSON.parse(
       readFileSync(join(folder, 'package.json'), 'utf8')
     ) as { name: string; dependencies?: object; peerDependencies?: object }

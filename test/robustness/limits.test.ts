@@ -1,4 +1,4 @@
-import { deflateSync } from 'node:zlib'
+import { constants, deflateSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import { tagSubscription } from '../../src/broker/clients/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
@@ -86,12 +86,18 @@ t.test('a heartbeat can not fill the tables', async t => {
   t.equal(logger.messages('error').length, 0)
 })
 
+/** Returns the CPU time of this process, which does not grow while others have the machine. */
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1000
+}
+
 t.test('tags are taken apart in a time that grows with their number only', t => {
   const distinct = Array.from({ length: 999 }, (_, n) => `tag${n}`).join('||')
   const repeated = `${distinct}||${'tag998||'.repeat(7_000)}`
-  const startMs = performance.now()
+  const startMs = cpuMs()
   for (let n = 0; n < 50; n++) tagSubscription('T', repeated, 1)
-  const tookMs = performance.now() - startMs
+  const tookMs = cpuMs() - startMs
   t.ok(tookMs < 1_000, `${Math.round(tookMs)} ms`)
   t.throws(() => tagSubscription('T', 'a||'.repeat(1_000_000), 1), {
     name: 'SubscriptionSyntaxError'
@@ -190,10 +196,8 @@ t.test('sending to a thousand new topics makes as many as one client may have', 
   const { size } = broker.store.tables.topics
   t.ok(size > 100 && size < 110, `${size}: half of what the broker's own leave`)
   t.ok(refused.length > 900 && refused.length < 1_000)
-  for (const answer of refused) {
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
-    t.match(answer.remark, /was not made: maxTopics is 200/)
-  }
+  t.ok(refused.every(({ code }) => code === ResponseCode.SYSTEM_ERROR))
+  t.ok(refused.every(({ remark }) => remark?.includes('was not made: maxTopics is 200')))
   t.equal((await client.send('Topic-0', 'x')).code, 0)
 })
 
@@ -222,7 +226,10 @@ t.test(
       ['garbage', register({ compressed: 'true' }, Buffer.alloc(100, 1)), /./],
       [
         'bomb',
-        register({ compressed: 'true' }, deflateSync(Buffer.alloc(300_000_000))),
+        register(
+          { compressed: 'true' },
+          deflateSync(Buffer.alloc(300_000_000), { strategy: constants.Z_RLE })
+        ),
         /^the zlib stream is corrupt or expands to over \d+ bytes$/
       ],
       ['no JSON', register({}, '{"topicConfigSerializeWrapper":'), /invalid JSON/],
@@ -372,17 +379,19 @@ function registrationOf(brokerName: string, topics: readonly string[]): Registra
 
 t.test('the end of a connection that registered many brokers costs what they had', t => {
   const table = new RouteTable({ deleteMissingTopics: () => true })
+  const outcomes = new Set<string>()
   const register = (brokerName: string, topics: string[], connection: Connection | null): void => {
     const registration = registrationOf(brokerName, topics)
-    t.equal(table.register(registration, connection, 0).outcome, 'new')
+    outcomes.add(table.register(registration, connection, 0).outcome)
   }
   const many = Array.from({ length: 200_000 }, (_, n) => `topic-${n}`)
   register('wide', many, null)
   const connection = { attachment: null } as Connection
   for (let n = 0; n < 2_000; n++) register(`b${n}`, ['shared', `own-${n}`], connection)
-  const startMs = performance.now()
+  t.strictSame([...outcomes], ['new'])
+  const startMs = cpuMs()
   t.equal(table.connectionLost(connection).length, 2_000)
-  const tookMs = performance.now() - startMs
+  const tookMs = cpuMs() - startMs
   t.ok(tookMs < 2_000, `${Math.round(tookMs)} ms`)
   t.equal(table.topics.size, 200_000)
   t.equal(table.topics.has('shared'), false)

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import type { KeyValueChange } from '../../src/store/index.ts'
 import { LightTable } from '../../src/store/light/lightTable.ts'
@@ -62,7 +63,8 @@ t.test('the table of light queues', async t => {
       t.ok(changes < names.length / 2, `${changes} changes`)
       if (round % 10 !== 0) continue
       const loaded = await load(state)
-      t.strictSame(contentOf(loaded), contentOf(table))
+      // tap would format both lists, which takes seconds.
+      t.ok(isDeepStrictEqual(contentOf(loaded), contentOf(table)), `the same in round ${round}`)
       table = loaded
     }
     // Two rounds of 262 144 messages, 8 192 in a record, and one for each checkpoint.

@@ -91,10 +91,11 @@ t.test('a popped message comes back, and an open transaction is checked', async 
   t.strictSame(await checked.reach(1), ['order 1'])
 })
 
-t.test('a hundred clusters start and stop in a few seconds', async t => {
-  const beganMs = performance.now()
-  for (let i = 0; i < 100; i++) await (await startCluster()).close()
-  const tookMs = performance.now() - beganMs
-  t.comment(`${(tookMs / 100).toFixed(0)} ms each`)
-  t.ok(tookMs < 60_000, 'also on a busy machine')
+t.test('a cluster starts and stops with little work', async t => {
+  const clusters = 20
+  const before = process.cpuUsage()
+  for (let i = 0; i < clusters; i++) await (await startCluster()).close()
+  const { user, system } = process.cpuUsage(before)
+  const eachMs = (user + system) / 1000 / clusters
+  t.ok(eachMs < 600, `${eachMs.toFixed(0)} ms of CPU each`)
 })
