@@ -1,5 +1,4 @@
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
 import {
   ConsumerConnection,
   ConsumerOffsetSerializeWrapper,
@@ -24,8 +23,8 @@ import {
   TopicConfigSerializeWrapper,
   TopicList
 } from '../../src/protocol/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { newDirectory, serving, startBroker, TestClient, until } from './helpers.ts'
+import { leaderOf, serving, startBroker, TestClient, until } from './helpers.ts'
+import { Group } from './threeMembers.ts'
 
 const newTopic = (topic: string): Record<string, string | number | boolean> => ({
   topic,
@@ -460,31 +459,8 @@ t.test('offsets are reset at the broker', async t => {
 })
 
 t.test('members of a group answer alike', async t => {
-  const ports = await freePorts(3)
-  const directory = newDirectory()
-  const brokers = await Promise.all(
-    ports.map((_, i) =>
-      startBroker(t, {
-        storePathRootDir: `${directory}/n${i}`,
-        enableDLegerCommitLog: 'true',
-        dLegerGroup: 'g',
-        dLegerPeers: ports.map((port, id) => `n${id}-127.0.0.1:${port}`).join(';'),
-        dLegerSelfId: `n${i}`
-      })
-    )
-  )
-  const leads = (): Broker | undefined => brokers.find(broker => broker.isLeader())
-  await until(
-    () =>
-      leads() !== undefined &&
-      brokers.every(
-        broker =>
-          broker.topics.find('TBW102') !== undefined &&
-          broker.store.raft.status().leaderBrokerAddress === leads()?.address
-      ),
-    20_000
-  )
-  const leader = leads()!
+  const { brokers } = await Group.start(t)
+  const leader = await leaderOf(brokers)
   const follower = brokers.find(broker => broker !== leader)!
   const atFollower = new TestClient(t, follower.address, 'f')
   const atLeader = new TestClient(t, leader.address, 'l')

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { LiveConfig, openBroker } from '../../src/broker/index.ts'
+import { LiveConfig } from '../../src/broker/index.ts'
 import { createRealPlatform, type Disk } from '../../src/platform/index.ts'
 import {
   changePropertiesFile,
@@ -9,7 +9,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { MemoryDisk } from '../helpers/memoryDisk.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { halt, newDirectory, small, TestClient } from './helpers.ts'
+import { newDirectory, startBroker, TestClient } from './helpers.ts'
 
 t.test('a changed properties file', async t => {
   const change = (text: string, ...changes: [string, string][]): string =>
@@ -156,14 +156,8 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
   }> {
     const directory = newDirectory()
     const logger = new RecordingLogger()
-    const config = new LiveConfig(
-      Object.entries({ ...small, storePathRootDir: directory }),
-      path === null ? {} : { brokerConfigPath: path },
-      platform
-    )
-    const broker = await openBroker(config, platform, logger)
-    t.teardown(() => halt(broker))
-    await broker.start()
+    const options = path === null ? { logger } : { logger, configPath: path }
+    const broker = await startBroker(t, { storePathRootDir: directory }, options)
     return { client: new TestClient(t, broker.address), logger, directory }
   }
 

@@ -1,5 +1,6 @@
 import root, { type Test } from 'tap'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
+import type { BrokerOptions } from '../../src/broker/open.ts'
 import {
   createRealPlatform,
   type Logger,
@@ -19,7 +20,9 @@ import {
   sendExtFields
 } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import type { Mortal } from '../raft/node/mortal.ts'
+import { clockOfLog, MovedClock } from '../../src/testing/movedClock.ts'
+import { freePorts } from '../helpers/freePorts.ts'
+import { Mortal } from '../raft/node/mortal.ts'
 
 /** Properties that a broker adds to every message. */
 export const ofBroker = { CLUSTER: 'C', MSG_REGION: 'DefaultRegion', TRACE_ON: 'true' }
@@ -53,26 +56,79 @@ export function newDirectory(): string {
   return `${rootDirectory}/${directories++}`
 }
 
-/** A broker of its own directory; stopped with the test. */
+export interface StartOptions extends Pick<BrokerOptions, 'doors'> {
+  readonly logger?: Logger
+  readonly platform?: Platform
+  /** Allows `kill`. */
+  readonly isMortal?: boolean
+  /** The file given with -c. */
+  readonly configPath?: string
+}
+
+/**
+ * Starts a broker in this process, in a directory of its own, and stops it with the test. All other
+ * helpers start theirs here. A logger and a platform may stand in place of the options.
+ */
 export async function startBroker(
   t: Test,
   settings: Settings = {},
-  logger: Logger = silentLogger,
-  host: Platform = platform
+  given: StartOptions | Logger = {},
+  on: Platform = platform
 ): Promise<Broker> {
+  const options: StartOptions = 'info' in given ? { logger: given } : given
+  const { logger = silentLogger, platform: machine = on, isMortal, configPath, ...rest } = options
+  const mortal = isMortal === true ? new Mortal(machine, 'boot') : null
+  const host = mortal ?? machine
   const directory = settings['storePathRootDir'] ?? newDirectory()
   const entries = Object.entries({ ...small, storePathRootDir: directory, ...settings })
-  const config = new LiveConfig(entries, {}, host)
-  const broker = await openBroker(config, host, logger)
+  const file = configPath === undefined ? {} : { brokerConfigPath: configPath }
+  const broker = await openBroker(new LiveConfig(entries, file, host), host, logger, rest)
+  if (mortal !== null) mortals.set(broker, mortal)
   t.teardown(() => (killed.has(broker) ? undefined : halt(broker)))
   await broker.start()
   return broker
 }
 
+/** Returns the settings of the members `n0`, `n1` … of a new group, for `startBroker`. */
+export async function memberSettings(count: number, more: Settings = {}): Promise<Settings[]> {
+  const ports = await freePorts(count)
+  const directory = newDirectory()
+  return ports.map((_, at) => ({
+    storePathRootDir: `${directory}/n${at}`,
+    enableDLegerCommitLog: 'true',
+    dLegerGroup: 'g',
+    dLegerPeers: ports.map((port, id) => `n${id}-127.0.0.1:${port}`).join(';'),
+    dLegerSelfId: `n${at}`,
+    ...more
+  }))
+}
+
+/** Resolves to the leader when it has its topics, and all know it and the key for forwarding. */
+export async function leaderOf(brokers: readonly Broker[]): Promise<Broker> {
+  let leader: Broker | undefined
+  await until(() => {
+    leader = brokers.find(broker => broker.isLeader())
+    return brokers.every(
+      ({ topics, store }) =>
+        leader !== undefined &&
+        topics.find('TBW102') !== undefined &&
+        store.raft.status().leaderBrokerAddress === leader.address
+    )
+  })
+  return leader!
+}
+
+/** Returns a platform with a clock that `advance` moves: dates, durations and one-shot timers. */
+export function movedPlatform(): Platform & { advance(ms: number): void } {
+  const moved = new MovedClock(platform.clock)
+  return { ...platform, clock: clockOfLog(moved), advance: ms => moved.advance(ms) }
+}
+
+const mortals = new WeakMap<Broker, Mortal>()
 const killed = new WeakSet<Broker>()
 
-/** As `kill -9`; the broker was started on this platform. */
-export async function kill(broker: Broker, mortal: Mortal): Promise<void> {
+/** As `kill -9`. The broker was started with `isMortal`, or on this platform. */
+export async function kill(broker: Broker, mortal = mortals.get(broker)!): Promise<void> {
   killed.add(broker)
   await mortal.kill()
 }

@@ -3,7 +3,15 @@ import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
-import { halt, newDirectory, serving, startBroker, TestClient, until } from './helpers.ts'
+import {
+  halt,
+  memberSettings,
+  newDirectory,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from './helpers.ts'
 
 const voters = ({ store }: Broker): string =>
   store.raft
@@ -60,19 +68,11 @@ t.test('members with raftJoin come and go by themselves', async t => {
 
 t.test('a member that an operator removes stays out until it is started again', async t => {
   const { server } = await startNameServer(t)
-  const ports = await freePorts(2)
-  const directory = newDirectory()
-  const dLegerPeers = ports.map((port, at) => `n${at}-127.0.0.1:${port}`).join(';')
-  const open = (at: number): Promise<Broker> =>
-    startBroker(t, {
-      namesrvAddr: `127.0.0.1:${server.port}`,
-      storePathRootDir: `${directory}/${at}`,
-      enableDLegerCommitLog: 'true',
-      dLegerGroup: 'g',
-      dLegerPeers,
-      dLegerSelfId: `n${at}`,
-      raftJoin: 'true'
-    })
+  const settings = await memberSettings(2, {
+    namesrvAddr: `127.0.0.1:${server.port}`,
+    raftJoin: 'true'
+  })
+  const open = (at: number): Promise<Broker> => startBroker(t, settings[at])
   const brokers = await Promise.all([open(0), open(1)])
   await until(() => brokers.some(broker => broker.isLeader()))
   const leader = brokers.find(broker => broker.isLeader())!

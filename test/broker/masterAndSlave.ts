@@ -3,8 +3,7 @@ import type { Broker } from '../../src/broker/index.ts'
 import { type Logger, silentLogger } from '../../src/platform/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
-import { Mortal } from '../raft/node/mortal.ts'
-import { kill, newDirectory, platform, type Settings, startBroker, until } from './helpers.ts'
+import { kill, newDirectory, type Settings, startBroker, until } from './helpers.ts'
 
 /** A master, its slaves and a name server, configured as in RocketMQ. */
 export class Pair {
@@ -12,7 +11,6 @@ export class Pair {
   readonly #t: Test
   readonly #ports: readonly number[]
   readonly #directory = newDirectory()
-  readonly #mortals = new Map<Broker, Mortal>()
 
   private constructor(t: Test, nameServer: string, ports: readonly number[]) {
     this.#t = t
@@ -26,12 +24,7 @@ export class Pair {
   }
 
   /** Starts the broker with this id; 0 is the master. It keeps its directory and its ports. */
-  async open(
-    brokerId: number,
-    more: Settings = {},
-    logger: Logger = silentLogger
-  ): Promise<Broker> {
-    const mortal = new Mortal(platform, 'boot')
+  open(brokerId: number, more: Settings = {}, logger: Logger = silentLogger): Promise<Broker> {
     const settings = {
       namesrvAddr: this.nameServer,
       brokerId: String(brokerId),
@@ -40,9 +33,7 @@ export class Pair {
       storePathRootDir: `${this.#directory}/${brokerId}`,
       ...more
     }
-    const broker = await startBroker(this.#t, settings, logger, mortal)
-    this.#mortals.set(broker, mortal)
-    return broker
+    return startBroker(this.#t, settings, { logger, isMortal: true })
   }
 
   directoryOf(brokerId: number): string {
@@ -51,7 +42,7 @@ export class Pair {
 
   /** As `kill -9`. */
   kill(broker: Broker): Promise<void> {
-    return kill(broker, this.#mortals.get(broker)!)
+    return kill(broker)
   }
 }
 

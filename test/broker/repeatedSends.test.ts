@@ -1,6 +1,5 @@
 import t, { type Test } from 'tap'
-import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import type { Broker } from '../../src/broker/index.ts'
 import {
   encodeBatch,
   encodeProperties,
@@ -11,7 +10,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { FakeLog, FakeNode } from '../helpers/fakeRaft.ts'
 import { MemoryState } from '../store/helpers.ts'
-import { halt, newDirectory, platform, serving, small, TestClient, until } from './helpers.ts'
+import { platform, serving, startBroker, TestClient, until } from './helpers.ts'
 
 interface Stage {
   broker: Broker
@@ -21,10 +20,8 @@ interface Stage {
 
 /** A broker on a log that commits when the test says so. */
 async function stage(t: Test, more: Record<string, string> = {}): Promise<Stage> {
-  const settings = { ...small, storePathRootDir: newDirectory(), ...more }
-  const config = new LiveConfig(Object.entries(settings), {}, platform)
   let node!: FakeNode
-  const broker = await openBroker(config, platform, silentLogger, {
+  const broker = await startBroker(t, more, {
     doors: {
       openState: async () => new MemoryState(),
       openNode: async (raft, source, machine) => {
@@ -33,8 +30,6 @@ async function stage(t: Test, more: Record<string, string> = {}): Promise<Stage>
       }
     }
   })
-  t.teardown(() => halt(broker))
-  await broker.start()
   node.log.timeMs = platform.clock.wallMs()
   node.automatic = true
   node.lead()

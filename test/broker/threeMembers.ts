@@ -1,69 +1,46 @@
 import type { Broker } from '../../src/broker/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { Mortal } from '../raft/node/mortal.ts'
-import { kill, newDirectory, platform, type Settings, startBroker, until } from './helpers.ts'
+import {
+  kill,
+  leaderOf,
+  memberSettings,
+  type Settings,
+  type StartOptions,
+  startBroker
+} from './helpers.ts'
+
+type Test = Parameters<typeof startBroker>[0]
 
 /** Three members in one process, each with its own directory and ports. */
 export class Group {
   readonly brokers: Broker[] = []
-  readonly #settings: Settings[]
-  readonly #mortals: Mortal[] = []
-  readonly #t: Parameters<typeof startBroker>[0]
+  readonly #start: (at: number) => Promise<Broker>
 
-  private constructor(t: Parameters<typeof startBroker>[0], settings: Settings[]) {
-    this.#t = t
-    this.#settings = settings
+  private constructor(start: (at: number) => Promise<Broker>) {
+    this.#start = start
   }
 
-  static async start(t: Parameters<typeof startBroker>[0], more: Settings = {}): Promise<Group> {
-    const ports = await freePorts(3)
-    const directory = newDirectory()
-    const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';')
-    const settings = ports.map((_, i) => ({
-      storePathRootDir: `${directory}/n${i}`,
-      enableDLegerCommitLog: 'true',
-      dLegerGroup: 'g',
-      dLegerPeers,
-      dLegerSelfId: `n${i}`,
-      ...more
-    }))
-    const group = new Group(t, settings)
-    await Promise.all(settings.map((_, i) => group.open(i)))
+  static async start(t: Test, more: Settings = {}, options: StartOptions = {}): Promise<Group> {
+    const settings = await memberSettings(3, more)
+    const group = new Group(at => startBroker(t, settings[at], { isMortal: true, ...options }))
+    await Promise.all(settings.map((_, at) => group.open(at)))
     return group
   }
 
   async open(at: number): Promise<Broker> {
-    const mortal = new Mortal(platform, 'boot')
-    this.#mortals[at] = mortal
-    const broker = await startBroker(this.#t, this.#settings[at], silentLogger, mortal)
+    const broker = await this.#start(at)
     this.brokers[at] = broker
     return broker
   }
 
   /** As `kill -9`; it does not come back. */
   async kill(broker: Broker): Promise<void> {
-    const at = this.brokers.indexOf(broker)
-    this.brokers.splice(at, 1)
-    const [mortal] = this.#mortals.splice(at, 1)
-    await kill(broker, mortal!)
+    this.brokers.splice(this.brokers.indexOf(broker), 1)
+    await kill(broker)
   }
 
   /** All agree on the leader, which has its topics, and know the key for forwarding. */
   async settled(): Promise<{ leader: Broker; followers: Broker[] }> {
-    const find = (): Broker | undefined => this.brokers.find(broker => broker.isLeader())
-    await until(() => {
-      const leader = find()
-      return (
-        leader?.topics.find('TBW102') !== undefined &&
-        this.brokers.every(
-          broker =>
-            broker.topics.find('TBW102') !== undefined &&
-            broker.store.raft.status().leaderBrokerAddress === leader.address
-        )
-      )
-    })
-    const leader = find()!
+    const leader = await leaderOf(this.brokers)
     return { leader, followers: this.brokers.filter(broker => broker !== leader) }
   }
 }

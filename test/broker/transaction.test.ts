@@ -10,9 +10,9 @@ import {
   ResponseCode,
   type StoredMessage
 } from '../../src/protocol/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
 import {
   halt,
+  leaderOf,
   newDirectory,
   type Settings,
   serving,
@@ -20,6 +20,7 @@ import {
   TestClient,
   until
 } from './helpers.ts'
+import { Group } from './threeMembers.ts'
 
 const HALF = 'RMQ_SYS_TRANS_HALF_TOPIC'
 const COMMIT = MessageSysFlag.transactionCommit
@@ -508,46 +509,8 @@ t.test('transactions in doubt survive a restart, with their questions counted', 
   t.equal(inDoubt(second), 0)
 })
 
-/** Three members in this process. */
-async function startGroup(
-  t: Test,
-  more: Settings = {}
-): Promise<{ brokers: Broker[]; leader: Broker; followers: Broker[] }> {
-  const ports = await freePorts(3)
-  const directory = newDirectory()
-  const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';')
-  const brokers = await Promise.all(
-    ports.map((_, i) =>
-      startBroker(t, {
-        storePathRootDir: `${directory}/n${i}`,
-        enableDLegerCommitLog: 'true',
-        dLegerGroup: 'g',
-        dLegerPeers,
-        dLegerSelfId: `n${i}`,
-        ...patient,
-        ...more
-      })
-    )
-  )
-  const leader = await leaderOf(brokers)
-  return { brokers, leader, followers: brokers.filter(broker => broker !== leader) }
-}
-
-/** Resolves to the leader when it serves, and all know it and the key for forwarding. */
-async function leaderOf(brokers: readonly Broker[]): Promise<Broker> {
-  const find = (): Broker | undefined => brokers.find(broker => broker.isLeader())
-  await until(() => {
-    const leader = find()
-    return (
-      leader?.topics.find('TBW102') !== undefined &&
-      brokers.every(
-        broker =>
-          broker.topics.find('TBW102') !== undefined &&
-          broker.store.raft.status().leaderBrokerAddress === leader.address
-      )
-    )
-  })
-  return find()!
+async function startGroup(t: Test, more: Settings = {}): ReturnType<Group['settled']> {
+  return (await Group.start(t, { ...patient, ...more })).settled()
 }
 
 t.test('an end after the leader changed is honoured, once, whoever gets it', async t => {

@@ -11,6 +11,7 @@ import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import {
   halt,
+  memberSettings,
   newDirectory,
   PATIENCE_MS,
   platform,
@@ -18,7 +19,6 @@ import {
   startBroker,
   until
 } from '../broker/helpers.ts'
-import { freePorts } from '../helpers/freePorts.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 
 export { PATIENCE_MS, until }
@@ -49,22 +49,9 @@ export async function startCluster(
     return `127.0.0.1:${server.port}`
   }
   const nameServer = given['namesrvAddr'] ?? (await ownNameServer())
-  const ports = members === 3 ? await freePorts(3) : []
-  const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';')
-  const raft = (i: number): Settings =>
-    members === 1
-      ? {}
-      : { enableDLegerCommitLog: 'true', dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` }
-  const brokers = await Promise.all(
-    Array.from({ length: members }, (_, i) =>
-      startBroker(t, {
-        storePathRootDir: `${directory}/n${i}`,
-        namesrvAddr: nameServer,
-        ...raft(i),
-        ...given
-      })
-    )
-  )
+  const common = { namesrvAddr: nameServer, ...given }
+  const settings = members === 1 ? [common] : await memberSettings(members, common)
+  const brokers = await Promise.all(settings.map(each => startBroker(t, each)))
   const admin = new Admin({ nameServers: nameServer })
   t.teardown(() => admin.close())
   const leader = (): Broker => {
@@ -79,7 +66,7 @@ export async function startCluster(
       const published = new Set(route?.brokers.map(({ addresses }) => addresses.get(0)))
       const found = brokers.find(broker => broker.isLeader() && published.has(broker.address))
       if (found !== undefined) return found
-      await new Promise(resolve => setImmediate(resolve))
+      await new Promise(resolve => setTimeout(resolve, 5))
     }
   }
   const kill = async (broker: Broker): Promise<void> => {
