@@ -10,8 +10,8 @@ import {
 } from '../../src/protocol/index.ts'
 import {
   halt,
+  movedPlatform,
   newDirectory,
-  platform,
   type Settings,
   serving,
   startBroker,
@@ -23,10 +23,12 @@ import { Group } from './threeMembers.ts'
 
 const SEGMENT_BYTES = 262_144
 const PATIENCE_MS = 60_000
+/** Delay of the first level. */
+const SOON_MS = 100_000
 const HOUR_MS = 3_600_000
 const settings: Settings = {
   mappedFileSizeCommitLog: String(SEGMENT_BYTES),
-  messageDelayLevel: '7s 1h',
+  messageDelayLevel: '100s 1h',
   recallMessageEnable: 'true',
   transactionTimeOut: String(HOUR_MS),
   forwardHoldMillis: '0',
@@ -38,13 +40,13 @@ let isFull = false
 const TOTAL_BYTES = 1e13
 /** Bytes beyond diskSpaceCleanForciblyRatio: the log must give up two segments. */
 const MISSING_BYTES = 2 * SEGMENT_BYTES
-Object.assign(platform.disk, {
-  // The disk shrinks: nothing is deleted for files that appear on it.
-  async space() {
-    const totalBytes = isFull ? TOTAL_BYTES : 2 * TOTAL_BYTES
-    return { totalBytes, freeBytes: totalBytes - TOTAL_BYTES * 0.85 - MISSING_BYTES }
-  }
-})
+/** The disk shrinks: nothing is deleted for files that appear on it. */
+async function space(): Promise<{ totalBytes: number; freeBytes: number }> {
+  const totalBytes = isFull ? TOTAL_BYTES : 2 * TOTAL_BYTES
+  return { totalBytes, freeBytes: totalBytes - TOTAL_BYTES * 0.85 - MISSING_BYTES }
+}
+const moved = movedPlatform()
+const platform = { ...moved, disk: { ...moved.disk, space } }
 
 async function fill(client: TestClient, segments: number): Promise<void> {
   const body = Buffer.alloc(SEGMENT_BYTES / 8, 'x')
@@ -79,7 +81,7 @@ async function wait(client: PopClient, broker: Broker): Promise<Waiting> {
   const popped = await client.popped('Popped', { invisibleMs: HOUR_MS, queueId: 0 })
   await sent('Delayed', 'soon', { DELAY: '1', KEYS: 'k' })
   await sent('Delayed', 'far', { DELAY: '2' })
-  await sent('Timed', 'soon', { UNIQ_KEY: 's', TIMER_DELIVER_MS: String(nowMs + 7_000) })
+  await sent('Timed', 'soon', { UNIQ_KEY: 's', TIMER_DELIVER_MS: String(nowMs + SOON_MS) })
   const far = { UNIQ_KEY: 'f', TIMER_DELIVER_MS: String(nowMs + HOUR_MS) }
   const { recallHandle } = await sent('Timed', 'far', far)
   return { half, popped, recallHandle: recallHandle!, end: broker.store.runtime().logEndPosition }
@@ -125,10 +127,9 @@ async function check(
 
   const recalled = await client.ask(RequestCode.RECALL_MESSAGE, { topic: 'Timed', recallHandle })
   t.match(recalled, { code: 0, extFields: { msgId: 'f' } })
-  for (const topic of ['Delayed', 'Timed']) {
-    for (let i = 0; i < 200 && (await client.read(topic, 0)).length === 0; i++)
-      await new Promise(resolve => platform.clock.after(100, () => resolve(null)))
-  }
+  platform.advance(SOON_MS)
+  for (const topic of ['Delayed', 'Timed'])
+    await client.pull(topic, 0, 0, { sysFlag: 2, suspendMs: 20_000 })
   const [delayed, ...more] = await client.read('Delayed', 0)
   t.equal(delayed?.body.toString(), 'soon')
   const names = [...delayed!.properties.keys()]
@@ -147,7 +148,7 @@ async function check(
 t.test('no message that waits keeps a full disk from losing old ones', async t => {
   const directory = newDirectory()
   const more = { diskSpaceWarningLevelRatio: '85', storePathRootDir: directory }
-  const broker = await startBroker(t, { ...settings, ...more })
+  const broker = await startBroker(t, { ...settings, ...more }, { platform })
   await serving(broker)
   const client = new PopClient(t, broker.address)
   client.version = Version.V5_0_0
@@ -162,14 +163,14 @@ t.test('no message that waits keeps a full disk from losing old ones', async t =
   await until(() => broker.store.runtime().logStartPosition >= waiting.end, PATIENCE_MS)
   isFull = false
   await halt(broker)
-  const again = await startBroker(t, { ...settings, ...more })
+  const again = await startBroker(t, { ...settings, ...more }, { platform })
   await serving(again)
   client.address = again.address
   await check(t, client, waiting)
 })
 
 t.test('a leader that goes while messages are carried on loses and doubles none', async t => {
-  const group = await Group.start(t, settings)
+  const group = await Group.start(t, settings, { platform })
   const { leader, followers } = await group.settled()
   const client = new PopClient(t, leader.address)
   client.version = Version.V5_0_0

@@ -36,6 +36,7 @@ t.test('what is to come in a second comes in a second, however the wall clock wa
   let storedMs = 0
   for (const jumpMs of [0, 24 * HOUR_MS, -24 * HOUR_MS, 8 * HOUR_MS, -28 * HOUR_MS]) {
     set.aheadMs += jumpMs
+    const beganMs = set.host.clock.wallMs()
     const props = [
       { TIMER_DELAY_MS: '1000' },
       { TIMER_DELIVER_MS: String(set.host.clock.wallMs() + 1_000) },
@@ -44,11 +45,10 @@ t.test('what is to come in a second comes in a second, however the wall clock wa
     await Promise.all(
       props.map(async (wish, queueId) => {
         const offset = broker.store.queues.maxOffset('T', queueId)
-        const sentMs = clock.monotonicMs()
         await client.send('T', 'later', { queueId, props: wish })
         const held = await client.pull('T', queueId, offset, { sysFlag: 2, suspendMs: 20_000 })
         t.equal(held.code, 0)
-        const tookMs = clock.monotonicMs() - sentMs
+        const tookMs = set.host.clock.wallMs() - beganMs
         const wished = `${JSON.stringify(wish)} after a jump of ${jumpMs / HOUR_MS} h`
         t.ok(tookMs >= 990, `${wished} took ${tookMs} ms`)
       })
@@ -59,7 +59,7 @@ t.test('what is to come in a second comes in a second, however the wall clock wa
       broker.store.queues.maxOffset('T', 0) - 1
     )
     t.ok(lastMs >= storedMs, 'store times never go back')
-    t.ok(lastMs >= set.host.clock.wallMs() - 2_000, 'nor do they lag')
+    t.ok(lastMs >= beganMs, 'nor do they lag')
     storedMs = lastMs
   }
 })
@@ -88,10 +88,11 @@ t.test('a wall clock that jumps lets nothing expire', async t => {
     set.aheadMs += jumpMs
     const topic = `After${jumpMs > 0 ? set.aheadMs : 'back'}`
     await client.send(topic, 'short')
+    const [askedMs, poppedMs] = [set.host.clock.wallMs(), clock.monotonicMs()]
     const answer = await client.pop(topic, { invisibleMs: 800 })
     const popTime = Number(answer.extFields!['popTime'])
-    t.ok(Math.abs(popTime - set.host.clock.wallMs()) < 5_000, 'clients compare it with their time')
-    const poppedMs = clock.monotonicMs()
+    const isNow = popTime > askedMs - 5_000 && popTime < set.host.clock.wallMs() + 5_000
+    t.ok(isNow, 'clients compare it with their time')
     await until(() => tables.pops.count === 1)
     const tookMs = clock.monotonicMs() - poppedMs
     t.ok(tookMs > 700, `what is hidden for 0.8 s came back after ${tookMs} ms`)

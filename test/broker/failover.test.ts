@@ -15,8 +15,6 @@ import {
 import { platform, TestClient, until } from './helpers.ts'
 import { Group } from './threeMembers.ts'
 
-/** A busy machine elects slowly. */
-const patienceMs = 20_000
 const COMMIT = MessageSysFlag.transactionCommit
 const ROLLBACK = MessageSysFlag.transactionRollback
 
@@ -36,15 +34,16 @@ async function scene(t: Test, more: Record<string, string> = {}): Promise<Scene>
   const far = new TestClient(t, followers[0]!.address, 'far')
   const topic = { defaultTopic: 'TBW102', readQueueNums: 4, writeQueueNums: 4, perm: 6 }
   const fields = { topic: 'T', ...topic, topicFilterType: 'SINGLE_TAG', topicSysFlag: 0 }
-  const made = await far.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...fields, order: false })
+  const made = await near.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...fields, order: false })
   t.equal(made.code, 0, made.remark ?? '')
+  await until(() => followers.every(({ topics }) => topics.find('T') !== undefined))
   return { group, leader, near, far }
 }
 
 /** Kills the leader; resolves to the next one when it serves. */
 async function next({ group, leader }: Scene): Promise<Broker> {
   await group.kill(leader)
-  await until(() => group.brokers.some(broker => broker.isLeader()), patienceMs)
+  await until(() => group.brokers.some(broker => broker.isLeader()))
   return group.brokers.find(broker => broker.isLeader())!
 }
 
@@ -149,9 +148,7 @@ t.test('a transaction that was asked about is not asked the same again', async t
   const a = await scene(t, {
     transactionTimeOut: '300',
     transactionCheckInterval: '3600000',
-    transactionCheckMax: '3',
-    forwardHoldMillis: '100',
-    forwardTimeoutMillis: '100'
+    transactionCheckMax: '3'
   })
   const producer = (client: TestClient): void =>
     client.remoting.onRequest(RequestCode.CHECK_TRANSACTION_STATE, question => {
@@ -164,7 +161,7 @@ t.test('a transaction that was asked about is not asked the same again', async t
   }
   const props = { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: 'U' }
   t.equal((await a.near.send('T', 'half', { props })).code, 0)
-  await until(() => questions.length === 1, patienceMs)
+  await until(() => questions.length === 1)
   await until(() =>
     a.group.brokers.every(({ store }) =>
       [...store.tables.transactions.values()].every(({ checks }) => checks === 1)
@@ -172,10 +169,10 @@ t.test('a transaction that was asked about is not asked the same again', async t
   )
   const leader = await next(a)
   t.equal([...leader.store.tables.transactions.values()][0]?.checks, 1)
-  // The next is an interval later.
-  const untilMs = platform.clock.monotonicMs() + 1_500
-  await until(() => platform.clock.monotonicMs() > untilMs)
-  t.strictSame(questions, ['U'])
+  // The next is an interval later: a younger transaction has its turn before.
+  await new TestClient(t, leader.address).send('T', 'half', { props: { ...props, UNIQ_KEY: 'V' } })
+  await until(() => questions.includes('V'))
+  t.strictSame(questions, ['U', 'V'])
 })
 
 t.test('what waits when the leader is killed', async t => {
@@ -229,7 +226,6 @@ t.test('what waits when the leader is killed', async t => {
   t.equal(reset.code, 0, reset.remark ?? '')
 
   // Delayed messages and timers: due before, while nobody leads, and afterwards.
-  const startMs = platform.clock.monotonicMs()
   await Promise.all(
     Array.from({ length: delayed }, async (_, i) => {
       await new Promise<void>(resolve => {
@@ -239,11 +235,7 @@ t.test('what waits when the leader is killed', async t => {
       await far.send('T', `t${i}`, { queueId: 0, props: { TIMER_DELAY_MS: '1000' } })
     })
   )
-  await until(() => a.leader.store.queues.maxOffset('T', 1) > 5, patienceMs)
-  t.ok(
-    a.leader.store.queues.maxOffset('T', 1) < delayed ||
-      platform.clock.monotonicMs() - startMs > 2_400
-  )
+  await until(() => a.leader.store.queues.maxOffset('T', 1) > 5)
   const leader = await next(a)
 
   const offset = await far.ask(RequestCode.QUERY_CONSUMER_OFFSET, queue)
@@ -266,11 +258,11 @@ t.test('what waits when the leader is killed', async t => {
   await until(() => leader.store.tables.values('resetOffsets').size === 0)
   t.equal((await direct.pull('T', 2, 1)).code, ResponseCode.PULL_NOT_FOUND)
 
-  await until(() => leader.store.tables.delayProgress(1) === delayed + 1, patienceMs)
+  await until(() => leader.store.tables.delayProgress(1) === delayed + 1)
   const came = bodies(await all(direct, 'T', 1))
   t.equal(came.length, delayed, 'each delayed message came once')
   t.equal(new Set(came).size, delayed)
-  await until(() => leader.store.tables.timers.count === 0, patienceMs)
+  await until(() => leader.store.tables.timers.count === 0)
   const timed = bodies(await all(direct, 'T', 0))
   t.equal(timed.length, delayed, 'each timer came once')
   t.equal(new Set(timed).size, delayed)

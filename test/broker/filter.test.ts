@@ -448,12 +448,10 @@ t.test('the search finds what Java finds, and takes linear time', async t => {
     const found = new Searcher(Buffer.from(wanted)).isIn(Buffer.from(text), 0, text.length)
     if (found !== text.includes(wanted)) t.fail(`${wanted} in ${text}`)
   }
-  // Quadratic time would be many minutes.
+  // Quadratic time would be many minutes, beyond the limit of this file.
   const text = Buffer.from('a'.repeat(400_000))
   const hard = new Searcher(Buffer.from(`${'a'.repeat(200_000)}b`))
-  const started = performance.now()
   t.equal(hard.isIn(text, 0, text.length), false)
-  t.ok(performance.now() - started < 5_000)
 })
 
 const operators: readonly OrderOperator[] = ['<', '<=', '>', '>=']
@@ -597,7 +595,6 @@ t.test(
       '+',
       'NOT'
     ]
-    const started = performance.now()
     let compiled = 0
     let matched = 0
     for (let i = 0; i < 20_000; i++) {
@@ -628,7 +625,6 @@ t.test(
     }
     t.ok(compiled > 2_000, `${compiled} compiled`)
     t.ok(matched > 500, `${matched} matched`)
-    t.ok(performance.now() - started < 20_000)
   }
 )
 

@@ -13,7 +13,7 @@ import {
   signRequest
 } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import { platform, until } from './helpers.ts'
+import { PATIENCE_MS, platform, until } from './helpers.ts'
 import { Group } from './threeMembers.ts'
 
 const FORWARDED_REQUEST = 9_900
@@ -53,40 +53,50 @@ t.test('the key of the members proves membership, once and to one broker', async
   }
 
   t.test('a follower forwards what its clients signed', async t => {
-    const answer = await client.invoke(followers[0]!.address, signed(newTopic('Signed')), 5_000)
+    const answer = await client.invoke(
+      followers[0]!.address,
+      signed(newTopic('Signed')),
+      PATIENCE_MS
+    )
     t.equal(answer.code, ResponseCode.SUCCESS, answer.remark ?? '')
     t.ok(leader.topics.find('Signed'))
   })
 
   t.test('who knows the key gets no account by it', async t => {
     const link = client.open(leader.address)
-    const number = challengeOf(await link.invoke(request(CHALLENGE), 5_000))
+    const number = challengeOf(await link.invoke(request(CHALLENGE), PATIENCE_MS))
     const proof = membershipProof(key, leader.address, number, null)
-    t.equal((await link.invoke(introduce(proof, null), 5_000)).code, ResponseCode.SUCCESS)
-    const unsigned = await link.invoke(forwarded(newTopic('Unsigned')), 5_000)
+    t.equal((await link.invoke(introduce(proof, null), PATIENCE_MS)).code, ResponseCode.SUCCESS)
+    const unsigned = await link.invoke(forwarded(newTopic('Unsigned')), PATIENCE_MS)
     t.equal(unsigned.code, ResponseCode.NO_PERMISSION)
     t.equal(leader.topics.find('Unsigned'), undefined)
-    const answer = await link.invoke(forwarded(signed(newTopic('AsMember'))), 5_000)
+    const answer = await link.invoke(forwarded(signed(newTopic('AsMember'))), PATIENCE_MS)
     t.equal(answer.code, ResponseCode.SUCCESS, 'a member that forwards for an admin')
   })
 
   t.test('a proof that somebody has read is of no use', async t => {
     const first = client.open(leader.address)
-    const number = challengeOf(await first.invoke(request(CHALLENGE), 5_000))
+    const number = challengeOf(await first.invoke(request(CHALLENGE), PATIENCE_MS))
     const proof = membershipProof(key, leader.address, number, null)
-    await first.invoke(introduce(proof, null), 5_000)
+    await first.invoke(introduce(proof, null), PATIENCE_MS)
     const second = client.open(leader.address)
-    t.equal((await second.invoke(introduce(proof, null), 5_000)).code, ResponseCode.NO_PERMISSION)
-    await second.invoke(request(CHALLENGE), 5_000)
-    t.equal((await second.invoke(introduce(proof, null), 5_000)).code, ResponseCode.NO_PERMISSION)
-    const answer = await second.invoke(forwarded(signed(newTopic('Again'))), 5_000)
+    t.equal(
+      (await second.invoke(introduce(proof, null), PATIENCE_MS)).code,
+      ResponseCode.NO_PERMISSION
+    )
+    await second.invoke(request(CHALLENGE), PATIENCE_MS)
+    t.equal(
+      (await second.invoke(introduce(proof, null), PATIENCE_MS)).code,
+      ResponseCode.NO_PERMISSION
+    )
+    const answer = await second.invoke(forwarded(signed(newTopic('Again'))), PATIENCE_MS)
     t.equal(answer.code, ResponseCode.NO_PERMISSION)
   })
 
   t.test('a key that members of 0.1.0 would send counts only while there is one', async t => {
     const old = leader.store.tables.values('broker').get('forwardKey')!
     const command = forwarded(signed(newTopic('Old')), { __LMQ_FWD: old })
-    const answer = await client.invoke(leader.address, command, 5_000)
+    const answer = await client.invoke(leader.address, command, PATIENCE_MS)
     t.equal(answer.code, ResponseCode.NO_PERMISSION)
   })
 })

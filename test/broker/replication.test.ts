@@ -68,15 +68,16 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
 
   t.test('a follower tells its own side', async t => {
     const { masterCommitLogMaxOffset: end } = await haStatus(master)
+    const beganMs = platform.clock.wallMs()
     const info = await eventually(
       () => haStatus(slaves[0]!),
-      ({ haClientRuntimeInfo }) => haClientRuntimeInfo.maxOffset === end
+      ({ haClientRuntimeInfo: own }) => own.maxOffset === end && own.lastReadTimestamp >= beganMs
     )
     t.match(info, { master: false, haConnectionInfo: [] })
     const { masterAddr, maxOffset, lastReadTimestamp } = info.haClientRuntimeInfo
     t.equal(masterAddr, leader.address)
     t.equal(maxOffset, end)
-    t.ok(Math.abs(platform.clock.wallMs() - lastReadTimestamp) < 5_000)
+    t.ok(lastReadTimestamp <= platform.clock.wallMs() + 1)
   })
 
   t.test('who is further behind than haMaxGapNotInSync is not in sync', async t => {

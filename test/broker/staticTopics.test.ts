@@ -26,14 +26,19 @@ import {
 } from '../client/cluster.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { register } from '../namesrv/helpers.ts'
-import { platform, TestClient, until } from './helpers.ts'
+import { pause } from '../../src/platform/index.ts'
+import { movedPlatform, platform, type StartOptions, TestClient, until } from './helpers.ts'
 import { caughtUp, Pair } from './masterAndSlave.ts'
 
 const GROUP_OFFSET = RequestCode.QUERY_CONSUMER_OFFSET
 
 /** Two broker groups, `a` and `b`, with one name server. */
-async function twoGroups(t: Test, members: 1 | 3 = 1): Promise<{ a: Cluster; b: Cluster }> {
-  const a = await startCluster(t, members, { brokerName: 'a' })
+async function twoGroups(
+  t: Test,
+  members: 1 | 3 = 1,
+  ofA: StartOptions = {}
+): Promise<{ a: Cluster; b: Cluster }> {
+  const a = await startCluster(t, members, { brokerName: 'a' }, ofA)
   const b = await startCluster(t, members, { brokerName: 'b', namesrvAddr: a.nameServer })
   await Promise.all([a.settled(), b.settled()])
   return { a, b }
@@ -86,8 +91,11 @@ t.test('queues move to a new group while both groups change their leaders', asyn
   let isOver = false
   const sent = queues.map(async queue => {
     let count = 0
-    for (; !isOver; count++)
+    for (; !isOver; count++) {
       await producer.send({ topic: 'Moving', body: `${queue.queueId} ${count}` }, { queue })
+      // Without a pause, the senders would take a core for as long as the elections last.
+      await pause(platform.clock, 20)
+    }
     return count
   })
   await got.reach(50)
@@ -226,7 +234,8 @@ t.test(
 )
 
 t.test('delayed messages and transactions find their queue after it has moved', async t => {
-  const { a, b } = await twoGroups(t)
+  const moved = movedPlatform()
+  const { a, b } = await twoGroups(t, 1, { platform: moved })
   t.testdir()
   await mqadmin(t, a, 'updateStaticTopic -b a -t Late -qn 1')
   const decided = new Collector<() => void>()
@@ -243,12 +252,14 @@ t.test('delayed messages and transactions find their queue after it has moved', 
   })
   t.teardown(() => producer.close())
   await producer.start()
-  await producer.send({ topic: 'Late', body: 'delayed', delayLevel: 1 })
+  await producer.send({ topic: 'Late', body: 'delayed', delayLevel: 4 })
   const ended = producer.sendInTransaction({ topic: 'Late', body: 'decided' })
   const [commit] = await decided.reach(1)
   await mqadmin(t, a, 'remappingStaticTopic -b b -t Late')
   commit!()
   await ended
+  await until(() => b.leader().store.queues.maxOffset('Late', 0) === 1)
+  moved.advance(30_000)
   const { got } = await consume(t, a, 'Late')
   const bodies = (await got.reach(2)).map(({ body }) => body.toString())
   t.same(new Set(bodies), new Set(['decided', 'delayed']))

@@ -16,6 +16,7 @@ import {
   PATIENCE_MS,
   platform,
   type Settings,
+  type StartOptions,
   startBroker,
   until
 } from '../broker/helpers.ts'
@@ -41,7 +42,8 @@ export interface Cluster {
 export async function startCluster(
   t: Test,
   members: 1 | 3,
-  given: Settings = {}
+  given: Settings = {},
+  options: StartOptions = {}
 ): Promise<Cluster> {
   const directory = newDirectory()
   const ownNameServer = async (): Promise<string> => {
@@ -51,7 +53,7 @@ export async function startCluster(
   const nameServer = given['namesrvAddr'] ?? (await ownNameServer())
   const common = { namesrvAddr: nameServer, ...given }
   const settings = members === 1 ? [common] : await memberSettings(members, common)
-  const brokers = await Promise.all(settings.map(each => startBroker(t, each)))
+  const brokers = await Promise.all(settings.map(each => startBroker(t, each, options)))
   const admin = new Admin({ nameServers: nameServer })
   t.teardown(() => admin.close())
   const leader = (): Broker => {

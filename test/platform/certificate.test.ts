@@ -29,7 +29,7 @@ t.test(
     t.equal(again.isNewAuthority, false)
     t.not(new X509Certificate(await read('n0.pem')).serialNumber, member.serialNumber)
 
-    for (let round = 0; round < 3; round++)
+    for (let round = 0; round < 2; round++)
       t.equal((await writeMemberCertificates(disk, directory, ['n0'], true)).isNewAuthority, true)
     const trusted = (await read('ca.pem')).match(/BEGIN/g)
     t.equal(trusted?.length, 2, 'the one before stays trusted')

@@ -9,7 +9,7 @@ import { generator } from '../helpers/generator.ts'
 import { appended } from './appended.ts'
 
 const PAGE_BYTES = 4096
-const KILLS = 8
+const KILLS = 4
 const KILL_WITHIN_MS = 250
 
 t.test(

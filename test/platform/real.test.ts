@@ -66,7 +66,7 @@ function socketSuite(t: Test, network: Network): void {
   /** A connection to a server that does with it what `onConnection` says. */
   async function pair(t: Test, onConnection: (socket: Socket) => void): Promise<Socket> {
     const listener = await network.listen({ host: '127.0.0.1', port: 0 }, onConnection)
-    const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 1000 })
+    const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 30_000 })
     t.after(async () => {
       socket.destroy()
       await listener.close()
@@ -145,7 +145,7 @@ function socketSuite(t: Test, network: Network): void {
   t.test('a refused connection is the error of onClose', async t => {
     const listener = await network.listen({ host: '127.0.0.1', port: 0 }, () => {})
     await listener.close()
-    const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 1000 })
+    const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 30_000 })
     const error = await new Promise<Error | null>(resolve => socket.onClose(resolve))
     t.match(error, { code: 'ECONNREFUSED' })
     t.equal(socket.write([Buffer.from('x')]), false, 'writing to it later does no harm')

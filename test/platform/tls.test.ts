@@ -53,7 +53,12 @@ async function echo(
 /** Resolves to all that comes back for `sent`, or to why the connection ended. */
 function ask(network: Network, port: number, sent: Buffer): Promise<Buffer | string> {
   return new Promise(resolve => {
-    const socket: Socket = network.connect({ host: '127.0.0.1', port, timeoutMs: 5000, tls: true })
+    const socket: Socket = network.connect({
+      host: '127.0.0.1',
+      port,
+      timeoutMs: 30_000,
+      tls: true
+    })
     const pieces: Buffer[] = []
     let bytes = 0
     socket.onClose(error => resolve(error?.message ?? 'closed'))
@@ -120,7 +125,7 @@ t.test('a first piece that is more than the receiver wants stops the rest', asyn
       }, 100_000)
     )
   })
-  const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 1000 })
+  const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 30_000 })
   socket.onClose(() => {})
   socket.onConnect(() => socket.write([hello]))
   while (got.length === 0) await new Promise(resolve => setTimeout(resolve, 5))
@@ -151,11 +156,12 @@ t.test('a handshake that is none, or ends early, costs its connection only', asy
   const nonsense = Buffer.concat([greeting.subarray(0, 5), Buffer.alloc(200, 0xff)])
   // Answers with an alert.
   t.type(await ask(networkOf(), port, nonsense), 'string')
-  const socket = networkOf().connect({ host: '127.0.0.1', port, timeoutMs: 1000 })
+  const socket = networkOf().connect({ host: '127.0.0.1', port, timeoutMs: 30_000 })
   socket.onClose(() => {})
-  socket.onConnect(() => socket.write([greeting]))
-  await new Promise(resolve => setTimeout(resolve, 50))
-  socket.destroy()
+  socket.onConnect(() => {
+    socket.write([greeting])
+    socket.end()
+  })
   while (closed.length < 2) await new Promise(resolve => setTimeout(resolve, 5))
   t.match(closed[0], /SSL routines/)
   t.same(await ask(networkOf(), port, hello), hello)
@@ -202,26 +208,34 @@ t.test('files that change are used by the next connection, once they fit togethe
       testMode: false,
       client: { ...NO_FILES, trustCertPath, verifiesPeer: true }
     })
+  // Files are read at most twice a second.
+  const now = performance.now.bind(performance)
+  let aheadMs = 0
+  performance.now = () => now() + aheadMs
+  t.teardown(() => Reflect.deleteProperty(performance, 'now'))
+  const lookAgain = (): void => {
+    aheadMs += 600
+  }
   const old = join(t.testdirName, 'old.pem')
   const { key, cert } = await makeCertificate()
   copyFileSync(server.certPath!, old)
   t.same(await ask(trusts(old), port, hello), hello)
   writeFileSync(server.certPath!, cert)
-  await new Promise(resolve => setTimeout(resolve, 600))
+  lookAgain()
   t.same(await ask(trusts(old), port, hello), hello, 'its key is still the old one')
   const kept = 'New TLS files invalid: the previous certificate stays in use'
   const trouble = `the certificate ${server.certPath} does not match the key ${server.keyPath}`
   t.match(logger.lines, [{ level: 'error', message: kept, fields: { side: 'server' } }])
   t.ok(String(logger.lines[0]?.fields['trouble']).startsWith(trouble), 'which file, and why')
-  await sleep(600)
+  lookAgain()
   t.same(await ask(trusts(old), port, hello), hello)
   t.equal(logger.lines.length, 1, 'said once')
   writeFileSync(server.keyPath!, key)
-  await new Promise(resolve => setTimeout(resolve, 600))
+  lookAgain()
   t.same(await ask(trusts(server.certPath!), port, hello), hello)
   t.match(logger.lines[1], { level: 'info', message: 'TLS files valid again' })
   rmSync(server.certPath!)
-  await sleep(600)
+  lookAgain()
   t.same(await ask(networkOf({ connects: true }), port, hello), hello)
   t.match(logger.lines[2], { level: 'error', message: kept, fields: { trouble: /ENOENT.*server/ } })
 })

@@ -124,8 +124,9 @@ t.test('a second port serves the same, and is waited for while another has it', 
     t.teardown(() => peer.destroy())
     return peer.ask(request(ECHO, { a: 'b' }))
   }
-  await new Promise(resolve => setTimeout(resolve, 50))
-  t.same((await ask()).extFields, { a: 'b' })
+  let answer: RemotingCommand | null = null
+  while (answer === null) answer = await ask().catch(() => null)
+  t.same(answer.extFields, { a: 'b' })
   t.equal(server.connections.size, 1)
   await server.stop()
   await t.rejects(ask(), { code: 'ECONNREFUSED' })
@@ -674,14 +675,14 @@ t.test(
     client.onDisconnect(connection => gone.push(connection.remoteAddress))
     const address = `127.0.0.1:${server.port}`
     const waiting = [1, 2, 3].map(() => failureOf(client.invoke(address, request(HELD), 60_000)))
-    await client.invoke(address, request(ECHO), 5_000)
+    await client.invoke(address, request(ECHO), 30_000)
     connections[0]!.close('test')
     for (const error of await Promise.all(waiting)) {
       t.equal(error.code, 'LMQ_CONNECTION_CLOSED')
       t.equal(error.retryable, true)
       t.equal(error.mayHaveRun, true)
     }
-    t.equal((await client.invoke(address, request(ECHO), 5_000)).code, 0)
+    t.equal((await client.invoke(address, request(ECHO), 30_000)).code, 0)
     t.strictSame(gone, [address])
     t.equal(connections.length, 2)
   }
@@ -692,7 +693,7 @@ t.test('a refused connection fails everything that waits for it, as not sent', a
   const address = `127.0.0.1:${server.port}`
   await server.stop()
   const client = startClient(t)
-  const error = await failureOf(client.invoke(address, request(ECHO), 5_000))
+  const error = await failureOf(client.invoke(address, request(ECHO), 30_000))
   t.equal(error.code, 'LMQ_CONNECT_FAILED')
   t.equal(error.mayHaveRun, false)
   t.equal((await failureOf(client.oneway(address, request(ECHO)))).code, 'LMQ_CONNECT_FAILED')
@@ -732,22 +733,22 @@ t.test('requests of a client are bounded in number and size', async t => {
   })
   const client = startClient(t, { limits: { invocationsMax: 2, frameBytesMax: 10_000 } })
   const address = `127.0.0.1:${server.port}`
-  const tooLarge = client.invoke(address, request(ECHO, null, Buffer.alloc(20_000)), 5_000)
+  const tooLarge = client.invoke(address, request(ECHO, null, Buffer.alloc(20_000)), 30_000)
   t.equal((await failureOf(tooLarge)).code, 'LMQ_FRAME_TOO_LARGE')
   const waiting = [1, 2].map(() => failureOf(client.invoke(address, request(HELD), 60_000)))
-  const third = await failureOf(client.invoke(address, request(ECHO), 5_000))
+  const third = await failureOf(client.invoke(address, request(ECHO), 30_000))
   t.equal(third.code, 'LMQ_TOO_MANY_REQUESTS')
   await until(() => held === 2)
   await client.close()
   for (const error of await Promise.all(waiting)) t.equal(error.code, 'LMQ_CONNECTION_CLOSED')
-  t.equal((await failureOf(client.invoke(address, request(ECHO), 5_000))).code, 'LMQ_CLOSED')
+  t.equal((await failureOf(client.invoke(address, request(ECHO), 30_000))).code, 'LMQ_CLOSED')
 })
 
 t.test('a client keeps few connections: the one idle longest makes room', async t => {
   const servers = [await startServer(t), await startServer(t), await startServer(t)]
   const client = startClient(t, { limits: { connectionsMax: 2 } })
   for (const server of servers) {
-    await client.invoke(`127.0.0.1:${server.port}`, request(ECHO), 5_000)
+    await client.invoke(`127.0.0.1:${server.port}`, request(ECHO), 30_000)
   }
   await until(() => servers[0]!.connections.size === 0)
   t.equal(servers[1]!.connections.size + servers[2]!.connections.size, 2)
