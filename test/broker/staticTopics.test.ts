@@ -3,6 +3,7 @@ import { runMqadmin } from '../../src/admin/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { SENT_ON } from '../../src/broker/staticTopics/lateArrivals.ts'
 import { TransactionProducer } from '../../src/client/index.ts'
+import { pause } from '../../src/platform/index.ts'
 import {
   decodeStoredMessages,
   MessageSysFlag,
@@ -26,7 +27,6 @@ import {
 } from '../client/cluster.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { register } from '../namesrv/helpers.ts'
-import { pause } from '../../src/platform/index.ts'
 import { movedPlatform, platform, type StartOptions, TestClient, until } from './helpers.ts'
 import { caughtUp, Pair } from './masterAndSlave.ts'
 

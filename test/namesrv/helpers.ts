@@ -20,6 +20,9 @@ import {
 import type { FakeClock } from '../helpers/fakeClock.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 
+/** Shared by all name servers: each platform that listens spends 0.3 s on a key for TLS. */
+const machine = createRealPlatform()
+
 export interface Running {
   server: NameServer
   directory: string
@@ -52,7 +55,7 @@ export async function startNameServer(
     rocketmqHome: '/opt/rmq',
     configFile: `${directory}/namesrv.conf`
   })
-  const platform = createRealPlatform()
+  const platform = { ...machine }
   if (options.clock !== undefined) platform.clock = options.clock
   if (options.disk !== undefined) platform.disk = options.disk
   const server = new NameServer(config, platform, options.logger ?? silentLogger)
