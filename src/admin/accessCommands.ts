@@ -6,6 +6,8 @@ import { changeEach } from './groupChange.ts'
 
 const VERSION_LINE = '%-16s  %-22s  %-22s  %-20s  %-22s  %-22s%n'
 
+import { readSecret } from './input.ts'
+
 export const updateAclConfig: Command = {
   name: 'updateAclConfig',
   description: 'Create or change an access control account',
@@ -13,7 +15,7 @@ export const updateAclConfig: Command = {
   options: [
     ...BROKER_OR_CLUSTER,
     required('a', 'accessKey', 'name of the account, more than 6 characters'),
-    required('s', 'secretKey', 'its secret key, more than 6 characters'),
+    required('s', 'secretKey', 'its secret key, more than 6 characters; - reads standard input'),
     value(
       'w',
       'whiteRemoteAddress',
@@ -29,7 +31,7 @@ export const updateAclConfig: Command = {
     const { args } = context
     const account = {
       accessKey: args.need('a'),
-      secretKey: args.need('s'),
+      secretKey: (await readSecret(context.io, args.need('s')))!,
       whiteRemoteAddress: args.get('w'),
       admin: args.truth('m', false),
       defaultTopicPerm: args.get('i'),

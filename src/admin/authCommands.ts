@@ -9,6 +9,7 @@ import {
   value
 } from './command.ts'
 import { changeEach } from './groupChange.ts'
+import { readSecret } from './input.ts'
 
 /** Commands for users and policies of 5.3. */
 
@@ -16,20 +17,26 @@ const USER_LINE = '%-16s  %-22s  %-22s  %-22s%n'
 const ACL_LINE = '%-16s  %-10s  %-22s  %-20s  %-24s  %-10s%n'
 
 const USERNAME = required('u', 'username', 'name of the user')
+const PASSWORD_FILE = value('f', 'passwordFile', 'file whose first line is the password')
 const SUBJECT = required('s', 'subject', 'user to whom the policies apply, such as User:name')
 
 /** Creates a command that changes something at all members and reports each of them. */
 function changing(
   command: Pick<Command, 'name' | 'description' | 'options'>,
   done: string,
-  change: (context: CommandContext, address: string) => Promise<void>
+  change: (context: CommandContext, address: string, password: string | null) => Promise<void>
 ): Command {
   return {
     ...command,
     oneOf: ['b', 'c'],
     options: [...BROKER_OR_CLUSTER, ...command.options],
     async run(context) {
-      const reached = await changeEach(context, address => change(context, address))
+      const { args, io } = context
+      const hasPassword = command.options.includes(PASSWORD_FILE)
+      if (hasPassword && args.get('p') !== null && args.get('f') !== null)
+        throw new UsageError('give -p or -f, not both')
+      const password = hasPassword ? await readSecret(io, args.get('p'), args.get('f')) : null
+      const reached = await changeEach(context, address => change(context, address, password))
       for (const address of reached) context.print(`${done} to %s success.%n`, address)
     }
   }
@@ -41,17 +48,17 @@ export const createUser = changing(
     description: 'Create a user',
     options: [
       USERNAME,
-      required('p', 'password', 'its password, also its secret key'),
+      value('p', 'password', 'its password, also its secret key; - reads standard input'),
+      PASSWORD_FILE,
       value('t', 'userType', 'Super or Normal (default Normal)')
     ]
   },
   'create user',
-  ({ args, admin }, address) =>
-    admin.auth.createUser(address, {
-      username: args.need('u'),
-      password: args.need('p'),
-      userType: args.get('t') ?? undefined
-    })
+  ({ args, admin }, address, password) => {
+    if (password === null) throw new UsageError('give -p or -f')
+    const userType = args.get('t') ?? undefined
+    return admin.auth.createUser(address, { username: args.need('u'), password, userType })
+  }
 )
 
 export const updateUser = changing(
@@ -60,18 +67,18 @@ export const updateUser = changing(
     description: 'Change a user',
     options: [
       USERNAME,
-      value('p', 'password', 'new password'),
+      value('p', 'password', 'new password; - reads standard input'),
+      PASSWORD_FILE,
       value('t', 'userType', 'Super or Normal'),
       value('s', 'userStatus', 'enable or disable')
     ]
   },
   'update user',
-  ({ args, admin }, address) => {
-    const [password, userType, userStatus] = ['p', 't', 's'].map(
-      name => args.get(name) ?? undefined
-    )
+  ({ args, admin }, address, given) => {
+    const password = given ?? undefined
+    const [userType, userStatus] = ['t', 's'].map(name => args.get(name) ?? undefined)
     if ((password ?? userType ?? userStatus) === undefined)
-      throw new UsageError('give -p, -t or -s')
+      throw new UsageError('give -p, -f, -t or -s')
     const username = args.need('u')
     return admin.auth.updateUser(address, { username, password, userType, userStatus })
   }

@@ -2,6 +2,7 @@
 import { dirname } from 'node:path'
 import { type Command, CommandError, flag, value } from './command.ts'
 import { format } from './format.ts'
+import { readSecret } from './input.ts'
 import type { CommandIo, ToolCredentials } from './io.ts'
 
 /** The file has secret keys. */
@@ -53,7 +54,7 @@ export const context: Command = {
   argument: 'name',
   options: [
     value('a', 'accessKey', 'with -n: account for this cluster'),
-    value('s', 'secretKey', 'with -n: its secret key'),
+    value('s', 'secretKey', 'with -n: its secret key; - reads standard input'),
     flag('d', 'delete', 'remove it')
   ],
   async run(context) {
@@ -76,7 +77,7 @@ export const context: Command = {
     const nameServers = args.get('n')
     if (nameServers !== null) {
       const accessKey = args.get('a')
-      const secretKey = args.get('s')
+      const secretKey = await readSecret(io, args.get('s'))
       if ((accessKey === null) !== (secretKey === null))
         throw new CommandError('give both -a and -s, or none of them')
       clusters[name] = {

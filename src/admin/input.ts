@@ -46,3 +46,17 @@ export async function* readLines(io: CommandIo, path: string): AsyncGenerator<st
   }
   if (rest.length > 0) yield rest.toString('utf8')
 }
+
+/**
+ * Returns a secret: the first line of the file at `path`, else `given`; null if there is neither.
+ * `-` stands for standard input in both, because other users can read a command line.
+ */
+export async function readSecret(
+  io: CommandIo,
+  given: string | null,
+  path: string | null = null
+): Promise<string | null> {
+  if (path === null && given !== '-') return given
+  for await (const line of readLines(io, path ?? '-')) return line
+  throw new CommandError(`${path === null || path === '-' ? 'standard input' : path} is empty`)
+}

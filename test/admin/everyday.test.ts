@@ -62,6 +62,17 @@ t.test('mqadmin for every day (1 broker)', async t => {
   const bodies = async (topic: string): Promise<unknown[]> =>
     (await json('printMsg', '-t', topic)).map(({ body }) => body).filter(body => body !== undefined)
 
+  t.test('a password need not be in the command line', async t => {
+    const user = ['-c', 'C', '-u', 'shop']
+    const password = (): string | undefined => cluster.leader().auth.user('shop')?.password
+    await run(['createUser', ...user, '-p', '-'], { stdin: 'from a pipe\r\n' })
+    t.equal(password(), 'from a pipe')
+    await output('updateUser', ...user, '--passwordFile', path('lines'))
+    t.equal(password(), 'one')
+    t.match(await run(['updateUser', ...user, '-p', '-']), { err: /standard input is empty/ })
+    t.match(await run(['createUser', '-c', 'C', '-u', 'other']), { err: /give -p or -f/ })
+  })
+
   t.test('a file, standard input and a count are many messages', async t => {
     await cluster.topic('Many', 1)
     t.equal(await output('sendMessage', '-t', 'Many', '-f', path('lines')), 'Messages sent: 3\n')
