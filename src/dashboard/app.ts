@@ -4,8 +4,10 @@ import { csrf } from 'hono/csrf'
 import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
 import { languageDetector } from 'hono/language'
+import { matchedRoutes } from 'hono/route'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import { type Logger, reasonOf } from '../platform/index.ts'
+import { apiPathOf, roleFor } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
 import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
@@ -186,7 +188,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     return context.json({ status: 0, data, errMsg: null })
   })
 
-  // Everything below needs a viewer, and every change an administrator.
+  // Everything below needs a viewer, with the role that `roleFor` names.
   app.use(async (context, next) => {
     const viewer = await viewers.of(context)
     if (viewer === null) {
@@ -210,20 +212,21 @@ export function appOf(options: AppOptions): Hono<Env> {
     const limit = context.get('viewer').role === 'admin' ? ofAdministrators : ofReaders
     return limit(context, next)
   })
-  serveReads(app, logger)
   app.use(async (context, next) => {
-    const { method, path } = context.req
-    if (method === 'GET' || method === 'HEAD' || context.get('viewer').role === 'admin')
-      return next()
-    if (path.endsWith('.do')) return context.json(NO_PERMISSION)
+    // The first one answers. Middleware has a wildcard for its path.
+    const route = matchedRoutes(context).find(({ path }) => !path.endsWith('*'))
+    const role = route === undefined ? 'reader' : roleFor(route.path.slice(basePath.length) || '/')
+    if (role === 'reader' || context.get('viewer').role === 'admin') return next()
+    if (context.req.path.endsWith('.do')) return context.json(NO_PERMISSION)
     return refuse(context, 403, viewOf(context, noQuestion).say('Only administrators may do this'))
   })
+  serveReads(app, logger)
   serveChanges(app, runner, logger)
 
   const api = openApiOf([...PAGES, ...MORE_DATA], ACTIONS, `${basePath}/api`)
   app.get('/api/openapi.json', context => context.json(api))
   for (const { path, load } of [...PAGES, ...MORE_DATA])
-    app.get(`/api${path === '/' ? '/cluster' : path}`, async context =>
+    app.get(apiPathOf(path), async context =>
       context.json(await load(context.get('source'), questionOf(context)))
     )
   for (const { path, load, show } of PAGES) {
@@ -259,7 +262,6 @@ export function appOf(options: AppOptions): Hono<Env> {
     const path = `/actions/${action.name}`
     app.get(path, async context => {
       const view = viewOf(context, questionOf(context))
-      if (!view.mayChange) return refuse(context, 403, view.say('Only administrators may do this'))
       return send(context, await pagesFor(context).ask(view))
     })
     app.post(path, async context => {

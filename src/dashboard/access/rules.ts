@@ -1,0 +1,23 @@
+import { DOWNLOADS, MORE_DATA, PAGES } from '../pages.ts'
+import { EXPORTS } from '../rocketmq/messageEndpoints.ts'
+import { READS } from '../rocketmq/routes.ts'
+import type { Role } from './accounts.ts'
+
+/** Routes that change nothing and show no secret. */
+const OF_READERS: ReadonlySet<string> = new Set([
+  ...PAGES.map(({ path }) => path),
+  ...[...PAGES, ...MORE_DATA, ...DOWNLOADS].map(({ path }) => apiPathOf(path)),
+  ...[...Object.keys(READS), ...EXPORTS].map(path => `/${path}`),
+  '/api/export',
+  '/api/openapi.json'
+])
+
+/** Returns the route of a page's data. */
+export function apiPathOf(path: string): string {
+  return `/api${path === '/' ? '/cluster' : path}`
+}
+
+/** Returns the role that a route behind the login needs. One without a rule is for administrators. */
+export function roleFor(route: string): Role {
+  return OF_READERS.has(route) ? 'reader' : 'admin'
+}
