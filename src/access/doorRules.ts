@@ -1,23 +1,43 @@
 import { RequestCode } from '../protocol/index.ts'
+import { proxyRules } from './nameServerRules.ts'
+import { anyAccount, operators, PUB, type Rule, type Rules, SUB } from './rules.ts'
 
 /**
- * Permissions for what clients of other protocols do, each with the broker's request that needs the
- * same: `know` is for every account, `operate` for operators.
+ * Permissions for what clients of other protocols do. A proxy or gateway asks a broker for them by
+ * `code`, a request that needs the same at brokers of 0.1.0.
  */
 export const doorPermissions = {
-  send: RequestCode.SEND_MESSAGE,
-  receive: RequestCode.PULL_MESSAGE,
-  join: RequestCode.GET_CONSUMER_LIST_BY_GROUP,
-  know: RequestCode.CHECK_CLIENT_CONFIG,
-  operate: RequestCode.UPDATE_BROKER_CONFIG
+  know: { code: RequestCode.CHECK_CLIENT_CONFIG, text: 'an account' },
+  use: { code: RequestCode.SEND_REPLY_MESSAGE, text: '`Pub` or `Sub` on some topic' },
+  route: { code: RequestCode.GET_ROUTEINFO_BY_TOPIC, text: '`Pub`, `Sub` or `Get` on the topic' },
+  send: { code: RequestCode.SEND_MESSAGE, text: '`Pub` on the topic' },
+  read: { code: RequestCode.PULL_MESSAGE, text: '`Sub` on the topic' },
+  receive: { code: RequestCode.PULL_MESSAGE, text: '`Sub` on the topic and on the group' },
+  join: { code: RequestCode.UNREGISTER_CLIENT, text: '`Sub` on the group' },
+  operate: { code: RequestCode.UPDATE_BROKER_CONFIG, text: '`Update` on the cluster' }
 } as const
 
 export type DoorPermission = keyof typeof doorPermissions
 
-/** What the calls, packets and links of other protocols need. */
+/** Rules by which brokers answer the questions of proxies and gateways. */
+export const questionRules: Rules = new Map<number, Rule>([
+  ...proxyRules,
+  [doorPermissions.know.code, anyAccount],
+  // The handler also asks `AccessGate.isClient`.
+  [doorPermissions.use.code, anyAccount],
+  [doorPermissions.send.code, { actions: PUB, topic: 'topic' }],
+  [doorPermissions.receive.code, { actions: SUB, topic: 'topic', group: 'consumerGroup?' }],
+  [doorPermissions.join.code, { actions: SUB, group: 'consumerGroup' }],
+  [doorPermissions.operate.code, operators]
+])
+
+/**
+ * What the calls, packets and links of other protocols need. `know` stands for those that touch
+ * only what belongs to their own connection or session.
+ */
 export const doorRules = {
   grpc: {
-    QueryRoute: 'know',
+    QueryRoute: 'route',
     Heartbeat: 'know',
     NotifyClientTermination: 'know',
     SendMessage: 'send',
@@ -29,8 +49,40 @@ export const doorRules = {
     ChangeInvisibleDuration: 'receive',
     ForwardMessageToDeadLetterQueue: 'receive',
     SyncLiteSubscription: 'receive',
-    Telemetry: 'know'
+    Telemetry: 'know',
+    'Telemetry, for each topic of a producer': 'send',
+    'Telemetry, for a consumer': 'join',
+    'Telemetry, for each topic of a consumer': 'receive'
   },
-  mqtt: { CONNECT: 'know', PUBLISH: 'send', SUBSCRIBE: 'receive' },
-  amqp: { open: 'know', sender: 'send', receiver: 'receive' }
+  mqtt: {
+    connect: 'know',
+    'connect with a will': 'send',
+    'connect with a session that lasts': 'use',
+    "connect with another user's client id": 'operate',
+    publish: 'send',
+    subscribe: 'read',
+    unsubscribe: 'know',
+    puback: 'know',
+    pubrec: 'know',
+    pubrel: 'know',
+    pubcomp: 'know',
+    pingreq: 'know',
+    disconnect: 'know'
+  },
+  amqp: {
+    open: 'know',
+    send: 'send',
+    'receive, browse, subscribe': 'read',
+    unsubscribe: 'read',
+    "unsubscribe another user's subscription": 'operate',
+    'create a temporary destination': 'use',
+    'send to a temporary destination': 'use',
+    'begin a transaction': 'use'
+  }
 } as const satisfies Record<string, Record<string, DoorPermission>>
+
+/** Returns the rule of a call or packet by its name. One without a rule is for operators. */
+export function doorRuleOf(door: keyof typeof doorRules, name: string): DoorPermission {
+  const rules: Readonly<Record<string, DoorPermission>> = doorRules[door]
+  return Object.hasOwn(rules, name) ? rules[name]! : 'operate'
+}

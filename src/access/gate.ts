@@ -1,6 +1,7 @@
 import { type Logger, reasonOf } from '../platform/index.ts'
 import {
   AccessField,
+  Demand,
   isSameSecret,
   isSignedWith,
   type RemotingCommand,
@@ -27,13 +28,20 @@ export interface Sender {
   readonly place: Place
   /** Request code. */
   readonly code: number
+  /** Whether its proxy demands that its policies count. */
+  readonly isDemanded?: boolean
 }
 
 /** Stands for the name of a thing in a refusal that must not reveal it. */
 const SECRET_NAME = '(that of the message)'
 
 export function senderOf(request: RemotingCommand, place: Place): Sender {
-  return { user: nameIn(request), place, code: request.code }
+  return {
+    user: nameIn(request),
+    place,
+    code: request.code,
+    isDemanded: has(request, Demand.AUTHORIZATION)
+  }
 }
 
 /** Returns whether the sender of a request knows this secret key. */
@@ -71,6 +79,9 @@ export class AccessGate {
   readonly #o: GateOptions
   /** The permission of operators. */
   readonly operating: readonly Need[]
+  /** Whether a proxy has demanded checks for its clients, see `Demand`. */
+  #hasDemands: boolean = false
+  #demanded: () => void = () => {}
 
   constructor(options: GateOptions) {
     this.#o = options
@@ -79,7 +90,29 @@ export class AccessGate {
 
   /** Whether requests are checked at all. */
   get isOn(): boolean {
-    return this.#o.unsigned !== null || this.#o.unruled !== null
+    return this.#o.unsigned !== null || this.#o.unruled !== null || this.#hasDemands
+  }
+
+  /** Whether a proxy demands checks that this server does not make by itself. */
+  get hasDemands(): boolean {
+    return this.#hasDemands
+  }
+
+  /** Looks at every request from now on, because a proxy will demand checks of some. */
+  expectDemands(): void {
+    if (this.#hasDemands || (this.#o.unsigned?.size === 0 && this.#o.unruled?.size === 0)) return
+    this.#hasDemands = true
+    this.#demanded()
+  }
+
+  /** Sets the listener that is called when `hasDemands` becomes true. */
+  onDemands(listener: () => void): void {
+    this.#demanded = listener
+  }
+
+  /** Returns whether the sender of this request was authenticated. */
+  authenticates(request: RemotingCommand): boolean {
+    return this.knowsUsers || has(request, Demand.AUTHENTICATION)
   }
 
   /** Whether clients are authenticated. */
@@ -94,19 +127,23 @@ export class AccessGate {
   refusal(
     request: RemotingCommand,
     place: Place,
-    proof: Proof = isSignedWith
+    proof: Proof = isSignedWith,
+    rules: Rules = this.#o.rules
   ): RemotingCommand | null {
     const { code } = request
-    const { rules, cluster, unsigned, accounts } = this.#o
+    const { cluster, unsigned, accounts } = this.#o
+    const isDemanded = has(request, Demand.AUTHORIZATION)
+    const mustSign = has(request, Demand.AUTHENTICATION)
+    if (isDemanded || mustSign) this.expectDemands()
     if (!this.isOn || rules.get(code)?.open === true) return null
     if (accounts.trusts(place.remoteHostBytes)) return null
     try {
-      const isStranger = unsigned?.has(code) === false
+      const isStranger = mustSign || unsigned?.has(code) === false
       const reason = isStranger ? this.#stranger(request, place, proof) : null
       if (reason !== null) return this.#refused(request, place, reason)
       const account = accounts.find(nameIn(request))
       if (account?.isTrustedFrom(place.remoteHostBytes) === true) return null
-      if (this.#isRuled(code)) {
+      if (isDemanded || this.#isRuled(code)) {
         // Handlers have better words for what is missing in a request.
         const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
         if (needs.length > 0) return this.lack(senderOf(request, place), needs)
@@ -196,9 +233,9 @@ export class AccessGate {
   }
 
   /** Returns null if the sender needs no permissions, undefined if its account does not exist. */
-  #accountOf({ user, place, code }: Sender): Account | null | undefined {
+  #accountOf({ user, place, code, isDemanded }: Sender): Account | null | undefined {
     const { accounts } = this.#o
-    if (!this.#isRuled(code) || accounts.trusts(place.remoteHostBytes)) return null
+    if (!(isDemanded || this.#isRuled(code)) || accounts.trusts(place.remoteHostBytes)) return null
     const account = accounts.find(user)
     return account?.isTrustedFrom(place.remoteHostBytes) === true ? null : account
   }
@@ -229,6 +266,10 @@ export class AccessGate {
     logger.warn('Access denied', { reason, code, address: place.remoteAddress })
     return response(words.code, words.prefix + told)
   }
+}
+
+function has({ extFields }: RemotingCommand, field: string): boolean {
+  return extFields?.[field] !== undefined
 }
 
 function nameIn({ extFields }: RemotingCommand): string {

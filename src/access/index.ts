@@ -1,6 +1,12 @@
 export { Account, type Decision, type Host } from './account.ts'
 export { brokerRules } from './brokerRules.ts'
-export { type DoorPermission, doorPermissions, doorRules } from './doorRules.ts'
+export {
+  type DoorPermission,
+  doorPermissions,
+  doorRuleOf,
+  doorRules,
+  questionRules
+} from './doorRules.ts'
 export { AuthError } from './error.ts'
 export {
   AccessGate,

@@ -1,5 +1,6 @@
+import { hash as digest } from 'node:crypto'
 import { javaHash, topicProblem, topicProblemText } from '../protocol/index.ts'
-import type { Terminus } from './library.ts'
+import { type Terminus, types } from './library.ts'
 
 /** RocketMQ topic with the messages of temporary destinations; each has a tag of its own. */
 export const TEMPORARY_TOPIC = 'JMS_TEMPORARY'
@@ -69,8 +70,23 @@ export function subscriptionKey(
 }
 
 /** Returns the group of a subscription, which begins anew with another topic or selector. */
-export function subscriptionGroup(key: string, topic: string, selector: string): string {
-  const hash = (javaHash(`${topic}\n${selector}`) >>> 0).toString(16)
+export function subscriptionGroup(key: string, topic: string, selector: string, user = ''): string {
   const name = key.replaceAll(/[^\w-]/g, '_').slice(0, 80)
+  // Another user can find a name with the same Java hash, and would delete the group by it.
+  if (user !== '')
+    return `JMS-${name}-${digest('sha256', JSON.stringify([user, key, topic, selector])).slice(0, 24)}`
+  const hash = (javaHash(`${topic}\n${selector}`) >>> 0).toString(16)
   return `JMS-${name}-${(javaHash(key) >>> 0).toString(16)}-${hash}`
+}
+
+/** Returns the source or target; null if the client named none. */
+export function present(terminus: Terminus | null): Terminus | null {
+  return terminus !== null && 'encoded' in terminus ? terminus : null
+}
+
+/** Returns the value of a filter, whose descriptor is a number or a name; undefined if missing. */
+export function filterOf({ filter }: Terminus, code: number, name: string): unknown {
+  for (const { descriptor, value } of Object.values(filter ?? {}))
+    if (descriptor?.value === name || Number(descriptor?.value) === code) return types.unwrap(value)
+  return undefined
 }

@@ -1,11 +1,4 @@
-import type {
-  Claimant,
-  Identity,
-  RequiredPermission,
-  StoredTogether,
-  StoreWaiter,
-  Subscription
-} from '../client/parts.ts'
+import type { Identity, StoredTogether, StoreWaiter, Subscription } from '../client/parts.ts'
 import type { Clock, Logger } from '../platform/index.ts'
 import type { GatewayMessage } from '../protocol/index.ts'
 import type { Feed } from './feed.ts'
@@ -19,7 +12,6 @@ export interface GatewayContext {
   readonly logger: Logger
   readonly settings: AmqpSettings
   readonly subscriptions: Subscriptions
-  refusal(claimant: Claimant | null, permission: RequiredPermission): Promise<string | null>
   /**
    * Resolves when the topic's broker groups are known, if it has some. Without them, the first messages
    * would go to another group than the next ones, and than at other gateways.

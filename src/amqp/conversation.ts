@@ -1,10 +1,13 @@
-import { type Claimant, tagSubscription } from '../client/parts.ts'
+import { tagSubscription } from '../client/parts.ts'
 import { reasonOf } from '../platform/index.ts'
 import { decodeHost, encodeHost, hostText, javaHash } from '../protocol/index.ts'
+import type { Access } from './access.ts'
 import {
   type Address,
   addressOf,
   capabilitiesOf,
+  filterOf,
+  present,
   subscriptionKey,
   temporaryAddress
 } from './addresses.ts'
@@ -24,14 +27,13 @@ import {
   receiveWhole,
   type Sender,
   type Session,
-  type Terminus,
-  types
+  type Terminus
 } from './library.ts'
 import { LinkError } from './linkError.ts'
 import { ProducerLink } from './producerLink.ts'
 import { parseSelector } from './selector.ts'
 import { Settling } from './settling.ts'
-import type { Joined } from './subscriptions.ts'
+import { belongsTo, type Joined } from './subscriptions.ts'
 import { Transactions } from './transactions.ts'
 import { UNSETTLED_MAX, Unsettled } from './unsettled.ts'
 
@@ -53,14 +55,15 @@ export class Conversation {
   readonly #context: GatewayContext
   readonly #socket: FrameSocket
   readonly #connection: Connection
-  readonly #claimant: () => Claimant | null
+  readonly #access: Access
   readonly #host: Buffer
   readonly #settling: Settling
   readonly #transactions: Transactions
   readonly #consumers = new Map<Link, { consumer: ConsumerLink; leave: Joined['leave'] }>()
   readonly #producers = new WeakMap<Link, ProducerLink>()
-  /** Temporary destinations of this connection by address. */
+  /** Temporary queues of this connection by address. */
   readonly #temporary = new Map<string, Feed>()
+  readonly #temporaryTopics = new Set<string>()
   /** Links that ended, which may be before they were ready. */
   readonly #ended = new WeakSet<Link>()
   #isClosed: boolean = false
@@ -72,12 +75,12 @@ export class Conversation {
     context: GatewayContext,
     connection: Connection,
     socket: FrameSocket,
-    claimant: () => Claimant | null
+    access: Access
   ) {
     this.#context = context
     this.#connection = connection
     this.#socket = socket
-    this.#claimant = claimant
+    this.#access = access
     const { remoteAddress, remotePort } = socket.socket
     this.#host = encodeHost(remoteAddress, remotePort)
     this.#settling = new Settling(context.clock, socket)
@@ -224,18 +227,11 @@ export class Conversation {
     )
   }
 
-  async #permit(
-    kind: 'send' | 'receive',
-    { rocketTopic, tag }: Pick<Address, 'rocketTopic' | 'tag'>
-  ): Promise<void> {
-    if (tag !== null) return
-    const wanted =
-      kind === 'send'
-        ? ({ kind, topic: rocketTopic } as const)
-        : ({ kind, topic: rocketTopic, group: null } as const)
-    const reason = await this.#context.refusal(this.#claimant(), wanted)
-    if (reason !== null) throw new LinkError(reason, { condition: 'amqp:unauthorized-access' })
-    if (kind === 'send') await this.#context.findRoute(rocketTopic)
+  async #permitSending({ rocketTopic, tag }: Address): Promise<void> {
+    // Nobody can guess the name of a temporary destination.
+    if (tag !== null) return this.#access.permit('send to a temporary destination')
+    await this.#access.permit('send', rocketTopic)
+    await this.#context.findRoute(rocketTopic)
   }
 
   // Producers
@@ -246,6 +242,7 @@ export class Conversation {
       throw new LinkError('the target is missing', { condition: 'amqp:invalid-field' })
     receiver.local.attach.source = present(receiver.source)?.encoded ?? null
     if (Number(target.encoded.descriptor?.value) === Descriptor.coordinator) {
+      await this.#access.permit('begin a transaction')
       receiver.local.attach.target = target.encoded
       receiver.on('message', ({ delivery, message }: Context) => {
         receiver.add_credit(1)
@@ -262,7 +259,7 @@ export class Conversation {
     else receiver.local.attach.target = target.encoded
     const hasAddress = (target.address ?? null) !== null
     const address = hasAddress ? this.#addressOf(target, target.capabilities) : null
-    if (address !== null) await this.#permit('send', address)
+    if (address !== null) await this.#permitSending(address)
     const { container_id: clientId } = this.#connection
     const { channel } = receiver.session.local
     const session = sessionOf(receiver.local.attach.name)
@@ -275,7 +272,7 @@ export class Conversation {
       spread: javaHash(session ?? `${clientId} ${channel}`) & 0x7fff_ffff,
       host: this.#host,
       hasUniqueIds: isJms(this.#connection),
-      permit: wanted => this.#permit('send', wanted)
+      permit: wanted => this.#permitSending(wanted)
     })
     this.#producers.set(receiver, producer)
     receiver.on('message', ({ delivery, message }: Context) => producer.receive(delivery, message))
@@ -287,6 +284,7 @@ export class Conversation {
     ending: 'receiver_close' | 'sender_close',
     { capabilities: given, durable }: Terminus
   ): Promise<{ readonly address: string }> {
+    await this.#access.permit('create a temporary destination')
     const capabilities = capabilitiesOf(given)
     const isTopic = capabilities.includes('temporary-topic')
     const text = temporaryAddress(isTopic, this.#context.newId())
@@ -298,7 +296,11 @@ export class Conversation {
       capabilities: [...capabilities]
     }
     const address = addressOf(text, null) as Address
-    if (isTopic) return fields
+    if (isTopic) {
+      this.#temporaryTopics.add(text)
+      link.on(ending, () => this.#temporaryTopics.delete(text))
+      return fields
+    }
     // The queue keeps all messages from now on, whenever its consumer comes.
     const feed = this.#context.reading(tagSubscription(address.rocketTopic, address.tag!, 0), false)
     this.#temporary.set(text, feed)
@@ -348,7 +350,12 @@ export class Conversation {
       const isSubscription = (source.durable ?? 0) > 0 && source.distribution_mode === 'copy'
       address = this.#addressOf(source, isSubscription ? 'topic' : source.capabilities)
     }
-    await this.#permit('receive', address)
+    if (address.tag === null)
+      await this.#access.permit('receive, browse, subscribe', address.rocketTopic)
+    else if (address.isTopic && !this.#temporaryTopics.has(address.text))
+      throw new LinkError('only its own connection reads a temporary topic', {
+        condition: 'amqp:not-found'
+      })
     const selector = String(
       filterOf(source, Descriptor.selector, 'apache.org:selector-filter:string') ?? ''
     )
@@ -422,7 +429,7 @@ export class Conversation {
     if (!isDurable && !isShared) return own(this.#context.reading(all, true))
     const taken = await this.#context.subscriptions.join(
       key,
-      { topic: rocketTopic, selector },
+      { topic: rocketTopic, selector, user: this.#access.user },
       isDurable
     )
     if (!isShared && taken.feed.consumers.size > 0) {
@@ -439,7 +446,8 @@ export class Conversation {
     const known = await this.#context.subscriptions.find(key)
     if (known === null)
       throw new LinkError('there is no such subscription', { condition: 'amqp:not-found' })
-    await this.#permit('receive', { rocketTopic: known.topic, tag: null })
+    if (belongsTo(known, this.#access.user)) await this.#access.permit('unsubscribe', known.topic)
+    else await this.#access.permit("unsubscribe another user's subscription")
     this.#context.subscriptions.checkUnused(key)
     sender.set_source({
       address: known.topic,
@@ -482,16 +490,4 @@ export class Conversation {
       left.leave(link.is_closed())
     })
   }
-}
-
-/** Returns the source or target; null if the client named none. */
-function present(terminus: Terminus | null): Terminus | null {
-  return terminus !== null && 'encoded' in terminus ? terminus : null
-}
-
-/** Returns the value of a filter, whose descriptor is a number or a name; undefined if missing. */
-function filterOf({ filter }: Terminus, code: number, name: string): unknown {
-  for (const { descriptor, value } of Object.values(filter ?? {}))
-    if (descriptor?.value === name || Number(descriptor?.value) === code) return types.unwrap(value)
-  return undefined
 }

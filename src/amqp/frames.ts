@@ -24,6 +24,8 @@ const OTHERS: readonly (readonly [begin: string, protocol: string])[] = [
 /** Output that a client has not taken, above which it gets no more messages. */
 const CHOKED_BYTES = 1024 * 1024
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024
+/** Time that a dismissed client has to read why, ms. */
+const DISMISS_MS = 250
 
 /** Memory that all connections read into, one after the other. */
 const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
@@ -44,6 +46,7 @@ export class FrameSocket extends EventEmitter implements Reception {
   #isDue: boolean = false
   #isClosed: boolean = false
   #protocol: 'unknown' | 'amqp' | 'foreign' = 'unknown'
+  #isDeaf: boolean = false
 
   constructor(socket: Socket, clock: Clock) {
     super()
@@ -68,7 +71,7 @@ export class FrameSocket extends EventEmitter implements Reception {
   }
 
   received(bytes: number): void {
-    if (this.#isClosed || this.#protocol === 'foreign') return
+    if (this.#isClosed || this.#isDeaf || this.#protocol === 'foreign') return
     this.#parts.push(Buffer.from(room.subarray(0, bytes)))
     this.#partBytes += bytes
     if (this.#protocol === 'unknown' && !this.#hasHeader()) return
@@ -139,6 +142,13 @@ export class FrameSocket extends EventEmitter implements Reception {
   end(): void {
     this.#flush()
     this.socket.end()
+  }
+
+  /** Reads no more frames, and ends the connection when the last ones have had time to leave. */
+  dismiss(): void {
+    this.#isDeaf = true
+    const timer = this.#clock.after(DISMISS_MS, () => this.destroy())
+    this.once('gone', () => timer.cancel())
   }
 
   destroy(): void {

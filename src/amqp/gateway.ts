@@ -1,8 +1,6 @@
-import { createHmac } from 'node:crypto'
 import { MessageAdmin, NameServerAdmin, TopicAdmin } from '../client/index.ts'
 import {
   type AccessCheck,
-  type Claimant,
   type ClientInstance,
   GatewayNotices,
   GatewayPops,
@@ -21,6 +19,7 @@ import {
   type Timer
 } from '../platform/index.ts'
 import { encodeHost, popRetryTopics } from '../protocol/index.ts'
+import { Access, UNAUTHORIZED } from './access.ts'
 import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
 import { BrowsingOrigin } from './browsing.ts'
 import type { GatewayContext } from './context.ts'
@@ -58,8 +57,6 @@ const START_AGAIN_MS = 1_000
 const DELIVERIES_MAX = 16
 /** Memory for the waiting messages of all queues, up to which selectors search on, bytes. */
 const SEARCH_BYTES_MAX = 384 * 1024 * 1024
-/** Text that clients' passwords sign, so that brokers can check them. */
-const SIGNED_TEXT = 'amqp'
 
 export interface AmqpGatewayOptions {
   readonly nameServers: string
@@ -159,6 +156,7 @@ export class AmqpGateway {
     }
     await this.#pops.settled()
     this.#storages?.close()
+    this.#access?.close()
     await this.#backend.close()
   }
 
@@ -179,12 +177,6 @@ export class AmqpGateway {
       logger,
       settings,
       subscriptions,
-      refusal: async (claimant, permission) => {
-        if (this.#access === null) return null
-        return claimant === null
-          ? 'the client is not authenticated'
-          : this.#access.refusal(claimant, permission)
-      },
       findRoute: async topic => {
         await this.#backend.routes.get(topic).catch(() => null)
       },
@@ -393,7 +385,18 @@ export class AmqpGateway {
       frames.write(protocolHeader(this.#access !== null))
       frames.end()
     })
-    let claimant: Claimant | null = null
+    const access = new Access(this.#access, socket.remoteAddress, description => {
+      logger.info('Connection closed: its user lost a permission', {
+        user: access.user,
+        address: socket.remoteAddress
+      })
+      // `rhea` forgets the error before a later output would encode it.
+      Reflect.deleteProperty(connection, 'output')
+      connection.close({ condition: UNAUTHORIZED, description })
+      // The client may ignore that.
+      frames.dismiss()
+      closed()
+    })
     const container = createContainer({
       id: `ledgermq-${this.#backend.clientId}`,
       require_sasl: this.#access !== null,
@@ -401,12 +404,7 @@ export class AmqpGateway {
       sender_options: { treat_modified_as_released: false }
     })
     const mechanisms = sasl.server_mechanisms()
-    mechanisms.enable_plain(async (user, password) => {
-      const found = await this.#login(user ?? '', password ?? '', socket.remoteAddress)
-      // The answer to an earlier attempt of the client may come last.
-      claimant ??= found
-      return this.#access === null || found !== null
-    })
+    mechanisms.enable_plain((user, password) => access.login(user ?? '', password ?? ''))
     if (this.#access === null) mechanisms.enable_anonymous()
     container.sasl_server_mechanisms = Object.assign(Object.create(null), mechanisms)
     const connection = container.create_connection({
@@ -431,7 +429,7 @@ export class AmqpGateway {
     connection.on('protocol_error', failed)
     connection.on('connection_error', () => {})
     connection.on('disconnected', () => {})
-    const conversation = new Conversation(context, connection, frames, () => claimant)
+    const conversation = new Conversation(context, connection, frames, access)
     const opening = platform.clock.after(OPEN_WITHIN_MS, () => frames.destroy())
     let clientId: string | null = null
     connection.on('connection_open', () => {
@@ -457,6 +455,7 @@ export class AmqpGateway {
       opening.cancel()
       if (clientId !== null) this.#clients.delete(clientId)
       clientId = null
+      access.close()
       conversation.close()
     }
     connection.on('connection_close', closed)
@@ -471,14 +470,6 @@ export class AmqpGateway {
       })
     })
     connection.accept(frames)
-  }
-
-  /** Resolves to proof that the client knows the secret key; null if it does not. */
-  async #login(user: string, password: string, address: string): Promise<Claimant | null> {
-    if (this.#access === null) return null
-    const signature = createHmac('sha1', password).update(SIGNED_TEXT).digest('hex')
-    const claimant = { accessKey: user, signature, signedText: SIGNED_TEXT, address }
-    return (await this.#access.refusal(claimant, { kind: 'know' })) === null ? claimant : null
   }
 }
 

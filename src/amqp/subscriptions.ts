@@ -1,6 +1,7 @@
 import type { GatewayStorage } from '../client/parts.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
+import { UNAUTHORIZED } from './access.ts'
 import { subscriptionGroup } from './addresses.ts'
 import type { Feed } from './feed.ts'
 import { LinkError } from './linkError.ts'
@@ -16,7 +17,7 @@ const SHARED_SPACE = `${GATEWAY_SPACE}jms-shared`
 /** Time for which another gateway may continue after one that died or stopped, ms. */
 const KEPT_MS = 120_000
 const RENEW_MS = 30_000
-/** Ends the groups and keys of subscriptions that are not durable: a durable one may have the same name. */
+/** Ends the groups of subscriptions that are not durable: a durable one may have the same name. */
 const SHARED = '-shared'
 /** Values begin with their version. */
 const VERSION = '1'
@@ -24,9 +25,15 @@ const VERSION = '1'
 export interface Wanted {
   readonly topic: string
   readonly selector: string
+  /** User to whom it belongs; empty without access control. */
+  readonly user: string
 }
 
-interface Stored extends Wanted {
+interface Stored extends Omit<Wanted, 'user'> {
+  /** Missing in those of 0.1.0. One without a user belongs to the next who subscribes. */
+  readonly user?: string
+  /** Consumer group; missing in those of 0.1.0. */
+  readonly group?: string
   /** Wall-clock time of the subscription, ms. Queues that appear later are read from then on. */
   readonly sinceMs?: number
 }
@@ -64,7 +71,7 @@ export class Subscriptions {
   readonly #sinceMs = new Map<string, number>()
   /** Such subscriptions that end. */
   readonly #ending = new Map<string, Promise<void>>()
-  /** Subscriptions with consumers here: durable ones by key, others by key and `SHARED`. */
+  /** Subscriptions with consumers here: durable ones by key, others by key and user. */
   readonly #used = new Map<string, { readonly wanted: Wanted; consumers: number }>()
   readonly #renewing: Timer
   #isClosed: boolean = false
@@ -90,11 +97,16 @@ export class Subscriptions {
 
   /**
    * Another topic or selector makes it a new subscription (Jakarta Messaging 3.1, 8.3.3). Rejects with
-   * a LinkError if the old one has consumers.
+   * a LinkError if the old one has consumers, or belongs to another user. Users do not share
+   * subscriptions that are not durable.
    */
   async join(key: string, wanted: Wanted, isDurable: boolean): Promise<Joined> {
-    const usedKey = isDurable ? key : `${key}${SHARED}`
+    // Before it counts as used, which would keep its owner out.
+    const before = isDurable && wanted.user !== '' ? await this.find(key) : null
+    if (before !== null && !belongsTo(before, wanted.user)) throw foreign()
+    const usedKey = isDurable ? key : JSON.stringify([key, wanted.user])
     const used = this.#used.get(usedKey) ?? { wanted, consumers: 0 }
+    if (used.wanted.user !== wanted.user) throw foreign()
     if (used.wanted.topic !== wanted.topic || used.wanted.selector !== wanted.selector)
       throw inUse('the subscription has consumers with another topic or selector')
     this.#used.set(usedKey, used)
@@ -120,7 +132,7 @@ export class Subscriptions {
 
   async #join(key: string, wanted: Wanted, isDurable: boolean): Promise<Joined> {
     const durableGroup = groupOf(key, wanted)
-    const { topic, selector } = wanted
+    const { topic, selector, user } = wanted
     if (!isDurable) {
       const group = `${durableGroup}${SHARED}`
       const used = `${group} ${topic}`
@@ -129,14 +141,25 @@ export class Subscriptions {
     }
     const before = await this.find(key)
     if (before !== null) {
-      if (before.topic === topic && before.selector === selector)
-        return this.#host.group(durableGroup, topic, before.sinceMs ?? 'now', null)
+      if (!belongsTo(before, user)) throw foreign()
+      if (before.topic === topic && before.selector === selector) {
+        const group = groupOf(key, before)
+        if (!before.user && user !== '') await this.#store(key, { ...before, user, group })
+        return this.#host.group(group, topic, before.sinceMs ?? 'now', null)
+      }
       await this.#host.forget(groupOf(key, before), before.topic)
     }
     const sinceMs = this.#host.clock.wallMs()
-    const value = `${VERSION} ${JSON.stringify({ topic, selector, sinceMs })}`
-    await this.#host.home.change({ space: SPACE, key, value })
+    await this.#store(key, { topic, selector, sinceMs, user, group: durableGroup })
     return this.#host.group(durableGroup, topic, 'now', null)
+  }
+
+  async #store(key: string, stored: Stored): Promise<void> {
+    await this.#host.home.change({
+      space: SPACE,
+      key,
+      value: `${VERSION} ${JSON.stringify(stored)}`
+    })
   }
 
   /** Begins a subscription that lasts as long as its consumers, unless there are some already. */
@@ -223,6 +246,15 @@ function inUse(description: string): LinkError {
   return new LinkError(description, { condition: 'amqp:resource-locked' })
 }
 
-function groupOf(key: string, { topic, selector }: Wanted): string {
-  return subscriptionGroup(key, topic, selector)
+function foreign(): LinkError {
+  return new LinkError('the subscription belongs to another user', { condition: UNAUTHORIZED })
+}
+
+/** Returns whether the user may use the subscription. Without access control everybody may. */
+export function belongsTo({ user: owner = '' }: Stored, user: string): boolean {
+  return owner === '' || user === '' || owner === user
+}
+
+function groupOf(key: string, { topic, selector, user = '', group }: Stored): string {
+  return group ?? subscriptionGroup(key, topic, selector, user)
 }

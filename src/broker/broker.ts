@@ -7,7 +7,7 @@ import type { Store } from '../store/index.ts'
 import type { AccessControl } from './acl/index.ts'
 import { adminHandlers } from './admin/index.ts'
 import { assignmentHandlers } from './assignment/index.ts'
-import { AuthService, brokerGate } from './auth/index.ts'
+import { AccountChanges, AuthService, brokerGate } from './auth/index.ts'
 import { CarryService } from './carry/index.ts'
 import {
   ChangeNotices,
@@ -82,6 +82,7 @@ export class Broker implements BrokerContext {
   readonly access: AccessControl | null
   readonly auth: AuthService
   readonly gate: AccessGate
+  readonly accountChanges: AccountChanges
   readonly members: MemberLinks
   readonly address: string
   readonly storeHost: Buffer
@@ -206,6 +207,8 @@ export class Broker implements BrokerContext {
     this.access = parts.access
     this.auth = new AuthService(store, config, logger)
     this.gate = brokerGate(this)
+    this.gate.onDemands(() => this.#takeFrames())
+    this.accountChanges = new AccountChanges(this.access ?? this.auth, this.platform.random)
     this.#dispatcher = new Dispatcher(this, acceptsWrites)
     this.#forwarder = new Forwarder({
       ...parts,
@@ -317,7 +320,8 @@ export class Broker implements BrokerContext {
   /** Routes sends and pulls past the dispatcher, unless it has to refuse or pass on all requests. */
   #takeFrames(): void {
     const { outside, detour } = this.#dispatcher
-    const taken = outside === null && detour === null
+    // Only the dispatcher reads the fields by which a proxy demands checks.
+    const taken = outside === null && detour === null && !this.gate.hasDemands
     const sends = taken ? this.#sends.takeFrame : notTaken
     const pulls = taken ? this.#pulls.takeFrame : notTaken
     this.server.handleFrame(RequestCode.SEND_MESSAGE, sends)

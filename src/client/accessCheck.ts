@@ -1,66 +1,237 @@
-import type { Clock } from '../platform/index.ts'
-import { AccessQuestion, CHECK_ACCESS, RequestCode } from '../protocol/index.ts'
+import { type DoorPermission, doorPermissions } from '../access/index.ts'
+import type { Clock, Timer } from '../platform/index.ts'
+import { AccessNews, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
 import type { AnyBroker } from './anyBroker.ts'
 import { Recent } from './recent.ts'
 
-/** Time for which a broker's decision is cached, ms. */
+/** Time for which a permission is cached, ms. Brokers of 0.1.0 tell of no change before. */
 const LIFE_MS = 20_000
+/** Interval at which a broker is asked which users have changed, ms. */
+const LOOK_MS = 250
+/** Clients whose permissions are asked for again at the same time. */
+const REVIEWS_MAX = 500
 /** Largest question, bytes. Answers are cached by their question. */
 const QUESTION_BYTES_MAX = 8 * 1024
+/** Most permissions noted for a client. One that uses more is ended by any change of its user. */
+const HELD_MAX = 10_000
 
-/**
- * Operation that needs permission; `know` needs none, but the client must be authenticated.
- * `operate` is for those who may change the brokers' settings.
- */
-export type RequiredPermission =
-  | { readonly kind: 'send'; readonly topic: string }
-  /** Without a group, the permission to read the topic suffices. */
-  | { readonly kind: 'receive'; readonly topic: string; readonly group: string | null }
-  | { readonly kind: 'know' | 'operate' }
+/** Permission of `doorPermissions`, with the names that it is about. */
+export interface RequiredPermission {
+  readonly kind: DoorPermission
+  readonly topic?: string | undefined
+  readonly group?: string | undefined
+}
 
 /** A client of a server before the brokers, with its proof to know the secret key. */
-export type Claimant = Pick<AccessQuestion, 'accessKey' | 'address' | 'signature' | 'signedText'>
+export type Claimant = Omit<AccessQuestion, 'code' | 'fields'>
+
+/** Keeps decisions about a user. */
+export interface AccessWatcher {
+  /** Asks for them again, because the user may have changed. Is called again if it rejects. */
+  review(): Promise<void>
+}
 
 /**
  * Lets brokers authorize the clients of a proxy or gateway: they have the accounts and permissions
- * of both kinds of RocketMQ access control, and the server knows no secret but its own.
+ * of both kinds of RocketMQ access control, and the server knows no secret but its own. While no
+ * broker answers, earlier decisions hold.
  */
 export class AccessCheck {
   readonly #brokers: AnyBroker
+  readonly #clock: Clock
+  readonly #demands: Readonly<Record<string, string>>
   readonly #answers: Recent<string | null>
+  readonly #watchers = new Map<string, Set<AccessWatcher>>()
+  readonly #due = new Set<AccessWatcher>()
+  /** Changes that are known; null before the first answer, and for a broker of 0.1.0. */
+  #known: Pick<AccessNews, 'epoch' | 'count'> | null = null
+  /** Monotonic time at which all decisions were last given up, ms. */
+  #forgottenMs: number
+  #looking: Timer | null = null
+  #changes = 0
+  #isAsking: boolean = false
+  #isReviewing: boolean = false
+  #isClosed: boolean = false
 
-  constructor(brokers: AnyBroker, clock: Clock) {
+  /** `demands`: fields of `Demand`, for checks that the brokers do not make by themselves. */
+  constructor(brokers: AnyBroker, clock: Clock, demands: Readonly<Record<string, string>> = {}) {
     this.#brokers = brokers
-    this.#answers = new Recent(clock, LIFE_MS, question => this.#ask(Buffer.from(question)))
+    this.#clock = clock
+    this.#demands = demands
+    this.#answers = new Recent(clock, LIFE_MS, question => this.#decide(question))
+    this.#forgottenMs = clock.monotonicMs()
   }
 
-  /** Resolves to the reason of a refusal; null if the operation is allowed. */
-  refusal(claimant: Claimant, permission: RequiredPermission): Promise<string | null> {
-    const question = AccessQuestion.encode({ ...claimant, ...requestLike(permission) })
+  /**
+   * Resolves to the reason of a refusal; null if the operation is allowed. Rejects with a
+   * ClientError if no broker answers.
+   */
+  refusal(claimant: Claimant, { kind, topic, group }: RequiredPermission): Promise<string | null> {
+    const fields = {
+      ...(topic === undefined ? {} : { topic }),
+      ...(group === undefined ? {} : { consumerGroup: group })
+    }
+    return this.refusalOfRequest(claimant, doorPermissions[kind].code, fields)
+  }
+
+  /** As `refusal`, for a request of `questionRules`. */
+  refusalOfRequest(
+    claimant: Claimant,
+    code: number,
+    given: Readonly<Record<string, string>>
+  ): Promise<string | null> {
+    const fields = new Map(Object.entries({ ...given, ...this.#demands }))
+    const question = AccessQuestion.encode({ ...claimant, code, fields })
     if (question.length > QUESTION_BYTES_MAX)
       return Promise.resolve('the name of the account, topic or group is too long')
     return this.#answers.get(String(question))
   }
 
-  async #ask(body: Buffer): Promise<string | null> {
-    const { extFields } = await this.#brokers.ask(CHECK_ACCESS, {}, { body })
-    return extFields?.['refusal'] ?? null
+  /** Counts how often decisions were given up. */
+  get changes(): number {
+    return this.#changes
+  }
+
+  /**
+   * Has the watcher review its decisions after each change of the user or its policies. `since`:
+   * `changes` before its first decision.
+   */
+  watch(user: string, watcher: AccessWatcher, since: number = this.#changes): void {
+    if (since !== this.#changes) this.#due.add(watcher)
+    const watchers = this.#watchers.get(user)
+    if (watchers === undefined) this.#watchers.set(user, new Set([watcher]))
+    else watchers.add(watcher)
+  }
+
+  unwatch(user: string, watcher: AccessWatcher): void {
+    const watchers = this.#watchers.get(user)
+    if (watchers?.delete(watcher) === true && watchers.size === 0) this.#watchers.delete(user)
+    this.#due.delete(watcher)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#looking?.cancel()
+  }
+
+  async #decide(question: string): Promise<string | null> {
+    if (!this.#isClosed) this.#looking ??= this.#clock.every(LOOK_MS, () => this.#look())
+    let refusal = await this.#ask(Buffer.from(question))
+    if (this.#known === null && Object.keys(this.#demands).length > 0)
+      refusal ??= 'the brokers cannot check clients for this proxy: upgrade them'
+    // Brokers of 0.1.0 know nobody without a signature.
+    if (this.#known === null && AccessQuestion.decode(question).isProven === true) refusal = null
+    // Brokers tell of no change of a user that did not exist.
+    if (refusal !== null) this.#answers.forget(question)
+    return refusal
+  }
+
+  /** Asks a question, or none, and takes the news that come with each answer. */
+  async #ask(body: Buffer | null): Promise<string | null> {
+    const since = this.#known?.count ?? 0
+    const answer = await this.#brokers.ask(CHECK_ACCESS, { since }, body === null ? {} : { body })
+    if (answer.body === null || answer.body.length === 0) this.#known = null
+    else this.#take(AccessNews.decode(answer.body))
+    return answer.extFields?.['refusal'] ?? null
+  }
+
+  #take({ epoch, count, users }: AccessNews): void {
+    const known = this.#known
+    if (known?.epoch === epoch && count <= known.count) return
+    this.#known = { epoch, count }
+    this.#forget(known?.epoch === epoch ? users : null)
+  }
+
+  /** Gives up the decisions about these users; null for all. */
+  #forget(users: readonly string[] | null): void {
+    this.#answers.clear()
+    this.#changes += 1
+    if (users === null) this.#forgottenMs = this.#clock.monotonicMs()
+    for (const user of users ?? this.#watchers.keys())
+      for (const watcher of this.#watchers.get(user) ?? []) this.#due.add(watcher)
+    void this.#review()
+  }
+
+  #look(): void {
+    void this.#review()
+    if (this.#known === null) {
+      if (this.#clock.monotonicMs() - this.#forgottenMs > LIFE_MS) this.#forget(null)
+    } else if (!this.#isAsking) {
+      this.#isAsking = true
+      void this.#ask(null)
+        .catch(() => null)
+        .then(() => {
+          this.#isAsking = false
+        })
+    }
+  }
+
+  async #review(): Promise<void> {
+    if (this.#isReviewing) return
+    this.#isReviewing = true
+    let hasFailed = false
+    while (this.#due.size > 0 && !hasFailed && !this.#isClosed) {
+      const some: AccessWatcher[] = []
+      for (const watcher of this.#due) if (some.push(watcher) === REVIEWS_MAX) break
+      await Promise.all(
+        some.map(watcher => {
+          this.#due.delete(watcher)
+          return watcher.review().catch(() => {
+            hasFailed = true
+            this.#due.add(watcher)
+          })
+        })
+      )
+    }
+    this.#isReviewing = false
   }
 }
 
-/** Returns the remoting request that needs the same permissions. */
-function requestLike(permission: RequiredPermission): Pick<AccessQuestion, 'code' | 'fields'> {
-  switch (permission.kind) {
-    case 'send':
-      return { code: RequestCode.SEND_MESSAGE, fields: new Map([['topic', permission.topic]]) }
-    case 'receive': {
-      const fields = new Map([['topic', permission.topic]])
-      if (permission.group !== null) fields.set('consumerGroup', permission.group)
-      return { code: RequestCode.PULL_MESSAGE, fields }
-    }
-    case 'know':
-      return { code: RequestCode.CHECK_CLIENT_CONFIG, fields: new Map() }
-    case 'operate':
-      return { code: RequestCode.UPDATE_BROKER_CONFIG, fields: new Map() }
+/** Permissions that a connection or stream has used. It ends when it loses one of them. */
+export class AccessPass implements AccessWatcher {
+  readonly #check: AccessCheck
+  readonly #claimant: Claimant
+  readonly #lost: (reason: string) => void
+  readonly #held = new Map<string, RequiredPermission>()
+  #isClosed: boolean = false
+
+  /** `lost` is called once at most. Call `close` when the connection ends. */
+  constructor(check: AccessCheck, claimant: Claimant, lost: (reason: string) => void) {
+    this.#check = check
+    this.#claimant = claimant
+    this.#lost = lost
+    check.watch(claimant.accessKey, this)
+  }
+
+  get user(): string {
+    return this.#claimant.accessKey
+  }
+
+  /** As `AccessCheck.refusal`. A permission is noted. */
+  async refusal(permission: RequiredPermission): Promise<string | null> {
+    const reason = await this.#check.refusal(this.#claimant, permission)
+    if (reason === null && this.#held.size <= HELD_MAX)
+      this.#held.set(`${permission.kind} ${permission.topic} ${permission.group}`, permission)
+    return reason
+  }
+
+  async review(): Promise<void> {
+    // An answer that came with the news is noted first.
+    await this.#check.refusal(this.#claimant, { kind: 'know' })
+    const reasons =
+      this.#held.size > HELD_MAX
+        ? ['the user has changed']
+        : await Promise.all(
+            Array.from(this.#held.values(), each => this.#check.refusal(this.#claimant, each))
+          )
+    const reason = reasons.find(each => each !== null)
+    if (reason === undefined || this.#isClosed) return
+    this.close()
+    this.#lost(reason)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#check.unwatch(this.user, this)
   }
 }

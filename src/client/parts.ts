@@ -3,7 +3,13 @@
  * package's interface.
  */
 
-export { AccessCheck, type Claimant, type RequiredPermission } from './accessCheck.ts'
+export {
+  AccessCheck,
+  AccessPass,
+  type AccessWatcher,
+  type Claimant,
+  type RequiredPermission
+} from './accessCheck.ts'
 export { onlyCluster } from './adminNameServer.ts'
 export { AnyBroker } from './anyBroker.ts'
 export { readBody } from './bodies.ts'

@@ -45,4 +45,12 @@ export class Recent<T> {
     }
     return found
   }
+
+  forget(key: string): void {
+    this.#entries.delete(key)
+  }
+
+  clear(): void {
+    this.#entries.clear()
+  }
 }

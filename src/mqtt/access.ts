@@ -1,23 +1,29 @@
 import { createHmac } from 'node:crypto'
-import type { AccessCheck } from '../client/parts.ts'
+import { doorRuleOf, doorRules } from '../access/index.ts'
+import { type AccessCheck, type AccessWatcher, pause } from '../client/parts.ts'
 import type { Clock } from '../platform/index.ts'
 import { Account } from './account.ts'
 import { rocketTopicOf } from './names.ts'
 import type { ReadAccess } from './router.ts'
 import type { Session } from './session.ts'
+import type { Will } from './will.ts'
 
-/** Age at which a known permission to read is asked for again, ms. */
-const FRESH_MS = 20_000
+const rules = doorRules.mqtt
+/** Most decisions kept for a client, on reading and on publishing each. */
+const DECISIONS_MAX = 10_000
+/** Pause before a question that no broker has answered is asked again, ms. */
+const AGAIN_MS = 500
 /** Base64 of an HmacSHA1. */
 const SIGNATURE = /^[A-Za-z0-9+/]{27}=$/
 
 /** Account of all clients if the brokers have no access control. */
-const ANYBODY = new Account('', null)
+const ANYBODY = new Account('', null, 0)
 
 /** Applies the brokers' users and policies to MQTT clients. */
 export class Access implements ReadAccess {
   readonly #check: AccessCheck | null
   readonly #clock: Clock
+  #isClosed: boolean = false
 
   /** `check`: null if the brokers have no access control. */
   constructor(check: AccessCheck | null, clock: Clock) {
@@ -40,10 +46,11 @@ export class Access implements ReadAccess {
     const text = password.toString('utf8')
     const signatures = [createHmac('sha1', text).update(clientId, 'utf8').digest('hex')]
     if (SIGNATURE.test(text)) signatures.unshift(Buffer.from(text, 'base64').toString('hex'))
+    const { changes } = this.#check
     for (const signature of signatures) {
       const claimant = { accessKey: username, signature, signedText: clientId, address }
-      if ((await this.#check.refusal(claimant, { kind: 'know' })) === null)
-        return new Account(username, claimant)
+      if ((await this.#check.refusal(claimant, { kind: rules.connect })) === null)
+        return new Account(username, claimant, changes)
     }
     return null
   }
@@ -55,48 +62,109 @@ export class Access implements ReadAccess {
   async mayReplace({ name, claimant }: Account, user: string): Promise<boolean> {
     // Sessions without a user are from a time without access control.
     if (this.#check === null || claimant === null || user === '' || user === name) return true
-    return (await this.#check.refusal(claimant, { kind: 'operate' })) === null
+    return (
+      (await this.#check.refusal(claimant, {
+        kind: rules["connect with another user's client id"]
+      })) === null
+    )
+  }
+
+  /** Resolves to whether the client's session may outlive its connection. */
+  async mayLast({ claimant }: Account): Promise<boolean> {
+    if (this.#check === null || claimant === null) return true
+    const kind = rules['connect with a session that lasts']
+    return (await this.#check.refusal(claimant, { kind })) === null
+  }
+
+  /** Resolves to whether the user who left the will may publish it now. */
+  async mayLeave({ publication, sender }: Will): Promise<boolean> {
+    if (this.#check === null || sender === undefined) return true
+    const claimant = { ...sender, isProven: true, signature: '', signedText: '' }
+    const topic = rocketTopicOf(publication.topic)
+    const permission = { kind: rules['connect with a will'], topic }
+    return (await this.#check.refusal(claimant, permission)) === null
   }
 
   /** Returns null if the client may publish to the topic, else resolves to the reason or null. */
   publishRefusal({ claimant, writable }: Account, topic: string): Promise<string | null> | null {
     if (this.#check === null || claimant === null) return null
     const rocketTopic = rocketTopicOf(topic)
-    const askedMs = this.#clock.monotonicMs()
-    if (askedMs - (writable.get(rocketTopic) ?? Number.NEGATIVE_INFINITY) < FRESH_MS) return null
-    return this.#check.refusal(claimant, { kind: 'send', topic: rocketTopic }).then(reason => {
-      if (reason === null) writable.set(rocketTopic, askedMs)
-      else writable.delete(rocketTopic)
+    if (writable.has(rocketTopic)) return null
+    const permission = { kind: rules.publish, topic: rocketTopic }
+    return this.#check.refusal(claimant, permission).then(reason => {
+      if (reason === null && writable.size < DECISIONS_MAX) writable.add(rocketTopic)
       return reason
     })
   }
 
-  /** `group`: consumer group of a shared subscription. */
-  async mayRead({ claimant }: Account, topic: string, group: string | null): Promise<boolean> {
+  /** Resolves to whether the client may read a RocketMQ topic. Rejects if no broker answers. */
+  async mayRead({ claimant, readable }: Account, topic: string): Promise<boolean> {
     if (this.#check === null || claimant === null) return true
-    return (await this.#check.refusal(claimant, { kind: 'receive', topic, group })) === null
+    const known = readable.get(topic)
+    if (known !== undefined) return known
+    const may = (await this.#check.refusal(claimant, { kind: rules.subscribe, topic })) === null
+    if (readable.size >= DECISIONS_MAX)
+      for (const [name, isAllowed] of readable) if (!isAllowed) readable.delete(name)
+    readable.set(topic, may)
+    return may
   }
 
   known({ account }: Session, rocketTopic: string): boolean | null {
     // While the client is away, only positions are noted: `ask` decides when it is back.
     if (this.#check === null || account === null) return true
-    const known = account.readable.get(rocketTopic)
-    if (known === undefined) return null
-    if (this.#clock.monotonicMs() - known.askedMs > FRESH_MS) void this.#ask(account, rocketTopic)
-    return known.isAllowed
+    return account.readable.get(rocketTopic) ?? null
   }
 
-  async ask({ account }: Session, rocketTopic: string): Promise<boolean> {
-    if (this.#check === null || account === null) return true
-    return account.readable.get(rocketTopic)?.isAllowed ?? this.#ask(account, rocketTopic)
+  /** Waits for a broker while the client is connected: a refusal would skip its messages. */
+  async ask(session: Session, rocketTopic: string): Promise<boolean> {
+    for (;;) {
+      const { account } = session
+      if (account === null || this.#isClosed) return true
+      const may = await this.mayRead(account, rocketTopic).catch(() => null)
+      if (may !== null) return may
+      await pause(this.#clock, AGAIN_MS)
+    }
   }
 
-  async #ask(account: Account, rocketTopic: string): Promise<boolean> {
-    const isAllowed = await this.mayRead(account, rocketTopic, null).catch(
-      // While no broker answers, the last decision holds.
-      () => account.readable.get(rocketTopic)?.isAllowed ?? false
-    )
-    account.readable.set(rocketTopic, { isAllowed, askedMs: this.#clock.monotonicMs() })
-    return isAllowed
+  /**
+   * Keeps the permissions of a connected client up to date, until the returned function is called.
+   * Drops a will that it may no longer publish. Calls `lost` if its user is gone, or may no longer
+   * read what it has read.
+   */
+  watch(session: Session, account: Account, lost: () => void): (() => void) | null {
+    const check = this.#check
+    const { claimant, readable, writable, name } = account
+    if (check === null || claimant === null) return null
+    const watcher: AccessWatcher = {
+      review: async () => {
+        const { will } = session
+        const isKnown = (await check.refusal(claimant, { kind: rules.connect })) === null
+        writable.clear()
+        const keepsWill = will === null || (isKnown && (await this.mayLeave(will)))
+        if (!keepsWill && session.will === will) {
+          session.will = null
+          session.isChanged = true
+        }
+        for (const [topic, isAllowed] of readable) if (!isAllowed) readable.delete(topic)
+        const reasons = await Promise.all(
+          Array.from(readable.keys(), topic =>
+            check.refusal(claimant, { kind: rules.subscribe, topic })
+          )
+        )
+        if (!isKnown || reasons.some(reason => reason !== null)) lost()
+      }
+    }
+    check.watch(name, watcher, account.sinceChange)
+    return () => check.unwatch(name, watcher)
   }
+
+  close(): void {
+    this.#isClosed = true
+    this.#check?.close()
+  }
+}
+
+/** Returns whether clients may send this kind of packet. Not even operators need others. */
+export function isRuled(packet: string): boolean {
+  return doorRuleOf('mqtt', packet) !== 'operate'
 }

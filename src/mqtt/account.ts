@@ -1,17 +1,20 @@
 import type { Claimant } from '../client/parts.ts'
 
-/** Permissions of a connected client. */
+/** Permissions of a connected client. They hold until its user changes. */
 export class Account {
   /** User name; empty if the brokers have no access control. */
   readonly name: string
   /** null if the brokers have no access control. */
   readonly claimant: Claimant | null
   /** Decisions on reading by RocketMQ topic. */
-  readonly readable = new Map<string, { isAllowed: boolean; askedMs: number }>()
-  /** Monotonic time of the last permission to publish by RocketMQ topic, ms. */
-  readonly writable = new Map<string, number>()
+  readonly readable = new Map<string, boolean>()
+  /** RocketMQ topics to which it may publish. */
+  readonly writable = new Set<string>()
+  /** `AccessCheck.changes` before the client was authenticated. */
+  readonly sinceChange: number
 
-  constructor(name: string, claimant: Claimant | null) {
+  constructor(name: string, claimant: Claimant | null, sinceChange: number) {
+    this.sinceChange = sinceChange
     this.name = name
     this.claimant = claimant
   }

@@ -53,15 +53,16 @@ export async function connect(
     return refuse(Reason.PROTOCOL_ERROR)
   const account = await access.login(clientId, packet as User, connection.socket.remoteAddress)
   if (account === null) return refuse(Reason.BAD_USER)
-  const will = willOf(packet)
+  const will = willOf(packet, account.claimant)
   if (will !== null) {
     const { topic, properties } = will.publication
     if (!isTopicName(topic) || !isSupported(topic)) return refuse(Reason.TOPIC_INVALID)
     if (!areStorable(properties)) return refuse(Reason.MALFORMED)
-    if ((await access.publishRefusal(account, topic)) !== null) return refuse(Reason.NOT_AUTHORIZED)
+    if (!(await access.mayLeave(will))) return refuse(Reason.NOT_AUTHORIZED)
   }
   const keepAlive = keepAliveOf(packet, settings.keepAliveMaxSeconds)
-  const expirySeconds = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
+  const wanted = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
+  const expirySeconds = wanted > 0 && (await access.mayLast(account)) ? wanted : 0
   if (expirySeconds > 0 && !(await sessions.hasRoomFor(clientId)))
     return refuse(Reason.QUOTA_EXCEEDED)
   const limits = {

@@ -1,5 +1,6 @@
 import type { IDisconnectPacket, Packet } from 'mqtt-packet'
 import { encodeHost } from '../protocol/index.ts'
+import { isRuled } from './access.ts'
 import { type Connected, connect } from './connecting.ts'
 import type { Connection, PacketHandler } from './connection.ts'
 import type { GatewayContext } from './context.ts'
@@ -15,6 +16,7 @@ export class Conversation implements PacketHandler {
   #connected: Connected | null = null
   #publishing: Publishing | null = null
   #hasBegun: boolean = false
+  #unwatch: (() => void) | null = null
 
   constructor(
     gateway: GatewayContext,
@@ -31,6 +33,7 @@ export class Conversation implements PacketHandler {
     if (connected === null || packet.cmd === 'connect') return this.#connect(packet)
     const { outbox } = connected.session
     const { messageId = 0 } = packet
+    if (!isRuled(packet.cmd)) return this.#connection.close(Reason.PROTOCOL_ERROR)
     switch (packet.cmd) {
       case 'publish':
         return this.#publisher(connected).publish(packet)
@@ -72,6 +75,14 @@ export class Conversation implements PacketHandler {
     this.#connected = connected
     // The client went before it was let in.
     if (this.#connection.isClosed) this.ended()
+    else if (connected !== null)
+      this.#unwatch = this.#gateway.access.watch(connected.session, connected.account, () => {
+        this.#gateway.logger.info('Connection closed: its user lost a permission', {
+          user: connected.account.name,
+          clientId: connected.session.clientId
+        })
+        this.#connection.close(Reason.NOT_AUTHORIZED)
+      })
   }
 
   #publisher(connected: Connected): Publishing {
@@ -103,6 +114,7 @@ export class Conversation implements PacketHandler {
   }
 
   ended(): void {
+    this.#unwatch?.()
     const connected = this.#connected
     if (connected !== null) this.#gateway.sessions.left(connected.session, connected.client, false)
   }

@@ -148,6 +148,7 @@ export class MqttGateway {
     for (const connection of this.#connections) connection.endReading()
     await this.#storages?.flushed()
     await this.#context?.sessions.close()
+    this.#context?.access.close()
     for (const connection of this.#connections) connection.close(Reason.SERVER_SHUTTING_DOWN)
     await closed
     this.#context?.feeds.close()

@@ -178,6 +178,8 @@ export class Outbox<Reader> {
     this.#link = null
     // Messages of QoS 0 are for this connection only.
     this.backlog = this.backlog.filter(({ qos }) => qos > 0)
+    // The next connection may have other permissions: it reads them again.
+    for (const delivery of this.backlog) if (delivery.source !== null) delivery.message = null
     if (this.#retained !== null) {
       const waiting = this.backlog.filter(({ source }) => source === null)
       this.#retained = new Set(waiting.map(({ message }) => message!))

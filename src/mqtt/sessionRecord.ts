@@ -33,6 +33,7 @@ export interface SessionRecord {
 }
 
 interface StoredWill {
+  readonly sender?: Will['sender']
   readonly delaySeconds: number
   readonly publication: Omit<Will['publication'], 'payload'> & {
     /** Base64. */
@@ -43,11 +44,12 @@ interface StoredWill {
 }
 
 /** Returns a will as it is stored. */
-export function storedWill({ delaySeconds, publication }: Will): StoredWill {
+export function storedWill({ delaySeconds, publication, sender }: Will): StoredWill {
   const { payload, properties = {}, ...rest } = publication
   const { correlationData, ...others } = properties
   return {
     delaySeconds,
+    sender,
     publication: {
       ...rest,
       properties: others,
@@ -65,6 +67,8 @@ export function willOfRecord({ will }: SessionRecord): Will | null {
     correlationData === undefined ? {} : { correlationData: Buffer.from(correlationData, 'base64') }
   return {
     delaySeconds: will.delaySeconds,
+    sender: will.sender,
+    isStored: true,
     publication: {
       ...rest,
       payload: Buffer.from(payload, 'base64'),

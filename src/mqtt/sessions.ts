@@ -5,6 +5,7 @@ import type { Access } from './access.ts'
 import type { Account } from './account.ts'
 import type { Feeds } from './feeds.ts'
 import { Gateways, type Positions } from './gateways.ts'
+import { rocketTopicOf } from './names.ts'
 import type { Publisher } from './publisher.ts'
 import { restore, sourcesOf } from './restore.ts'
 import type { Router } from './router.ts'
@@ -12,6 +13,7 @@ import { NEVER_SECONDS, Session, type SessionHost, type SessionLink } from './se
 import { SessionLog, type StoredSession } from './sessionLog.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Shares } from './shares.ts'
+import type { Subscription } from './subscription.ts'
 import type { Will } from './will.ts'
 import { Wills } from './wills.ts'
 
@@ -94,7 +96,7 @@ export class Sessions implements SessionHost {
         this.#lose(session)
       }
     })
-    this.#wills = new Wills(host.publisher)
+    this.#wills = new Wills(host.publisher, host.access, host.backend.platform.clock)
     this.#sweeping = host.backend.platform.clock.every(SWEEP_MS, () => this.#sweep())
   }
 
@@ -202,7 +204,7 @@ export class Sessions implements SessionHost {
       const conflict = await this.#log.put(session)
       if (conflict === null) {
         this.#sessions.set(clientId, session)
-        if (stored !== null) this.#wills.leaveStored(stored.record, clientId, record === null)
+        if (stored !== null) await this.#wills.leaveStored(stored.record, clientId, record === null)
         if (record !== null) await this.#restore(session, session.restored!)
         else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.forgetReceived(clientId)
         return { session, isPresent: record !== null }
@@ -291,8 +293,18 @@ export class Sessions implements SessionHost {
     for (const subscription of session.subscriptions.values()) {
       if (subscription.share === null) continue
       if (session.link === null) shares.leave(session, subscription)
-      else shares.join(session, subscription).catch(() => {})
+      else this.#rejoin(session, subscription).catch(() => {})
     }
+  }
+
+  /** Joins a share of an earlier connection again, unless the client may no longer read it. */
+  async #rejoin(session: Session, subscription: Subscription): Promise<void> {
+    const { access, shares } = this.#host
+    const { link } = session
+    const topic = rocketTopicOf(subscription.filter)
+    const may = access.known(session, topic) ?? (await access.ask(session, topic))
+    const isKept = [...session.subscriptions.values()].includes(subscription)
+    if (may && isKept && session.link === link) await shares.join(session, subscription)
   }
 
   mayRead(session: Session, rocketTopic: string): Promise<boolean> {

@@ -29,6 +29,11 @@ export function groupOfShare(share: string, filter: string): string {
   return `${name}-${(javaHash(`${share}/${filter}`) >>> 0).toString(16)}`
 }
 
+/** Identifies a share. Its group does not: a filter of another topic may have the same hash. */
+function keyOf({ share, filter }: Subscription): string {
+  return `${share}/${filter}`
+}
+
 /** Shared subscriptions: consumer groups, whose messages the gateways divide among their clients. */
 export class Shares {
   readonly #backend: ClientInstance
@@ -45,22 +50,23 @@ export class Shares {
   /** Resolves when the group gets what is published from then on. */
   async join(session: Session, subscription: Subscription): Promise<void> {
     const group = groupOfShare(subscription.share ?? '', subscription.filter)
-    let share = this.#shares.get(group)
+    const key = keyOf(subscription)
+    let share = this.#shares.get(key)
     if (share === undefined) {
       share = new Share(this.#backend, this.#pops, this.#home, group, subscription.filter)
-      this.#shares.set(group, share)
+      this.#shares.set(key, share)
     }
     share.members.set(session, subscription)
     await share.begun
   }
 
-  leave(session: Session, { share: name, filter }: Subscription): void {
-    const group = groupOfShare(name ?? '', filter)
-    const share = this.#shares.get(group)
+  leave(session: Session, subscription: Subscription): void {
+    const key = keyOf(subscription)
+    const share = this.#shares.get(key)
     share?.members.delete(session)
     if (share?.members.size !== 0) return
     share.close()
-    this.#shares.delete(group)
+    this.#shares.delete(key)
   }
 
   /** A RocketMQ topic may be new. */

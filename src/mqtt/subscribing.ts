@@ -113,7 +113,7 @@ async function accept(
   if (share !== null && beginsWithWildcard(filter)) return Reason.FILTER_INVALID
   // Without a first level, permissions are checked for each topic.
   const isAllowed =
-    beginsWithWildcard(filter) || (await access.mayRead(account, rocketTopicOf(filter), null))
+    beginsWithWildcard(filter) || (await access.mayRead(account, rocketTopicOf(filter)))
   if (!isAllowed) return Reason.NOT_AUTHORIZED
   return {
     filter,

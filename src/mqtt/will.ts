@@ -1,4 +1,5 @@
 import type { IConnectPacket } from 'mqtt-packet'
+import type { Claimant } from '../client/parts.ts'
 import type { Publication } from './publisher.ts'
 
 /** Message that is published when a client is gone. */
@@ -6,15 +7,21 @@ export interface Will {
   readonly publication: Publication
   /** Will Delay Interval. */
   readonly delaySeconds: number
+  /** User who left it, and from where; missing without access control, and in those of 0.1.0. */
+  readonly sender?: Pick<Claimant, 'accessKey' | 'address'> | undefined
+  /** Whether it was read from the log, so that nobody has watched its user. */
+  readonly isStored?: true
 }
 
 /** Returns the will of a CONNECT packet; null if it has none. */
-export function willOf({ will }: IConnectPacket): Will | null {
+export function willOf({ will }: IConnectPacket, claimant: Claimant | null): Will | null {
   if (will === undefined) return null
   const { topic, payload, qos = 0, retain = false } = will
   const { willDelayInterval = 0, ...properties } = will.properties ?? {}
   return {
     publication: { topic, payload: Buffer.from(payload), qos, retain, properties },
-    delaySeconds: willDelayInterval
+    delaySeconds: willDelayInterval,
+    sender:
+      claimant === null ? undefined : { accessKey: claimant.accessKey, address: claimant.address }
   }
 }

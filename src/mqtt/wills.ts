@@ -1,15 +1,26 @@
+import { pause } from '../client/parts.ts'
+import type { Clock } from '../platform/index.ts'
+import type { Access } from './access.ts'
 import { NO_HOST, type Publisher } from './publisher.ts'
 import type { Session } from './session.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Will } from './will.ts'
 
+/** Times that brokers are asked about a will, a second apart. Without an answer it is dropped. */
+const QUESTIONS_MAX = 60
+
 /** Publishes the wills of clients that are gone. */
 export class Wills {
   readonly #publisher: Publisher
-  /** Wills whose topic is being looked for. */
+  readonly #access: Access
+  readonly #clock: Clock
+  #isStopping: boolean = false
+  /** Wills whose topic or permission is being looked for. */
   readonly #waiting = new Set<Promise<void>>()
 
-  constructor(publisher: Publisher) {
+  constructor(publisher: Publisher, access: Access, clock: Clock) {
+    this.#access = access
+    this.#clock = clock
     this.#publisher = publisher
   }
 
@@ -18,14 +29,35 @@ export class Wills {
     const { will, clientId } = session
     if (will === null || !(isOver || (wasConnected && will.delaySeconds === 0))) return
     session.will = null
-    this.#publish(will, clientId)
+    // The will of a connected client is dropped as soon as it is no longer allowed.
+    if (wasConnected && will.isStored !== true) this.#publish(will, clientId)
+    else void this.#publishIfAllowed(will, clientId)
   }
 
   /** Publishes the will of a session that another gateway had, unless it has to wait. */
-  leaveStored(record: SessionRecord, clientId: string, isOver: boolean): void {
+  async leaveStored(record: SessionRecord, clientId: string, isOver: boolean): Promise<void> {
     const will = willOfRecord(record)
     if (will !== null && (isOver || (record.leftMs === null && will.delaySeconds === 0)))
-      this.#publish(will, clientId)
+      await this.#publishIfAllowed(will, clientId)
+  }
+
+  async #publishIfAllowed(will: Will, clientId: string): Promise<void> {
+    if (will.sender === undefined) return this.#publish(will, clientId)
+    const done = this.#isAllowed(will).then(isAllowed => {
+      this.#waiting.delete(done)
+      if (isAllowed) this.#publish(will, clientId)
+    })
+    this.#waiting.add(done)
+    await done
+  }
+
+  async #isAllowed(will: Will): Promise<boolean> {
+    for (let asked = 1; ; asked++) {
+      const isAllowed = await this.#access.mayLeave(will).catch(() => null)
+      if (isAllowed !== null || asked === QUESTIONS_MAX || this.#isStopping)
+        return isAllowed === true
+      await pause(this.#clock, 1_000)
+    }
   }
 
   #publish({ publication }: Will, clientId: string): void {
@@ -41,6 +73,7 @@ export class Wills {
 
   /** Resolves when all wills are on their way to the brokers. */
   async sent(): Promise<void> {
-    await Promise.all(this.#waiting)
+    this.#isStopping = true
+    while (this.#waiting.size > 0) await Promise.all(this.#waiting)
   }
 }

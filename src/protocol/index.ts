@@ -207,6 +207,7 @@ export {
   isSignedWith,
   isTextSignedWith,
   signed,
+  signedValues,
   signRequest,
   withoutCredentials
 } from './signature.ts'

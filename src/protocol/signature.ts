@@ -81,9 +81,14 @@ function digest(
   body: Buffer | null,
   leftOut: string | null
 ): Buffer {
+  const hmac = createHmac('sha1', secretKey).update(signedValues(fields, leftOut), 'utf8')
+  return (body === null ? hmac : hmac.update(body)).digest()
+}
+
+/** Returns the text that a request's signature covers before its body. */
+export function signedValues(fields: Readonly<Fields>, leftOut: string | null): string {
   let values = ''
   for (const name of Object.keys(fields).sort((a, b) => (a < b ? -1 : 1)))
     if (name !== AccessField.SIGNATURE && name !== leftOut) values += fields[name]
-  const hmac = createHmac('sha1', secretKey).update(values, 'utf8')
-  return (body === null ? hmac : hmac.update(body)).digest()
+  return values
 }

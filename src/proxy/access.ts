@@ -1,35 +1,112 @@
-import type { AccessCheck, RequiredPermission } from '../client/parts.ts'
+import { doorRuleOf, doorRules } from '../access/index.ts'
+import { type AccessCheck, AccessPass, type Claimant } from '../client/parts.ts'
+import type { Clock } from '../platform/index.ts'
 import { parseHostText } from '../protocol/index.ts'
 import type { Call } from './call.ts'
+import type { ClientProfile } from './clients/clientProfile.ts'
+import { dateProblem } from './signedDate.ts'
 import { Refusal } from './status.ts'
-import { Code } from './wire/index.ts'
+import { Code, type Resource } from './wire/index.ts'
+
+/** Fields in which requests name what they touch. */
+interface Naming {
+  readonly topic?: Resource | undefined
+  readonly group?: Resource | undefined
+  readonly messageQueue?: { readonly topic: Resource | undefined } | undefined
+  /** All messages of a call have the same topic, or the call is refused. */
+  readonly messages?: readonly { readonly topic: Resource | undefined }[]
+}
+
+export interface AccessOptions {
+  readonly brokers: AccessCheck
+  readonly clock: Clock
+  /** Whether signatures must be dated in UTC. */
+  readonly isUtcOnly: boolean
+  /** Returns the user to whom a client id belongs; null if it is free. */
+  readonly ownerOf: (clientId: string) => string | null
+}
 
 /** Authorizes gRPC clients, which sign the time of their call. */
 export class Access {
-  readonly #brokers: AccessCheck
+  readonly #o: AccessOptions
 
-  constructor(brokers: AccessCheck) {
-    this.#brokers = brokers
+  constructor(options: AccessOptions) {
+    this.#o = options
   }
 
-  /** Rejects with UNAUTHORIZED if the client is not authenticated or lacks the permission. */
-  async check(
-    { authorization, dateTime, remoteAddress }: Call,
-    permission: RequiredPermission
-  ): Promise<void> {
-    const claimant = {
-      ...readProof(authorization),
-      signedText: dateTime,
-      address: parseHostText(remoteAddress)?.address ?? ''
+  /**
+   * Rejects with UNAUTHORIZED if the client is not authenticated, lacks the permission that
+   * `doorRules` names for the call, or uses another user's client id. With a pass of this call, the
+   * permission is noted there.
+   */
+  async check(name: string, request: Naming, call: Call, pass?: AccessPass): Promise<void> {
+    const { brokers, clock, isUtcOnly } = this.#o
+    const { topic, messageQueue, messages, group } = request
+    const permission = {
+      kind: doorRuleOf('grpc', name),
+      topic: (topic ?? messageQueue?.topic ?? messages?.[0]?.topic)?.name,
+      group: group?.name
     }
-    const refusal = await this.#brokers.refusal(claimant, permission)
-    if (refusal !== null) throw new Refusal(Code.UNAUTHORIZED, refusal)
+    refuse(await (pass?.refusal(permission) ?? brokers.refusal(claimantOf(call), permission)))
+    // Unsigned calls pass where brokers trust the address, or check nobody.
+    if (call.authorization !== '')
+      refuse(dateProblem(call.dateTime, isUtcOnly ? '' : call.language, clock.wallMs()))
+    this.checkOwner(call)
+  }
+
+  /** Throws UNAUTHORIZED if the client id belongs to another user. */
+  checkOwner(call: Call): void {
+    const owner = this.#o.ownerOf(call.clientId)
+    if (owner !== null && owner !== userOf(call))
+      refuse(`the client id ${call.clientId} is in use by another user`)
+  }
+
+  /** Returns a pass for a call that lasts. `lost` ends the call. */
+  pass(call: Call, lost: (refusal: Refusal) => void): AccessPass {
+    return new AccessPass(this.#o.brokers, claimantOf(call), reason =>
+      lost(new Refusal(Code.UNAUTHORIZED, reason))
+    )
   }
 }
 
-/** Parses `MQv2-HMAC-SHA1 Credential=key/…, SignedHeaders=…, Signature=hex`. */
-function readProof(authorization: string): { accessKey: string; signature: string } {
-  const part = (name: string): string =>
-    new RegExp(`(?:^|[\\s,])${name}=([^,\\s]*)`).exec(authorization)?.[1] ?? ''
-  return { accessKey: part('Credential').split('/')[0]!, signature: part('Signature') }
+/** Rejects with UNAUTHORIZED unless the client may do what its settings declare. */
+export async function checkProfile(
+  pass: AccessPass,
+  { group, topics }: ClientProfile
+): Promise<void> {
+  const { grpc } = doorRules
+  const permissions =
+    group === null
+      ? topics.map(topic => ({ kind: grpc['Telemetry, for each topic of a producer'], topic }))
+      : [
+          { kind: grpc['Telemetry, for a consumer'], group },
+          ...topics.map(topic => ({
+            kind: grpc['Telemetry, for each topic of a consumer'],
+            topic,
+            group
+          }))
+        ]
+  for (const reason of await Promise.all(permissions.map(each => pass.refusal(each))))
+    refuse(reason)
+}
+
+function refuse(reason: string | null): void {
+  if (reason !== null) throw new Refusal(Code.UNAUTHORIZED, reason)
+}
+
+const CREDENTIAL = /(?:^|[\s,])Credential=([^,\s/]*)/
+const SIGNATURE = /(?:^|[\s,])Signature=([^,\s]*)/
+
+/** Returns the name in `MQv2-HMAC-SHA1 Credential=name/…, SignedHeaders=…, Signature=hex`. */
+function userOf({ authorization }: Call): string {
+  return CREDENTIAL.exec(authorization)?.[1] ?? ''
+}
+
+function claimantOf(call: Call): Claimant {
+  return {
+    accessKey: userOf(call),
+    signature: SIGNATURE.exec(call.authorization)?.[1] ?? '',
+    signedText: call.dateTime,
+    address: parseHostText(call.remoteAddress)?.address ?? ''
+  }
 }

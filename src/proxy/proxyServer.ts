@@ -13,7 +13,7 @@ import { Routes } from './routes/routes.ts'
 import { Sending } from './send/sending.ts'
 import { Transactions } from './send/transactions.ts'
 import { implementation } from './service.ts'
-import type { ProxySettings } from './settings.ts'
+import { demandsOf, type ProxySettings } from './settings.ts'
 import { OK } from './status.ts'
 
 /**
@@ -44,6 +44,7 @@ export class ProxyServer {
   readonly #receiving: Receiving
   readonly #server: GrpcServer
   readonly #remoting: RemotingProxy
+  readonly #check: AccessCheck
   readonly #limits
 
   constructor(options: ProxyServerOptions) {
@@ -53,11 +54,24 @@ export class ProxyServer {
     const credentials = settings.innerClientAuthenticationCredentials
     const resolved = resolveOptions({ nameServers, platform, logger, ...credentials })
     const backend = new ClientInstance(resolved, { producerGroups: [], consumer: null })
-    this.#remoting = new RemotingProxy(backend, settings)
     const brokers = new AnyBroker(backend, settings.rocketMQClusterName)
     const metadata = new Metadata(backend, brokers)
-    const access =
-      credentials === undefined ? null : new Access(new AccessCheck(brokers, platform.clock))
+    this.#check = new AccessCheck(brokers, platform.clock, demandsOf(settings))
+    const isGuarded =
+      credentials !== undefined || settings.authenticationEnabled || settings.authorizationEnabled
+    if (settings.authorizationEnabled && !settings.authenticationEnabled)
+      logger.warn(
+        'authorizationEnabled without authenticationEnabled: clients can claim to be any user'
+      )
+    this.#remoting = new RemotingProxy(backend, settings, this.#check, isGuarded)
+    const access = !isGuarded
+      ? null
+      : new Access({
+          brokers: this.#check,
+          clock: platform.clock,
+          isUtcOnly: settings.signedDatesInUtc,
+          ownerOf: id => clients.ownerOf(id)
+        })
     const listener: ClientsListener = {
       opened: client => {
         transactions.opened(client)
@@ -70,7 +84,12 @@ export class ProxyServer {
         void lite.closed(client)
       }
     }
-    const clients = new Clients(resolved, { settings, backend, metadata }, listener, access)
+    const clients: Clients = new Clients(
+      resolved,
+      { settings, backend, metadata },
+      listener,
+      access
+    )
     this.#context = { settings, backend, metadata, clients }
     const receiving = new Receiving(this.#context)
     this.#receiving = receiving
@@ -151,6 +170,7 @@ export class ProxyServer {
     await clients.close()
     await Promise.all([stopped, this.#remoting.stop()])
     this.#sending.close()
+    this.#check.close()
     await backend.close()
   }
 }

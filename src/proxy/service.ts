@@ -1,3 +1,4 @@
+import type { AccessPass } from '../client/parts.ts'
 import type { Logger } from '../platform/index.ts'
 import type { Access } from './access.ts'
 import { type Call, callOf } from './call.ts'
@@ -11,7 +12,6 @@ import {
   UNARY,
   type UnaryName
 } from './handlers.ts'
-import { receivePermission, requiredPermissions } from './requiredPermissions.ts'
 import { failureStatus, type StatusDraft } from './status.ts'
 import * as wire from './wire/index.ts'
 
@@ -41,12 +41,23 @@ export function implementation(
     request: wire.Read<typeof wire.ReceiveMessageRequest>,
     grpc: GrpcCall
   ): Promise<ReceiveAnswer> => {
+    const refused = (error: unknown): ReceiveAnswer => ({
+      parts: [{ status: failure('ReceiveMessage', error) }],
+      lost() {}
+    })
+    let pass: AccessPass | undefined
     try {
       const call = callOf(grpc)
-      await access?.check(call, receivePermission(request))
+      // The answer that comes later finds the call over, and releases its messages.
+      pass = access?.pass(call, refusal =>
+        grpc.answer(refused(refusal).parts.map(wire.ReceiveMessageResponse.encode))
+      )
+      await access?.check('ReceiveMessage', request, call, pass)
       return await handlers.ReceiveMessage(request, call)
     } catch (error) {
-      return { parts: [{ status: failure('ReceiveMessage', error) }], lost() {} }
+      return refused(error)
+    } finally {
+      pass?.close()
     }
   }
   const calls = new Map<string, GrpcHandler>([
@@ -84,7 +95,7 @@ export function implementation(
     const answer = async (request: object, grpc: GrpcCall): Promise<object> => {
       try {
         const call = callOf(grpc)
-        await access?.check(call, requiredPermissions[name](request as never))
+        await access?.check(name, request, call)
         return await handler(request, call)
       } catch (error) {
         const status = failure(name, error)

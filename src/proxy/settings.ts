@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { reasonOf } from '../platform/index.ts'
-import { parseLenientJson } from '../protocol/index.ts'
+import { Demand, parseLenientJson } from '../protocol/index.ts'
 
 /** Also as text, which the original takes. */
 const port = z.preprocess(
@@ -9,6 +9,7 @@ const port = z.preprocess(
 )
 
 const whole = z.coerce.number().int()
+const yesOrNo = z.union([z.boolean(), z.stringbool()])
 
 /**
  * Keys of `conf/rmq-proxy.json` (`ProxyConfig` of 5.3.3) that have an effect here. Others are
@@ -41,6 +42,11 @@ const form = z.object({
         .optional()
     )
     .optional(),
+  /** Whether clients need a user, and its policies, although the brokers ask for none. */
+  authenticationEnabled: yesOrNo.default(false),
+  authorizationEnabled: yesOrNo.default(false),
+  /** LedgerMQ's own: whether gRPC clients that sign their local time must run in UTC. */
+  signedDatesInUtc: yesOrNo.default(false),
   /** Whether a topic takes messages of its type only. */
   enableTopicMessageTypeCheck: z.boolean().default(true),
   /** Limits of messages; 0 or less for none. */
@@ -55,7 +61,7 @@ const form = z.object({
   /** Broker address that remoting clients are given; empty for the address that they used. */
   remotingAccessAddr: z.string().default(''),
   /** false: both ports show the certificate of the two files below, else a self-signed one. */
-  tlsTestModeEnable: z.union([z.boolean(), z.stringbool()]).optional(),
+  tlsTestModeEnable: yesOrNo.optional(),
   /** PEM files. */
   tlsKeyPath: z.string().optional(),
   tlsCertPath: z.string().optional(),
@@ -68,6 +74,14 @@ const form = z.object({
 })
 
 export type ProxySettings = z.output<typeof form>
+
+/** Returns the fields of `Demand` for the checks that the settings ask for. */
+export function demandsOf(settings: ProxySettings): Readonly<Record<string, string>> {
+  return {
+    ...(settings.authenticationEnabled ? { [Demand.AUTHENTICATION]: '' } : {}),
+    ...(settings.authorizationEnabled ? { [Demand.AUTHORIZATION]: '' } : {})
+  }
+}
 
 /** Parses the file, as fastjson reads it.  Throws an Error for an invalid value. */
 export function parseProxySettings(text: string): {

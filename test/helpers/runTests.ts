@@ -24,7 +24,7 @@ const WITHOUT_DOMAINS = pathToFileURL(resolve(ROOT, 'helpers/withoutDomains.js')
 const FIXTURES = '.tap/fixtures'
 /** Files for `--fast`: folders without processes and clusters … */
 const FAST_FOLDERS =
-  /^(architecture|broker|namesrv|protocol|raft\/(core|log|wire)|remoting|store)\//
+  /^(access|architecture|broker|namesrv|protocol|raft\/(core|log|wire)|remoting|store)\//
 /** … except for names of files that restart brokers, copy stores or simulate. */
 const SLOW_NAMES =
   /(copy|crash|damage|failover|group|import|master|masterLink|recovery|registration|simulation|slaves|snapshot|takeOver|timer|transaction)\.test\.js$/i

@@ -46,7 +46,7 @@ t.test('clients of a proxy may what their users may', async t => {
   t.match(await send('Open'), { code: Code.OK })
   const endpoints = { scheme: 1, addresses: [{ host: '127.0.0.1', port: proxy.port }] }
   const { status } = await client.call('QueryRoute', { topic: { name: 'Open' }, endpoints })
-  t.match(status, { code: Code.OK }, 'routes need no permission')
+  t.match(status, { code: Code.OK }, 'routes need any permission for the topic')
   t.match(await send('Closed'), { code: Code.UNAUTHORIZED, message: /permission .* Topic:Closed/ })
   const parts = await client.receive({
     group: { name: 'G' },

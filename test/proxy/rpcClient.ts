@@ -73,9 +73,8 @@ export class RpcClient {
     this.#client = new Constructor(address, credentials.createInsecure()) as never
   }
 
-  /** From now on as this user, who has the secret key. */
-  sign(accessKey: string, secretKey: string): void {
-    const signed = '20261220T220000Z'
+  /** From now on as this user, who has the secret key. `signed`: the date; by default now. */
+  sign(accessKey: string, secretKey: string, signed = new Date().toISOString()): void {
     const signature = createHmac('sha1', secretKey).update(signed).digest('hex').toUpperCase()
     const proof = `Credential=${accessKey}/r/s, SignedHeaders=x-mq-date-time, Signature=${signature}`
     this.#headers.set('x-mq-date-time', signed)

@@ -1,12 +1,20 @@
-import type { Place, Proof } from '../../access/index.ts'
+import {
+  doorPermissions,
+  type Place,
+  type Proof,
+  questionRules,
+  senderOf
+} from '../../access/index.ts'
 import {
   AccessField,
+  AccessNews,
   AccessQuestion,
   CHECK_ACCESS,
   DataVersion,
   encodeHost,
   fileVersionsText,
   isTextSignedWith,
+  optionalInt,
   optionalText,
   type RemotingCommand,
   RequestCode,
@@ -17,6 +25,7 @@ import {
   YamlError
 } from '../../protocol/index.ts'
 import { type AclChange, AclError } from '../acl/index.ts'
+import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { success, systemError } from './refusals.ts'
 
@@ -123,24 +132,41 @@ export const accessAdminHandlers: readonly Handler[] = [
   accessVersions
 ]
 
-/** CHECK_ACCESS: applies this broker's rules to a client of a proxy. */
+/**
+ * CHECK_ACCESS: applies this broker's users and policies to a client of a proxy or gateway, and
+ * tells which users have changed.
+ */
 export const checkAccess: Handler = {
   code: CHECK_ACCESS,
   needsLeader: false,
-  handle({ body }, _caller, { gate }) {
-    const { accessKey, address, code, fields, signature, signedText } = AccessQuestion.decode(body)
-    const place: Place = {
-      remoteHost: address,
-      remoteHostBytes: encodeHost(address, 0),
-      remoteAddress: address
-    }
-    const asked = remotingRequest(code, {
-      ...Object.fromEntries(fields),
-      ...(accessKey === '' ? {} : { [AccessField.ACCESS_KEY]: accessKey })
-    })
-    const proof: Proof = secretKey => isTextSignedWith(secretKey, signedText, signature)
-    const refusal = gate.refusal(asked, place, proof)
-    if (refusal === null) return success()
-    return response(ResponseCode.SUCCESS, null, { refusal: refusal.remark ?? 'it may not' })
+  handle({ extFields, body }, _caller, broker) {
+    if (extFields?.['demands'] !== undefined) broker.gate.expectDemands()
+    const hasQuestion = body !== null && body.length > 0
+    const refusal = hasQuestion ? refusalOf(AccessQuestion.decode(body), broker) : null
+    const news = broker.accountChanges.news(optionalInt(extFields, 'since') ?? 0)
+    const fields = refusal === null ? null : { refusal: refusal.remark ?? 'it may not' }
+    return response(ResponseCode.SUCCESS, null, fields, AccessNews.encode(news))
   }
+}
+
+function refusalOf(
+  { accessKey, address, code, fields, isProven, signature, signedText }: AccessQuestion,
+  { gate, accountChanges }: BrokerContext
+): RemotingCommand | null {
+  const place: Place = {
+    remoteHost: address,
+    remoteHostBytes: encodeHost(address, 0),
+    remoteAddress: address
+  }
+  const asked = remotingRequest(code, {
+    ...Object.fromEntries(fields),
+    ...(accessKey === '' ? {} : { [AccessField.ACCESS_KEY]: accessKey })
+  })
+  const proof: Proof = secretKey =>
+    isProven === true || isTextSignedWith(secretKey, signedText, signature)
+  accountChanges.asked(accessKey, place.remoteHostBytes)
+  const refusal = gate.refusal(asked, place, proof, questionRules)
+  const sender = senderOf(asked, place)
+  if (refusal !== null || code !== doorPermissions.use.code || gate.isClient(sender)) return refusal
+  return gate.refuse(sender, `User:${accessKey} has no permission for any topic.`)
 }

@@ -46,7 +46,10 @@ function field(request: RemotingCommand, name: string): string {
 
 /** Returns whether a super user asks. Without authentication everybody counts as one. */
 function isBySuper(request: RemotingCommand, { auth, gate }: BrokerContext): boolean {
-  return !gate.knowsUsers || auth.user(field(request, AccessField.ACCESS_KEY))?.isSuper === true
+  return (
+    !gate.authenticates(request) ||
+    auth.user(field(request, AccessField.ACCESS_KEY))?.isSuper === true
+  )
 }
 
 function checkSuper(request: RemotingCommand, broker: BrokerContext, verb: string): void {

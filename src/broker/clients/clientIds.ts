@@ -26,7 +26,8 @@ export function idRefusal(
   broker: BrokerContext,
   owner: string | undefined = ownerOf(clientId, broker)
 ): RemotingCommand | null {
-  if (!broker.gate.knowsUsers || owner === undefined || owner === sender.user) return null
+  const knowsUser = broker.gate.knowsUsers || sender.isDemanded === true
+  if (!knowsUser || owner === undefined || owner === sender.user) return null
   return broker.gate.refuse(sender, `the client id ${clientId} belongs to another user`)
 }
 

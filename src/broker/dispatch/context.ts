@@ -3,7 +3,7 @@ import type { Logger, Platform } from '../../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { AccessControl } from '../acl/index.ts'
-import type { AuthService } from '../auth/index.ts'
+import type { AccountChanges, AuthService } from '../auth/index.ts'
 // Imported from their files, since the index.ts of these folders also exports handlers, which need
 // this context.
 import type { ConsumerTable } from '../clients/consumers.ts'
@@ -76,6 +76,7 @@ export interface BrokerContext {
   readonly auth: AuthService
   /** Decides what clients may do; everything if no access control is configured. */
   readonly gate: AccessGate
+  readonly accountChanges: AccountChanges
   /** `brokerIP1:port`, as clients and name servers know it. */
   readonly address: string
   /** `address` as 8 or 20 bytes: the store host of messages. */

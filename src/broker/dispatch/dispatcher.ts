@@ -108,10 +108,9 @@ export class Dispatcher {
     }
   }
 
-  /** Checks permissions if access control is on; else returns `handle` itself. */
+  /** Checks permissions. A proxy may demand that even if access control is off. */
   #checked(handle: RequestHandler): RequestHandler {
     const { gate } = this.#broker
-    if (!gate.isOn) return handle
     return (request, connection) => gate.refusal(request, connection) ?? handle(request, connection)
   }
 

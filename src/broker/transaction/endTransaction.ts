@@ -28,6 +28,8 @@ interface End {
   physicalOffset: number
   commits: boolean
   fromCheck: boolean
+  /** Topic for which a proxy has checked its client; undefined for any. */
+  onlyOfTopic: string | undefined
 }
 
 /**
@@ -49,7 +51,8 @@ export function endTransaction(endings: Endings): Handler {
         halfQueueOffset: requiredLong(fields, 'tranStateTableOffset'),
         physicalOffset: requiredLong(fields, 'commitLogOffset'),
         commits: decision === MessageSysFlag.transactionCommit,
-        fromCheck: optionalBoolean(fields, 'fromTransactionCheck') ?? false
+        fromCheck: optionalBoolean(fields, 'fromTransactionCheck') ?? false,
+        onlyOfTopic: fields?.['onlyOfTopic']
       }
       // Without a decision no answer is due, but a member that forwarded the request must not wait.
       if (!end.commits && decision !== MessageSysFlag.transactionRollback)
@@ -68,7 +71,8 @@ async function carryOut(
 ): Promise<RemotingCommand> {
   const bytes = await broker.store.lookups.messageAt(end.physicalOffset)
   const half = bytes === null ? null : readHalf(bytes)
-  if (half === null) return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)
+  if (half === null || half.realTopic !== (end.onlyOfTopic ?? half.realTopic))
+    return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)
   const refusal =
     broker.gate.lack(end.sender, [topicNeed(half.realTopic, PUB)], true) ??
     refusalOf(end, half, broker)

@@ -1,5 +1,5 @@
 /** All JSON bodies. Each name is a type, and its form with `of`, `encode` and `decode`. */
-export { AccessQuestion, CHECK_ACCESS, CLIENT_OWNER } from './access.ts'
+export { AccessNews, AccessQuestion, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
 export {
   AclInfo,
   AclInfos,

@@ -20,6 +20,8 @@ interface Answer {
  */
 export class ProxyClient {
   readonly id: string
+  /** User who connected with the id; empty without access control. */
+  readonly user: string
   readonly instance: ClientInstance
   /** The last answer by topic and broker group, until the client asks there again. */
   readonly answers = new Map<string, Answer>()
@@ -38,9 +40,11 @@ export class ProxyClient {
     options: ResolvedOptions,
     backend: ClientInstance,
     id: string,
+    user: string,
     profile: ClientProfile
   ) {
     this.id = id
+    this.user = user
     this.#profile = profile
     const consumer = profile.group === null ? null : this.#membership(profile.group)
     this.instance = new ClientInstance(
@@ -60,6 +64,11 @@ export class ProxyClient {
   /** Consumer settings; null for a producer. */
   get consumer(): ConsumerProfile | null {
     return this.#profile.group === null ? null : this.#profile
+  }
+
+  /** Topics that its user may send to, or read. */
+  get topics(): readonly string[] {
+    return this.#profile.topics
   }
 
   /** Takes over new settings of the same group. The brokers are told in the background. */
@@ -88,6 +97,10 @@ export class ProxyClient {
   /** Whether it has a telemetry stream. */
   get isConnected(): boolean {
     return this.#stream !== null
+  }
+
+  talksOn(stream: TelemetryStream): boolean {
+    return this.#stream === stream
   }
 
   detach(stream: TelemetryStream): void {

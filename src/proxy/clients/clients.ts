@@ -1,11 +1,10 @@
-import type { ClientInstance, ResolvedOptions } from '../../client/parts.ts'
+import type { AccessPass, ClientInstance, ResolvedOptions } from '../../client/parts.ts'
 import type { Timer } from '../../platform/index.ts'
-import type { Access } from '../access.ts'
+import { type Access, checkProfile } from '../access.ts'
 import type { Call } from '../call.ts'
 import type { TelemetryStream } from '../handlers.ts'
 import { checkLiteMode } from '../lite/liteGroups.ts'
 import type { Metadata } from '../metadata.ts'
-import { profilePermissions } from '../requiredPermissions.ts'
 import type { ProxySettings } from '../settings.ts'
 import { OK, Refusal } from '../status.ts'
 import { Code, type Read, type Settings, type TelemetryCommand } from '../wire/index.ts'
@@ -65,7 +64,13 @@ export class Clients {
     return this.#clients.get(id)
   }
 
-  /** Handles Telemetry. */
+  /** Returns the user who is connected with this id; null if nobody is. */
+  ownerOf(id: string): string | null {
+    const client = this.#clients.get(id)
+    return client?.isConnected === true ? client.user : null
+  }
+
+  /** Handles Telemetry. A client whose user loses a permission is forgotten. */
   talk(stream: TelemetryStream, call: Call): void {
     const { clock } = this.#options.platform
     let answers = 0
@@ -75,15 +80,32 @@ export class Clients {
       // The Node.js client can miss an early answer, and then waits for ever.
       if (answers++ === 0) clock.after(ANSWER_AGAIN_MS, () => answer(settings))
     }
+    const own = (): ProxyClient | undefined => {
+      const client = this.#clients.get(call.clientId)
+      return client?.talksOn(stream) === true ? client : undefined
+    }
+    const pass = this.#access?.pass(call, refusal => {
+      const client = own()
+      stream.fail(refusal)
+      if (client !== undefined) void this.forget(client.id)
+    })
+    const admitted = Promise.resolve(this.#access?.check('Telemetry', {}, call, pass))
+    admitted.catch(error => stream.fail(error))
     stream.onCommand(command => {
-      if (command.settings === undefined) {
-        const client = this.#clients.get(call.clientId)
+      const { settings } = command
+      if (settings === undefined) {
+        const client = own()
         if (client !== undefined) this.#listener.answered(client, command)
         return
       }
-      this.#settle(command.settings, stream, call).then(answer, error => stream.fail(error))
+      admitted
+        .then(() => this.#settle(settings, stream, call, pass))
+        .then(answer, error => stream.fail(error))
     })
-    stream.onceClosed(() => this.#clients.get(call.clientId)?.detach(stream))
+    stream.onceClosed(() => {
+      pass?.close()
+      own()?.detach(stream)
+    })
   }
 
   /** Handles Heartbeat. The settings decide, not the client type of the request. */
@@ -111,15 +133,21 @@ export class Clients {
     await Promise.all([...this.#clients.keys()].map(id => this.forget(id)))
   }
 
-  async #settle(settings: Settings, stream: TelemetryStream, call: Call): Promise<SettingsDraft> {
+  async #settle(
+    settings: Settings,
+    stream: TelemetryStream,
+    call: Call,
+    pass: AccessPass | undefined
+  ): Promise<SettingsDraft> {
     const nowMs = Math.round(this.#options.platform.clock.wallMs())
     const profile = profileOf(settings, nowMs)
-    await Promise.all(
-      profilePermissions(profile).map(permission => this.#access?.check(call, permission))
-    )
+    if (pass !== undefined) await checkProfile(pass, profile)
     const group = profile.group === null ? null : await this.#metadata.group(profile.group)
     if (profile.group !== null) checkLiteMode(profile, group!)
-    const client = this.#clientFor(call.clientId, profile)
+    // The stream may have ended, and another user may have connected, meanwhile.
+    if (stream.isOver) throw new Refusal(Code.BAD_REQUEST, 'the stream has ended')
+    this.#access?.checkOwner(call)
+    const client = this.#clientFor(call.clientId, pass?.user ?? '', profile)
     client.seenMs = this.#nowMs()
     client.attach(stream)
     return group === null
@@ -127,16 +155,16 @@ export class Clients {
       : consumerSettings(settings, group)
   }
 
-  #clientFor(id: string, profile: ClientProfile): ProxyClient {
+  #clientFor(id: string, user: string, profile: ClientProfile): ProxyClient {
     const known = this.#clients.get(id)
-    if (known?.group === profile.group) {
+    if (known?.group === profile.group && known.user === user) {
       known.change(profile)
       return known
     }
     if (known === undefined && this.#clients.size >= CLIENTS_MAX)
       throw new Refusal(Code.TOO_MANY_REQUESTS, `the limit of ${CLIENTS_MAX} clients is reached`)
     if (known !== undefined) void this.forget(id)
-    const client = new ProxyClient(this.#options, this.#backend, id, profile)
+    const client = new ProxyClient(this.#options, this.#backend, id, user, profile)
     this.#clients.set(id, client)
     this.#listener.opened(client)
     return client

@@ -1,6 +1,12 @@
 import { ClientError } from '../../client/index.ts'
 import { type ClientInstance, changeInvisibleTime, patiently } from '../../client/parts.ts'
-import { decodePopHandle, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import {
+  decodePopHandle,
+  decodeStoredMessage,
+  popRetryTopics,
+  RequestCode,
+  ResponseCode
+} from '../../protocol/index.ts'
 import type { Call } from '../call.ts'
 import { Refusal, refusalOf } from '../status.ts'
 import { Code } from '../wire/index.ts'
@@ -106,6 +112,25 @@ export class Deliveries {
       changeInvisibleTime(this.#backend, group, { topic, handle, liteTopic }, invisibleMs, more)
     )
     return receiptText(changed, commitLogOffset, false, liteTopic)
+  }
+
+  /**
+   * Rejects with INVALID_RECEIPT_HANDLE if a client's receipt has the position of another topic's
+   * message, which the group could then read among its dead letters.
+   */
+  async checkPlace(
+    { group, topic }: Owner,
+    { brokerName, commitLogOffset }: Receipt
+  ): Promise<void> {
+    if (commitLogOffset === null) return
+    const { body } = await this.#ask(topic, brokerName, 0, async () => {
+      const address = await this.#backend.leader(topic, brokerName)
+      const fields = { offset: commitLogOffset }
+      return this.#backend.caller.ask(address, RequestCode.VIEW_MESSAGE_BY_ID, fields)
+    })
+    const found = body === null ? '' : decodeStoredMessage(body).topic
+    if (found !== topic && !popRetryTopics(topic, group).includes(found))
+      throw new Refusal(Code.INVALID_RECEIPT_HANDLE, `the receipt handle is not one of ${topic}`)
   }
 
   /**

@@ -94,9 +94,10 @@ export class Receiving {
   readonly ForwardMessageToDeadLetterQueue: UnaryHandler<'ForwardMessageToDeadLetterQueue'> =
     async (request, call) => {
       const owner: Owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
-      await this.#settling(owner, call, request.receiptHandle, receipt =>
-        this.#deliveries.bury(owner, receipt, request.messageId)
-      )
+      await this.#settling(owner, call, request.receiptHandle, async receipt => {
+        await this.#deliveries.checkPlace(owner, receipt)
+        await this.#deliveries.bury(owner, receipt, request.messageId)
+      })
       return { status: OK }
     }
 

@@ -1,13 +1,18 @@
 import { reasonOf } from '../../platform/index.ts'
 import {
+  CHECK_ACCESS,
+  type Credentials,
   HeartbeatData,
   isOneway,
+  request as newRequest,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  response
+  response,
+  signRequest
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
+import { demandsOf, type ProxySettings } from '../settings.ts'
 import type { Brokers } from './brokers.ts'
 
 /** Longest time that a client may let a broker wait for messages, with some reserve, ms. */
@@ -18,6 +23,8 @@ const CLIENT_TIMEOUT_MS = 10_000
 interface Upstream {
   readonly address: string
   readonly connection: Connection
+  /** Resolves when the broker makes the checks that the proxy demands. */
+  readonly ready: Promise<void>
 }
 
 /**
@@ -36,14 +43,23 @@ export class Relay {
   readonly #opened = new Set<Connection>()
   /** The latest complete heartbeat. A new leader must get it before other requests. */
   #heartbeat: RemotingCommand | null = null
+  /** Fields of `Demand` to add to each request; null for none. */
+  readonly #demands: Readonly<Record<string, string>> | null
+  readonly #credentials: Credentials | undefined
 
-  constructor(client: Connection, brokers: Brokers) {
+  constructor(client: Connection, brokers: Brokers, settings: ProxySettings) {
+    const demands = demandsOf(settings)
+    this.#credentials = settings.innerClientAuthenticationCredentials
+    this.#demands = Object.keys(demands).length === 0 ? null : demands
     this.#client = client
     this.#brokers = brokers
   }
 
   /** Resolves to null if there is no answer, or only one that would mislead the client. */
-  async toBroker(request: RemotingCommand): Promise<RemotingCommand | null> {
+  async toBroker(given: RemotingCommand): Promise<RemotingCommand | null> {
+    const demands = this.#demands
+    const request =
+      demands === null ? given : { ...given, extFields: { ...given.extFields, ...demands } }
     try {
       if (request.code === RequestCode.HEART_BEAT) {
         if (!HeartbeatData.decode(request.body).withoutSub)
@@ -79,26 +95,44 @@ export class Relay {
   }
 
   async #send(brokerName: string, request: RemotingCommand): Promise<RemotingCommand | null> {
-    const connection = await this.#upstream(brokerName)
+    const { connection, ready } = await this.#upstream(brokerName)
+    await ready
     // Each connection assigns its own request numbers.
     if (!isOneway(request)) return connection.invoke({ ...request }, ANSWER_TIMEOUT_MS)
     connection.oneway({ ...request })
     return null
   }
 
-  async #upstream(brokerName: string): Promise<Connection> {
+  async #upstream(brokerName: string): Promise<Upstream> {
     const address = await this.#brokers.leader(brokerName)
     const known = this.#upstreams.get(brokerName)
-    if (known !== undefined && known.address === address && !known.connection.closed)
-      return known.connection
+    if (known !== undefined && known.address === address && !known.connection.closed) return known
     const connection = this.#brokers.open(address)
     // Requests of the broker on this connection are for this client.
     connection.attachment = this
     for (const former of this.#opened) if (former.closed) this.#opened.delete(former)
     this.#opened.add(connection)
-    this.#upstreams.set(brokerName, { address, connection })
-    if (this.#heartbeat !== null)
-      connection.invoke({ ...this.#heartbeat }, ANSWER_TIMEOUT_MS).catch(() => {})
-    return connection
+    const heartbeat = this.#heartbeat
+    const ready = this.#demand(connection).then(() => {
+      if (heartbeat !== null) connection.invoke({ ...heartbeat }, ANSWER_TIMEOUT_MS).catch(() => {})
+    })
+    const upstream = { address, connection, ready }
+    this.#upstreams.set(brokerName, upstream)
+    return upstream
+  }
+
+  /** Rejects if the broker would ignore the proxy's demands. */
+  async #demand(connection: Connection): Promise<void> {
+    if (this.#demands === null) return
+    try {
+      const asked = newRequest(CHECK_ACCESS, { demands: 'true' })
+      if (this.#credentials !== undefined) signRequest(asked, this.#credentials)
+      const { code, body, remark } = await connection.invoke(asked, CLIENT_TIMEOUT_MS)
+      if (code !== ResponseCode.SUCCESS || body === null)
+        throw new Error(`the broker cannot check clients for this proxy: ${remark ?? 'upgrade it'}`)
+    } catch (error) {
+      connection.close(reasonOf(error))
+      throw error
+    }
   }
 }

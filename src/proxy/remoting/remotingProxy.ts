@@ -1,5 +1,15 @@
-import type { ClientInstance } from '../../client/parts.ts'
-import { hostText, type RemotingCommand, RequestCode } from '../../protocol/index.ts'
+import { proxyRules } from '../../access/index.ts'
+import { ClientError } from '../../client/index.ts'
+import type { AccessCheck, ClientInstance } from '../../client/parts.ts'
+import {
+  AccessField,
+  hostText,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  response,
+  signedValues
+} from '../../protocol/index.ts'
 import {
   type Connection,
   RemotingClient,
@@ -16,15 +26,13 @@ import { Relay } from './relay.ts'
  */
 const CONNECTIONS_SHARE = 1 / 4
 
-/** Requests for name servers. The answers to the first two contain broker addresses. */
-const NAME_SERVER_CODES: ReadonlySet<number> = new Set([
+/** Requests that every client needs. Their answers contain broker addresses. */
+const ROUTE_CODES: ReadonlySet<number> = new Set([
   RequestCode.GET_ROUTEINFO_BY_TOPIC,
-  RequestCode.GET_BROKER_CLUSTER_INFO,
-  RequestCode.GET_KV_CONFIG,
-  RequestCode.GET_KVLIST_BY_NAMESPACE,
-  RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER,
-  RequestCode.GET_TOPICS_BY_CLUSTER
+  RequestCode.GET_BROKER_CLUSTER_INFO
 ])
+/** Topics whose routes clients ask for by themselves: for new topics, traces and replies. */
+const COMMON_TOPIC = /^(TBW102|RMQ_SYS_TRACE_TOPIC|.+_REPLY_TOPIC)$/
 const NAME_SERVER_TIMEOUT_MS = 3_000
 
 /**
@@ -36,8 +44,18 @@ export class RemotingProxy {
   readonly #settings: ProxySettings
   readonly #server: RemotingServer
   readonly #client: RemotingClient
+  readonly #check: AccessCheck
+  readonly #isGuarded: boolean
 
-  constructor(backend: ClientInstance, settings: ProxySettings) {
+  /** `isGuarded`: the proxy has an account, or checks clients by its own settings. */
+  constructor(
+    backend: ClientInstance,
+    settings: ProxySettings,
+    check: AccessCheck,
+    isGuarded: boolean
+  ) {
+    this.#check = check
+    this.#isGuarded = isGuarded
     const { platform, logger } = backend
     const { clock, network } = platform
     this.#backend = backend
@@ -53,10 +71,10 @@ export class RemotingProxy {
     })
     const brokers = new Brokers(backend, this.#client, settings.rocketMQClusterName)
     this.#server.onConnection(connection => {
-      connection.attachment = new Relay(connection, brokers)
+      connection.attachment = new Relay(connection, brokers, settings)
     })
     this.#server.handleDefault((request, connection) =>
-      NAME_SERVER_CODES.has(request.code)
+      proxyRules.has(request.code)
         ? this.#askNameServer(request, connection)
         : relayOf(connection).toBroker(request)
     )
@@ -80,9 +98,36 @@ export class RemotingProxy {
   }
 
   async #askNameServer(request: RemotingCommand, connection: Connection): Promise<RemotingCommand> {
+    const refusal = await this.#refusal(request, connection)
+    if (refusal !== null) return response(ResponseCode.NO_PERMISSION, refusal)
     const { nameServers } = this.#backend
     const { command } = await nameServers.forward(request, NAME_SERVER_TIMEOUT_MS)
     return { ...command, body: this.#leadingHere(command.body, connection) }
+  }
+
+  /** Resolves to why the client may not ask the name servers this; null if it may. */
+  async #refusal(request: RemotingCommand, connection: Connection): Promise<string | null> {
+    const { code, extFields: fields } = request
+    // Without an account the proxy cannot check anybody, and the brokers check all the rest.
+    if (!this.#isGuarded && ROUTE_CODES.has(code)) return null
+    const claimant = {
+      accessKey: fields?.[AccessField.ACCESS_KEY] ?? '',
+      address: connection.remoteHost,
+      signature: Buffer.from(fields?.[AccessField.SIGNATURE] ?? '', 'base64').toString('hex'),
+      signedText: signedValues(fields ?? {}, null)
+    }
+    const topic = fields?.['topic'] ?? ''
+    const isCommon = code === RequestCode.GET_ROUTEINFO_BY_TOPIC && COMMON_TOPIC.test(topic)
+    try {
+      if (isCommon) return await this.#check.refusal(claimant, { kind: 'use' })
+      return await this.#check.refusalOfRequest(claimant, code, { topic })
+    } catch (error) {
+      if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
+      // RocketMQ's brokers do not know the question.
+      if (!this.#isGuarded && error.responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+        return null
+      return 'the brokers refuse the proxy: set innerClientAuthenticationCredentials in its file'
+    }
   }
 
   /**

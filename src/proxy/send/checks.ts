@@ -59,6 +59,11 @@ export function checkMessage(message: Message, nowMs: number, limits: MessageLim
     )
   if ((system?.messageId ?? '').trim() === '')
     throw new Refusal(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty')
+  // Their separators would begin other properties.
+  if (CONTROL_CHARACTER.test(system?.messageId ?? ''))
+    throw new Refusal(Code.ILLEGAL_MESSAGE_ID, 'the message id contains a control character')
+  if (CONTROL_CHARACTER.test(`${system?.bornHost ?? ''}${system?.traceContext ?? ''}`))
+    throw new Refusal(Code.BAD_REQUEST, 'born host or trace context contains a control character')
   if (msOf(system?.orphanedTransactionRecoveryDuration, 0) > RECOVERY_MS_MAX)
     throw new Refusal(Code.BAD_REQUEST, 'the first check of a transaction must come within an hour')
   if (isAbove(msOf(system?.deliveryTimestamp, 0) - nowMs, limits.maxDelayTimeMills)) {

@@ -41,6 +41,8 @@ export class Transactions {
         await backend.caller.ask(address, RequestCode.END_TRANSACTION, {
           topic,
           producerGroup: topic,
+          // The client's permission was checked for this topic, and its id may name any message.
+          onlyOfTopic: topic,
           tranStateTableOffset: halfQueueOffset,
           commitLogOffset,
           commitOrRollback: decision,
@@ -82,6 +84,8 @@ export class Transactions {
       commitLogOffset === undefined
     )
       return
+    // A remoting producer's group may have the name of a topic that it does not send to.
+    if (!client.topics.includes(message.topic)) return
     client.command({
       recoverOrphanedTransactionCommand: {
         message: clientMessage(message, { topic: { name: message.topic } }),

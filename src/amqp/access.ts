@@ -1,0 +1,64 @@
+import { createHmac } from 'node:crypto'
+import { doorRules } from '../access/index.ts'
+import { type AccessCheck, AccessPass } from '../client/parts.ts'
+import { LinkError } from './linkError.ts'
+
+/** Text that clients' passwords sign, so that brokers can check them. */
+const SIGNED_TEXT = 'amqp'
+
+export const UNAUTHORIZED = 'amqp:unauthorized-access'
+
+/** Applies the brokers' users and policies to one connection. */
+export class Access {
+  readonly #check: AccessCheck | null
+  readonly #address: string
+  readonly #lost: (reason: string) => void
+  #pass: AccessPass | null = null
+  #isClosed: boolean = false
+
+  /**
+   * `check`: null if the brokers have no access control. `lost` is called when the user loses a
+   * permission that the connection has used.
+   */
+  constructor(check: AccessCheck | null, address: string, lost: (reason: string) => void) {
+    this.#check = check
+    this.#address = address
+    this.#lost = lost
+  }
+
+  /** Name of the user; empty without access control. */
+  get user(): string {
+    return this.#pass?.user ?? ''
+  }
+
+  /** Resolves to whether the client knows the user's secret key. */
+  async login(user: string, password: string): Promise<boolean> {
+    if (this.#check === null) return true
+    const signature = createHmac('sha1', password).update(SIGNED_TEXT).digest('hex')
+    const claimant = { accessKey: user, signature, signedText: SIGNED_TEXT, address: this.#address }
+    const pass = new AccessPass(this.#check, claimant, this.#lost)
+    try {
+      const isKnown = (await pass.refusal({ kind: doorRules.amqp.open })) === null
+      // The answer to an earlier attempt of the client may come last.
+      if (isKnown && !this.#isClosed) this.#pass ??= pass
+      return isKnown
+    } finally {
+      if (this.#pass !== pass) pass.close()
+    }
+  }
+
+  /** Rejects with a LinkError if the client may not do it. */
+  async permit(action: keyof typeof doorRules.amqp, topic?: string): Promise<void> {
+    if (this.#check === null) return
+    const reason =
+      this.#pass === null
+        ? 'the client is not authenticated'
+        : await this.#pass.refusal({ kind: doorRules.amqp[action], topic })
+    if (reason !== null) throw new LinkError(reason, { condition: UNAUTHORIZED })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#pass?.close()
+  }
+}

@@ -1,0 +1,57 @@
+import type { Account, Accounts } from '../../access/index.ts'
+import type { Random } from '../../platform/index.ts'
+import type { AccessNews } from '../../protocol/index.ts'
+
+/** Most changes that are kept. A proxy that missed more asks about all its clients again. */
+const CHANGES_MAX = 1_000
+
+/** Tells proxies and gateways which of the users that they asked about have changed since. */
+export class AccountChanges {
+  readonly #accounts: Accounts
+  readonly #random: Random
+  readonly #asked = new Map<string, Account>()
+  /** Names in the order of their changes. */
+  #changed: string[] = []
+  /** Names the list of changes; empty until somebody asks. */
+  #epoch = ''
+  #mayHaveChanged: boolean = false
+  /** Whether a client was admitted by its address, which no account shows. */
+  #hasTrusted: boolean = false
+
+  constructor(accounts: Accounts, random: Random) {
+    this.#accounts = accounts
+    this.#random = random
+    accounts.onChange(() => {
+      this.#mayHaveChanged = true
+    })
+  }
+
+  /** Notes that a decision about this user, at this address, is kept somewhere. */
+  asked(name: string, host: Buffer): void {
+    const account = this.#accounts.find(name)
+    if (account !== undefined && !this.#asked.has(name)) this.#asked.set(name, account)
+    this.#hasTrusted ||= this.#accounts.trusts(host)
+  }
+
+  /** Returns the changes after the first `since` ones of this epoch. */
+  news(since: number): AccessNews {
+    if (this.#mayHaveChanged) this.#compare()
+    this.#epoch ||= this.#random.bytes(8).toString('hex')
+    return { epoch: this.#epoch, count: this.#changed.length, users: this.#changed.slice(since) }
+  }
+
+  #compare(): void {
+    this.#mayHaveChanged = false
+    for (const [name, account] of this.#asked) {
+      const now = this.#accounts.find(name)
+      if (now === account) continue
+      this.#changed.push(name)
+      if (now === undefined) this.#asked.delete(name)
+      else this.#asked.set(name, now)
+    }
+    if (this.#changed.length <= CHANGES_MAX && !this.#hasTrusted) return
+    this.#changed = []
+    this.#epoch = ''
+    this.#hasTrusted = false
+  }
+}
