@@ -1,5 +1,5 @@
 #!/bin/sh
-# chaos-share.sh REPORT MINUTES "SEED FAULT,FAULT,..." ...: runs npm run chaos' program on built code for each of the last arguments, each
+# chaos-share.sh REPORT MINUTES "SEED FAULT,FAULT,... [OPTION]" ...: runs npm run chaos' program on built code for each of the last arguments, each
 # fault once and MINUTES at most, and writes one TAP report. Gets nats-server itself where it may (root on Debian). Status 2: it cannot
 # run here, the reason is told.
 set -eu
@@ -20,7 +20,8 @@ trap 'rm -rf "$one"' EXIT
 for run in "$@"; do
   seed="${run%% *}"
   code=0
-  node build/test/chaos/main.js --minutes "$minutes" --seed "$seed" --once --only "${run#* }" --directory "$one/run" --tap "$one/tap" || code=$?
+  # shellcheck disable=SC2086 # the faults, and perhaps an option
+  node build/test/chaos/main.js --minutes "$minutes" --seed "$seed" --once --only ${run#* } --directory "$one/run" --tap "$one/tap" || code=$?
   if [ "$code" = 2 ]; then exit 2; fi
   if [ -e "$one/tap" ]; then cat "$one/tap" >>"$report"; fi
   if [ "$code" != 0 ]; then

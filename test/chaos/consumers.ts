@@ -13,11 +13,12 @@ import { type PlaceEvent, sharedNowMs } from './events.ts'
 import { valueIn } from './producers.ts'
 import { CLUSTER } from './systems.ts'
 import {
+  asApplication,
+  asOperator,
   CONCURRENT_GROUP,
   JAVA_CLIENTS,
   ORDERLY_GROUP,
   pause,
-  platform,
   QUEUES,
   RULES
 } from './topics.ts'
@@ -46,12 +47,12 @@ export class Consumers {
 
   constructor(nameServers: string, recorder: Recorder) {
     this.#recorder = recorder
-    this.#reader = new PullConsumer({ nameServers, platform, group: 'chaos_reader' })
-    this.#admin = new Admin({ nameServers, platform, callTimeoutMs: CALL_TIMEOUT_MS })
+    this.#reader = new PullConsumer({ nameServers, ...asApplication, group: 'chaos_reader' })
+    this.#admin = new Admin({ nameServers, ...asOperator, callTimeoutMs: CALL_TIMEOUT_MS })
     for (const [group, topics] of RULES.groups) {
       if (JAVA_CLIENTS.some(client => client.group === group)) continue
       const consumer = new PushConsumer({
-        ...{ nameServers, platform, group },
+        ...{ nameServers, ...asApplication, group },
         consumeFrom: 'first',
         orderly: group === ORDERLY_GROUP,
         persistIntervalMs: PERSIST_MS,

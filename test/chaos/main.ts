@@ -35,6 +35,7 @@ interface Options {
   list?: true
   once?: true
   java?: true
+  secure?: true
   healthy?: true
   check?: string
   openchaos?: string
@@ -54,6 +55,12 @@ const values = new Command('chaos')
     new Option('--flush <mode>').choices(['SYNC_FLUSH', 'ASYNC_FLUSH']).default('SYNC_FLUSH')
   )
   .option('--java', "with RocketMQ's Java clients too, in default settings (JDK 17, Maven)")
+  .addOption(
+    new Option('--secure', 'with TLS and accounts, as docs/production.md builds it').conflicts([
+      'java',
+      'system'
+    ])
+  )
   .addOption(new Option('--system <name>').choices(['ledgermq', 'rocketmq']).default('ledgermq'))
   .option('--directory <directory>', 'for histories and report.html')
   .option('--tap <file>', 'what held, as TAP')
@@ -77,6 +84,7 @@ async function main(): Promise<number> {
   }
   // A seed that the user did not choose is chosen here, so that it is told and can be given again.
   if (!isInside()) {
+    if (values.secure) process.env['LEDGERMQ_CHAOS_SECURE'] = '1'
     for (const { version } of values.java ? JAVA_CLIENTS : []) await buildDefaultClients(version)
     if (values.seed === undefined) process.argv.push('--seed', String(Date.now() % 1_000_000))
     return runInside()

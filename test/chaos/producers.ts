@@ -6,7 +6,7 @@ import {
 } from '../../src/client/index.ts'
 import type { Recorder } from './bus.ts'
 import { sharedNowMs } from './events.ts'
-import { LANE, LOOSE, LOOSE_SENDER, ORDERED, pause, platform, QUEUES } from './topics.ts'
+import { asApplication, LANE, LOOSE, LOOSE_SENDER, ORDERED, pause, QUEUES } from './topics.ts'
 
 /** Pauses between sends, ms. */
 export interface Pace {
@@ -38,7 +38,7 @@ export class Producers {
   constructor(nameServers: string, recorder: Recorder, pace: Pace) {
     this.#recorder = recorder
     this.#pace = pace
-    this.#producer = new Producer({ nameServers, platform, group: 'chaos_producer' })
+    this.#producer = new Producer({ nameServers, ...asApplication, group: 'chaos_producer' })
   }
 
   async open(): Promise<void> {

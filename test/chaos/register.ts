@@ -1,7 +1,7 @@
 import { ClientError, type MessageQueue, PullConsumer } from '../../src/client/index.ts'
 import type { Recorder } from './bus.ts'
 import { type OffsetEvent, sharedNowMs } from './events.ts'
-import { ORDERED, pause, platform, REGISTER_GROUP } from './topics.ts'
+import { asApplication, ORDERED, pause, REGISTER_GROUP } from './topics.ts'
 
 const ROUND_MS = 100
 
@@ -15,7 +15,7 @@ export class OffsetRegister {
 
   constructor(nameServers: string, recorder: Recorder) {
     this.#recorder = recorder
-    this.#consumer = new PullConsumer({ nameServers, platform, group: REGISTER_GROUP })
+    this.#consumer = new PullConsumer({ nameServers, ...asApplication, group: REGISTER_GROUP })
   }
 
   async open(): Promise<void> {

@@ -5,7 +5,21 @@ import { sharedNowMs } from './events.ts'
 import type { LoadCounts, LoadRequest } from './load.ts'
 import type { Seeded } from './seeded.ts'
 import { BROKERS, CLUSTER, NAME_SERVERS } from './systems.ts'
-import { JAVA_CLIENTS, LOOSE, ORDERED, PROBE, pause, platform, QUEUES } from './topics.ts'
+import {
+  APPLICATION,
+  asApplication,
+  asOperator,
+  CONCURRENT_GROUP,
+  IS_SECURE,
+  JAVA_CLIENTS,
+  LOOSE,
+  ORDERED,
+  ORDERLY_GROUP,
+  PROBE,
+  pause,
+  QUEUES,
+  REGISTER_GROUP
+} from './topics.ts'
 
 const POLL_MS = 50
 const ASK_TIMEOUT_MS = 180_000
@@ -44,7 +58,7 @@ export class Scene {
     this.#bus = bus
     this.#recorder = recorder
     this.random = random
-    this.#admin = new Admin({ nameServers: '127.0.0.1:1', platform })
+    this.#admin = new Admin({ nameServers: '127.0.0.1:1', ...asOperator })
   }
 
   /** A new cluster with empty disks, its topics made, the load at work. */
@@ -58,20 +72,48 @@ export class Scene {
     const scene = new Scene(bus, recorder, random, options)
     const opened = await bus.ask<OpenAnswer>(
       Subject.agent,
-      { op: 'open', episode, smallDisks, encrypted: random.next() < 0.5 } satisfies AgentRequest,
+      {
+        op: 'open',
+        episode,
+        smallDisks,
+        encrypted: random.next() < 0.5 || IS_SECURE
+      } satisfies AgentRequest,
       ASK_TIMEOUT_MS
     )
     const { nameServers } = opened
     scene.#nameServers = nameServers
     scene.#nodeOf = new Map(Object.entries(opened.brokers))
     await scene.#admin.close()
-    scene.#admin = new Admin({ nameServers, platform, callTimeoutMs: CALL_TIMEOUT_MS })
+    scene.#admin = new Admin({ nameServers, ...asOperator, callTimeoutMs: CALL_TIMEOUT_MS })
     await scene.leader()
+    if (IS_SECURE) await scene.#makeUser()
     const javaTopics = JAVA_CLIENTS.map(({ topic }) => topic)
     for (const topic of [ORDERED, LOOSE, ...javaTopics, PROBE]) await scene.makeTopic(topic, QUEUES)
     await scene.load({ op: 'open', nameServers, ...pace })
     await scene.until('the first acknowledgements', () => scene.acknowledging())
     return scene
+  }
+
+  /** Creates the user of the load, with its topics and groups by name. */
+  async #makeUser(): Promise<void> {
+    const { auth } = this.#admin
+    const { accessKey: username, secretKey: password } = APPLICATION
+    const leader = this.address(await this.leader())
+    const create = (): Promise<void> => auth.createUser(leader, { username, password })
+    // The leader creates the operator after it has registered.
+    await this.until('the operator', () =>
+      create().then(
+        () => true,
+        () => false
+      )
+    )
+    const entries = [
+      ...[ORDERED, LOOSE, PROBE].map(topic => `Topic:${topic}`),
+      ...[ORDERLY_GROUP, CONCURRENT_GROUP, REGISTER_GROUP, 'chaos_reader'].map(
+        group => `Group:${group}`
+      )
+    ].map(resource => ({ resource, actions: ['Pub', 'Sub'], sourceIps: [], decision: 'Allow' }))
+    await auth.createAcl(leader, `User:${username}`, { policies: [{ entries }] })
   }
 
   agent<T = null>(request: AgentRequest): Promise<T> {
@@ -129,7 +171,7 @@ export class Scene {
   async refusal(): Promise<number | null> {
     const producer = new Producer({
       nameServers: this.#nameServers,
-      platform,
+      ...asApplication,
       group: 'chaos_probe',
       retries: 0,
       retryWithinMs: CALL_TIMEOUT_MS

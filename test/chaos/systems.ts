@@ -8,6 +8,7 @@ import {
   VERSION,
   writeLogging
 } from '../../bench/peers/rocketmq.ts'
+import { IS_SECURE, OPERATOR } from './topics.ts'
 
 export const CLUSTER = 'ChaosCluster'
 export const BROKERS = ['n0', 'n1', 'n2'] as const
@@ -93,10 +94,27 @@ function brokerConfig(
     dLegerSelfId: node,
     ...more
   }
+  return linesOf(entries)
+}
+
+function linesOf(entries: Readonly<Record<string, string | number>>): string {
   return Object.entries(entries)
     .map(([key, value]) => `${key}=${value}\n`)
     .join('')
 }
+
+/** Accounts of brokers and name servers. */
+const ACCOUNTS = {
+  initAuthenticationUser: JSON.stringify({
+    username: OPERATOR.accessKey,
+    password: OPERATOR.secretKey
+  }),
+  innerClientAuthenticationCredentials: JSON.stringify({
+    accessKey: 'inner',
+    secretKey: 'password of the servers'
+  })
+}
+const CHECKS = { ...ACCOUNTS, authenticationEnabled: 'true', authorizationEnabled: 'true' }
 
 function tlsOf(node: string, certificates: string): Record<string, string> {
   return {
@@ -128,9 +146,10 @@ class LedgerMq implements System {
     await mkdir(logs, { recursive: true })
     const file = join(place.directory, 'conf')
     const inject = pathToFileURL(join(root, 'build/test/chaos/inject.js')).href
-    const env = { ROCKETMQ_HOME: root, LEDGERMQ_LOG_DIR: logs }
+    const tls = IS_SECURE ? { JAVA_OPT_EXT: '-Dtls.server.mode=enforcing' } : {}
+    const env = { ROCKETMQ_HOME: root, LEDGERMQ_LOG_DIR: logs, ...tls }
     if (node.startsWith('ns')) {
-      await writeFile(file, nameServerConfig(place))
+      await writeFile(file, nameServerConfig(place) + linesOf(IS_SECURE ? ACCOUNTS : {}))
       return { program: join(root, 'bin/mqnamesrv'), args: ['-c', file], env }
     }
     const more = {
@@ -138,6 +157,7 @@ class LedgerMq implements System {
       flushDiskType: this.#flush,
       // A full disk is to refuse sends, not to make room by deleting what the checkers look for.
       cleanFileForciblyEnable: 'false',
+      ...(IS_SECURE ? CHECKS : {}),
       ...(place.certificates === null ? {} : tlsOf(node, place.certificates))
     }
     await writeFile(file, brokerConfig(node, places, more))

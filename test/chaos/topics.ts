@@ -1,4 +1,5 @@
-import { createRealPlatform } from '../../src/platform/index.ts'
+import process from 'node:process'
+import { createRealPlatform, TLS_DEFAULTS } from '../../src/platform/index.ts'
 import type { Rules } from './check.ts'
 
 /** One sender a queue, each waiting for its answers. */
@@ -33,7 +34,14 @@ export const RULES: Rules = {
   orderlyGroups: new Set<string>([ORDERLY_GROUP, ...JAVA_CLIENTS.map(({ group }) => group)])
 }
 
-export const platform = createRealPlatform()
+/** Whether the cluster has TLS and accounts, as in docs/production.md. */
+export const IS_SECURE = process.env['LEDGERMQ_CHAOS_SECURE'] === '1'
+export const platform = createRealPlatform({ ...TLS_DEFAULTS, connects: IS_SECURE })
+export const OPERATOR = { accessKey: 'admin', secretKey: 'password of the operator' }
+export const APPLICATION = { accessKey: 'load', secretKey: 'password of the load' }
+/** Options of the operator's clients, and of those that work with the load's topics and groups. */
+export const asOperator = { platform, ...(IS_SECURE ? OPERATOR : {}) }
+export const asApplication = { platform, ...(IS_SECURE ? APPLICATION : {}) }
 
 export function pause(ms: number): Promise<void> {
   return new Promise(resolve => setTimeout(resolve, ms))
