@@ -3,6 +3,7 @@
 #   scripts/test-interop.sh --own       ours, with the Java client: test/interop/java; needs a JDK and Maven.
 #                                       With ROCKETMQ_VERSION=5.5.0 in the environment: that client
 #   scripts/test-interop.sh --acl       the same with access control: all clients sign their requests
+#   scripts/test-interop.sh --access    JMS, MQTT, gRPC and remoting clients of two teams, with TLS: test/interop/access; a minute
 #   scripts/test-interop.sh --pop       POP with RocketMQ's 5.3.3 client, and RocketMQ's own proxy with a gRPC client behind it:
 #                                       test/interop/pop; needs a JDK and Maven, takes three minutes
 #   scripts/test-interop.sh --grpc [java|go|nodejs|python|rust ...]
@@ -35,7 +36,7 @@ set -eu
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 kit="${INTEROP_KIT:-../shared/interop}"
-if [[ "${1:-}" =~ ^--(own|acl|pop|jms|hivemq|lite|streams|suite)$ ]]; then
+if [[ "${1:-}" =~ ^--(own|acl|access|pop|jms|hivemq|lite|streams|suite)$ ]]; then
   if ! command -v java >/dev/null 2>&1 || ! command -v mvn >/dev/null 2>&1; then
     echo "The Java scenarios need java and mvn on the PATH." >&2
     exit 2
@@ -60,6 +61,10 @@ elif [ "${1:-}" != --grpc ] && [ ! -x "$kit/run" ]; then
   exit 2
 fi
 export PORT_OFFSET="${PORT_OFFSET:-20500}"
+if [ "${1:-}" = --access ]; then
+  scripts/build.sh
+  exec test/interop/access/run.sh
+fi
 namesrv="127.0.0.1:$((9876 + PORT_OFFSET))"
 try="scripts/fast-try.sh"
 

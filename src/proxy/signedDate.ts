@@ -1,7 +1,7 @@
 /** Largest distance of a signed date from the proxy's clock, minutes. */
 const SKEW_MINUTES = 5
 /** Official clients that sign their local time, although they end it with `Z`. */
-const IN_LOCAL_TIME = /^(JAVA|GO|GOLANG|PYTHON|DOTNET|DOT_NET|C#)$/i
+const IN_LOCAL_TIME = /^(JAVA|GO|GOLANG|PYTHON|DOTNET)$/i
 /** Offsets of the world's time zones, hours. */
 const ZONES: readonly number[] = [
   ...Array.from({ length: 27 }, (_, i) => i - 12),
