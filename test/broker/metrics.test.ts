@@ -173,6 +173,19 @@ t.test('a dead letter counts also if it was sent to the retry topic', async t =>
   t.equal(valueWith(families, 'rocketmq_send_to_dlq_messages_total', { consumer_group: 'G' }), 1)
 })
 
+t.test('refused sends count, for the alert about them', async t => {
+  const broker = await startBroker(t, { ...on, maxMessageSize: '65536' })
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  await client.send('T', 'makes the topic, so that the next one takes the hot path')
+  await client.send('T', Buffer.alloc(70_000))
+  const refused = valuesOf(await collectMetrics(broker), 'rocketmq_rpc_latency_milliseconds').find(
+    ({ metricName, labels }) =>
+      metricName?.endsWith('_count') && labels['response_code'] !== 'success'
+  )
+  t.match(refused, { value: 1, labels: { request_code: 'send_message_v2' } })
+})
+
 t.test('transactions count as in doubt, committed or rolled back', async t => {
   const broker = await startBroker(t, on)
   await serving(broker)

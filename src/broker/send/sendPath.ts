@@ -105,11 +105,12 @@ export class SendPath implements BatchSender {
       ? putBatch(this, this.#broker, header, body, target)
       : this.put(header, body, target)
     if (refused === 'notLeader' || refused === 'lightOff') return false
-    if (refused !== null)
-      connection.respond(
-        { opaque: header.opaque, flag: header.commandFlag, serializeType: header.serializeType },
-        refused
-      )
+    if (refused === null) return true
+    this.#broker.stats.latencies?.add(header.code, refused.code, 0)
+    connection.respond(
+      { opaque: header.opaque, flag: header.commandFlag, serializeType: header.serializeType },
+      refused
+    )
     return true
   }
 
