@@ -1,7 +1,7 @@
 import { asError, ClientError } from './errors.ts'
 import type { ConsumerGroup } from './group.ts'
 import type { ClientInstance } from './instance.ts'
-import { lockQueues, unlockQueues } from './locks.ts'
+import { type Locked, lockQueues, unlockQueues } from './locks.ts'
 import type { ProcessQueue } from './processQueue.ts'
 import { type MessageQueue, queueKey } from './queue.ts'
 
@@ -9,6 +9,8 @@ import { type MessageQueue, queueKey } from './queue.ts'
 export const LOCK_RENEWAL_MS = 20_000
 /** Time in which a new leader may take what a queue's next owner waits for, ms. */
 export const HANDOVER_WITHIN_MS = 5_000
+/** Most queues in one request for new locks. */
+const GATHERED_MAX = 1_000
 
 /**
  * Locks of a clustering consumer's queues. An orderly consumer handles nothing without them. A
@@ -20,6 +22,8 @@ export class QueueLocks {
   readonly #lost: (process: ProcessQueue) => void
   /** Start of the wait for a queue that another member holds, monotonic ms. */
   readonly #waitingMs = new WeakMap<ProcessQueue, number>()
+  /** Requests that are sent at the end of this turn of the event loop, by broker group. */
+  readonly #gathering = new Map<string, { queues: MessageQueue[]; locked: Promise<Locked> }>()
 
   /** `lost` is called with a queue that another member may have worked on. */
   constructor(group: ConsumerGroup, lost: (process: ProcessQueue) => void) {
@@ -34,7 +38,7 @@ export class QueueLocks {
     if (!options.orderly) return process.nextPullOffset !== null || this.#isLeft(process)
     const nowMs = instance.platform.clock.monotonicMs()
     if (process.isLocked(nowMs)) return true
-    const { granted } = await lockQueues(this.#group, [process.queue])
+    const { granted } = await this.#lock(process.queue)
     if (!granted.has(queueKey(process.queue))) return false
     // Another member may have worked on the queue meanwhile: continue at the committed offset.
     if (process.count > 0) {
@@ -46,6 +50,24 @@ export class QueueLocks {
     return this.#isStillOurs(process)
   }
 
+  /** Locks the queues of one rebalance together: each request is an entry in the brokers' log. */
+  #lock(queue: MessageQueue): Promise<Locked> {
+    const { routes, platform } = this.#group.instance
+    const brokerName = routes.groupOf(queue)
+    const open = this.#gathering.get(brokerName)
+    if (open !== undefined && open.queues.length < GATHERED_MAX) {
+      open.queues.push(queue)
+      return open.locked
+    }
+    const queues = [queue]
+    const locked = new Promise<void>(resolve => platform.clock.turnEnd(resolve)).then(() => {
+      this.#gathering.delete(brokerName)
+      return lockQueues(this.#group, queues)
+    })
+    this.#gathering.set(brokerName, { queues, locked })
+    return locked
+  }
+
   /** Returns whether no other member works on the queue, as far as the broker can tell. */
   async #isLeft(process: ProcessQueue): Promise<boolean> {
     const { instance, options } = this.#group
@@ -54,7 +76,7 @@ export class QueueLocks {
     this.#waitingMs.set(process, sinceMs)
     const isOver = nowMs - sinceMs >= options.closeTimeoutMs
     try {
-      const { granted, heldByMember } = await lockQueues(this.#group, [process.queue])
+      const { granted, heldByMember } = await this.#lock(process.queue)
       if (granted.has(queueKey(process.queue))) return this.#isStillOurs(process)
       // RocketMQ's brokers do not tell, and keep the locks of crashed members for a minute.
       return heldByMember === null ? isOver : !heldByMember

@@ -112,7 +112,8 @@ export class TransactionProducer extends Producer {
     while (!this.closed) {
       try {
         await this.start()
-        await this.queues(topic).catch(() => [])
+        // Not awaited: it waits for a topic that does not exist yet.
+        this.queues(topic).catch(() => {})
         return
       } catch (error) {
         if (this.closed) return

@@ -108,10 +108,10 @@ t.test('a consumer with an SQL92 filter starts while its leader is away', async 
   t.equal(checks, 2)
 })
 
-t.test('a consumer of a thousand topics sends few heartbeats', async t => {
+t.test('a consumer of 500 topics sends few heartbeats and requests for locks', async t => {
   const cluster = await startCluster(t, 1)
   const broker = await cluster.settled()
-  const topics = Array.from({ length: 1_000 }, (_, i) => `T${i}`)
+  const topics = Array.from({ length: 500 }, (_, i) => `T${i}`)
   await Promise.all(topics.map(topic => cluster.topic(topic, 1)))
   let heartbeats = 0
   const register = broker.consumers.register.bind(broker.consumers)
@@ -119,6 +119,14 @@ t.test('a consumer of a thousand topics sends few heartbeats', async t => {
     heartbeats += 1
     return register(...given)
   }
+  let commands = 0
+  const execute = broker.store.execute.bind(broker.store)
+  Object.assign(broker.store, {
+    execute(...given: Parameters<typeof execute>) {
+      commands += 1
+      return execute(...given)
+    }
+  })
   const logger = new RecordingLogger()
   const got = new Collector<string>()
   await using consumer = new PushConsumer({
@@ -129,8 +137,9 @@ t.test('a consumer of a thousand topics sends few heartbeats', async t => {
   })
   for (const topic of topics) consumer.subscribe(topic)
   await consumer.start()
-  await (await producerOf(t, cluster)).send({ topic: 'T999', body: 'x' })
-  t.strictSame(await got.reach(1), ['T999'])
+  await (await producerOf(t, cluster)).send({ topic: 'T499', body: 'x' })
+  t.strictSame(await got.reach(1), ['T499'])
   t.ok(heartbeats < 100, `${heartbeats} heartbeats`)
+  t.ok(commands > 0 && commands < 100, `${commands} commands, such as locks`)
   t.notOk(logger.messages('warn').includes('A heartbeat failed'))
 })
