@@ -16,6 +16,8 @@ import { messagesOf, PopClient, type PopGiven } from './popClient.ts'
 
 const { clock } = platform
 const LONG = 60_000
+/** Invisible time within which a starved process gets an acknowledgement through, ms. */
+const TIME_TO_ACK = 2_000
 
 async function start(t: Test, settings = {}): Promise<{ broker: Broker; client: PopClient }> {
   const broker = await startBroker(t, settings)
@@ -141,12 +143,15 @@ t.test('pop, acknowledge, and what comes back', async t => {
   t.test('what is acknowledged does not come back, what is not comes back once', async t => {
     await topic(client, 'Back')
     await sendAll(client, 'Back', ['0', '1', '2'])
-    const batch = await client.popped('Back', { invisibleMs: 700 })
+    const batch = await client.popped('Back', { invisibleMs: TIME_TO_ACK })
     t.strictSame(bodies(batch), ['0', '1', '2'])
     t.equal((await client.ack(batch[1]!)).code, 0)
     t.equal((await client.ack(batch[1]!)).code, 0, 'twice is as good as once')
     await until(() => broker.store.queues.maxOffset('%RETRY%G_Back', 0) === 2)
-    t.ok(clock.wallMs() >= Number(batch[0]!.handle.split(' ')[1]) + 700, 'not before its time')
+    t.ok(
+      clock.wallMs() >= Number(batch[0]!.handle.split(' ')[1]) + TIME_TO_ACK,
+      'not before its time'
+    )
     t.equal((await client.ack(batch[0]!)).code, 0, 'too late, and no error')
     const again = await client.popped('Back')
     t.strictSame(bodies(again), ['0', '2'])
@@ -317,7 +322,7 @@ t.test('pop, acknowledge, and what comes back', async t => {
     await topic(client, 'Wake')
     await sendAll(client, 'Wake', ['0'])
     const [first] = await client.popped('Wake', { invisibleMs: 300 })
-    const [again] = await client.popped('Wake', { pollMs: 30_000, invisibleMs: 300 })
+    const [again] = await client.popped('Wake', { pollMs: 30_000, invisibleMs: LONG })
     t.equal(again?.body, '0')
     t.equal(first?.message.reconsumeTimes, 0)
     await client.ack(again!)
@@ -448,7 +453,7 @@ t.test('pops in order', async t => {
   t.test('what is not acknowledged in time comes again from the same queue, counted', async t => {
     await topic(client, 'Again')
     await sendAll(client, 'Again', ['0', '1', '2'])
-    const batch = await client.popped('Again', { ...order, invisibleMs: 300 })
+    const batch = await client.popped('Again', { ...order, invisibleMs: TIME_TO_ACK })
     await client.ack(batch[1]!)
     const answer = await client.pop('Again', { ...order, invisibleMs: LONG, pollMs: 30_000 })
     const again = messagesOf(answer, 'Again', 'G')
@@ -559,7 +564,7 @@ t.test('keys of other ways to keep what is in flight change nothing', async t =>
   t.strictSame(broker.config.unknown, [])
   await topic(client, 'K')
   await sendAll(client, 'K', ['0', '1'])
-  const [first] = await client.popped('K', { invisibleMs: 500 })
+  const [first] = await client.popped('K', { invisibleMs: TIME_TO_ACK })
   t.equal((await client.ack(first!)).code, 0)
   const queue = { group: 'G', topic: 'K', queueId: 0 }
   t.equal(broker.store.tables.pops.inFlight(queue), 1, 'committed when it was answered')

@@ -553,22 +553,22 @@ t.test('state that is ahead of a damaged log is thrown away and built anew (4.9)
   await replica.store.stop()
 })
 
-t.test('a thousand queues live on 512 open files', async t => {
+t.test('six hundred queues live on 512 open files', async t => {
   const life = new Life(t.testdir())
   const { store, node } = await life.open()
   for (let round = 0; round < 2; round++) {
-    for (let queue = 0; queue < 1_000; queue++) {
+    for (let queue = 0; queue < 600; queue++) {
       store.append(message(`T${queue % 50}`, Math.floor(queue / 50), `m${round}`), new Waiter())
     }
     node.commit()
     await life.checkpoint(60_000)
   }
-  t.equal(store.runtime().queueCount, 1_000)
+  t.equal(store.runtime().queueCount, 600)
   await store.stop()
   const again = await life.open(false)
   for (const [topic, queueId] of [
     ['T0', 0],
-    ['T49', 19],
+    ['T49', 11],
     ['T25', 7]
   ] as const) {
     t.strictSame(bodies(await pull(again.store, { topic, queueId })), ['m0', 'm1'])

@@ -56,17 +56,20 @@ for (const which of ['leader', 'follower']) {
     async t => {
       const { cluster, leader } = await three(t)
       const broken = which === 'leader' ? leader : cluster.followersOf(leader)[0]!
-      broken.platform.trouble = async operation =>
-        operation === 'sync' ? systemError('EIO') : null
+      const others = cluster.nodes.filter(node => node !== broken)
+      broken.platform.trouble = async operation => {
+        if (operation !== 'sync') return null
+        // A sync for 'a' may still be due, and must not end the leader before it has sent 'b'.
+        await until(() => others.every(node => node.raft.status().lastIndex >= bIndex), 'b')
+        return systemError('EIO')
+      }
+      const bIndex = leader.raft.status().lastIndex + 1
       leader.propose('b')
       await until(() => broken.fatals.length > 0, `the ${which} to end`)
       t.match(broken.fatals[0], /EIO/)
       t.match(broken.raft.status(), { role: 'stopped', ready: false, stopReason: /EIO/ })
       const next = await cluster.leader(broken.id)
-      await cluster.agreeOn(
-        ['a', 'b'],
-        cluster.nodes.filter(node => node !== broken)
-      )
+      await cluster.agreeOn(['a', 'b'], others)
       next.propose('c')
       await broken.start({ appliedIndex: 0 })
       await cluster.agreeOn(['a', 'b', 'c'])
