@@ -35,7 +35,7 @@ lacks() {
 install() {
   # After an interrupted installation, the next one looks at the packages themselves.
   rm -f "$installed"
-  npm install --no-save --prefer-offline --no-audit --no-fund --loglevel=error "$@" >&2
+  npm install --no-save --no-audit --no-fund --loglevel=error "$@" >&2
   touch "$installed"
 }
 if [ "${1:-}" = --all ] || [ "${1:-}" = --quick ]; then
