@@ -108,7 +108,9 @@ export class Scene {
       )
     )
     const entries = [
-      ...[ORDERED, LOOSE, PROBE].map(topic => `Topic:${topic}`),
+      ...[ORDERED, LOOSE, PROBE, ...JAVA_CLIENTS.map(({ topic }) => topic)].map(
+        topic => `Topic:${topic}`
+      ),
       ...[ORDERLY_GROUP, CONCURRENT_GROUP, REGISTER_GROUP, 'chaos_reader'].map(
         group => `Group:${group}`
       )
