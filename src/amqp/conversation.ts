@@ -460,7 +460,7 @@ export class Conversation {
       // `rhea` would answer at once.
       sender.state.mark = () => null
       this.#context.subscriptions
-        .remove(key)
+        .remove(key, known)
         .then(
           () => sender.close(),
           (error: unknown) =>

@@ -30,9 +30,9 @@ export interface Wanted {
 }
 
 interface Stored extends Omit<Wanted, 'user'> {
-  /** Missing in those of 0.1.0. One without a user belongs to the next who subscribes. */
+  /** One without a user belongs to the next who subscribes to its topic. */
   readonly user?: string
-  /** Consumer group; missing in those of 0.1.0. */
+  /** Consumer group, which stays when the subscription gets a user. */
   readonly group?: string
   /** Wall-clock time of the subscription, ms. Queues that appear later are read from then on. */
   readonly sinceMs?: number
@@ -141,7 +141,9 @@ export class Subscriptions {
     }
     const before = await this.find(key)
     if (before !== null) {
-      if (!belongsTo(before, user)) throw foreign()
+      // The user was checked for its own topic only.
+      const mayChange = user === '' || before.user === user || before.topic === topic
+      if (!belongsTo(before, user) || !mayChange) throw foreign()
       if (before.topic === topic && before.selector === selector) {
         const group = groupOf(key, before)
         if (!before.user && user !== '') await this.#store(key, { ...before, user, group })
@@ -234,9 +236,10 @@ export class Subscriptions {
     if (this.#used.has(key)) throw inUse('the subscription has consumers')
   }
 
-  async remove(key: string): Promise<void> {
+  /** Removes a subscription, unless it has got another user since `found`. */
+  async remove(key: string, found: Stored): Promise<void> {
     const known = await this.find(key)
-    if (known === null) return
+    if (known === null || known.user !== found.user) return
     await this.#host.home.change({ space: SPACE, key })
     await this.#host.forget(groupOf(key, known), known.topic)
   }

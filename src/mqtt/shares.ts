@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import type { MessageQueue, TopicRoute } from '../client/index.ts'
 import {
   type ClientInstance,
@@ -9,7 +10,7 @@ import {
   subscribeQueues
 } from '../client/parts.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
-import { groupProblem, javaHash, SHARES_SPACE } from '../protocol/index.ts'
+import { groupProblem, SHARES_SPACE } from '../protocol/index.ts'
 import { matches } from './levelTree.ts'
 import { readMessage } from './message.ts'
 import { rocketTopicOf } from './names.ts'
@@ -26,12 +27,8 @@ const ROUTE_LOOK_MS = 1_000
 /** Returns the consumer group of a shared subscription. */
 export function groupOfShare(share: string, filter: string): string {
   const name = groupProblem(share) === null && !/[%|]/.test(share) ? share : 'share'
-  return `${name}-${(javaHash(`${share}/${filter}`) >>> 0).toString(16)}`
-}
-
-/** Identifies a share. Its group does not: a filter of another topic may have the same hash. */
-function keyOf({ share, filter }: Subscription): string {
-  return `${share}/${filter}`
+  // With a weaker hash, a client could choose a filter that leads to another team's group.
+  return `${name}-${hash('sha256', `${share}/${filter}`).slice(0, 16)}`
 }
 
 /** Shared subscriptions: consumer groups, whose messages the gateways divide among their clients. */
@@ -50,23 +47,22 @@ export class Shares {
   /** Resolves when the group gets what is published from then on. */
   async join(session: Session, subscription: Subscription): Promise<void> {
     const group = groupOfShare(subscription.share ?? '', subscription.filter)
-    const key = keyOf(subscription)
-    let share = this.#shares.get(key)
+    let share = this.#shares.get(group)
     if (share === undefined) {
       share = new Share(this.#backend, this.#pops, this.#home, group, subscription.filter)
-      this.#shares.set(key, share)
+      this.#shares.set(group, share)
     }
     share.members.set(session, subscription)
     await share.begun
   }
 
-  leave(session: Session, subscription: Subscription): void {
-    const key = keyOf(subscription)
-    const share = this.#shares.get(key)
+  leave(session: Session, { share: name, filter }: Subscription): void {
+    const group = groupOfShare(name ?? '', filter)
+    const share = this.#shares.get(group)
     share?.members.delete(session)
     if (share?.members.size !== 0) return
     share.close()
-    this.#shares.delete(key)
+    this.#shares.delete(group)
   }
 
   /** A RocketMQ topic may be new. */

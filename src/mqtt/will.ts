@@ -7,7 +7,7 @@ export interface Will {
   readonly publication: Publication
   /** Will Delay Interval. */
   readonly delaySeconds: number
-  /** User who left it, and from where; missing without access control, and in those of 0.1.0. */
+  /** User who left it, and from where; missing without access control. */
   readonly sender?: Pick<Claimant, 'accessKey' | 'address'> | undefined
   /** Whether it was read from the log, so that nobody has watched its user. */
   readonly isStored?: true

@@ -106,8 +106,8 @@ export class SocketConnection implements OwnedConnection {
     return bytes
   }
 
-  actFor(host: string, port: number): void {
-    this.isRelayed = true
+  actFor(host: string, port: number, isRelayed: boolean = true): void {
+    this.isRelayed ||= isRelayed
     this.remoteHost = host
     this.remotePort = port
     this.remoteAddress = printAddress(host, port)

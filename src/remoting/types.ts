@@ -63,8 +63,11 @@ export interface Connection {
 
   /** Whether it was opened for a client of another broker. */
   readonly isRelayed: boolean
-  /** Takes it for a connection of this client, which another program passes on. */
-  actFor(host: string, port: number): void
+  /**
+   * Takes it for a connection of this client, which another program passes on.
+   * `isRelayed`: false if the client meant this server, as those of a proxy do.
+   */
+  actFor(host: string, port: number, isRelayed?: boolean): void
   /**
    * Sends `response` with opaque, flag, language, version and serialize type filled in. Does
    * nothing for a one-way request or a closed connection.

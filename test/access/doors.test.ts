@@ -1,13 +1,21 @@
+import { connect as connectTcp } from 'node:net'
 import type rhea from 'rhea'
 import t from 'tap'
 import { Admin, Producer, TransactionProducer } from '../../src/client/index.ts'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
-import { groupOfShare } from '../../src/mqtt/shares.ts'
-import { javaHash, parseOffsetMessageId, RequestCode } from '../../src/protocol/index.ts'
+import {
+  CHECK_ACCESS,
+  encodeCommand,
+  javaHash,
+  parseOffsetMessageId,
+  RequestCode,
+  request,
+  signRequest
+} from '../../src/protocol/index.ts'
 import { encodeTransactionId } from '../../src/proxy/send/transactionId.ts'
 import { dateProblem } from '../../src/proxy/signedDate.ts'
 import { ClientType, Code, TransactionResolution } from '../../src/proxy/wire/index.ts'
-import { next, openUnsubscribing, send } from '../amqp/amqpClient.ts'
+import { connect, next, openUnsubscribing, send, startGateway } from '../amqp/amqpClient.ts'
 import { consume, producerOf, until } from '../client/cluster.ts'
 import { type RpcClient, startProxy } from '../proxy/rpcClient.ts'
 import { CHECKS, keysOf, secretOf, twoTeams } from './twoTeams.ts'
@@ -33,18 +41,17 @@ function receiveFrom(client: RpcClient, topic: string, group: string) {
   })
 }
 
+const APP = { container_id: 'app' }
+
+function subscribe(connection: rhea.Connection, address: string): rhea.Receiver {
+  const source = { address, durable: 2 as const, capabilities: ['topic'] }
+  return connection.open_receiver({ name: 's', source })
+}
+
 t.test('a JMS subscription belongs to its user', async t => {
   await cluster.topic('Both', 1)
   for (const user of ['alice', 'bob']) await teams.allow(user, 'Topic:Both')
-  const [alice, bob] = await Promise.all([
-    teams.amqp(t, 'alice', { container_id: 'app' }),
-    teams.amqp(t, 'bob', { container_id: 'app' })
-  ])
-  const subscribe = (connection: rhea.Connection, address: string): rhea.Receiver =>
-    connection.open_receiver({
-      name: 's',
-      source: { address, durable: 2, capabilities: ['topic'] }
-    })
+  const [alice, bob] = await Promise.all([teams.amqp(t, 'alice', APP), teams.amqp(t, 'bob', APP)])
   const first = subscribe(alice, 'Both')
   await next(first, 'receiver_open')
   first.detach()
@@ -167,10 +174,9 @@ t.test('a will that waits is not published if its user has lost the topic', asyn
   t.equal((await boss.message()).text, 'allowed')
 })
 
-t.test("a share gets no messages of another topic's share with the same group", async t => {
+t.test("a share gets no messages of another topic's share with the same hash", async t => {
   // Java's hash is the same for `Aa` and `BB`.
   t.equal(javaHash('Aa'), javaHash('BB'))
-  t.equal(groupOfShare('s', 'Aa/#'), groupOfShare('s', 'BB/#'))
   for (const name of ['Aa', 'BB']) {
     await cluster.topic(name, 1)
     await teams.user(name, `Topic:${name}`)
@@ -267,6 +273,30 @@ t.test('gRPC refuses a signature that is not of the present', async t => {
   t.match(await sendTo(client, 'A'), { code: Code.OK })
 })
 
+t.test(
+  "policies see the address of a client of the proxy's remoting port",
+  { skip: process.platform !== 'linux' && 'needs 127.0.0.2' },
+  async t => {
+    // Not the address from which the proxy connects.
+    const localAddress = '127.0.0.2'
+    const socket = connectTcp({ host: '127.0.0.1', port: teams.proxy.remotingPort, localAddress })
+    t.teardown(() => socket.destroy())
+    const ask = async (code: number, fields: Record<string, string>): Promise<string> => {
+      const asked = request(code, fields)
+      signRequest(asked, keysOf('alice'))
+      for (const part of [encodeCommand(asked)].flat()) socket.write(part)
+      return String(
+        await new Promise((resolve, reject) => socket.once('data', resolve).once('error', reject))
+      )
+    }
+    const foreign = { topic: 'B', queueId: '0' }
+    t.match(await ask(RequestCode.GET_MAX_OFFSET, foreign), 'Topic:B from 127.0.0.2')
+    await teams.allow('alice', 'Cluster:C', ['Get'])
+    t.match(await ask(CHECK_ACCESS, { client: '10.0.0.1:1' }), 'no permission', 'nor can it choose')
+    t.match(await ask(RequestCode.GET_MAX_OFFSET, foreign), 'Topic:B from 127.0.0.2')
+  }
+)
+
 t.test('a proxy without an account lists nothing of brokers that ask for one', async t => {
   const { remotingPort } = await startProxy(t, cluster.nameServer)
   const admin = new Admin({ nameServers: `127.0.0.1:${remotingPort}` })
@@ -313,4 +343,11 @@ t.test('a proxy checks clients by its own settings, although brokers do not', as
   const view = ask(keysOf('alice'), RequestCode.VIEW_MESSAGE_BY_ID, { topic: 'A', offset })
   await t.rejects(view, /no permission/, 'the message decides')
   await t.resolves(direct.send({ topic: 'B', body: 'still' }))
+
+  const before = await connect(t, (await startGateway(t, open.cluster.nameServer)).port, APP)
+  const userless = subscribe(before, 'A')
+  await next(userless, 'receiver_open')
+  const replacing = subscribe(await open.amqp(t, 'bob', APP), 'B')
+  await next(replacing, 'receiver_error')
+  t.match(replacing.error, UNAUTHORIZED, 'a subscription without a user keeps its topic')
 })

@@ -16,6 +16,7 @@ import {
   isTextSignedWith,
   optionalInt,
   optionalText,
+  parseHostText,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -134,12 +135,19 @@ export const accessAdminHandlers: readonly Handler[] = [
 
 /**
  * CHECK_ACCESS: applies this broker's users and policies to a client of a proxy or gateway, and
- * tells which users have changed.
+ * tells which users have changed. With the field `client`, the connection is that client's from now on.
  */
 export const checkAccess: Handler = {
   code: CHECK_ACCESS,
   needsLeader: false,
-  handle({ extFields, body }, _caller, broker) {
+  handle(request, { connection }, broker) {
+    const { extFields, body } = request
+    const client = parseHostText(extFields?.['client'] ?? '')
+    if (client !== null) {
+      const lack = broker.gate.lack(senderOf(request, connection), broker.gate.operating)
+      if (lack !== null) return lack
+      connection.actFor(client.address, client.port, false)
+    }
     if (extFields?.['demands'] !== undefined) broker.gate.expectDemands()
     const hasQuestion = body !== null && body.length > 0
     const refusal = hasQuestion ? refusalOf(AccessQuestion.decode(body), broker) : null

@@ -22,7 +22,8 @@ export function brokerGate(broker: {
   const { settings, values } = broker.config
   const accounts = access ?? broker.auth
   const used = new UsedAccess(broker.platform.clock, logger, accounts, broker.server)
-  const codes = (list: string): Set<number> => new Set(list.split(',').map(Number))
+  const codes = (list: string): Set<number> =>
+    new Set(list === '' ? [] : list.split(',').map(Number))
   const isOf4 = access !== null
   const unsigned = values.authenticationEnabled ? codes(values.authenticationWhitelist) : null
   const unruled = values.authorizationEnabled ? codes(values.authorizationWhitelist) : null

@@ -3,6 +3,7 @@ import {
   CHECK_ACCESS,
   type Credentials,
   HeartbeatData,
+  hostText,
   isOneway,
   request as newRequest,
   type RemotingCommand,
@@ -23,7 +24,7 @@ const CLIENT_TIMEOUT_MS = 10_000
 interface Upstream {
   readonly address: string
   readonly connection: Connection
-  /** Resolves when the broker makes the checks that the proxy demands. */
+  /** Resolves when the broker knows the client's address, and the proxy's demands. */
   readonly ready: Promise<void>
 }
 
@@ -113,7 +114,7 @@ export class Relay {
     for (const former of this.#opened) if (former.closed) this.#opened.delete(former)
     this.#opened.add(connection)
     const heartbeat = this.#heartbeat
-    const ready = this.#demand(connection).then(() => {
+    const ready = this.#introduce(connection).then(() => {
       if (heartbeat !== null) connection.invoke({ ...heartbeat }, ANSWER_TIMEOUT_MS).catch(() => {})
     })
     const upstream = { address, connection, ready }
@@ -121,14 +122,22 @@ export class Relay {
     return upstream
   }
 
-  /** Rejects if the broker would ignore the proxy's demands. */
-  async #demand(connection: Connection): Promise<void> {
-    if (this.#demands === null) return
+  /**
+   * Tells the broker the client's address, for white lists and policies. Rejects if the broker would
+   * ignore the proxy's demands.
+   */
+  async #introduce(connection: Connection): Promise<void> {
+    const demands = this.#demands
+    if (demands === null && this.#credentials === undefined) return
     try {
-      const asked = newRequest(CHECK_ACCESS, { demands: 'true' })
+      const { remoteHost: address, remotePort: port } = this.#client
+      const asked = newRequest(CHECK_ACCESS, {
+        client: hostText({ address, port }),
+        ...(demands === null ? {} : { demands: 'true' })
+      })
       if (this.#credentials !== undefined) signRequest(asked, this.#credentials)
       const { code, body, remark } = await connection.invoke(asked, CLIENT_TIMEOUT_MS)
-      if (code !== ResponseCode.SUCCESS || body === null)
+      if (demands !== null && (code !== ResponseCode.SUCCESS || body === null))
         throw new Error(`the broker cannot check clients for this proxy: ${remark ?? 'upgrade it'}`)
     } catch (error) {
       connection.close(reasonOf(error))
