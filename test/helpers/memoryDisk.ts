@@ -70,6 +70,8 @@ interface Failure {
  */
 export class MemoryDisk {
   capacityBytes: number
+  /** Bytes of other programs, which `space` reports as used. */
+  foreignBytes = 0
   /**
    * Free bytes that `space` reports; null for the capacity. Differs with a quota, which nobody sees
    * coming.
@@ -465,7 +467,10 @@ class Mounted implements Disk {
   space(path: string): Promise<DiskSpace> {
     return this.#run('directory', path, () => {
       const totalBytes = this.#disk.shownBytes ?? this.#disk.capacityBytes
-      return { totalBytes, freeBytes: Math.max(0, totalBytes - this.#disk.usedBytes()) }
+      return {
+        totalBytes,
+        freeBytes: Math.max(0, totalBytes - this.#disk.usedBytes() - this.#disk.foreignBytes)
+      }
     })
   }
   identity(path: string): Promise<string> {

@@ -169,9 +169,9 @@ export class Campaign {
     this.acknowledged += result.acknowledged
     add(this.faults, result.faults)
     const { committedEntries, statesCompared, elections, registerReads } = result
-    const { duplicates, trimmed } = result
+    const { duplicates, trimmed, gone } = result
     add(this.#sums, { committedEntries, statesCompared, elections, registerReads })
-    add(this.#sums, { duplicates, trimmed })
+    add(this.#sums, { duplicates, trimmed, gone })
     if (result.violations.length > 0) this.#fail(result.seed, result.violations)
   }
 

@@ -6,7 +6,7 @@ import type { Dice } from './dice.ts'
 import { Judge } from './judge.ts'
 import { Machine, type SimProcess } from './machine.ts'
 import { SimNetwork } from './network.ts'
-import type { Plan } from './plan.ts'
+import { mayTrim, type Plan } from './plan.ts'
 import { Scheduler } from './scheduler.ts'
 import { LogBook } from './simLogger.ts'
 
@@ -67,7 +67,7 @@ export class SimCluster {
     this.brokers = [0, 1, 2].map(i => machine(`n${i}`, `10.0.0.${10 + i}`))
     this.nameServers = [0, 1].map(i => machine(`ns${i}`, `10.0.0.${20 + i}`))
     this.clients = [0, 1].map(i => machine(`c${i}`, `10.0.0.${30 + i}`))
-    this.archive = plan.reservedMs === null ? null : new Archive()
+    this.archive = mayTrim(plan) ? new Archive() : null
     this.spares = plan.faults.has('members')
       ? [3, 4].map(i => machine(`n${i}`, `10.0.0.${10 + i}`))
       : []

@@ -1,6 +1,7 @@
 import { entrySize, findHeader } from '../../src/raft/log/entry.ts'
 import type { SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
+import { Disks } from './disks.ts'
 import type { Machine } from './machine.ts'
 import { Operator } from './operator.ts'
 import type { FaultKind } from './plan.ts'
@@ -22,6 +23,7 @@ export class Faults {
   readonly counts = new Map<string, number>()
   /** "kind:number" of all that had an effect: each can be left out, and the others stay what they are. */
   readonly happened: string[] = []
+  readonly disks: Disks
   readonly #cluster: SimCluster
   readonly #root: Dice
   readonly #only: ReadonlySet<string> | null
@@ -38,6 +40,7 @@ export class Faults {
   /** `only`: ids of those that happen; null: all. */
   constructor(cluster: SimCluster, dice: Dice, only: ReadonlySet<string> | null) {
     this.#cluster = cluster
+    this.disks = new Disks(cluster)
     this.#root = dice
     this.#dice = dice
     this.#only = only
@@ -87,6 +90,7 @@ export class Faults {
       a.disk.failNoMore()
       a.setClockRight()
     }
+    this.disks.heal()
     if (except !== null) this.#cluster.heldOff.add(except)
     if (except !== null && except.process !== null) this.#cluster.kill(except)
     for (const machine of [...nameServers, ...brokers])
@@ -301,7 +305,7 @@ export class Faults {
         this.#count(kind, this.#victim)
         this.#victim.state.failWrites = 1 + dice.below(3)
         // A snapshot whose state cannot be loaded is loaded by the next process.
-        if (cluster.plan.faults.has('trim') || cluster.plan.faults.has('wipe'))
+        if (cluster.archive !== null || cluster.plan.faults.has('wipe'))
           cluster.mayEnd.add(this.#victim)
         break
       case 'diskFull': {
@@ -318,6 +322,30 @@ export class Faults {
         })
         break
       }
+      case 'smallDisk': {
+        const some = dice.shuffled([...cluster.brokers]).slice(0, 1 + dice.below(3))
+        for (const machine of some) if (this.disks.shrink(machine, dice)) this.#count(kind, machine)
+        // Consumers are away meanwhile.
+        const { process } = cluster.clients[1]!
+        if (process !== null && dice.chance(0.7))
+          cluster.scheduler.stall(process, dice.between(2_000, 8_000))
+        break
+      }
+      case 'foreignFile':
+        for (const machine of dice.shuffled([...cluster.brokers]).slice(0, 1 + dice.below(3))) {
+          if (!this.disks.fill(machine, dice)) continue
+          this.#count(kind, machine)
+          this.#later(dice.between(1_000, cluster.plan.spanMaxMs), () => {
+            machine.disk.foreignBytes = 0
+          })
+        }
+        break
+      case 'noNameServer':
+        this.#count(kind, broker)
+        this.#partition([broker], cluster.nameServers, true)
+        for (const { ip } of cluster.nameServers)
+          if (cluster.network.isConnected(broker.ip, ip)) cluster.network.cut(broker.ip, ip)
+        break
       case 'bitRot':
         if (this.#victim.process === null) break
         this.#count(kind, this.#victim)
@@ -402,6 +430,7 @@ export class Faults {
     this.#kill(victim)
     cluster.judge.wiped(victim)
     victim.disk.wipe()
+    victim.disk.foreignBytes = 0
     victim.state.wipe()
   }
 

@@ -8,7 +8,7 @@ import { StateDisk } from './stateDisk.ts'
 /** Shorter timers do not exist in Node.js. */
 const TIMER_MIN_MS = 1
 /** Far from any threshold: a full disk comes as a surprise, and nothing is deleted to make room. */
-const SHOWN_DISK_BYTES = 1024 ** 4
+export const SHOWN_DISK_BYTES = 1024 ** 4
 const WALL_START_MS = 1_760_000_000_000
 
 export interface MachineSettings {

@@ -682,5 +682,41 @@ export const MUTANTS: readonly Mutant[] = [
     'group.buffers.push(segments.clearance(groupEnd));',
     '',
     { test: 'raft/log/recycled.test.js' }
+  ),
+  one(
+    'D1',
+    'one full disk has messages deleted on all members',
+    'cluster',
+    'store/retention/room.js',
+    '[Math.floor(values.length / 2)]',
+    '[0]',
+    { with: ['smallDisk'] }
+  ),
+  one(
+    'D2',
+    "messages are deleted for another program's file",
+    'cluster',
+    'store/retention/room.js',
+    'usedBytes - newBytes - limitBytes',
+    'usedBytes - limitBytes',
+    { with: ['foreignFile'] }
+  ),
+  one(
+    'D3',
+    'unconsumed messages are deleted in silence',
+    'cluster',
+    'store/retention/retention.js',
+    'index, position }, lost)',
+    'index, position }, [])',
+    { with: ['smallDisk'] }
+  ),
+  one(
+    'D4',
+    'a leader that no name server lists stays',
+    'cluster',
+    `${CORE}/transfer.js`,
+    'if (listed.length > 0)',
+    'if (false)',
+    { with: ['noNameServer'] }
   )
 ]

@@ -32,7 +32,10 @@ export const FAULTS = [
   'trim',
   'members',
   'killInElection',
-  'clocksJump'
+  'clocksJump',
+  'smallDisk',
+  'foreignFile',
+  'noNameServer'
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
 
@@ -72,8 +75,18 @@ export interface Plan {
 }
 
 const FAULT_SHARE = 0.25
+/** Runs in which disks may be small or hold foreign files. They all have small segments. */
+const DISKS_SHARE = 0.4
 const ROT_SHARE = 0.5
-const LATER_FAULTS: readonly FaultKind[] = ['trim', 'members', 'rotAtStart', 'clocksJump']
+const LATER_FAULTS: readonly FaultKind[] = [
+  'trim',
+  'members',
+  'rotAtStart',
+  'clocksJump',
+  'smallDisk',
+  'foreignFile',
+  'noNameServer'
+]
 /** Faults that remove acknowledged entries from a disk. */
 const HARMS: readonly FaultKind[] = [
   'powerLoss',
@@ -114,6 +127,11 @@ export function drawPlan(seed: number, dice: Dice, wanted: Wanted = NOTHING_WANT
   draw('trim', later)
   draw('members', later)
   draw('clocksJump', dice.fork('clocksJump'))
+  draw('noNameServer', dice.fork('noNameServer'))
+  const disks = dice.fork('disks')
+  const hasDisks = disks.chance(DISKS_SHARE)
+  for (const kind of ['smallDisk', 'foreignFile'] as const)
+    if (hasDisks || wanted.faults.includes(kind)) draw(kind, disks)
   // Faults at a start need starts, and a log that others do not have yet.
   const rot = dice.fork('rotAtStart')
   const mayRot = faults.has('killAll') && rot.chance(ROT_SHARE)
@@ -157,7 +175,13 @@ export function drawPlan(seed: number, dice: Dice, wanted: Wanted = NOTHING_WANT
     bodyBytesMax: Math.min(dice.pick(BODY_BYTES), segmentBytes / 16),
     orderly: dice.chance(0.3)
   }
-  return faults.has('trim') ? { ...plan, ...trimmed(later) } : plan
+  if (faults.has('trim')) return { ...plan, ...trimmed(later) }
+  return mayTrim(plan) ? { ...plan, ...trimmed(later), reservedMs: null } : plan
+}
+
+/** Whether the log may lose its beginning in this run. */
+export function mayTrim({ reservedMs, faults }: Plan): boolean {
+  return reservedMs !== null || faults.has('smallDisk') || faults.has('foreignFile')
 }
 
 /** Where the log's beginning goes there must be several segments, made of few messages. */

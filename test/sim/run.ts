@@ -39,6 +39,8 @@ export interface RunResult {
   readonly duplicates: number
   /** Messages that were gone by retention at the end. */
   readonly trimmed: number
+  /** Those of them that were acknowledged and not consumed; the operator was told of each. */
+  readonly gone: number
   readonly committedEntries: number
   readonly statesCompared: number
   readonly elections: number
@@ -141,6 +143,7 @@ export async function runSeed(
     delivered: workload.delivered.length,
     duplicates: story.duplicates,
     trimmed: story.trimmed,
+    gone: story.gone,
     committedEntries: judge.committedCount,
     statesCompared: judge.statesCompared,
     elections: judge.electionsWon,

@@ -38,7 +38,8 @@ const OVERTAKING: readonly FaultKind[] = [
   'flap',
   'slowLink',
   'stall',
-  'stallClient'
+  'stallClient',
+  'smallDisk'
 ]
 /** Virtual time for the cluster to come up, and after the faults for each step back to normal. */
 const START_MS = 60_000
@@ -71,6 +72,8 @@ interface Place {
 export class Story {
   duplicates = 0
   trimmed = 0
+  /** Messages that were acknowledged, not consumed, and are gone. The operator must know. */
+  gone = 0
   readonly #cluster: SimCluster
   readonly #faults: Faults
   readonly #workload: Workload
@@ -173,8 +176,28 @@ export class Story {
       ...checkRegisters(workload, losses)
     ]
     for (const violation of found) cluster.violation(violation)
+    if (cluster.plan.faults.has('noNameServer')) await this.#leaveUnlisted()
     await this.#until('all members are equal', () => this.#equal())
+    if (lossless) this.gone = workload.unconsumed(trimmed)
+    await this.#faults.disks.judge(this.gone)
     await this.#compareUnits()
+  }
+
+  /** A leader that reaches no name server hands over to a member that does. */
+  async #leaveUnlisted(): Promise<void> {
+    const cluster = this.#cluster
+    const { network, nameServers } = cluster
+    await this.#until('a leader', () => cluster.leader() !== null)
+    const lost = cluster.leader()!
+    for (const { ip } of nameServers) {
+      network.block(lost.ip, ip)
+      if (network.isConnected(lost.ip, ip)) network.cut(lost.ip, ip)
+    }
+    await this.#until(
+      'a member that name servers list leads',
+      () => (cluster.leader() ?? lost) !== lost
+    )
+    for (const { ip } of nameServers) network.unblock(lost.ip, ip)
   }
 
   /**

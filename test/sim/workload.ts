@@ -218,6 +218,15 @@ export class Workload {
     return all
   }
 
+  /** Returns how many of these were acknowledged, and never reached one of the groups. */
+  unconsumed(stored: readonly Seen[]): number {
+    const placeOf = (m: Seen | Acknowledged): string => `${m.queueId}@${m.queueOffset}`
+    const acknowledged = new Set(this.acknowledged.map(placeOf))
+    const seen = new Set(this.delivered.map(({ body }) => body))
+    const isConsumed = (body: string): boolean => seen.has(body) && this.deliveredToShared.has(body)
+    return stored.filter(m => acknowledged.has(placeOf(m)) && !isConsumed(m.body)).length
+  }
+
   /** For the report of what was not delivered: the queues of each consumer, and the groups' places. */
   describeConsumers(): string {
     const leader = this.#cluster.leader()

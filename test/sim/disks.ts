@@ -1,0 +1,78 @@
+import { findings } from '../../src/broker/conditions/index.ts'
+import type { SimCluster } from './cluster.ts'
+import type { Dice } from './dice.ts'
+import { type Machine, SHOWN_DISK_BYTES } from './machine.ts'
+import { TOPIC } from './workload.ts'
+
+const FORCE_SHARE = 0.85
+/** A majority of the smallest group that a run has. */
+const MAJORITY_MIN = 2
+
+/** Disks of different sizes and files of other programs, and what they may cost. */
+export class Disks {
+  readonly #cluster: SimCluster
+  /** Machines whose disk the log may outgrow. */
+  readonly #small = new Set<Machine>()
+
+  constructor(cluster: SimCluster) {
+    this.#cluster = cluster
+  }
+
+  /** Gives a machine a disk that its store will outgrow soon. Returns false if it has one. */
+  shrink(machine: Machine, dice: Dice): boolean {
+    if (this.#small.has(machine)) return false
+    this.#small.add(machine)
+    const { disk } = machine
+    const spareBytes = dice.between(1, 4) * this.#cluster.plan.segmentBytes
+    disk.foreignBytes = 0
+    disk.shownBytes = Math.ceil((disk.usedBytes() + spareBytes) / FORCE_SHARE)
+    return true
+  }
+
+  /**
+   * Writes a foreign file, mostly of such a size that deleting a part of the log would make room.
+   * Returns false before the store has seen its disk: the file would count as a part of that.
+   */
+  fill({ disk }: Machine, dice: Dice): boolean {
+    if (!disk.paths().includes('/store/otherFiles')) return false
+    const totalBytes = disk.shownBytes ?? SHOWN_DISK_BYTES
+    const overBytes = dice.chance(0.8)
+      ? dice.between(0, 1) * this.#cluster.plan.segmentBytes
+      : 0.1 * totalBytes
+    disk.foreignBytes = Math.ceil(
+      Math.max(0, FORCE_SHARE * totalBytes - disk.usedBytes()) + overBytes
+    )
+    return true
+  }
+
+  heal(): void {
+    for (const { disk } of this.#cluster.brokers) {
+      disk.shownBytes = SHOWN_DISK_BYTES
+      disk.foreignBytes = 0
+    }
+  }
+
+  /**
+   * Judges the end of a run. `gone`: messages that were acknowledged, not consumed, and are deleted.
+   */
+  async judge(gone: number): Promise<void> {
+    const cluster = this.#cluster
+    const broker = cluster.running.get(cluster.leader()!)!
+    const { losses, tables } = broker.store
+    const isEarly =
+      cluster.plan.reservedMs === null ? tables.trim.position > 0 : losses.of('early') !== null
+    if (isEarly && this.#small.size < MAJORITY_MIN)
+      cluster.violation(`messages were deleted early, and ${this.#small.size} disks are too small`)
+    const names = (await findings(broker)).map(({ condition }) => condition.name)
+    const told = (cause: 'disk' | 'expired' | 'noGroup'): number =>
+      losses.of(cause)?.topics.find(({ topic }) => topic === TOPIC)?.messages ?? 0
+    const toldOf =
+      told('noGroup') +
+      (names.includes('deletedUnconsumed') ? told('disk') : 0) +
+      (names.includes('expiredUnconsumed') ? told('expired') : 0)
+    if (gone > toldOf)
+      cluster.violation(
+        `${gone} messages are acknowledged, not consumed and gone; the operator knows of ${toldOf}`
+      )
+  }
+}
