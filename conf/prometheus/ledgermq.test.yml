@@ -77,6 +77,61 @@ tests:
               summary: 'Group b refuses more than 1 % of all sends'
               action: 'The label response_code of rocketmq_rpc_latency_milliseconds_count says why; see "Failed sends" in docs/raft.md.'
 
+  - name: full disks, lost messages and a shared broker name alert until they are over
+    interval: 15s
+    input_series:
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="otherFilesFillDisk", severity="warning", says="Files of other programs fill the disk, and no message is deleted for them"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="diskTooSmall", severity="warning", says="The disk is smaller than the others'', and too small for the group''s log"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="retentionCutShort", severity="warning", says="Messages were deleted before fileReservedTime, because the disks are too small"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="deletedUnconsumed", severity="warning", says="Unconsumed messages were deleted to make room"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="expiredUnconsumed", severity="warning", says="Unconsumed messages have expired"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="messagesDropped", severity="warning", says="Waiting messages could not be delivered and were dropped"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="transactionsGivenUp", severity="warning", says="Transactions were given up because nobody decided them"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="nameHeldByOther", severity="critical", says="Another broker has the same brokerName, so clients do not find this one"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="nameTakenOver", severity="warning", says="This broker started empty and took over the name of one whose messages it lacks"}', values: '0x8 1x20 0x20' }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: LedgerMQCondition, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: LedgerMQCondition
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: otherFilesFillDisk, says: 'Files of other programs fill the disk, and no message is deleted for them' }
+            exp_annotations:
+              summary: 'n0: Files of other programs fill the disk, and no message is deleted for them'
+              action: &remedy 'mqadmin check has the details, docs/production.md the remedy.'
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: diskTooSmall, says: 'The disk is smaller than the others'', and too small for the group''s log' }
+            exp_annotations:
+              summary: 'n0: The disk is smaller than the others'', and too small for the group''s log'
+              action: *remedy
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: retentionCutShort, says: 'Messages were deleted before fileReservedTime, because the disks are too small' }
+            exp_annotations:
+              summary: 'n0: Messages were deleted before fileReservedTime, because the disks are too small'
+              action: *remedy
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: deletedUnconsumed, says: 'Unconsumed messages were deleted to make room' }
+            exp_annotations:
+              summary: 'n0: Unconsumed messages were deleted to make room'
+              action: *remedy
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: expiredUnconsumed, says: 'Unconsumed messages have expired' }
+            exp_annotations:
+              summary: 'n0: Unconsumed messages have expired'
+              action: *remedy
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: messagesDropped, says: 'Waiting messages could not be delivered and were dropped' }
+            exp_annotations:
+              summary: 'n0: Waiting messages could not be delivered and were dropped'
+              action: *remedy
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: transactionsGivenUp, says: 'Transactions were given up because nobody decided them' }
+            exp_annotations:
+              summary: 'n0: Transactions were given up because nobody decided them'
+              action: *remedy
+          - exp_labels: { severity: critical, cluster: C, node_id: b, instance: n0, condition: nameHeldByOther, says: 'Another broker has the same brokerName, so clients do not find this one' }
+            exp_annotations:
+              summary: 'n0: Another broker has the same brokerName, so clients do not find this one'
+              action: *remedy
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: nameTakenOver, says: 'This broker started empty and took over the name of one whose messages it lacks' }
+            exp_annotations:
+              summary: 'n0: This broker started empty and took over the name of one whose messages it lacks'
+              action: *remedy
+      - { eval_time: 9m, alertname: LedgerMQCondition, exp_alerts: [] }
+
   - name: what a broker warns of is an alert until it is over
     interval: 15s
     input_series:

@@ -74,8 +74,14 @@ t.test('the next leader knows what the last one deleted', async t => {
   await commit(leader, 'Orders', { billing: 1 })
   await expire(client, leader)
   await group.kill(leader)
-  const { leader: next } = await group.settled()
+  const { leader: next, followers } = await group.settled()
   t.match(await lossFindings(next), ['expiredUnconsumed: 4 messages'])
+  const told: boolean[] = []
+  for (const { address } of [next, ...followers]) {
+    const { body } = await new TestClient(t, address).ask(RequestCode.GET_BROKER_RUNTIME_INFO)
+    told.push(String(body).includes('warning.expiredUnconsumed'))
+  }
+  t.strictSame(told, [true, false], 'mqadmin check hears it once')
 })
 
 t.test('lite topics count by their own offsets, under the name of their parent', async t => {

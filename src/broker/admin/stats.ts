@@ -198,7 +198,9 @@ async function memberTls({ config, platform }: BrokerContext): Promise<Part> {
 async function conditionsOf(broker: BrokerContext): Promise<Part> {
   const part: Part = {}
   for (const { condition, details } of await findings(broker)) {
-    const { name, severity, says } = condition
+    const { name, severity, says, ofGroup } = condition
+    const { leaderId, selfId } = broker.store.raft.status()
+    if (ofGroup === true && leaderId !== null && leaderId !== selfId) continue
     part[`${severity}.${name}`] = details === '' ? says : `${says}: ${details}`
   }
   return part

@@ -23,6 +23,8 @@ export interface Condition {
   readonly severity: 'warning' | 'critical'
   /** The log line, and the start of what `mqadmin check` says. Never changes while it holds. */
   readonly says: string
+  /** Whether it holds for all members alike. `mqadmin check` then hears it from the leader only. */
+  readonly ofGroup?: boolean
   /**
    * Returns the details if the condition holds for this broker now, '' if there are none; null if
    * it does not hold. Called every few seconds, so it looks only at what is known already.
@@ -73,30 +75,35 @@ export const conditions: readonly Condition[] = [
     name: 'retentionCutShort',
     severity: 'warning',
     says: 'Messages were deleted before fileReservedTime, because the disks are too small',
+    ofGroup: true,
     find: broker => recentLosses(broker, 'early')
   },
   {
     name: 'deletedUnconsumed',
     severity: 'warning',
     says: 'Unconsumed messages were deleted to make room',
+    ofGroup: true,
     find: broker => recentLosses(broker, 'disk')
   },
   {
     name: 'expiredUnconsumed',
     severity: 'warning',
     says: 'Unconsumed messages have expired',
+    ofGroup: true,
     find: broker => recentLosses(broker, 'expired')
   },
   {
     name: 'messagesDropped',
     severity: 'warning',
     says: 'Waiting messages could not be delivered and were dropped',
+    ofGroup: true,
     find: broker => recentLosses(broker, 'dropped')
   },
   {
     name: 'transactionsGivenUp',
     severity: 'warning',
     says: 'Transactions were given up because nobody decided them',
+    ofGroup: true,
     find: broker => recentLosses(broker, 'transaction')
   },
   {
