@@ -12,21 +12,23 @@ const MAJORITY_MIN = 2
 export class Disks {
   readonly #cluster: SimCluster
   /** Machines whose disk the log may outgrow. */
-  readonly #small = new Set<Machine>()
+  #small: readonly Machine[] = []
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
   }
 
-  /** Gives a machine a disk that its store will outgrow soon. Returns false if it has one. */
-  shrink(machine: Machine, dice: Dice): boolean {
-    if (this.#small.has(machine)) return false
-    this.#small.add(machine)
-    const { disk } = machine
-    const spareBytes = dice.between(1, 4) * this.#cluster.plan.segmentBytes
-    disk.foreignBytes = 0
-    disk.shownBytes = Math.ceil((disk.usedBytes() + spareBytes) / FORCE_SHARE)
-    return true
+  /** Gives one to three machines disks that their stores will outgrow soon, once in a run. */
+  shrink(dice: Dice): readonly Machine[] {
+    if (this.#small.length > 0) return []
+    const { brokers, plan } = this.#cluster
+    this.#small = dice.shuffled([...brokers]).slice(0, dice.pick([1, 1, 2, 3, 3]))
+    for (const { disk } of this.#small) {
+      const spareBytes = dice.between(0.2, 2) * plan.segmentBytes
+      disk.foreignBytes = 0
+      disk.shownBytes = Math.ceil((disk.usedBytes() + spareBytes) / FORCE_SHARE)
+    }
+    return this.#small
   }
 
   /**
@@ -61,8 +63,10 @@ export class Disks {
     const { losses, tables } = broker.store
     const isEarly =
       cluster.plan.reservedMs === null ? tables.trim.position > 0 : losses.of('early') !== null
-    if (isEarly && this.#small.size < MAJORITY_MIN)
-      cluster.violation(`messages were deleted early, and ${this.#small.size} disks are too small`)
+    if (isEarly && this.#small.length < MAJORITY_MIN)
+      cluster.violation(
+        `messages were deleted early, and ${this.#small.length} disks are too small`
+      )
     const names = (await findings(broker)).map(({ condition }) => condition.name)
     const told = (cause: 'disk' | 'expired' | 'noGroup'): number =>
       losses.of(cause)?.topics.find(({ topic }) => topic === TOPIC)?.messages ?? 0

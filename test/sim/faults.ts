@@ -323,8 +323,7 @@ export class Faults {
         break
       }
       case 'smallDisk': {
-        const some = dice.shuffled([...cluster.brokers]).slice(0, 1 + dice.below(3))
-        for (const machine of some) if (this.disks.shrink(machine, dice)) this.#count(kind, machine)
+        for (const machine of this.disks.shrink(dice)) this.#count(kind, machine)
         // Consumers are away meanwhile.
         const { process } = cluster.clients[1]!
         if (process !== null && dice.chance(0.7))

@@ -29,6 +29,8 @@ const SHORT_SEED = 10
 const TIMED_SEED = 6
 /** With a client whose offset only grows. */
 const OPERATED_SEED = 64
+/** With disks that the log outgrows. */
+const TIGHT_SEED = 4
 
 async function traceInOtherProcess(seed: number): Promise<string> {
   const command =
@@ -146,6 +148,33 @@ t.test('a group whose log is trimmed and whose members change is whole in the en
     t.ok((result.faults[`${done} leader`] ?? 0) > 0, done)
   }
   t.ok((result.faults['offset one-way follower'] ?? 0) > 0, 'offsets by way of a follower')
+})
+
+t.test('messages that small disks cost are told to the operator', async t => {
+  const cut = { untilMs: null, faults: null, lanes: new Set(['send0', 'batch0']) }
+  const tight = (plan: Plan): Plan => ({
+    ...plan,
+    faults: new Map([
+      ['smallDisk', 500],
+      ['foreignFile', 2_000]
+    ]),
+    faultyMs: 6_000,
+    segmentBytes: 65_536,
+    bodyBytesMax: 4_096,
+    reservedMs: null,
+    latencyMs: 0.2,
+    syncMs: 1,
+    pauseMs: 30,
+    raftTimings: null
+  })
+  // Not each seed has its consumers away for long enough.
+  let gone = 0
+  for (let seed = TIGHT_SEED; gone === 0 && seed < TIGHT_SEED + 10; seed++) {
+    const result = await runSeed(seed, tight, cut)
+    t.strictSame(result.violations, [])
+    gone = result.gone
+  }
+  t.ok(gone > 0, `${gone} messages are acknowledged, not consumed and gone`)
 })
 
 t.test('what a log had on its disk is asked of the last process that had it', t => {
