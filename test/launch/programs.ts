@@ -42,8 +42,6 @@ export class Program {
         LEDGERMQ_LOG_DIR: join(home, 'logs'),
         ROCKETMQ_HOME: undefined,
         NAMESRV_ADDR: undefined,
-        // These programs end before the optimizing compiler pays off.
-        LEDGERMQ_NODE_OPTIONS: '--max-opt=1',
         ...env
       },
       stdio: ['ignore', 'pipe', 'pipe']
