@@ -14,7 +14,15 @@ export interface TlsIdentity {
 
 /** Certificate for test mode, created on demand. */
 export class SelfMadeIdentity implements TlsIdentity {
+  static readonly #all = new WeakMap<TlsFiles, SelfMadeIdentity>()
   #made: Promise<SecureContextOptions> | null = null
+
+  /** Returns the one for all ports with these settings: each key costs up to a second of CPU. */
+  static insteadOf(files: TlsFiles): SelfMadeIdentity {
+    const identity = SelfMadeIdentity.#all.get(files) ?? new SelfMadeIdentity()
+    SelfMadeIdentity.#all.set(files, identity)
+    return identity
+  }
 
   current(): Promise<SecureContextOptions> {
     this.#made ??= import('./certificate.ts').then(({ makeCertificate }) => makeCertificate())

@@ -98,7 +98,8 @@ t.test('one port serves plain and TLS clients, without anything being set up', a
 })
 
 t.test('the first TLS client finds a certificate that was made before it came', async t => {
-  const network = networkOf()
+  // Settings of its own get a certificate of their own.
+  const network = networkOf({ server: { ...TLS_DEFAULTS.server } })
   const { port } = await echo(t, network)
   // Timers of one length end in the order in which they began.
   await sleep(PREPARE_TLS_MS)
@@ -109,6 +110,18 @@ t.test('the first TLS client finds a certificate that was made before it came', 
   const validMs = Date.parse(socket.getPeerCertificate().valid_from)
   socket.destroy()
   t.ok(beganMs - validMs > 86_400_000 + 1000, 'it is valid from a day before it was made')
+})
+
+t.test('ports with the same settings share the certificate that they make', async t => {
+  const shown: string[] = []
+  for (const network of [networkOf(), networkOf()]) {
+    const { port } = await echo(t, network)
+    const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false })
+    await once(socket, 'secureConnect')
+    shown.push(socket.getPeerCertificate().fingerprint256)
+    socket.destroy()
+  }
+  t.equal(shown[0], shown[1])
 })
 
 t.test('a first piece that is more than the receiver wants stops the rest', async t => {
