@@ -42,6 +42,8 @@ export class Program {
         LEDGERMQ_LOG_DIR: join(home, 'logs'),
         ROCKETMQ_HOME: undefined,
         NAMESRV_ADDR: undefined,
+        // Else each server spends 0.4 s on a key. Tests of TLS set their own.
+        JAVA_OPT: '-Dtls.server.mode=disabled',
         ...env
       },
       stdio: ['ignore', 'pipe', 'pipe']

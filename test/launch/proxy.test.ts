@@ -116,7 +116,8 @@ t.test('a proxy shows the certificate that its file names', async t => {
   const lacking = await runProgram(t, bin('mqproxy'), ['-pc', write({ tlsKeyPath: '/no.key' })])
   t.match(lacking.stderr, /^\/no.key does not exist/)
   const files = { tlsKeyPath: join(root, 'its.key'), tlsCertPath: join(root, 'its.crt') }
-  await new Program(t, bin('mqproxy'), ['-pc', write(files)]).says(/startup successfully/)
+  const env = { JAVA_OPT: undefined }
+  await new Program(t, bin('mqproxy'), ['-pc', write(files)], { env }).says(/startup successfully/)
   const socket = connect({ port, host: '127.0.0.1', rejectUnauthorized: false })
   await new Promise((resolve, reject) => {
     socket.once('secureConnect', resolve)

@@ -90,7 +90,7 @@ t.test('mqbroker', async t => {
     const metrics = `metricsExporterType=PROM\nmetricsPromExporterPort=${metricsPort}\n`
     const { file, port } = await brokerFile(t, `${metrics}colour=green\n`)
     const program = new Program(t, bin('mqbroker'), ['-c', file], {
-      env: { NAMESRV_ADDR: namesrv }
+      env: { NAMESRV_ADDR: namesrv, JAVA_OPT: undefined }
     })
     const [line] = await program.says(/^The broker\[.*$/m)
     t.equal(

@@ -52,7 +52,9 @@ t.test('a single broker', async t => {
     `listenPort=${port}\nbrokerIP1=127.0.0.1\nstorePathRootDir=${t.testdirName}/store\nmappedFileSizeCommitLog=8388608\n`
   )
   const start = async (): Promise<Program> => {
-    const program = new Program(t, bin('mqbroker'), ['-c', file, '-n', '127.0.0.1:1'])
+    const program = new Program(t, bin('mqbroker'), ['-c', file, '-n', '127.0.0.1:1'], {
+      env: { JAVA_OPT: undefined }
+    })
     await program.says(/boot success/)
     return program
   }
