@@ -215,7 +215,9 @@ export function appOf(options: AppOptions): Hono<Env> {
   app.use(async (context, next) => {
     // The first one answers. Middleware has a wildcard for its path.
     const route = matchedRoutes(context).find(({ path }) => !path.endsWith('*'))
-    const role = route === undefined ? 'reader' : roleFor(route.path.slice(basePath.length) || '/')
+    const isRead = context.req.method === 'GET' || context.req.method === 'HEAD'
+    const ofUnknown = isRead ? 'reader' : 'admin'
+    const role = route === undefined ? ofUnknown : roleFor(route.path.slice(basePath.length) || '/')
     if (role === 'reader' || context.get('viewer').role === 'admin') return next()
     if (context.req.path.endsWith('.do')) return context.json(NO_PERMISSION)
     return refuse(context, 403, viewOf(context, noQuestion).say('Only administrators may do this'))
