@@ -1,0 +1,64 @@
+import t from 'tap'
+import { AccessCheck, AccessPass, type AnyBroker } from '../../src/client/parts.ts'
+import { AccessNews, Demand, response } from '../../src/protocol/index.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
+
+const claimant = { accessKey: 'shop', address: '10.0.0.1', signature: 's', signedText: 't' }
+const SEND = { kind: 'send', topic: 'Orders' } as const
+
+/** A pass with one permission, and the broker behind it. `news`: null for one of 0.1.0. */
+async function scene(news: AccessNews | null, demands = {}) {
+  const clock = new FakeClock()
+  const broker = { news, refusal: null as string | null, answers: true }
+  const ask = async () => {
+    if (!broker.answers) throw new Error('no broker answers')
+    const fields = broker.refusal === null ? null : { refusal: broker.refusal }
+    return response(0, null, fields, broker.news === null ? null : AccessNews.encode(broker.news))
+  }
+  const check = new AccessCheck({ ask } as unknown as AnyBroker, clock, demands)
+  const lost: string[] = []
+  const first = await new AccessPass(check, claimant, reason => lost.push(reason)).refusal(SEND)
+  const pass = async (ms: number): Promise<void> => {
+    for (let at = 0; at < ms; at += 250) {
+      await new Promise(setImmediate)
+      clock.advance(250)
+    }
+    await new Promise(setImmediate)
+  }
+  await pass(250)
+  return { broker, lost, first, pass }
+}
+
+const NEWS = { epoch: 'a', count: 0, users: [] }
+
+t.test(
+  'a change of its user ends a pass within a second, that of another user does not',
+  async t => {
+    const { broker, lost, pass } = await scene(NEWS)
+    Object.assign(broker, { refusal: 'denied', news: { epoch: 'a', count: 1, users: ['other'] } })
+    await pass(1_000)
+    t.strictSame(lost, [])
+    broker.news = { epoch: 'a', count: 2, users: ['shop'] }
+    await pass(500)
+    t.strictSame(lost, ['denied'])
+  }
+)
+
+t.test('decisions hold while no broker answers, and another broker decides anew', async t => {
+  const { broker, lost, pass } = await scene(NEWS)
+  broker.answers = false
+  await pass(2_000)
+  t.strictSame(lost, [])
+  Object.assign(broker, { answers: true, refusal: 'denied', news: { ...NEWS, epoch: 'b' } })
+  await pass(500)
+  t.strictSame(lost, ['denied'])
+})
+
+t.test('a broker of 0.1.0 is asked again after 20 s, and fulfils no demands', async t => {
+  const { broker, lost, first, pass } = await scene(null)
+  t.equal(first, null)
+  broker.refusal = 'denied'
+  await pass(20_500)
+  t.strictSame(lost, ['denied'])
+  t.match((await scene(null, { [Demand.AUTHENTICATION]: '' })).first, /upgrade/)
+})
