@@ -202,6 +202,11 @@ export class Cluster {
     })
   }
 
+  /** Changes a setting of all members, until they restart. */
+  async set(key: string, value: number): Promise<void> {
+    await this.mqadmin('updateBrokerConfig', '-c', 'C', '-k', key, '-v', String(value))
+  }
+
   /** Returns the alerts that Prometheus fires now. */
   async firing(): Promise<{ labels: Labels; annotations: Labels; activeAt: string }[]> {
     const answer = await fetch(`http://${PROMETHEUS}/api/v1/alerts`)

@@ -144,13 +144,21 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     await fire([['DeadLetters', { consumer_group: 'picky' }]], () => mq.send('Bad', 1))
   },
 
+  async 'nobody decides a transaction'({ cluster, fire, condition }) {
+    await cluster.set('transactionCheckInterval', 1_000)
+    await cluster.set('transactionCheckMax', 1)
+    await using mq = await client()
+    const send = mq.transactional('T', () => undefined, { group: 'unsure' })
+    const fail = () => send(1, () => Promise.reject(new Error('lost'))).catch(() => {})
+    await fire([condition('transactionsGivenUp')], fail)
+    await cluster.set('lossWarningHours', 0)
+  },
+
   async 'sends are refused'({ cluster, fire }) {
-    const permit = (bytes: string) =>
-      cluster.mqadmin('updateBrokerConfig', '-c', 'C', '-k', 'maxMessageSize', '-v', bytes)
     const body = Buffer.alloc(100_000)
     const send = () => cluster.producer.send({ topic: 'T', body }, { withinMs: 1_000 })
-    await fire([['SendsFail']], () => permit('65536'), send)
-    await permit('4194304')
+    await fire([['SendsFail']], () => cluster.set('maxMessageSize', 65_536), send)
+    await cluster.set('maxMessageSize', 4_194_304)
   },
 
   async 'the leader changes again and again'({ cluster, fire }) {
@@ -193,19 +201,20 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     rmSync(file)
   },
 
-  async 'the disks are too small for the log'({ cluster, leader, fire, condition }) {
-    const resize = (mib: number): void => {
-      for (const id of IDS) execFileSync('mount', ['-o', `remount,size=${mib}m`, cluster.path(id)])
+  async 'the disks are too small for the log'({ cluster, leader, follower, fire, condition }) {
+    const resize = (ids: string[], mib: number): void => {
+      for (const id of ids) execFileSync('mount', ['-o', `remount,size=${mib}m`, cluster.path(id)])
     }
-    const warnFor = (hours: string) =>
-      cluster.mqadmin('updateBrokerConfig', '-c', 'C', '-k', 'lossWarningHours', '-v', hours)
     await write(cluster, 100)
     const { blocks, bfree, bsize } = statfsSync(cluster.path(leader))
     const usedMib = ((blocks - bfree) * bsize) / 2 ** 20
     const lost = [condition('retentionCutShort'), condition('deletedUnconsumed')]
-    await fire(lost, () => resize(Math.ceil(usedMib / 0.88)))
-    resize(DISK_MIB)
-    await warnFor('0')
+    const tight = Math.ceil(usedMib / 0.88)
+    await cluster.set('lossWarningHours', 24)
+    await fire([condition('diskTooSmall', follower)], () => resize([follower], tight))
+    await fire(lost, () => resize(IDS, tight))
+    resize(IDS, DISK_MIB)
+    await cluster.set('lossWarningHours', 0)
   },
 
   // The last scenes move the clocks ahead for good.
