@@ -66,6 +66,7 @@ export function scanJsonHeader(bytes: Buffer, from: number, end: number, into: H
   if (bytes[at] !== OPEN) return false
   at = blanks(bytes, at + 1, end)
   let seenFields = false
+  let seenCode = false
   if (bytes[at] === CLOSE) return blanks(bytes, at + 1, end) === end
   for (;;) {
     if (bytes[at] !== QUOTE) return false
@@ -86,8 +87,12 @@ export function scanJsonHeader(bytes: Buffer, from: number, end: number, into: H
       at = skipValue(bytes, at, end)
     } else {
       at = readInteger(bytes, at, end)
-      if (key === KEY_CODE) into.code = integer
-      else if (key === KEY_FLAG) into.commandFlag = integer
+      if (key === KEY_CODE) {
+        // The first code chose the handler (`peekCode`). A second one would choose the access rule.
+        if (seenCode) return false
+        seenCode = true
+        into.code = integer
+      } else if (key === KEY_FLAG) into.commandFlag = integer
       else if (key === KEY_OPAQUE) into.opaque = integer
       else into.version = integer
     }
