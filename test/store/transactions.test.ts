@@ -31,7 +31,7 @@ t.test('a half message is in doubt until its mark is applied', async t => {
     opened,
     [first, second, ...odd].map(one => one.physicalOffset)
   )
-  const fresh = { checks: 0, checkedMs: 0, storedMs: log.timeMs, group: '' }
+  const fresh = { checks: 0, checkedMs: 0, storedMs: log.timeMs, group: '', topic: 'T' }
   t.strictSame(tableOf(store).slice(0, 3), [
     { physicalOffset: first.physicalOffset, immunityMs: -1, ...fresh },
     { physicalOffset: second.physicalOffset, immunityMs: 7_000, ...fresh, group: 'PG' },
@@ -94,6 +94,7 @@ t.test('every replica and every start has the same transactions in doubt', async
   t.equal(restarted.store.counters.appliedEntries, 1, 'from the checkpoint, but for the new no-op')
   t.strictSame(tableOf(restarted.store), table, 'the oldest first')
   t.equal(restarted.store.tables.transactionShares.of('PG-1'), 2, 'by group')
+  t.equal(restarted.store.tables.transactionsOfTopics.of('T'), 17, 'by topic')
   await restarted.store.execute({
     type: 'closeTransaction',
     physicalOffset: table[0]!.physicalOffset

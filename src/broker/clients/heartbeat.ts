@@ -59,7 +59,7 @@ export const heartbeat: Handler = {
     const isIdle = data.consumerDataSet.length === 0 && !broker.gate.isClient(sender)
     if (isIdle || caller.connection.closed) return response(ResponseCode.SUCCESS)
     const { language, version } = request
-    const client = { clientId, user: sender.user, language, version }
+    const client = { clientId, user: broker.gate.isOn ? sender.user : '', language, version }
     let refused = 0
     let reason = ''
     /** Returns false if a limit forbids what `register` does. */

@@ -43,7 +43,13 @@ export class ProducerTable {
   register(group: string, client: Registrant, connection: Connection): void {
     const { producerGroups } = clientsOf(connection)
     let members = this.#groups.get(group)
-    checkRoom(group, producerGroups, members, { connection, membersMax: this.#membersMax() })
+    const membersMax = this.#membersMax()
+    // Anybody can name a producer group, so each user has the limit for itself.
+    const counted =
+      members === undefined || members.size < membersMax || members.has(connection.id)
+        ? undefined
+        : new Map([...members].filter(([, { user }]) => user === client.user))
+    checkRoom(group, producerGroups, counted, { connection, membersMax })
     if (members === undefined) {
       const host = hostOf(connection.remoteAddress)
       if (!this.#groupLimit.admits(host))

@@ -87,6 +87,8 @@ export class Intake {
   } = { topic: '', storedQueueId: 0, queueId: 0, transactionId: null, recallHandle: null }
   readonly #broker: BrokerContext
   readonly #inDoubt: FairLimit
+  /** True with access control: topics have owners, but anybody can name any producer group. */
+  readonly #sharesByTopic: boolean
   readonly #storeHostBit: number
   readonly #message: MessageInput
   /** Properties that the broker appends to every message. */
@@ -94,10 +96,12 @@ export class Intake {
 
   constructor(broker: BrokerContext) {
     this.#broker = broker
+    this.#sharesByTopic = broker.gate.isOn
     this.#inDoubt = broker.limits.add({
       name: 'maxTransactionsInDoubt',
-      ownedBy: 'group',
-      shares: () => broker.store.tables.transactionShares,
+      ownedBy: this.#sharesByTopic ? 'topic' : 'group',
+      shares: () =>
+        broker.store.tables[this.#sharesByTopic ? 'transactionsOfTopics' : 'transactionShares'],
       max: () => broker.config.values.maxTransactionsInDoubt
     })
     this.#storeHostBit =
@@ -131,6 +135,9 @@ export class Intake {
    */
   async make(name: string, wish: NewTopic, client: string): Promise<TopicSettings | Refusal> {
     const { template, queues, sysFlag } = wish
+    const { gate, config } = this.#broker
+    // RocketMQ heeds the setting for TBW102 only, but the cluster's topic is a template too.
+    if (gate.isOn && !config.values.autoCreateTopicEnable) return noTopic(name)
     try {
       const made = await this.#broker.topics.createBySend(name, template, queues, sysFlag, client)
       return made ?? noTopic(name)
@@ -223,7 +230,7 @@ export class Intake {
       if (refusal !== null) return refusal
     }
     if (isHalf) {
-      const refusal = this.#halfRefusal()
+      const refusal = this.#halfRefusal(topic)
       if (refusal !== null) return refusal
     }
     const queueId =
@@ -309,7 +316,7 @@ export class Intake {
     }
   }
 
-  #halfRefusal(): Refusal | null {
+  #halfRefusal({ topicName }: TopicSettings): Refusal | null {
     const { values, settings } = this.#broker.config
     if (values.rejectTransactionMessage)
       return {
@@ -322,7 +329,8 @@ export class Intake {
         code: ResponseCode.MESSAGE_ILLEGAL,
         remark: 'timer message illegal: a transactional message can not have a delivery time'
       }
-    return this.#inDoubt.admits(groupOfHalf(this.properties)) ? null : BUSY
+    const owner = this.#sharesByTopic ? topicName : groupOfHalf(this.properties)
+    return this.#inDoubt.admits(owner) ? null : BUSY
   }
 
   /** Turns it into a half message, whatever its delay. */

@@ -12,7 +12,7 @@ import {
   sendHeaderFromCommand,
   TopicSysFlag
 } from '../../protocol/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
+import { Shares, type TopicSettings } from '../../store/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
@@ -30,30 +30,28 @@ const EMPTY = Buffer.alloc(0)
 const waitingMax = 4_096
 const waitingBytesMax = 64 * 1_048_576
 
-/** Load of the pending replies. */
-interface Load {
-  replies: number
-  bytes: number
-}
-
 /** SEND_REPLY_MESSAGE (324) and its short form (325), as RocketMQ's `ReplyMessageProcessor`. */
 export function replyHandlers(path: SendPath): Handler[] {
-  const load: Load = { replies: 0, bytes: 0 }
+  const load = { replies: new Shares(), bytes: new Shares() }
   const codes = [RequestCode.SEND_REPLY_MESSAGE, RequestCode.SEND_REPLY_MESSAGE_V2]
   return codes.map(code => ({
     code,
     needsLeader: true,
     async handle(request, caller, broker) {
       const bytes = request.body?.length ?? 0
-      if (load.replies >= waitingMax || load.bytes + bytes > waitingBytesMax)
+      const { user } = clientOf(request, caller)
+      // As in `FairLimit`, no user takes more than what is free.
+      const used = (shares: Shares): number =>
+        shares.total + (broker.gate.isOn ? shares.of(user) : 0)
+      if (used(load.replies) >= waitingMax || used(load.bytes) + bytes > waitingBytesMax)
         return path.answers.refused('busy', request.version)
-      load.replies++
-      load.bytes += bytes
+      load.replies.add(user)
+      if (bytes > 0) load.bytes.add(user, bytes)
       try {
         return await new Reply(path, request, caller, broker).run()
       } finally {
-        load.replies--
-        load.bytes -= bytes
+        load.replies.remove(user)
+        if (bytes > 0) load.bytes.remove(user, bytes)
       }
     }
   }))

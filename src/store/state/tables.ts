@@ -67,6 +67,8 @@ export interface StoreTables {
   readonly transactions: ReadonlyMap<number, TransactionInDoubt>
   /** The same by producer group. */
   readonly transactionShares: SharesView
+  /** The same by the topic to which they were sent. */
+  readonly transactionsOfTopics: SharesView
   /** Timed messages that are not due yet. `Lookups.timers` lists them. */
   readonly timers: { readonly count: number }
   readonly light: LightView
@@ -210,6 +212,10 @@ export class Tables implements StoreTables {
 
   get transactions(): ReadonlyMap<number, TransactionInDoubt> {
     return this.inDoubt.byOffset
+  }
+
+  get transactionsOfTopics(): SharesView {
+    return this.inDoubt.topicShares
   }
 
   get transactionShares(): SharesView {

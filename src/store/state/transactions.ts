@@ -25,6 +25,9 @@ const CHECK_BYTES = 12
 const GROUP_CHARACTERS_MAX = 255
 const IMMUNITY_SECONDS_MAX = 9_000_000_000
 const groupName = Buffer.from(MessageProperty.PGROUP)
+const topicName = Buffer.from(MessageProperty.REAL_TOPIC)
+/** Precedes the topic in a record. It ends a property, so no group name contains it. */
+const TOPIC_MARK = '\u0002'
 const immunityName = Buffer.from(MessageProperty.CHECK_IMMUNITY_TIME_IN_SECONDS)
 
 /** A transaction in doubt. Times are log times of entries, ms. */
@@ -43,6 +46,8 @@ export interface TransactionInDoubt {
   readonly checkedMs: number
   /** The message's PGROUP; '' if it has none, or if the record is older than this field. */
   readonly group: string
+  /** The message's REAL_TOPIC; '' in the same cases. */
+  readonly topic: string
   /** Log position of the newest copy; absent if there is none. */
   readonly place?: number
 }
@@ -63,6 +68,7 @@ export class TransactionTable {
   readonly #byOffset = new Map<number, Mutable>()
   /** Transactions by producer group. */
   readonly shares = new Shares()
+  readonly topicShares = new Shares()
 
   get byOffset(): ReadonlyMap<number, TransactionInDoubt> {
     return this.#byOffset
@@ -75,7 +81,8 @@ export class TransactionTable {
       immunityMs: immunityOf(message),
       checks: 0,
       checkedMs: 0,
-      group: groupOf(message)
+      group: groupOf(message),
+      topic: propertyOf(message, topicName, 'utf8') ?? ''
     })
   }
 
@@ -83,7 +90,11 @@ export class TransactionTable {
   put(transaction: TransactionInDoubt): TransactionInDoubt {
     const { physicalOffset } = transaction
     this.close(physicalOffset)
-    const kept = { ...transaction, group: this.shares.add(transaction.group) }
+    const kept = {
+      ...transaction,
+      group: this.shares.add(transaction.group),
+      topic: this.topicShares.add(transaction.topic)
+    }
     this.#byOffset.set(physicalOffset, kept)
     return kept
   }
@@ -93,6 +104,7 @@ export class TransactionTable {
     const transaction = this.#byOffset.get(physicalOffset)
     if (transaction === undefined) return false
     this.shares.remove(transaction.group)
+    this.topicShares.remove(transaction.topic)
     return this.#byOffset.delete(physicalOffset)
   }
 
@@ -146,19 +158,19 @@ function immunityOf(message: StoredMessageView): number {
 
 /**
  * Record in the state database: i64 time · i64 immunity · u32 checks · i64 time of the last check ·
- * group as UTF-8 (absent in older records), then 00 · i64 position if there is a copy.
+ * group · 02 · topic as UTF-8 (absent in older records), then 00 · i64 position if there is a copy.
  */
 export function encodeTransaction(transaction: TransactionInDoubt): Buffer {
-  const group = Buffer.from(transaction.group)
+  const names = Buffer.from(transaction.group + TOPIC_MARK + transaction.topic)
   // A group name may contain a 00, which must not be taken for the marker.
-  const { physicalOffset, place = group.includes(0) ? physicalOffset : undefined } = transaction
-  const placeAt = RECORD_BYTES + group.length
+  const { physicalOffset, place = names.includes(0) ? physicalOffset : undefined } = transaction
+  const placeAt = RECORD_BYTES + names.length
   const bytes = Buffer.alloc(place === undefined ? placeAt : placeAt + PLACE_BYTES)
   putInt64(bytes, 0, transaction.storedMs)
   putInt64(bytes, 8, transaction.immunityMs)
   putInt32(bytes, 16, transaction.checks)
   putInt64(bytes, 20, transaction.checkedMs)
-  bytes.set(group, RECORD_BYTES)
+  bytes.set(names, RECORD_BYTES)
   if (place !== undefined) putInt64(bytes, placeAt + 1, place)
   return bytes
 }
@@ -166,13 +178,16 @@ export function encodeTransaction(transaction: TransactionInDoubt): Buffer {
 export function decodeTransaction(physicalOffset: number, bytes: Buffer): TransactionInDoubt {
   const placeAt = bytes.length - PLACE_BYTES
   const hasPlace = placeAt >= RECORD_BYTES && bytes[placeAt] === 0
+  const names = bytes.toString('utf8', RECORD_BYTES, hasPlace ? placeAt : bytes.length)
+  const [group = '', topic = ''] = names.split(TOPIC_MARK)
   return {
     physicalOffset,
     storedMs: getInt64(bytes, 0),
     immunityMs: getInt64(bytes, 8),
     checks: getUint32(bytes, 16),
     checkedMs: getInt64(bytes, 20),
-    group: bytes.toString('utf8', RECORD_BYTES, hasPlace ? placeAt : bytes.length),
+    group,
+    topic,
     ...(hasPlace ? { place: getInt64(bytes, placeAt + 1) } : {})
   }
 }
