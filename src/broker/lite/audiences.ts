@@ -7,6 +7,14 @@ import type { LitePopRequest } from './litePopRequest.ts'
 
 /** Interval at which blocked lite topics are looked at, ms. */
 const LOOK_MS = 100
+
+import type { Caller } from '../dispatch/caller.ts'
+
+/**
+ * Time for which a client of another member holds its id, ms. The leader does not see its connection
+ * end. Clients repeat their subscription every 30 s.
+ */
+const FORWARDED_OWNER_MS = 60_000
 /** Lite topics with news that are remembered. With more, all that are subscribed are searched. */
 const NEWS_MAX = 400
 /** Lite topics that one pop looks at in vain, some milliseconds of work. */
@@ -32,8 +40,8 @@ export class Audience {
   readonly waiting = new Set<LitePopRequest>()
   /** Connection of its latest request, for notices. */
   connection: Connection | null = null
-  /** Client and user of that connection. */
-  owner: { clientId: string; user: string } | null = null
+  /** Sender of its latest request. */
+  #owner: { clientId: string; user: string; forwarded: boolean } | null = null
   /** Monotonic time of its latest request, ms. */
   seenMs = 0
   /** Wall clock time of its latest pop, ms since 1970; -1 before. */
@@ -44,6 +52,22 @@ export class Audience {
     this.group = group
     this.#all = all
     this.#search = all()
+  }
+
+  /** Notes the sender of a request. */
+  heardFrom(clientId: string, user: string, { connection, forwarded }: Caller): void {
+    if (!forwarded) this.connection = connection
+    this.#owner = { clientId, user, forwarded }
+  }
+
+  /** Returns the user that holds the client id at this monotonic time; undefined if none does. */
+  ownerOf(clientId: string, nowMs: number): string | undefined {
+    const owner = this.#owner
+    if (owner?.clientId !== clientId) return undefined
+    const isThere = owner.forwarded
+      ? nowMs - this.seenMs < FORWARDED_OWNER_MS
+      : this.connection?.closed === false
+    return isThere ? owner.user : undefined
   }
 
   add(queue: LightQueue): void {

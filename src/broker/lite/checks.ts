@@ -59,6 +59,6 @@ export function liteIdRefusal(
   sender: Sender,
   broker: BrokerContext
 ): RemotingCommand | null {
-  const owner = audience?.connection?.closed === false ? audience.owner : null
-  return idRefusal(clientId, sender, broker, owner?.clientId === clientId ? owner.user : undefined)
+  const owner = audience?.ownerOf(clientId, broker.platform.clock.monotonicMs())
+  return idRefusal(clientId, sender, broker, owner)
 }

@@ -1,5 +1,6 @@
 import { reasonOf } from '../../platform/index.ts'
 import {
+  lightQueueOf,
   POP_ORDER_REVIVE_QUEUE,
   type RemotingCommand,
   RequestCode,
@@ -10,7 +11,7 @@ import { NotLeaderError } from '../../raft/index.ts'
 import type { LightQueue } from '../../store/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+import type { Caller, Handler } from '../dispatch/handler.ts'
 import type { PopPath } from '../pop/popPath.ts'
 import { pollMsOf } from '../pop/popRequest.ts'
 import type { Taken, TakenQueue } from '../pop/take.ts'
@@ -72,7 +73,7 @@ export class PopLite {
         const sender = clientOf(request, caller)
         const known = this.#audiences().find(pop.group, pop.clientId)
         const refusal = liteIdRefusal(pop.clientId, known, sender, broker)
-        return refusal ?? this.#run(pop, caller.forwarded ? null : sender.user)
+        return refusal ?? this.#run(pop, { user: sender.user, caller })
       }
     }
   }
@@ -99,8 +100,11 @@ export class PopLite {
     )
   }
 
-  /** Resolves to null if the pop is held. `user` is null for one that was held or forwarded. */
-  async #run(pop: LitePopRequest, user: string | null): Promise<RemotingCommand | null> {
+  /** Resolves to null if the pop is held. `from` is null for one that was held. */
+  async #run(
+    pop: LitePopRequest,
+    from: { user: string; caller: Caller } | null
+  ): Promise<RemotingCommand | null> {
     const refused = checkLitePop(pop, this.#broker)
     if (refused !== null) return refused
     if (this.#path.commits.isFull)
@@ -109,10 +113,7 @@ export class PopLite {
     const audience = this.#audienceOf(pop)
     audience.seenMs = clock.monotonicMs()
     audience.poppedMs = clock.wallMs()
-    if (user !== null) {
-      audience.connection = pop.connection
-      audience.owner = { clientId: pop.clientId, user }
-    }
+    if (from !== null) audience.heardFrom(pop.clientId, from.user, from.caller)
     const looked = new Map<string, LightQueue>()
     const names = this.#names(pop, audience, looked)
     this.#path.running.add(pop.group)
@@ -145,7 +146,10 @@ export class PopLite {
     audience: Audience,
     looked: Map<string, LightQueue>
   ): Generator<string> {
+    const ofParent = lightQueueOf(pop.topic, '')
     for (const queue of audience.candidates(pop.attemptId)) {
+      // The group may have been bound to another parent before. Access is checked for this one.
+      if (!queue.name.startsWith(ofParent)) continue
       if (looked.has(queue.name) || !hasMore(queue, pop.group)) continue
       looked.set(queue.name, queue)
       yield queue.name

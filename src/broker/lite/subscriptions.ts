@@ -90,10 +90,7 @@ export class LiteSubscriptions {
     await this.#broker.lite.begin()
     const audience = this.#audiences().of(group, clientId)
     audience.seenMs = this.#broker.platform.clock.monotonicMs()
-    if (!caller.forwarded) {
-      audience.connection = caller.connection
-      audience.owner = { clientId, user: sender.user }
-    }
+    audience.heardFrom(clientId, sender.user, caller)
     if (lite.isWildcard)
       return action === 'PARTIAL_ADD'
         ? response(

@@ -31,10 +31,10 @@ export async function queueInFlight(
   if (!isLiteParent(broker.topics.find(topic))) return { group, topic, queueId }
   const place = Number(requiredText(extFields, 'extraInfo').split(' ')[POSITION_FIELD])
   const bytes = Number.isSafeInteger(place) ? await broker.store.lookups.messageAt(place) : null
+  const message = bytes === null ? null : decodeStoredMessage(bytes)
+  // The client chose the position, and refusals name the queue.
   const named =
-    bytes === null
-      ? undefined
-      : decodeStoredMessage(bytes).properties.get(MessageProperty.LITE_TOPIC)
+    message?.topic === topic ? message.properties.get(MessageProperty.LITE_TOPIC) : undefined
   return named === undefined
     ? { group, topic, queueId }
     : { group, topic: lightQueueOf(topic, named), queueId: 0 }
