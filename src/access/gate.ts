@@ -11,7 +11,7 @@ import {
   UserInfo
 } from '../protocol/index.ts'
 import type { Account, Decision, Host } from './account.ts'
-import type { Need } from './model.ts'
+import type { Action, Need, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
 import { type Rules, UPDATE } from './rules.ts'
 import type { Words } from './words.ts'
@@ -72,6 +72,10 @@ export interface GateOptions {
   readonly unruled: ReadonlySet<number> | null
   /** Told of each permission that a request from there used. */
   readonly used?: (place: Place, decision: Decision) => void
+  /** Told of each request that an address alone admitted. `user` is null for the global list. */
+  readonly trusted?: (place: Place, user: string | null) => void
+  /** Returns the group whose policy counts for a group's name; by default that group. */
+  readonly ownerOfGroup?: (name: string) => string
 }
 
 /** Decides who may send which request to a server. */
@@ -136,13 +140,16 @@ export class AccessGate {
     const mustSign = has(request, Demand.AUTHENTICATION)
     if (isDemanded || mustSign) this.expectDemands()
     if (!this.isOn || rules.get(code)?.open === true) return null
-    if (accounts.trusts(place.remoteHostBytes)) return null
+    if (this.#trusts(place)) return null
     try {
       const isStranger = mustSign || unsigned?.has(code) === false
       const reason = isStranger ? this.#stranger(request, place, proof) : null
       if (reason !== null) return this.#refused(request, place, reason)
       const account = accounts.find(nameIn(request))
-      if (account?.isTrustedFrom(place.remoteHostBytes) === true) return null
+      if (account?.isTrustedFrom(place.remoteHostBytes) === true) {
+        this.#o.trusted?.(place, account.name)
+        return null
+      }
       if (isDemanded || this.#isRuled(code)) {
         // Handlers have better words for what is missing in a request.
         const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
@@ -169,7 +176,7 @@ export class AccessGate {
     group: string | null
   ): boolean {
     const { accounts, rules } = this.#o
-    if (accounts.trusts(place.remoteHostBytes)) return true
+    if (this.#trusts(place)) return true
     const rule = rules.get(code)
     // Retry, dead-letter and light topics belong to something else.
     if (rule === undefined || rule.more !== undefined || topic.startsWith('%')) return false
@@ -178,8 +185,27 @@ export class AccessGate {
     if (!this.#isRuled(code)) return this.#use(place, account.asSuch(place))
     return (
       this.#use(place, account.decide('Topic', topic, rule.actions, place)) &&
-      (group === null || this.#use(place, account.decide('Group', group, rule.actions, place)))
+      (group === null ||
+        this.#use(place, this.#decide(account, 'Group', group, rule.actions, place)))
     )
+  }
+
+  /** Returns whether the address needs no account, and notes it if so. */
+  #trusts(place: Place): boolean {
+    if (!this.#o.accounts.trusts(place.remoteHostBytes)) return false
+    this.#o.trusted?.(place, null)
+    return true
+  }
+
+  #decide(
+    account: Account,
+    type: ResourceType,
+    name: string,
+    actions: readonly Action[],
+    place: Place
+  ): Decision {
+    const owner = type === 'Group' ? this.#o.ownerOfGroup?.(name) : undefined
+    return account.decide(type, owner ?? name, actions, place)
   }
 
   /** Returns whether the decision allows, and notes it if so. */
@@ -202,7 +228,7 @@ export class AccessGate {
     if (account === undefined) return this.#refused(sender, place, words.unknownSubject(user))
     if (!account.enabled) return this.#refused(sender, place, words.disabled(user))
     for (const { resource, actions } of needs) {
-      const decision = account.decide(resource.type, resource.name, actions, place)
+      const decision = this.#decide(account, resource.type, resource.name, actions, place)
       if (this.#use(place, decision)) continue
       const reason = words.lack(decision, place.remoteHost, code)
       if (!isSecret) return this.#refused(sender, place, reason)
@@ -218,7 +244,9 @@ export class AccessGate {
     const account = this.#accountOf(sender)
     if (account === null) return true
     if (account?.enabled !== true) return false
-    return account.decide(resource.type, resource.name, actions, sender.place).outcome === 'allow'
+    return (
+      this.#decide(account, resource.type, resource.name, actions, sender.place).outcome === 'allow'
+    )
   }
 
   /** Returns whether the sender may publish or subscribe to any topic at all. */

@@ -40,6 +40,15 @@ export function handleNeeds(group: string, topic: string): Need[] {
   return consumerNeeds(group, [isRetry ? topic.slice(retry.length + 1) : topic])
 }
 
+/**
+ * Returns what a group needs to get a message of this topic again. The retry topic that looks like
+ * its own may be that of another group.
+ */
+export function redeliveryNeeds(group: string, topic: string): Need[] {
+  const needs = handleNeeds(group, topic)
+  return topic.startsWith(RETRY_PREFIX) ? [...needs, topicNeed(topic, SUB)] : needs
+}
+
 /** Returns the group whose dead letters the topic holds; null if it holds none. */
 export function groupOfDeadLetters(topic: string): string | null {
   return topic.startsWith(DLQ_PREFIX) ? topic.slice(DLQ_PREFIX.length) : null

@@ -108,6 +108,7 @@ class Stage {
       storeHost: host,
       logger: silentLogger,
       stats: { put: () => {}, deadLetter: () => {} },
+      gate: { isOn: false },
       config: { values: { enableRetryTopicV2: false } },
       groups: { find: () => ({ groupName: 'G', retryMaxTimes: 2 }) },
       topics: {

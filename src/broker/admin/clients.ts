@@ -1,4 +1,4 @@
-import { handleNeeds } from '../../access/index.ts'
+import { redeliveryNeeds } from '../../access/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
   ConsumerConnection,
@@ -136,7 +136,9 @@ const consumeDirectly: Handler = {
       parsed === null ? null : await broker.store.lookups.messageAt(parsed.physicalOffset)
     if (body === null) return systemError(`can not find message by the id, ${messageId}`)
     const sender = clientOf(request, caller)
-    const refusal = await messageRefusal(body, sender, broker, topic => handleNeeds(group, topic))
+    const refusal = await messageRefusal(body, sender, broker, topic =>
+      redeliveryNeeds(group, topic)
+    )
     if (refusal !== null) return refusal
     return await relayToConsumer(
       { group, clientId },

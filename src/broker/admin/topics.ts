@@ -4,6 +4,7 @@ import {
   isForbiddenForSending,
   optionalBoolean,
   popRetryTopics,
+  RETRY_PREFIX,
   RequestCode,
   replyTopic,
   requiredText,
@@ -23,7 +24,7 @@ import type { Handler } from '../dispatch/handler.ts'
 import { forgetAwaited } from '../groups/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../staticTopics/index.ts'
 import { StatName } from '../stats/index.ts'
-import { isLiteParent, queueCount } from '../topics/index.ts'
+import { isLiteParent, ownerOfGroupName, queueCount } from '../topics/index.ts'
 import {
   changeFailed,
   invalidParameter,
@@ -138,9 +139,13 @@ async function deleteRetained(topic: string, { store }: BrokerContext): Promise<
 
 /** Deletes the topics with unacknowledged messages of POP groups (5.3). */
 async function deleteRetryTopics(topic: string, broker: BrokerContext): Promise<void> {
+  const isOwn = (name: string, group: string): boolean =>
+    !broker.gate.isOn ||
+    name.includes('+') ||
+    ownerOfGroupName(name.slice(RETRY_PREFIX.length), broker.store) === group
   for (const group of broker.store.tables.groupsOf(topic))
     for (const name of popRetryTopics(topic, group))
-      if (broker.topics.find(name) !== undefined)
+      if (broker.topics.find(name) !== undefined && isOwn(name, group))
         await broker.store.losses.execute(
           { type: 'deleteTopic', topic: name },
           broker.store.lossesOfTopic(name)

@@ -1,8 +1,10 @@
 import { AccessGate, brokerRules, words4, words5 } from '../../access/index.ts'
 import type { Logger, Platform } from '../../platform/index.ts'
 import type { RemotingServer } from '../../remoting/index.ts'
+import type { Store } from '../../store/index.ts'
 import type { AccessControl } from '../acl/index.ts'
 import type { LiveConfig } from '../config/index.ts'
+import { ownerOfGroupName } from '../topics/index.ts'
 import type { AuthService } from './authService.ts'
 import { UsedAccess } from './usedAccess.ts'
 
@@ -15,6 +17,7 @@ export function brokerGate(broker: {
   readonly logger: Logger
   readonly platform: Platform
   readonly server: RemotingServer
+  readonly store: Store
   readonly auth: AuthService
   readonly access: AccessControl | null
 }): AccessGate {
@@ -39,6 +42,8 @@ export function brokerGate(broker: {
     logger,
     unsigned: isOf4 ? new Set() : unsigned,
     unruled: isOf4 ? new Set() : unruled,
-    used: (place, decision) => used.add(place, decision)
+    used: (place, decision) => used.add(place, decision),
+    trusted: (place, user) => used.addTrusted(place, user),
+    ownerOfGroup: name => ownerOfGroupName(name, broker.store)
   })
 }

@@ -17,6 +17,8 @@ export class UsedAccess {
   readonly #logger: Logger
   readonly #accounts: Accounts
   readonly #used = new Map<Connection, Set<Decision>>()
+  /** Accounts of 4.x whose white lists admitted a connection; null for the global list. */
+  readonly #trusted = new Map<Connection, Set<string | null>>()
   #timer: Timer | null = null
 
   constructor(clock: Clock, logger: Logger, accounts: Accounts, server: RemotingServer) {
@@ -24,7 +26,10 @@ export class UsedAccess {
     this.#logger = logger
     this.#accounts = accounts
     accounts.onChange(() => this.#lookSoon())
-    server.onClose(connection => this.#used.delete(connection))
+    server.onClose(connection => {
+      this.#used.delete(connection)
+      this.#trusted.delete(connection)
+    })
   }
 
   /** Notes a permission. Places without a connection are clients of proxies, which ask for them. */
@@ -35,9 +40,16 @@ export class UsedAccess {
     } else if (isOpen(place)) this.#used.set(place, new Set([decision]))
   }
 
+  /** Notes that a white list admitted a request. */
+  addTrusted(place: Place, user: string | null): void {
+    const users = this.#trusted.get(place as Connection)
+    if (users !== undefined) users.add(user)
+    else if (isOpen(place)) this.#trusted.set(place, new Set([user]))
+  }
+
   /** Waits until the answer to the change is written. */
   #lookSoon(): void {
-    if (this.#used.size === 0 || this.#timer !== null) return
+    if (this.#used.size + this.#trusted.size === 0 || this.#timer !== null) return
     this.#timer = this.#clock.after(LOOK_MS, () => {
       this.#timer = null
       this.#look()
@@ -45,6 +57,14 @@ export class UsedAccess {
   }
 
   #look(): void {
+    for (const [connection, users] of this.#trusted) {
+      const { remoteHostBytes: host, remoteAddress: address } = connection
+      const isListed = (user: string | null): boolean =>
+        user !== null && this.#accounts.find(user)?.isTrustedFrom(host) === true
+      if (this.#accounts.trusts(host) || [...users].every(isListed)) continue
+      this.#logger.info('Connection closed: its address left a white list', { address })
+      connection.close('its address left a white list')
+    }
     for (const [connection, used] of this.#used) {
       const lost = this.#lost(connection, used)
       if (lost === null) continue

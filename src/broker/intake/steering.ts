@@ -3,8 +3,7 @@ import {
   decodeProperties,
   isGroupTopic,
   isLightQueue,
-  MessageProperty,
-  RETRY_PREFIX
+  MessageProperty
 } from '../../protocol/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 import type { Refusal } from './refusal.ts'
@@ -14,7 +13,7 @@ import type { Refusal } from './refusal.ts'
  * may. Only two properties lead beyond the message's topic:
  *
  *   · INNER_MULTI_DISPATCH puts the message into light queues
- *   · RETRY_TOPIC, in a retry topic, is the topic under which consumers get the message
+ *   · RETRY_TOPIC, in a retry or dead-letter topic, is the topic under which consumers get it
  *
  * REAL_TOPIC and REAL_QID need no check: the broker appends its own, and the last ones count.
  */
@@ -34,7 +33,6 @@ function needsOf(scan: PropertyScan, topic: string): Need[] {
       .split(',')
       .filter(isLightQueue)
       .map(name => topicNeed(name, PUB))
-  if (!topic.startsWith(RETRY_PREFIX)) return []
   const origin = decodeProperties(scan.stored).get(MessageProperty.RETRY_TOPIC)
   return origin === undefined ? [] : [topicNeed(origin, SUB)]
 }

@@ -1,13 +1,8 @@
-import {
-  popRetryTopic,
-  type RemotingCommand,
-  RequestCode,
-  ResponseCode,
-  response
-} from '../../protocol/index.ts'
+import { type RemotingCommand, RequestCode, ResponseCode, response } from '../../protocol/index.ts'
 import { orderFreeMs, type PopQueueRef, type TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import { retryTopicsOfPop } from '../topics/index.ts'
 import type { PollRoom } from '../waiting/index.ts'
 import { checkRead } from './checks.ts'
 import { PopHolds } from './holds.ts'
@@ -56,14 +51,11 @@ export class Notifications {
   }
 
   #find(asked: PopRequest, topic: TopicSettings): { has: boolean; freeMs: number } {
-    const { config, topics } = this.#broker
-    const { enableRetryTopicV2, retrieveMessageFromPopRetryTopicV1 } = config.values
     const found = { has: false, freeMs: Number.POSITIVE_INFINITY }
     if (asked.queueId < 0) this.#inTopic(asked, topic, found)
     else this.#inQueue(asked, topic.topicName, asked.queueId, found)
-    const v1 = !enableRetryTopicV2 || retrieveMessageFromPopRetryTopicV1
-    for (const v2 of [...(v1 ? [false] : []), ...(enableRetryTopicV2 ? [true] : [])]) {
-      const retry = topics.find(popRetryTopic(asked.topic, asked.group, v2))
+    for (const name of retryTopicsOfPop(asked.topic, asked.group, this.#broker)) {
+      const retry = this.#broker.topics.find(name)
       if (retry !== undefined) this.#inTopic(asked, retry, found)
     }
     return found

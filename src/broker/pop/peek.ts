@@ -1,5 +1,4 @@
 import {
-  popRetryTopic,
   RequestCode,
   ResponseCode,
   requiredInt,
@@ -9,6 +8,7 @@ import {
 import { PullStatus } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import { retryTopicsOfPop } from '../topics/index.ts'
 import { checkRead } from './checks.ts'
 import type { PopHolds } from './holds.ts'
 
@@ -37,12 +37,10 @@ export const peekMessage: Handler = {
     const maxMessages = Math.min(MESSAGES_MAX, requiredInt(fields, 'maxMsgNums'))
     const topic = checkRead(asked, broker, caller.connection.remoteAddress)
     if ('code' in topic) return topic
-    const { platform, config, topics } = broker
+    const { platform, topics } = broker
     const chance = platform.random.below(100)
     const retryFirst = chance % 5 === 0
-    const retry = topics.find(
-      popRetryTopic(asked.topic, asked.group, config.values.enableRetryTopicV2)
-    )
+    const retry = topics.find(retryTopicsOfPop(asked.topic, asked.group, broker)[0])
     const queues: [string, number][] = []
     const addAll = (name: string, count: number): void => {
       for (let i = 0; i < count; i++) queues.push([name, (chance + i) % count])

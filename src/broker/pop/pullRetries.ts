@@ -1,14 +1,9 @@
 import { reasonOf } from '../../platform/index.ts'
-import {
-  decodeStoredMessage,
-  MessageProperty,
-  popRetryTopic,
-  retryTopic
-} from '../../protocol/index.ts'
+import { decodeStoredMessage, MessageProperty, retryTopic } from '../../protocol/index.ts'
 import type { MessageInput } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { leadershipOf, storedAgain, storeOnce } from '../due/index.ts'
-import { newTopic } from '../topics/index.ts'
+import { newTopic, retryTopicsOfPop } from '../topics/index.ts'
 
 /**
  * Moves messages that a group sent back while it read by PULL, and that now reads by POP, as when a
@@ -93,7 +88,7 @@ export class PullRetries {
     queueId: number,
     offset: number
   ): Promise<MessageInput | null> {
-    const { store, topics, config, storeHost } = this.#broker
+    const { store, topics, storeHost } = this.#broker
     const unit = await store.lookups.unit(topic, queueId, offset)
     const stored = unit === null ? null : await store.lookups.messageAt(unit.physicalOffset)
     if (stored === null) {
@@ -102,8 +97,9 @@ export class PullRetries {
       return null
     }
     const origin = decodeStoredMessage(stored).properties.get(MessageProperty.RETRY_TOPIC)
-    if (origin === undefined) return null
-    const target = popRetryTopic(origin, group, config.values.enableRetryTopicV2)
+    // Made-up names would use up the limit of retry topics, which all groups share.
+    if (origin === undefined || topics.find(origin) === undefined) return null
+    const [target] = retryTopicsOfPop(origin, group, this.#broker)
     await topics.ensure(newTopic(target, 1))
     return storedAgain(stored, target, 0, storeHost)
   }

@@ -5,11 +5,13 @@ import {
   encodePopHandle,
   encodeProperties,
   FIRST_PLACE,
+  isGroupTopic,
   MessageProperty,
   offsetMessageId,
   type PopHandle,
   PROPERTIES_BYTES_MAX,
   putPhysicalOffset,
+  type StoredMessage,
   storedMessageSize,
   writeStoredMessage
 } from '../../protocol/index.ts'
@@ -26,8 +28,7 @@ export function revivedMessage(
   storeHost: Buffer
 ): MessageInput {
   const message = decodeStoredMessage(stored)
-  const properties = new Map(message.properties)
-  properties.delete(MessageProperty.POP_CK)
+  const properties = propertiesOf(message)
   if (message.reconsumeTimes === 0 || !properties.has(MessageProperty.FIRST_POP_TIME))
     properties.set(MessageProperty.FIRST_POP_TIME, String(checkpoint.popTime))
   if (checkpoint.gateway !== undefined && !properties.has(FIRST_PLACE))
@@ -45,8 +46,7 @@ export function deadMessage(
   storeHost: Buffer
 ): MessageInput {
   const message = decodeStoredMessage(stored)
-  const properties = new Map(message.properties)
-  properties.delete(MessageProperty.POP_CK)
+  const properties = propertiesOf(message)
   if (!properties.has(MessageProperty.RETRY_TOPIC))
     properties.set(MessageProperty.RETRY_TOPIC, topic)
   if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID)) {
@@ -54,6 +54,14 @@ export function deadMessage(
     properties.set(MessageProperty.ORIGIN_MESSAGE_ID, offsetMessageId(host, message.physicalOffset))
   }
   return retried(stored, dlqTopic(group), properties, failures, storeHost)
+}
+
+function propertiesOf({ topic, properties }: StoredMessage): Map<string, string> {
+  const kept = new Map(properties)
+  kept.delete(MessageProperty.POP_CK)
+  // Any producer can set it, and a dead letter is sent again under that topic.
+  if (!isGroupTopic(topic)) kept.delete(MessageProperty.RETRY_TOPIC)
+  return kept
 }
 
 function retried(

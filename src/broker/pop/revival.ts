@@ -1,5 +1,5 @@
 import { reasonOf } from '../../platform/index.ts'
-import { getReconsumeTimes, popRetryTopic, RETRY_PREFIX, retriesOf } from '../../protocol/index.ts'
+import { getReconsumeTimes, RETRY_PREFIX, retriesOf } from '../../protocol/index.ts'
 import type {
   Command,
   ConsumerOffset,
@@ -9,7 +9,7 @@ import type {
 } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../due/index.ts'
-import { newTopic } from '../topics/index.ts'
+import { newTopic, retryTopicsOfPop } from '../topics/index.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
 import { deadMessage, revivedMessage } from './retryMessage.ts'
 
@@ -195,7 +195,7 @@ export class Revival {
    * now.
    */
   async #messageOf(checkpoint: PopCheckpoint, offset: number): Promise<MessageInput | null> {
-    const { store, topics, groups, config, storeHost, logger } = this.#broker
+    const { store, topics, groups, storeHost, logger } = this.#broker
     const { group, topic, queueId } = checkpoint
     const settings = groups.find(group)
     if (settings === undefined || topics.find(topic) === undefined) return null
@@ -219,7 +219,7 @@ export class Revival {
     }
     const retryTopic = topic.startsWith(RETRY_PREFIX)
       ? topic
-      : popRetryTopic(topic, group, config.values.enableRetryTopicV2)
+      : retryTopicsOfPop(topic, group, this.#broker)[0]
     await topics.ensure(newTopic(retryTopic, 1))
     const { popTime, gateway } = checkpoint
     return revivedMessage(stored, { popTime, gateway, failures }, retryTopic, storeHost)

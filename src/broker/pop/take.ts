@@ -4,7 +4,6 @@ import {
   getTotalSize,
   isLightQueue,
   POP_ORDER_REVIVE_QUEUE,
-  popRetryTopic,
   RETRY_PREFIX,
   retryMarkOf
 } from '../../protocol/index.ts'
@@ -22,6 +21,7 @@ import {
 import type { BrokerContext } from '../dispatch/context.ts'
 import { isAwaited } from '../groups/index.ts'
 import type { FairLimit } from '../limits/index.ts'
+import { retryTopicsOfPop } from '../topics/index.ts'
 import type { PopRequest } from './popRequest.ts'
 import type { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
@@ -104,7 +104,6 @@ export class Taker {
    */
   async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<Taken> {
     const { platform, store, config, topics } = this.#broker
-    const { enableRetryTopicV2, retrieveMessageFromPopRetryTopicV1 } = config.values
     if (!pop.order) this.#pullRetries.look(pop.group)
     const taken = new Taken(store.dates.wallMs(), reviveQueueId)
     const chance = platform.random.below(100)
@@ -118,8 +117,8 @@ export class Taker {
           : config.values.popFromRetryProbability)
     const first = byPriority ? 0 : chance
     const isReversed = byPriority && config.values.priorityOrderAsc
-    const v1 = enableRetryTopicV2 && retrieveMessageFromPopRetryTopicV1 && chance % 2 === 0
-    const retryName = popRetryTopic(pop.topic, pop.group, enableRetryTopicV2 && !v1)
+    const [newer, older = newer] = retryTopicsOfPop(pop.topic, pop.group, this.#broker)
+    const retryName = chance % 2 === 0 ? older : newer
     const retry = pop.order ? undefined : topics.find(retryName)
     if (retryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, first)
     if (pop.queueId < 0) await this.#takeTopic(pop, taken, topic, first, isReversed)

@@ -1,4 +1,4 @@
-import { handleNeeds, type Sender, SUB, topicNeed } from '../../access/index.ts'
+import { redeliveryNeeds, type Sender, SUB, topicNeed } from '../../access/index.ts'
 import {
   decodeStoredMessage,
   encodeHost,
@@ -73,7 +73,7 @@ export function consumerSendBack(intake: Intake): Handler {
       if (bytes === null)
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
       const sender = clientOf(request, caller)
-      const needsOf = (topic: string) => handleNeeds(groupName, topic)
+      const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
       const refusal = await messageRefusal(bytes, sender, broker, needsOf)
       if (refusal !== null) return refusal
       const message = decodeStoredMessage(bytes)

@@ -167,11 +167,8 @@ class GeneralSend {
     const header = this.#header
     const body = this.#request.body ?? EMPTY
     const { connection, hostBytes } = this.#caller
-    const { user, place, code } = clientOf(this.#request, this.#caller)
     const target: SendTarget = {
-      user,
-      place,
-      code,
+      ...clientOf(this.#request, this.#caller),
       connection,
       bornHost: hostBytes,
       topic,

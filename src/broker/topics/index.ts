@@ -1,3 +1,4 @@
+export { ownerOfGroupName, retryTopicsOfPop } from './retryNames.ts'
 export {
   isLiteParent,
   LimitReachedError,
