@@ -75,6 +75,7 @@ class Stage {
   constructor() {
     const store = {
       ready: true,
+      losses: { report: () => {} },
       tables: { pops: this.pops, consumerOffset: () => -1 },
       raft: { timeMs: () => this.clock.wallMs(), status: () => ({ leaderId: 'n1' }) },
       onApplied: (listener: (applied: { pops: readonly PopCheckpoint[] }) => void) => {
