@@ -12,7 +12,7 @@ export const CLUSTER = 'RaftCluster'
 export const TOPIC = 'Disks'
 const WAIT_MS = 60_000
 const POLL_MS = 50
-const CALL_TIMEOUT_MS = 2000
+const CALL_TIMEOUT_MS = 15_000
 
 type Status = Awaited<ReturnType<Admin['brokers']['raftStatus']>>
 

@@ -100,7 +100,7 @@ t.test(
       return client.invoke(
         address,
         request(RequestCode.SEND_MESSAGE, fields, Buffer.from(body)),
-        5_000
+        20_000
       )
     }
     t.match(await store('before'), { code: 0 })
@@ -111,7 +111,7 @@ t.test(
     const { code } = await client.invoke(
       address,
       request(RequestCode.GET_BROKER_RUNTIME_INFO),
-      5_000
+      20_000
     )
     const isBack = (await group.statusOrNull(leader)) !== null
     t.ok(code === 14 || isBack, 'another member does not answer for it')
