@@ -189,6 +189,14 @@ export class Subscriptions {
     const ending = this.#host.home
       .change({ space: SHARED_SPACE, key: this.#keyOf(used) })
       .then(() => this.#forgetUnused(used))
+      .catch((error: unknown) => {
+        // Its next consumer deletes the group first.
+        if (!this.#isClosed)
+          this.#host.logger.warn('An ended subscription is not deleted yet', {
+            subscription: used,
+            reason: reasonOf(error)
+          })
+      })
       .then(() => void this.#ending.delete(used))
     this.#ending.set(used, ending)
   }
