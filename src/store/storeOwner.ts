@@ -15,6 +15,8 @@ export const OTHER_FILES = 'otherFiles'
 export const OWN_NAMES: ReadonlySet<string> = new Set([
   ...WRITTEN,
   OTHER_FILES,
+  // Left by a process that was killed while it replaced the file.
+  `${OTHER_FILES}.tmp`,
   'aclChanges.json',
   'slaveOffsets.json'
 ])

@@ -56,6 +56,9 @@ t.test('no other user of the machine can read what servers write', async t => {
   mkdirSync(join(store, 'photos'))
   execFileSync('chmod', ['-R', 'a+rX', store])
   chmodSync(join(store, 'photos'), 0o755)
-  await startBroker(t, conf)
+  const third = await startBroker(t, conf)
   t.strictSame(new Set(openOnes(store)), new Set([store, join(store, 'photos')]))
+  // It would write while its directory is removed.
+  third.child.kill('SIGTERM')
+  await third.ended
 })
