@@ -86,9 +86,11 @@ export class Access implements ReadAccess {
   }
 
   /** Returns null if the client may publish to the topic, else resolves to the reason or null. */
-  publishRefusal({ claimant, writable }: Account, topic: string): Promise<string | null> | null {
+  publishRefusal(
+    { claimant, writable }: Account,
+    rocketTopic: string
+  ): Promise<string | null> | null {
     if (this.#check === null || claimant === null) return null
-    const rocketTopic = rocketTopicOf(topic)
     if (writable.has(rocketTopic)) return null
     const permission = { kind: rules.publish, topic: rocketTopic }
     return this.#check.refusal(claimant, permission).then(reason => {

@@ -23,11 +23,10 @@ export class Trail {
    * Notes a message. Returns the RocketMQ topics of its predecessors, separated by commas; empty if
    * it is the first one, or follows the last one in the same queue.
    */
-  next(topic: string): string {
+  next(topic: string, rocketTopic: string): string {
     if (topic === this.#last) return ''
     this.#last = topic
     const before = this.#text
-    const rocketTopic = rocketTopicOf(topic)
     if (!this.#topics.includes(rocketTopic)) {
       this.#topics = [...this.#topics, rocketTopic].slice(-TRAIL_MAX)
       this.#text = this.#topics.join(',')

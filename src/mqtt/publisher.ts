@@ -35,6 +35,17 @@ export interface Origin {
   after?: string
 }
 
+/** An MQTT topic as the brokers know it. */
+export interface Destination {
+  readonly rocketTopic: string
+  /** Chooses broker group and queue; not negative. */
+  readonly hash: number
+}
+
+export function destinationOf(topic: string): Destination {
+  return { rocketTopic: rocketTopicOf(topic), hash: javaHash(topic) & 0x7fff_ffff }
+}
+
 export interface PublisherHost {
   readonly backend: ClientInstance
   readonly storages: GatewayStorages
@@ -58,9 +69,8 @@ export class Publisher {
   }
 
   /** Returns null if the topic's place is known, else resolves when it is. */
-  prepare(topic: string): Promise<void> | null {
+  prepare({ rocketTopic }: Destination): Promise<void> | null {
     const { routes } = this.#host.backend
-    const rocketTopic = rocketTopicOf(topic)
     if (routes.known(rocketTopic) !== null || this.#missing.has(rocketTopic)) return null
     return routes.get(rocketTopic).then(route => {
       if (route !== null) return
@@ -70,20 +80,24 @@ export class Publisher {
   }
 
   /** Returns the broker group for a topic, and the number that chooses the queue there. */
-  placeOf(topic: string): { readonly storage: GatewayStorage; readonly spread: number } {
-    return this.#host.storages.placeFor(rocketTopicOf(topic), javaHash(topic) & 0x7fff_ffff)
+  placeOf({ rocketTopic, hash }: Destination): {
+    readonly storage: GatewayStorage
+    readonly spread: number
+  } {
+    return this.#host.storages.placeFor(rocketTopic, hash)
   }
 
   /** Stores a message. `changes` are made with it, or not at all. */
   publish(
     publication: Publication,
+    destination: Destination,
     origin: Origin,
     changes: readonly GatewayChange[],
     waiter: StoreWaiter | null
   ): void {
     const { topic, payload } = publication
-    const rocketTopic = rocketTopicOf(topic)
-    const { storage, spread } = this.placeOf(topic)
+    const { rocketTopic } = destination
+    const { storage, spread } = this.placeOf(destination)
     const message = {
       topic: rocketTopic,
       spread,

@@ -8,7 +8,7 @@ import { Trail } from './merge.ts'
 import { areStorable } from './message.ts'
 import { isTopicName, LOGGED_LENGTH, whyUnsupported } from './names.ts'
 import { idsText } from './packetIds.ts'
-import { type Origin, RECEIVED_SPACE } from './publisher.ts'
+import { type Destination, destinationOf, type Origin, RECEIVED_SPACE } from './publisher.ts'
 import { Reason, reasonOfRefusal } from './reasons.ts'
 import type { Session } from './session.ts'
 
@@ -47,11 +47,12 @@ export class Publishing {
       else this.#refuse(packet.messageId ?? 0, packet.qos, Reason.TOPIC_INVALID)
       return undefined
     }
-    const refusal = this.#gateway.access.publishRefusal(this.#connected.account, packet.topic)
-    const ready = this.#gateway.publisher.prepare(packet.topic)
-    if (refusal === null && ready === null) return this.#store(packet)
+    const to = destinationOf(packet.topic)
+    const refusal = this.#gateway.access.publishRefusal(this.#connected.account, to.rocketTopic)
+    const ready = this.#gateway.publisher.prepare(to)
+    if (refusal === null && ready === null) return this.#store(packet, to)
     return Promise.all([refusal, ready]).then(([reason]) => {
-      if (reason === null) this.#store(packet)
+      if (reason === null) this.#store(packet, to)
       else {
         this.#say(Reason.NOT_AUTHORIZED, packet.topic, reason)
         this.#refuse(packet.messageId ?? 0, packet.qos, Reason.NOT_AUTHORIZED)
@@ -74,20 +75,20 @@ export class Publishing {
     return areStorable(packet.properties) ? null : Reason.MALFORMED
   }
 
-  #store(packet: IPublishPacket): void {
+  #store(packet: IPublishPacket, to: Destination): void {
     const { publisher } = this.#gateway
     const { session } = this.#connected
-    const { qos, messageId: id = 0, topic } = packet
-    const { storage } = publisher.placeOf(topic)
+    const { qos, messageId: id = 0 } = packet
+    const { storage } = publisher.placeOf(to)
     if (storage.isFull) this.#gateway.storages.hold(this.#connection)
     if (qos === 0) {
-      this.#send(packet, [], null)
+      this.#send(packet, to, [], null)
       return
     }
     if (qos === 1) {
       this.#pending += 1
       if (this.#pending > this.#gateway.settings.receiveMaximum) this.#connection.pause()
-      this.#send(packet, [], new Confirmation(this, id, qos))
+      this.#send(packet, to, [], new Confirmation(this, id, qos))
       return
     }
     const known = session.received.get(id)
@@ -99,16 +100,17 @@ export class Publishing {
     if (!this.#admits()) return
     session.received.set(id, { storage, isStored: false })
     const changes = session.isDurable ? [markOf(session, storage)] : []
-    this.#send(packet, changes, new Confirmation(this, id, qos))
+    this.#send(packet, to, changes, new Confirmation(this, id, qos))
   }
 
   #send(
     packet: IPublishPacket,
+    to: Destination,
     changes: readonly GatewayChange[],
     waiter: StoreWaiter | null
   ): void {
-    this.#origin.after = this.#trail.next(packet.topic)
-    this.#gateway.publisher.publish(packet, this.#origin, changes, waiter)
+    this.#origin.after = this.#trail.next(packet.topic, to.rocketTopic)
+    this.#gateway.publisher.publish(packet, to, this.#origin, changes, waiter)
   }
 
   /**

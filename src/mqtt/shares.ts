@@ -12,7 +12,7 @@ import {
 import { reasonOf, type Timer } from '../platform/index.ts'
 import { groupProblem, SHARES_SPACE } from '../protocol/index.ts'
 import { matches } from './levelTree.ts'
-import { readMessage } from './message.ts'
+import { type MqttMessage, readMessage } from './message.ts'
 import { rocketTopicOf } from './names.ts'
 import type { Session } from './session.ts'
 import type { Subscription } from './subscription.ts'
@@ -81,6 +81,12 @@ export class Shares {
   }
 }
 
+/** A popped message with its MQTT form. */
+interface Taken {
+  readonly popped: PoppedMessage
+  readonly message: MqttMessage
+}
+
 /** The clients of this gateway that share a subscription. */
 class Share {
   readonly members = new Map<Session, Subscription>()
@@ -96,7 +102,7 @@ class Share {
   readonly #brokers = new Set<string>()
   readonly #messages: GatewayMessages
   /** Messages that wait until a client has room. */
-  #waiting: PoppedMessage[] = []
+  #waiting: Taken[] = []
   /** Messages that were asked for, while a client had room for them. */
   #expected = 0
   #next = 0
@@ -133,7 +139,7 @@ class Share {
     this.#closed = true
     this.#unwatch()
     this.#looking?.cancel()
-    for (const popped of this.#waiting) this.#messages.giveBack(popped, AGAIN_MS, 0)
+    for (const { popped } of this.#waiting) this.#messages.giveBack(popped, AGAIN_MS, 0)
     this.#waiting = []
     this.#messages.close()
   }
@@ -246,9 +252,9 @@ class Share {
 
   #take(popped: PoppedMessage): void {
     this.#messages.take(popped)
-    const { topic } = readMessage({ ...popped, topic: this.topic })
+    const message = readMessage({ ...popped, topic: this.topic })
     if (this.#closed) this.#messages.giveBack(popped, AGAIN_MS, 0)
-    else if (matches(this.#filter, topic)) this.#waiting.push(popped)
+    else if (matches(this.#filter, message.topic)) this.#waiting.push({ popped, message })
     else this.#messages.accept(popped)
   }
 
@@ -256,19 +262,19 @@ class Share {
   #pass(): void {
     const waiting = this.#waiting
     this.#waiting = []
-    const left = waiting.findIndex(popped => !this.#offer(popped))
+    const left = waiting.findIndex(taken => !this.#offer(taken))
     // While a message is offered, others may have come back.
     if (left >= 0) this.#waiting = [...waiting.slice(left), ...this.#waiting]
   }
 
   /** Returns false if no client has room. */
-  #offer(popped: PoppedMessage): boolean {
-    const message = readMessage({ ...popped, topic: this.topic })
+  #offer(taken: Taken): boolean {
+    const { popped, message } = taken
     const settled = (isDone: boolean): void => {
       if (isDone) this.#messages.accept(popped)
       else if (this.#closed) this.#messages.giveBack(popped, AGAIN_MS)
       // Another client gets it.
-      else this.#waiting.push(popped)
+      else this.#waiting.push(taken)
       this.#pass()
       for (const wake of this.#sleeping) wake()
     }

@@ -1,7 +1,7 @@
 import { pause } from '../client/parts.ts'
 import type { Clock } from '../platform/index.ts'
 import type { Access } from './access.ts'
-import { NO_HOST, type Publisher } from './publisher.ts'
+import { destinationOf, NO_HOST, type Publisher } from './publisher.ts'
 import type { Session } from './session.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Will } from './will.ts'
@@ -61,9 +61,10 @@ export class Wills {
   }
 
   #publish({ publication }: Will, clientId: string): void {
+    const destination = destinationOf(publication.topic)
     const publish = (): void =>
-      this.#publisher.publish(publication, { clientId, host: NO_HOST }, [], null)
-    const ready = this.#publisher.prepare(publication.topic)
+      this.#publisher.publish(publication, destination, { clientId, host: NO_HOST }, [], null)
+    const ready = this.#publisher.prepare(destination)
     if (ready === null) publish()
     else {
       const done = ready.then(publish, publish).finally(() => this.#waiting.delete(done))

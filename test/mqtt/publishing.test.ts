@@ -11,7 +11,7 @@ t.test('refused topics do not let a client send more than it may', async t => {
   const publisher = {
     prepare: () => null,
     placeOf: () => ({ storage: { isFull: false } }),
-    publish: (_: unknown, __: unknown, ___: unknown, waiter: StoreWaiter) => waiting.push(waiter)
+    publish: (...args: unknown[]) => waiting.push(args.at(-1) as StoreWaiter)
   }
   const settings = { receiveMaximum: 2, topicAliasMaximum: 0 }
   const said: unknown[] = []
