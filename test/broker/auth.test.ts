@@ -159,7 +159,8 @@ t.test('users and policies of a broker', async t => {
     return admin
   }
   const first = as('first', 'secret')
-  const worker = as('worker', 'w')
+  // A connection for each request: the broker closes one whose user has lost a permission.
+  const worker = (): Admin => as('worker', 'w')
   const refused = (text: string) => ({ responseCode: 16, message: text })
   const topic = { topicName: 'orders', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
 
@@ -167,7 +168,7 @@ t.test('users and policies of a broker', async t => {
   t.teardown(() => nobody.close())
   t.ok(await nobody.brokers.runtimeInfo(address), 'its code is in the white lists')
   await t.rejects(nobody.brokers.config(address), refused('username cannot be null.'))
-  await t.rejects(worker.brokers.config(address), refused('User:worker is not found.'))
+  await t.rejects(worker().brokers.config(address), refused('User:worker is not found.'))
   await t.rejects(as('first', 'wrong').brokers.config(address), refused('check signature failed.'))
 
   await first.auth.createUser(address, { username: 'worker', password: 'w' })
@@ -177,9 +178,9 @@ t.test('users and policies of a broker', async t => {
       first.auth.createUser(address, { username: 'worker', ...other }),
       refused('The user is existed')
     )
-  await t.rejects(worker.brokers.config(address), /no permission to access Cluster:C/)
+  await t.rejects(worker().brokers.config(address), /no permission to access Cluster:C/)
   await t.rejects(
-    worker.topics.put(address, topic),
+    worker().topics.put(address, topic),
     refused(
       'User:worker has no permission to access Topic:orders from 127.0.0.1, no matched policies.'
     )
@@ -188,14 +189,14 @@ t.test('users and policies of a broker', async t => {
     policies: [{ entries: [{ resource, actions: [action], sourceIps: [], decision }] }]
   })
   await first.auth.createAcl(address, 'User:worker', policy('Topic:*', 'create'))
-  await worker.topics.put(address, topic)
+  await worker().topics.put(address, topic)
   await first.auth.createAcl(address, 'User:worker', policy('Topic:orders', 'All', 'Deny'))
   await t.rejects(
-    worker.topics.put(address, topic),
+    worker().topics.put(address, topic),
     /Topic:orders from 127.0.0.1, the decision is deny/
   )
   await first.auth.deleteAcl(address, 'User:worker', 'Topic:orders')
-  await worker.topics.put(address, topic)
+  await worker().topics.put(address, topic)
   t.strictSame(await first.auth.acl(address, 'User:worker'), {
     subject: 'User:worker',
     policies: [
@@ -211,7 +212,7 @@ t.test('users and policies of a broker', async t => {
   const operator = policy('Cluster:*', 'Update')
   await first.auth.createAcl(address, 'User:worker', operator)
   await first.auth.createAcl(address, 'User:worker', policy('Cluster:*', 'Get'))
-  t.strictSame(await worker.auth.user(address, 'first'), {
+  t.strictSame(await worker().auth.user(address, 'first'), {
     username: 'first',
     userType: 'Super',
     userStatus: 'enable'
@@ -219,12 +220,12 @@ t.test('users and policies of a broker', async t => {
   await first.auth.createAcl(address, 'User:worker', operator)
   const more = { username: 'more', password: 'm', userType: 'Super' }
   await t.rejects(
-    worker.auth.createUser(address, more),
+    worker().auth.createUser(address, more),
     refused('The super user can only be create by super user')
   )
   const old = { username: 'first', password: 'mine' }
-  await t.rejects(worker.auth.updateUser(address, old), /only be update by super user/)
-  await t.rejects(worker.auth.deleteUser(address, 'first'), /only be update by super user/)
+  await t.rejects(worker().auth.updateUser(address, old), /only be update by super user/)
+  await t.rejects(worker().auth.deleteUser(address, 'first'), /only be update by super user/)
   const impossible: [AuthAcl, string][] = [
     [policy('Top:x', 'Pub'), 'The resource is null.'],
     [policy('Topic:x', 'Push'), 'The actions is empty.'],
@@ -241,11 +242,11 @@ t.test('users and policies of a broker', async t => {
 
   // Tools tell each member of another password, and sign with the old one.
   const renewed = { username: 'worker', password: 'w2' }
-  await worker.auth.updateUser(address, renewed)
-  await worker.auth.updateUser(address, renewed)
-  await t.rejects(worker.brokers.config(address), refused('check signature failed.'))
+  await worker().auth.updateUser(address, renewed)
+  await worker().auth.updateUser(address, renewed)
+  await t.rejects(worker().brokers.config(address), refused('check signature failed.'))
   await first.auth.updateUser(address, { username: 'worker', userStatus: 'disable' })
-  await t.rejects(worker.brokers.config(address), refused('User:worker is disabled.'))
+  await t.rejects(worker().brokers.config(address), refused('User:worker is disabled.'))
   t.strictSame(await first.auth.users(address, 'er'), [
     { username: 'inner', password: 'inner', userType: 'Super', userStatus: 'enable' },
     { username: 'worker', password: 'w2', userType: 'Normal', userStatus: 'disable' }

@@ -1,3 +1,4 @@
+import { mkdirSync } from 'node:fs'
 import root, { type Test } from 'tap'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
@@ -53,6 +54,8 @@ let directories = 0
 /** A directory that outlives the test's teardown, in which its brokers stop. */
 export function newDirectory(): string {
   rootDirectory ??= root.testdir()
+  // The runner removes it after each file of a shared process.
+  mkdirSync(rootDirectory, { recursive: true })
   return `${rootDirectory}/${directories++}`
 }
 

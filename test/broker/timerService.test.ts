@@ -41,6 +41,7 @@ class Stage {
 
   constructor() {
     const store = {
+      losses: { report: () => {} },
       onApplied: (listener: (applied: { earliestTimerMs: number }) => void) => {
         this.arrived = earliestTimerMs => listener({ earliestTimerMs })
       },
