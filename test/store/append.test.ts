@@ -489,8 +489,11 @@ t.test('a full disk refuses sends and takes commands', async t => {
     [20, null]
   ] as const) {
     freeBytes = free
-    clock.advance(1_000)
-    await new Promise(resolve => setImmediate(resolve))
+    // A look at the disk reads files, and one may be under way.
+    for (const end = node.spaceLooks + 2; node.spaceLooks < end; ) {
+      clock.advance(1_000)
+      await new Promise(resolve => setImmediate(resolve))
+    }
     t.equal(store.append(message('T', 0, 'x'), new Waiter()), refused, `${free} % free`)
   }
   node.commit()

@@ -211,6 +211,8 @@ t.test('the log keeps what waits, even when the disk is full', async t => {
   append(topic, { TIMER_DELIVER_MS: '1' })
   for (let i = 0; i < 4; i++) append('T')
   node.automatic = true
+  // The second look finds out how much of the log must go.
+  while (node.spaceLooks < 2) await turn()
   while (await store.cleanExpired()) await turn()
   const [waiting] = await store.lookups.timers(start, far, 1)
   t.ok(store.tables.trim.position > 0, 'what is older went')
