@@ -155,8 +155,11 @@ function start(program: string, name: string, argv: string[] = []): Started {
 function removeFixtures(program: string): void {
   const prefix = `${ROOT}/${program}`.replaceAll('/', '-')
   for (const name of existsSync(FIXTURES) ? readdirSync(FIXTURES) : [])
-    if (name.startsWith(prefix))
-      rmSync(join(FIXTURES, name), { recursive: true, force: true, maxRetries: 3 })
+    try {
+      if (name.startsWith(prefix)) rmSync(join(FIXTURES, name), { recursive: true, force: true })
+    } catch {
+      // A write was still under way. The next file's end, or that of the process, tries again.
+    }
 }
 
 function tellTime(file: string, startedMs: number): void {
