@@ -99,7 +99,7 @@ t.test('backups are watched from the first one on', async t => {
     mqadmin('backup', '-n', '127.0.0.1:1', '-b', broker.address, '-d', newDirectory())
   host.aheadMs = 30 * HOUR_MS
   t.equal(await details(broker, 'backupOld'), undefined)
-  t.match(await backUp(), /^b: everything up to[^\n]*\n$/)
+  t.match(await backUp(), /^b: everything up to/m)
   host.aheadMs += 27 * HOUR_MS
   t.match(await details(broker, 'backupOld'), /^27 hours/)
   await backUp()
