@@ -170,7 +170,10 @@ t.test('a transaction that was asked about is not asked the same again', async t
   const leader = await next(a)
   t.equal([...leader.store.tables.transactions.values()][0]?.checks, 1)
   // The next is an interval later: a younger transaction has its turn before.
-  await new TestClient(t, leader.address).send('T', 'half', { props: { ...props, UNIQ_KEY: 'V' } })
+  const direct = new TestClient(t, leader.address, 'direct')
+  producer(direct)
+  await direct.heartbeat('CG', {}, { producers: ['PG'] })
+  t.equal((await direct.send('T', 'half', { props: { ...props, UNIQ_KEY: 'V' } })).code, 0)
   await until(() => questions.includes('V'))
   t.strictSame(questions, ['U', 'V'])
 })

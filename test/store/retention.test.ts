@@ -110,7 +110,11 @@ t.test('clocks that are ahead for a while let nothing expire, a long sleep does'
     t.equal(node.trims.length, 2)
   }
   await pass(HOUR_MS)
-  while (node.trims.length === 2) await pass(HOUR_MS / 1_000)
+  while (node.trims.length === 2) {
+    await pass(1_000)
+    // A pass reads real files: the fake clock must not run on for an hour meanwhile.
+    await new Promise(resolve => setTimeout(resolve, 10))
+  }
   t.equal(store.queues.minOffset('T', 0), 9, 'the machines slept for two hours')
   await store.stop()
 })
