@@ -427,6 +427,11 @@ export class Conversation {
     const isDurable = (source.durable ?? 0) > 0
     const isShared = capabilities.includes('shared')
     if (!isDurable && !isShared) return own(this.#context.reading(all, true))
+    // A group reads the whole RocketMQ topic, with the temporary destinations of all users.
+    if (tag !== null)
+      throw new LinkError('a temporary topic has no durable or shared subscriptions', {
+        condition: 'amqp:not-allowed'
+      })
     const taken = await this.#context.subscriptions.join(
       key,
       { topic: rocketTopic, selector, user: this.#access.user },
