@@ -1,5 +1,6 @@
 import type { QoS } from 'mqtt-packet'
 import type { MqttMessage } from './message.ts'
+import { rocketTopicOf } from './names.ts'
 import type { Source } from './source.ts'
 
 /** Most packet identifiers in use, whatever the client allows. */
@@ -28,6 +29,8 @@ export interface Delivery<Reader> {
   readonly offset: number
   /** null to read it again. */
   message: MqttMessage | null
+  /** Whether the present connection may read `message`. Permissions can change between two. */
+  isAllowed?: boolean
   /** null to ask the subscriptions. */
   grant: Grant | null
   qos: QoS
@@ -109,6 +112,7 @@ export class Outbox<Reader> {
       source,
       offset,
       message: isHeld ? message : null,
+      isAllowed: isHeld,
       grant: isHeld ? grant : null,
       qos,
       isReceived: false
@@ -165,7 +169,8 @@ export class Outbox<Reader> {
     this.#retained ??= new Set()
     if (this.#retained.has(message)) return
     this.#retained.add(message)
-    this.#wait({ source: null, offset: 0, message, grant, qos, isReceived: false })
+    const isAllowed = link !== null
+    this.#wait({ source: null, offset: 0, message, isAllowed, grant, qos, isReceived: false })
   }
 
   /** Repeats what the client has not acknowledged, then continues. */
@@ -179,7 +184,10 @@ export class Outbox<Reader> {
     // Messages of QoS 0 are for this connection only.
     this.backlog = this.backlog.filter(({ qos }) => qos > 0)
     // The next connection may have other permissions: it reads them again.
-    for (const delivery of this.backlog) if (delivery.source !== null) delivery.message = null
+    for (const delivery of [...this.backlog, ...this.inFlight.values()]) {
+      delivery.isAllowed = false
+      if (delivery.source !== null) delivery.message = null
+    }
     if (this.#retained !== null) {
       const waiting = this.backlog.filter(({ source }) => source === null)
       this.#retained = new Set(waiting.map(({ message }) => message!))
@@ -237,7 +245,7 @@ export class Outbox<Reader> {
     while (this.#hasRoom) {
       const next = this.backlog[0]
       if (next === undefined) break
-      if (next.message === null) {
+      if (next.message === null || next.isAllowed !== true) {
         // A new connection begins with what was not acknowledged.
         void this.#fetch(next).then(() => (this.#link === link ? this.#pump() : undefined))
         return
@@ -254,14 +262,24 @@ export class Outbox<Reader> {
 
   /** Reads a message again; null if it is gone, or the client may no longer have it. */
   async #read({ source, offset, message }: Delivery<Reader>): Promise<MqttMessage | null> {
-    if (source === null || message !== null) return message
-    return (await this.#host.mayRead(source.queue.topic)) ? source.fetch(offset) : null
+    if (source !== null)
+      return (await this.#host.mayRead(source.queue.topic)) ? source.fetch(offset) : null
+    const may = message !== null && (await this.#host.mayRead(rocketTopicOf(message.topic)))
+    return may ? message : null
   }
 
   async #fetch(delivery: Delivery<Reader>): Promise<void> {
+    const link = this.#link
     const message = await this.#read(delivery)
-    if (message === null) this.backlog = this.backlog.filter(each => each !== delivery)
-    else delivery.message = message
+    // The answer holds for the connection that asked.
+    if (this.#link !== link) return
+    if (message === null) {
+      this.backlog = this.backlog.filter(each => each !== delivery)
+      if (delivery.message !== null) this.#retained?.delete(delivery.message)
+    } else {
+      delivery.message = message
+      delivery.isAllowed = true
+    }
   }
 
   #send(delivery: Delivery<Reader>, message: MqttMessage): void {
@@ -280,7 +298,7 @@ export class Outbox<Reader> {
     const transmit = (): void => {
       const link = this.#link
       // A new connection repeats it.
-      if (link === null || this.inFlight.get(id) !== delivery) return
+      if (link === null || delivery.isAllowed !== true || this.inFlight.get(id) !== delivery) return
       const isSent = this.#publish(link, message, grant, id, false, delivery.source === null)
       if (!isSent) {
         this.inFlight.delete(id)
