@@ -38,6 +38,7 @@ export class Clients {
   readonly #listener: ClientsListener
   readonly #access: Access | null
   readonly #clients = new Map<string, ProxyClient>()
+  readonly #clientsMax: number
   readonly #sweep: Timer
 
   /** `access` authorizes clients; null for no access control. */
@@ -46,8 +47,14 @@ export class Clients {
     {
       backend,
       metadata,
-      settings
-    }: { backend: ClientInstance; metadata: Metadata; settings: ProxySettings },
+      settings,
+      clientsMax = CLIENTS_MAX
+    }: {
+      backend: ClientInstance
+      metadata: Metadata
+      settings: ProxySettings
+      clientsMax?: number
+    },
     listener: ClientsListener,
     access: Access | null
   ) {
@@ -55,6 +62,7 @@ export class Clients {
     this.#backend = backend
     this.#metadata = metadata
     this.#settings = settings
+    this.#clientsMax = clientsMax
     this.#listener = listener
     this.#access = access
     this.#sweep = options.platform.clock.every(SWEEP_MS, () => this.#forgetSilent())
@@ -161,13 +169,25 @@ export class Clients {
       known.change(profile)
       return known
     }
-    if (known === undefined && this.#clients.size >= CLIENTS_MAX)
-      throw new Refusal(Code.TOO_MANY_REQUESTS, `the limit of ${CLIENTS_MAX} clients is reached`)
+    if (known?.user !== user) this.#checkRoom(user)
     if (known !== undefined) void this.forget(id)
     const client = new ProxyClient(this.#options, this.#backend, id, user, profile)
     this.#clients.set(id, client)
     this.#listener.opened(client)
     return client
+  }
+
+  /** Throws a Refusal if the user has as many clients as there is still room for. */
+  #checkRoom(user: string): void {
+    const free = this.#clientsMax - this.#clients.size
+    let own = 0
+    // Without access control all clients have the same user.
+    if (user !== '' && this.#clients.size >= free)
+      for (const client of this.#clients.values()) if (client.user === user) own += 1
+    if (own < free) return
+    const limit = `the limit of ${this.#clientsMax} clients`
+    const reason = own === 0 ? `${limit} is reached` : `${user} has used up its share of ${limit}`
+    throw new Refusal(Code.TOO_MANY_REQUESTS, reason)
   }
 
   #forgetSilent(): void {
