@@ -92,7 +92,7 @@ export class Subscriptions {
   /** Returns what was subscribed; null if there is no such subscription. */
   async find(key: string): Promise<Stored | null> {
     const value = await this.#host.home.read(SPACE, key)
-    return value === undefined ? null : (JSON.parse(value.slice(VERSION.length + 1)) as Stored)
+    return value === undefined ? null : parse(value)
   }
 
   /**
@@ -149,11 +149,27 @@ export class Subscriptions {
         if (!before.user && user !== '') await this.#store(key, { ...before, user, group })
         return this.#host.group(group, topic, before.sinceMs ?? 'now', null)
       }
-      await this.#host.forget(groupOf(key, before), before.topic)
     }
+    await this.#checkRoom(user)
+    if (before !== null) await this.#host.forget(groupOf(key, before), before.topic)
     const sinceMs = this.#host.clock.wallMs()
     await this.#store(key, { topic, selector, sinceMs, user, group: durableGroup })
     return this.#host.group(durableGroup, topic, 'now', null)
+  }
+
+  /** Rejects with a LinkError if the user's subscriptions take as much room as is still free. */
+  async #checkRoom(user: string): Promise<void> {
+    const { home } = this.#host
+    let length = 0
+    await home.readAll(SPACE, (key, value) => {
+      if ((parse(value).user ?? '') === user) length += key.length + value.length
+    })
+    // An empty change brings the present figure: others may have made room.
+    if (length >= home.freeLength) await home.change({ space: SPACE, key: '' })
+    if (length >= home.freeLength)
+      throw new LinkError('there is no room for more durable subscriptions: remove some', {
+        condition: 'amqp:resource-limit-exceeded'
+      })
   }
 
   async #store(key: string, stored: Stored): Promise<void> {
@@ -251,6 +267,10 @@ export class Subscriptions {
     await this.#host.home.change({ space: SPACE, key })
     await this.#host.forget(groupOf(key, known), known.topic)
   }
+}
+
+function parse(value: string): Stored {
+  return JSON.parse(value.slice(VERSION.length + 1)) as Stored
 }
 
 function inUse(description: string): LinkError {

@@ -124,8 +124,8 @@ export class GatewayStorage {
   #isForeign: boolean = false
   /** Bytes of messages that are not stored yet. */
   #pendingBytes = 0
-  /** Whether brokers have no memory for further sessions. */
-  hasNoRoom: boolean = false
+  /** Free room for sessions and subscriptions at the last change, characters. */
+  freeLength = Number.POSITIVE_INFINITY
   /** Called whenever messages were stored. */
   readonly #relieved: () => void
 
@@ -394,7 +394,7 @@ export class GatewayStorage {
         rolledBack: FOREIGN.reason
       })
     const stored = readBody(GatewayStored, answer, this.brokerName)
-    this.hasNoRoom = stored.full
+    this.freeLength = stored.free ?? (stored.full ? 0 : Number.POSITIVE_INFINITY)
     return stored
   }
 

@@ -30,6 +30,7 @@ export async function connect(
 ): Promise<Connected | null> {
   const { settings, access, sessions, platform } = gateway
   const { properties = {} } = packet
+  const address = connection.socket.remoteAddress
   const isAssigned = packet.clientId === ''
   const clientId = isAssigned
     ? `mqtt-${platform.random.bytes(12).toString('hex')}`
@@ -37,7 +38,7 @@ export async function connect(
   const refuse = (reason: Reason): null => {
     gateway.logger.info('A client was refused', {
       clientId,
-      address: connection.socket.remoteAddress,
+      address,
       reason: `0x${reason.toString(16)}`
     })
     connection.send(connack(packet, reason, false))
@@ -51,7 +52,7 @@ export async function connect(
     return refuse(Reason.CLIENT_ID_INVALID)
   if (properties.receiveMaximum === 0 || properties.maximumPacketSize === 0)
     return refuse(Reason.PROTOCOL_ERROR)
-  const account = await access.login(clientId, packet as User, connection.socket.remoteAddress)
+  const account = await access.login(clientId, packet as User, address)
   if (account === null) return refuse(Reason.BAD_USER)
   const will = willOf(packet, account.claimant)
   if (will !== null) {
@@ -63,14 +64,13 @@ export async function connect(
   const keepAlive = keepAliveOf(packet, settings.keepAliveMaxSeconds)
   const wanted = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
   const expirySeconds = wanted > 0 && (await access.mayLast(account)) ? wanted : 0
-  if (expirySeconds > 0 && !(await sessions.hasRoomFor(clientId)))
-    return refuse(Reason.QUOTA_EXCEEDED)
+  const wish = { clientId, account, address, clean: packet.clean !== false, expirySeconds, will }
+  if (!(await sessions.hasRoomFor(wish))) return refuse(Reason.QUOTA_EXCEEDED)
   const limits = {
     receiveMaximum: properties.receiveMaximum ?? RECEIVE_MAXIMUM_DEFAULT,
     packetBytesMax: properties.maximumPacketSize ?? Number.POSITIVE_INFINITY,
     aliasesMax: properties.topicAliasMaximum ?? 0
   }
-  const wish = { clientId, account, clean: packet.clean !== false, expirySeconds, will }
   let connected: Connected | null = null
   const isOpen = await sessions.open(wish, (session, isPresent) => {
     const client = new Client(connection, limits, platform.clock)

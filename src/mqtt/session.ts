@@ -46,6 +46,8 @@ export class Session {
   readonly #host: SessionHost
   /** User who may continue the session. */
   user = ''
+  /** Address of the last connection; empty if that was to another gateway. */
+  address = ''
   /** Permissions of the connected client; null while there is none. */
   account: Account | null = null
   /** Version of the stored session; empty if there is none. */

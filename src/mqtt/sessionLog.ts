@@ -5,6 +5,7 @@ import type { Gateways } from './gateways.ts'
 import { RECEIVED_SPACE } from './publisher.ts'
 import { recordOf } from './recordOf.ts'
 import { sourcesOf } from './restore.ts'
+import { Room } from './room.ts'
 import type { Session } from './session.ts'
 import type { SessionRecord } from './sessionRecord.ts'
 
@@ -27,6 +28,7 @@ export interface StoredSession {
 
 /** Sessions in the log, each with a version that every change raises. */
 export class SessionLog {
+  readonly room: Room
   readonly #host: SessionLogHost
   readonly #saving = new Map<Session, { running: Promise<void>; next: Promise<void> | null }>()
   /** Sessions that were given up. */
@@ -34,6 +36,7 @@ export class SessionLog {
 
   constructor(host: SessionLogHost) {
     this.#host = host
+    this.room = new Room(host.storages.home)
   }
 
   /** Resolves to null if the client has no session. */
@@ -99,9 +102,13 @@ export class SessionLog {
     const place = { space: SESSIONS_SPACE, key: session.clientId, version }
     const value = `${session.version} ${JSON.stringify(record)}`
     try {
-      const conflict = await storages.home.change({ ...place, value })
-      return conflict === null ? null : { present: parse(conflict.value) }
+      const storing = storages.home.change({ ...place, value })
+      const conflict = await this.room.count(session, place.key.length + value.length, storing)
+      if (conflict === null) return null
+      this.room.forget(session)
+      return { present: parse(conflict.value) }
     } catch (error) {
+      this.room.forget(session)
       if (!(error instanceof RangeError)) throw error
       // An older state would skip messages. Without one, the client learns that it begins anew.
       await storages.home.change(place)

@@ -48,6 +48,7 @@ export interface SessionsHost {
 export interface SessionWish {
   readonly clientId: string
   readonly account: Account
+  readonly address: string
   readonly clean: boolean
   readonly expirySeconds: number
   readonly will: Will | null
@@ -122,10 +123,23 @@ export class Sessions implements SessionHost {
     return Math.floor(AWAY_POSITIONS_MAX / this.#sessions.size)
   }
 
-  /** Resolves to whether the client may have a session that lasts. */
-  async hasRoomFor(clientId: string): Promise<boolean> {
-    if (!this.#host.storages.home.hasNoRoom || this.#sessions.has(clientId)) return true
-    return (await this.#log.read(clientId)) !== null
+  /** Resolves to whether there is room for the wish. A stored session may always be continued. */
+  async hasRoomFor({
+    clientId,
+    account,
+    address,
+    expirySeconds,
+    will
+  }: SessionWish): Promise<boolean> {
+    if (this.#log.room.admits(account.name || address)) return true
+    if (will !== null) return false
+    if (expirySeconds === 0 || this.#sessions.get(clientId)?.isDurable === true) return true
+    return ((await this.#log.read(clientId))?.record.expirySeconds ?? 0) > 0
+  }
+
+  /** Returns whether there is room for another subscription of the session. */
+  mayGrow({ user, address }: Session): boolean {
+    return this.#log.room.admits(user || address)
   }
 
   /**
@@ -161,6 +175,7 @@ export class Sessions implements SessionHost {
     const opened = this.#renewed(present, wish)
     const { session } = opened
     session.user = wish.account.name
+    session.address = wish.address
     session.expirySeconds = wish.expirySeconds
     session.will = wish.will
     session.leftMs = null
@@ -194,6 +209,7 @@ export class Sessions implements SessionHost {
     for (;;) {
       const session = new Session(clientId, this)
       session.user = wish.account.name
+      session.address = wish.address
       session.expirySeconds = wish.expirySeconds
       session.will = wish.will
       const continues =
@@ -331,6 +347,7 @@ export class Sessions implements SessionHost {
       await restore(this.#host, session, record, record.sinceMs ?? this.#nowMs())
     } catch (error) {
       if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
+      this.#log.room.forget(session)
       throw error
     }
   }
@@ -353,6 +370,7 @@ export class Sessions implements SessionHost {
   #forget(session: Session): void {
     const { feeds, router } = this.#host
     session.isOver = true
+    this.#log.room.forget(session)
     if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
     for (const source of sourcesOf(this.#host.feeds, session)) source.forget(session)
     for (const { filter, share } of session.subscriptions.values()) {

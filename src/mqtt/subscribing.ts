@@ -87,7 +87,9 @@ export async function subscribe(
   connection.send({ cmd: 'suback', messageId, granted })
   for (const subscription of retained)
     for (const feed of gateway.feeds.of(subscription.filter)) {
-      if (!(await gateway.access.ask(session, feed.topic))) continue
+      await gateway.access.ask(session, feed.topic)
+      // The client may have come back meanwhile. If it is away, its outbox asks later.
+      if (gateway.access.known(session, feed.topic) !== true) continue
       feed.retained.find(subscription.filter, message =>
         session.outbox.offerRetained(message, subscription)
       )
@@ -96,7 +98,7 @@ export async function subscribe(
 
 /** Returns the subscription, or the reason for refusing it. */
 async function accept(
-  { access, settings, storages }: GatewayContext,
+  { access, settings, sessions }: GatewayContext,
   { session, account, isBridge }: Connected,
   wanted: ISubscription,
   identifier: number | undefined
@@ -106,7 +108,7 @@ async function accept(
   if (session.subscriptions.size >= SUBSCRIPTIONS_MAX && !session.subscriptions.has(wanted.topic))
     return Reason.QUOTA_EXCEEDED
   const isStored = session.isDurable || share !== null
-  if (storages.home.hasNoRoom && isStored && !session.subscriptions.has(wanted.topic))
+  if (isStored && !session.subscriptions.has(wanted.topic) && !sessions.mayGrow(session))
     return Reason.QUOTA_EXCEEDED
   if (settings.forbiddenFilters.includes(filter)) return Reason.UNSPECIFIED
   // A consumer group belongs to one topic.

@@ -3,6 +3,7 @@ import { Turns } from '../../platform/index.ts'
 import {
   ByteRange,
   decodeGatewayStore,
+  decodeStoredMessage,
   findProperty,
   GATEWAY_CHANGES_MAX,
   GATEWAY_SPACE,
@@ -33,7 +34,7 @@ import { InTurn } from '../inTurn.ts'
 import { forbidden, ILLEGAL, IN_PLACE, type NewTopic, type Refusal } from '../intake/index.ts'
 import type { PopService } from '../pop/index.ts'
 import type { SendPath } from '../send/index.ts'
-import { isFullOfSessions, type Rooms } from './rooms.ts'
+import { type Rooms, roomForSessions } from './rooms.ts'
 import { wholeLog } from './wholeLog.ts'
 
 /**
@@ -45,6 +46,8 @@ const SEQUENCES = `${GATEWAY_SPACE}sequences`
 const CONFLICTS_LENGTH = 1024 * 1024
 /** Time for which a client may look for another gateway until its message is stored again, ms. */
 const REPEATED_WITHIN_MS = 600_000
+/** Delayed messages with the same key, among which a repeated one is looked for. */
+const TWINS_MAX = 16
 /** Topics that a gateway's message creates. */
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
 const HEAD = { flag: 0, sysFlag: 0, reconsumeTimes: 0 }
@@ -158,7 +161,7 @@ async function change(
     }
   }
   await Promise.all(executing)
-  answer.full = isFullOfSessions(store.tables)
+  Object.assign(answer, roomForSessions(store.tables))
   return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(answer))
 }
 
@@ -218,7 +221,7 @@ class GatewayRequest {
     const answer = GatewayStored.of()
     const inputs: MessageInput[] = []
     const refused = new Set<number | undefined>()
-    answer.full = isFullOfSessions(broker.store.tables)
+    Object.assign(answer, roomForSessions(broker.store.tables))
     const unfit = new Set(
       changes.filter(each => !this.#rooms.admits(each)).map(each => each.message)
     )
@@ -285,17 +288,22 @@ class GatewayRequest {
     const { store } = this.#broker
     await wholeLog(this.#broker)
     const beginTimestamp = store.dates.wallMs() - REPEATED_WITHIN_MS
-    const query = { beginTimestamp, endTimestamp: Number.MAX_SAFE_INTEGER, maxMessages: 1 }
+    const query = { beginTimestamp, endTimestamp: Number.MAX_SAFE_INTEGER }
     for (const at of repeated) {
       const message = messages[at]
       const key = message === undefined ? null : keyOf(message)
       if (key === null) continue
-      // A delayed message waits in a topic of its own.
-      for (const topic of [message!.topic, SystemTopic.TIMER]) {
-        if (stored.has(at)) break
-        const { messages: found } = await store.lookups.query({ ...query, topic, key })
-        if (found.length > 0) stored.add(at)
-      }
+      const { topic } = message!
+      const find = async (where: string, maxMessages: number): Promise<readonly Buffer[]> =>
+        (await store.lookups.query({ ...query, topic: where, key, maxMessages })).messages
+      // A delayed message waits among those of all topics, whose senders choose their own keys.
+      const isOwn = (found: Buffer): boolean =>
+        decodeStoredMessage(found).properties.get(MessageProperty.REAL_TOPIC) === topic
+      if (
+        (await find(topic, 1)).length > 0 ||
+        (await find(SystemTopic.TIMER, TWINS_MAX)).some(isOwn)
+      )
+        stored.add(at)
     }
     return stored
   }

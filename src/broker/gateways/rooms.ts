@@ -49,6 +49,12 @@ export function isFullOfSessions(tables: StoreTables): boolean {
   return tables.valueShares(GATEWAY_SPACE).total > SESSIONS_LENGTH_MAX
 }
 
+/** Returns the fields of `GatewayStored` by which gateways divide the room for sessions. */
+export function roomForSessions(tables: StoreTables): { full: boolean; free: number } {
+  const free = Math.max(0, SESSIONS_LENGTH_MAX - tables.valueShares(GATEWAY_SPACE).total)
+  return { full: isFullOfSessions(tables), free }
+}
+
 /** Says who fills the room for sessions; null if it is not full. */
 export function sessionsFiller(tables: StoreTables): string | null {
   if (!isFullOfSessions(tables)) return null

@@ -90,7 +90,9 @@ export const GatewayStored = bean('GatewayStored', {
   /** Number of changes at the end that have to be sent again: the answer had no room for more. */
   left: integer(),
   /** Whether sessions take so much memory that gateways should add no more. */
-  full: boolean()
+  full: boolean(),
+  /** Free room for sessions, characters; missing from older brokers. */
+  free: optional(integer())
 })
 export type GatewayStored = Of<typeof GatewayStored>
 
