@@ -41,6 +41,7 @@ const SESSIONS_MAX = 1_024
 const LINKS_MAX = 4_096
 /** Declarations and ends of transactions that a client may send without an answer. */
 const CONTROL_CREDIT = 1_000
+const NOT_ALLOWED = { condition: 'amqp:not-allowed' }
 const NOTHING = Buffer.alloc(0)
 /** A sender may settle messages before it sends them, or wait for an answer. */
 const MIXED = 2
@@ -316,7 +317,7 @@ export class Conversation {
 
   #addressOf({ address }: Terminus, capabilities: Terminus['capabilities']): Address {
     const found = addressOf(address ?? '', capabilities)
-    if (typeof found === 'string') throw new LinkError(found, { condition: 'amqp:not-found' })
+    if (typeof found === 'string') throw notFound(found)
     return found
   }
 
@@ -353,9 +354,7 @@ export class Conversation {
     if (address.tag === null)
       await this.#access.permit('receive, browse, subscribe', address.rocketTopic)
     else if (address.isTopic && !this.#temporaryTopics.has(address.text))
-      throw new LinkError('only its own connection reads a temporary topic', {
-        condition: 'amqp:not-found'
-      })
+      throw notFound('only its own connection reads a temporary topic')
     const selector = String(
       filterOf(source, Descriptor.selector, 'apache.org:selector-filter:string') ?? ''
     )
@@ -414,10 +413,7 @@ export class Conversation {
     const all = tagSubscription(rocketTopic, tag ?? '*', 0)
     if (tag !== null && !isTopic) {
       const feed = this.#temporary.get(text)
-      if (feed === undefined)
-        throw new LinkError('only its own connection reads a temporary queue', {
-          condition: 'amqp:not-found'
-        })
+      if (feed === undefined) throw notFound('only its own connection reads a temporary queue')
       return { feed, leave: () => {} }
     }
     if (!isTopic) {
@@ -429,9 +425,7 @@ export class Conversation {
     if (!isDurable && !isShared) return own(this.#context.reading(all, true))
     // A group reads the whole RocketMQ topic, with the temporary destinations of all users.
     if (tag !== null)
-      throw new LinkError('a temporary topic has no durable or shared subscriptions', {
-        condition: 'amqp:not-allowed'
-      })
+      throw new LinkError('a temporary topic has no named subscriptions', NOT_ALLOWED)
     const taken = await this.#context.subscriptions.join(
       key,
       { topic: rocketTopic, selector, user: this.#access.user },
@@ -449,8 +443,7 @@ export class Conversation {
   /** Answers for a subscription that the client wants to remove. */
   async #resume(sender: Sender, key: string): Promise<void> {
     const known = await this.#context.subscriptions.find(key)
-    if (known === null)
-      throw new LinkError('there is no such subscription', { condition: 'amqp:not-found' })
+    if (known === null) throw notFound('there is no such subscription')
     if (belongsTo(known, this.#access.user)) await this.#access.permit('unsubscribe', known.topic)
     else await this.#access.permit("unsubscribe another user's subscription")
     this.#context.subscriptions.checkUnused(key)
@@ -495,4 +488,8 @@ export class Conversation {
       left.leave(link.is_closed())
     })
   }
+}
+
+function notFound(description: string): LinkError {
+  return new LinkError(description, { condition: 'amqp:not-found' })
 }
