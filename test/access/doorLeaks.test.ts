@@ -2,6 +2,7 @@ import type rhea from 'rhea'
 import t from 'tap'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import { Clients } from '../../src/proxy/clients/clients.ts'
+import { Code } from '../../src/proxy/wire/index.ts'
 import { JMS, next, send } from '../amqp/amqpClient.ts'
 import { twoTeams } from './twoTeams.ts'
 
@@ -114,6 +115,17 @@ t.test("one user's sessions and subscriptions leave room for those of others", a
 
   for (const at of clients.keys()) await teams.mqtt(t, 'alice', { clientId: `many-${at}` })
   t.equal((await teams.mqtt(t, 'alice', lasting('again'))).reasonCode, 0, 'room that is freed')
+})
+
+t.test('a gRPC client keeps its id between two streams', async t => {
+  const alice = teams.grpc(t, 'alice', 'returning')
+  const { stream } = await alice.settle({ publishing: { topics: [{ name: 'A' }] } })
+  await new Promise(resolve => stream.on('status', resolve).resume().end())
+  const terminate = async (user: string) =>
+    (await teams.grpc(t, user, 'returning').call('NotifyClientTermination', {})).status?.code
+  t.equal(await terminate('idle'), Code.UNAUTHORIZED)
+  t.equal(await terminate('alice'), Code.OK)
+  t.equal(await terminate('idle'), Code.OK, 'then it is free')
 })
 
 t.test("one user's gRPC clients leave room for those of others", async t => {

@@ -72,10 +72,12 @@ export class Clients {
     return this.#clients.get(id)
   }
 
-  /** Returns the user who is connected with this id; null if nobody is. */
+  /**
+   * Returns the user of the client with this id; null if there is none. A client keeps its id
+   * between two streams, as it keeps its messages and lite subscriptions.
+   */
   ownerOf(id: string): string | null {
-    const client = this.#clients.get(id)
-    return client?.isConnected === true ? client.user : null
+    return this.#clients.get(id)?.user ?? null
   }
 
   /** Handles Telemetry. A client whose user loses a permission is forgotten. */
