@@ -259,7 +259,7 @@ export class OpenedStore implements StateMachine {
   async #stop(options: StopOptions, checkpoint: boolean): Promise<void> {
     const { clock } = this.#parts.platform
     const { state, files, index, logger } = this.#parts
-    this.retention.stop()
+    const retentionStopped = this.retention.stop()
     if (this.appender.ready) this.offsets.flush()
     this.appender.refuseAll()
     const grace = new Promise<void>(resolve => {
@@ -270,6 +270,7 @@ export class OpenedStore implements StateMachine {
       })
     })
     if (this.appender.ready) await grace
+    await retentionStopped
     await this.#scrubber.stop()
     await this.#repair.stop()
     await this.#trimmer.stop()

@@ -52,6 +52,7 @@ export class Retention {
   readonly #settings: RetentionSettings
   #timer: Timer | null = null
   #busy = false
+  #looking: Promise<unknown> = Promise.resolve()
   #cleaning: Promise<boolean> = Promise.resolve(false)
   #cleanDueMs: number
   /** Time of day minus log time, and the monotonic time since when it has been the same, ms. */
@@ -72,8 +73,10 @@ export class Retention {
     this.#timer = this.#host.clock.every(SPACE_INTERVAL_MS, () => this.#tick())
   }
 
-  stop(): void {
+  /** Starts no more passes. Resolves when the present one writes no file any more. */
+  async stop(): Promise<void> {
     this.#timer?.cancel()
+    await Promise.allSettled([this.#looking])
   }
 
   /**
@@ -120,7 +123,8 @@ export class Retention {
   }
 
   async #pass(): Promise<void> {
-    await this.room.look(true)
+    this.#looking = this.room.look(true)
+    await this.#looking
     const nowMs = this.#host.clock.monotonicMs()
     const isAsked = this.#roomFrom() > this.#host.node().log.startPosition
     const urgent = isAsked || this.room.usedPercent > this.#settings.diskForcePercent
