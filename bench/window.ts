@@ -22,6 +22,7 @@ export interface Report {
 }
 
 const LATENCY_US_MAX = 60_000_000
+const STALL_SECONDS_MAX = 30
 
 /**
  * The part of a load that is measured: it opens after the warm-up and closes after the given time, and only what is
@@ -71,13 +72,20 @@ export class Window {
     this.#lastUs = beganUs
     this.#open = true
     await pause(seconds)
+    // A disk that stands still makes one bad round; it must not end a run of many.
+    for (
+      let more = 0;
+      this.#acknowledged === 0 && this.#refused === 0 && more < STALL_SECONDS_MAX;
+      more++
+    )
+      await pause(1)
     this.#open = false
     const endedUs = nowUs()
     this.#endPause(endedUs)
     const elapsed = (endedUs - beganUs) / 1_000_000
     const messages = this.#acknowledged * batch
     if (messages === 0) {
-      throw new Error(`nothing was acknowledged in ${seconds} s. ${this.#lastRefusal}`)
+      throw new Error(`nothing was acknowledged in ${Math.round(elapsed)} s. ${this.#lastRefusal}`)
     }
     const ms = (percentile: number): number =>
       this.#latencyUs.getValueAtPercentile(percentile) / 1000
