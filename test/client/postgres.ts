@@ -121,5 +121,8 @@ t.test('an order and its message, both or neither', { timeout: 300_000 }, async 
     rows.map(({ id }) => id),
     [1, 3, 4]
   )
-  t.strictSame(delivered.sort(), [0, 1, 3, 4])
+  t.strictSame(
+    delivered.sort((a, b) => a - b),
+    [0, 1, 3, 4]
+  )
 })

@@ -97,7 +97,11 @@ t.test('an administrator looks after a consumer group, in Chinese', inBrowser, a
   await consumer.commit()
   await page.goto(`${console.url}/groups/billing`)
   const queues = page.getByRole('row').filter({ hasText: consumer.clientId })
-  t.equal(await queues.count(), 3, 'the member, and its two queues')
+  t.equal(
+    await queues.filter({ hasNotText: '%RETRY%' }).count(),
+    3,
+    'the member, and its two queues'
+  )
   await page.getByRole('link', { name: consumer.clientId }).first().click()
   await page.getByText('上次拉取').first().waitFor({ state: 'attached' })
 

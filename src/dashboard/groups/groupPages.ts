@@ -1,4 +1,5 @@
 import { html } from 'hono/html'
+import { isGroupTopic } from '../../protocol/index.ts'
 import { seriesOf } from '../history/series.ts'
 import { type Html, page, type View } from '../page.ts'
 import { offsetLinks } from '../topics/topicPages.ts'
@@ -88,7 +89,10 @@ function consumption({ type, model }: Pick<Group, 'type' | 'model'>, { say }: Vi
 
 function groupBody(group: Group, view: View): Html {
   const { say, to } = view
-  const topics = [...new Set(group.queues.map(({ topic }) => topic))]
+  // The group's own retry topics come last: `%` would sort them first.
+  const topics = [...new Set(group.queues.map(({ topic }) => topic))].sort(
+    (a, b) => Number(isGroupTopic(a)) - Number(isGroupTopic(b))
+  )
   const client = (id: string): Html =>
     html`<a href="${to(`/groups/${encodeURIComponent(group.name)}/clients/${encodeURIComponent(id)}`)}">${id}</a>`
   return html`${facts([
