@@ -64,6 +64,8 @@ export class SignedValues extends HotHeader {
   count = 0
   /** Input of the inner hash: pad, values, body. */
   readonly #input = Buffer.allocUnsafeSlow(BLOCK_BYTES + VALUES_BYTES_MAX + COPIED_BYTES_MAX)
+  /** The part of it that the last request used; a producer's next one often has the same size. */
+  #used: Buffer = EMPTY
 
   /** Reads a frame's header. Returns false if only the decoded request can be checked. */
   scan(frame: Frame): boolean {
@@ -134,7 +136,8 @@ export class SignedValues extends HotHeader {
     // For 1 KiB, `createHmac` takes 3.7 µs, and two calls of `hash` that return texts 1.4 µs.
     input.set(key.innerPad)
     input.set(body, to)
-    const inner = hash('sha1', new Uint8Array(input.buffer, 0, to + body.length), 'binary')
+    if (this.#used.length !== to + body.length) this.#used = input.subarray(0, to + body.length)
+    const inner = hash('sha1', this.#used, 'binary')
     const { outerInput } = key
     for (let i = 0; i < DIGEST_BYTES; i++) outerInput[BLOCK_BYTES + i] = inner.charCodeAt(i)
     return hash('sha1', outerInput, 'base64')
