@@ -134,6 +134,8 @@ export interface Options {
   floor: boolean
   /** Other built checkouts, which are measured in turns with this one. */
   against: string[]
+  /** Whether all systems of a row are loaded at the same time, instead of in turns. */
+  together: boolean
   /** `key=value` each, for the configuration of our brokers. */
   settings: string[]
   sizes: Sizes
@@ -184,6 +186,7 @@ export function parseOptions(argv: readonly string[]): Options {
       space: { type: 'string', default: SPACES.join(',') },
       'no-floor': { type: 'boolean', default: false },
       against: { type: 'string', multiple: true, default: [] },
+      together: { type: 'boolean', default: false },
       set: { type: 'string', multiple: true, default: [] },
       'read-mib': { type: 'string' },
       'log-mib': { type: 'string' },
@@ -219,6 +222,7 @@ export function parseOptions(argv: readonly string[]): Options {
     spaces: [...spaces],
     floor: !values['no-floor'],
     against: values.against,
+    together: values.together,
     settings: values.set,
     sizes: {
       readMib: whole('read-mib', values['read-mib'], sizes.readMib, MIB_MAX),

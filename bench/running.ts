@@ -1,7 +1,7 @@
 import type { Series } from './figures.ts'
 import { LOADS, type Load, type Options } from './options.ts'
 import type { Row } from './results.ts'
-import { takeTurns } from './rounds.ts'
+import { allAtOnce, takeTurns } from './rounds.ts'
 import type { System } from './system.ts'
 
 /** Load on each system before the first round. */
@@ -49,11 +49,11 @@ export async function warmUp(systems: readonly System[]): Promise<void> {
 export async function measureRow(
   load: Load,
   systems: readonly System[],
-  { seconds, warmupSeconds, rounds }: Options
+  { seconds, warmupSeconds, rounds, together }: Options
 ): Promise<Row> {
   const timing = { seconds, warmupSeconds, rate: null }
   const measures = systems.map(system => () => system.measure(load, timing))
-  const reports = await takeTurns(rounds, systems, measures)
+  const reports = await (together ? allAtOnce : takeTurns)(rounds, systems, measures)
   const series = systems.map(
     ({ name, space }, i): Series => ({ system: name, space, reports: reports[i]! })
   )
