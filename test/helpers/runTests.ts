@@ -20,6 +20,20 @@ import { pathToFileURL } from 'node:url'
 
 const ROOT = 'build/test'
 const WITHOUT_DOMAINS = pathToFileURL(resolve(ROOT, 'helpers/withoutDomains.js')).href
+/**
+ * Options of V8 that save a fifth of the CPU time: a process holds all modules, which each full
+ * collection marks, and most code runs too briefly to pay for its optimization.
+ */
+const V8_OPTIONS = [
+  '--min-semi-space-size=32',
+  '--max-semi-space-size=64',
+  '--initial-old-space-size=512',
+  '--no-memory-reducer',
+  '--no-concurrent-marking',
+  '--no-parallel-scavenge',
+  // Later versions count invocations instead, and refuse this option.
+  ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : [])
+]
 /** Parent of tap's test directories. */
 const FIXTURES = '.tap/fixtures'
 /** Files for `--fast`: folders without processes and clusters … */
@@ -128,7 +142,7 @@ function start(program: string, name: string, argv: string[] = []): Started {
   const log = join(reports, `${name}.log`)
   const errors = openSync(log, 'w')
   const child = fork(join(ROOT, program), argv, {
-    execArgv: ['--enable-source-maps', '--import', WITHOUT_DOMAINS],
+    execArgv: [...V8_OPTIONS, '--enable-source-maps', '--import', WITHOUT_DOMAINS],
     // tap removes a test's directory before its teardown stops the servers that write there.
     env: { ...process.env, TAP_TIMEOUT: String(FILE_LIMIT_S), TAP_SAVE_FIXTURE: '1' },
     stdio: ['ignore', output, errors, 'ipc']
