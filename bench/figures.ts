@@ -141,11 +141,10 @@ export function known(value: number, show: (value: number) => string): string {
 }
 
 /**
- * Least share of the floor's throughput (1 KiB, 4 × 64) that ours must reach in the short run. Two
- * cores alone gave medians from 0.32 to 0.44 in slow and fast hours of the host, 0.42 beside a
- * chaos run; what falls a third below the lowest of them is no longer noise.
+ * Least share of the floor's throughput (1 KiB, 4 × 64) that ours must reach in the short run: a
+ * third below the usual 0.5 to 0.65.
  */
-export const GUARD_RATIO = 0.2
+export const GUARD_RATIO = 0.35
 
 /** Passed, and the sentence to print. A ratio that is not known does not pass. */
 export function guardVerdict(value: number): { passed: boolean; sentence: string } {

@@ -145,7 +145,7 @@ export interface Options {
 /** Defaults of a mode. */
 const FULL = { seconds: 10, warmupSeconds: 2, rounds: 5 }
 const QUICK = { seconds: 3, warmupSeconds: 1, rounds: 3 }
-const GUARD = { seconds: 2, warmupSeconds: 1, rounds: 5 }
+const GUARD = { seconds: 1, warmupSeconds: 0.5, rounds: 5 }
 const FULL_SIZES: Sizes = {
   readMib: 2_048,
   logMib: 4_096,

@@ -13,14 +13,24 @@ import { Floor } from './floor.ts'
 import { LedgerMq } from './ledgermq.ts'
 import { LOADS, type Options, parseOptions } from './options.ts'
 import { measureRow, start, stopAll, warmUp } from './running.ts'
+import type { System } from './system.ts'
 import { machine, table } from './table.ts'
 
-/** Ours against the floor, short; false when ours is below what it must reach. */
+/** Measurements that must all be too slow: a shared host can spoil one. */
+const GUARD_TRIES = 3
+
+/** Compares ours with the floor. Returns false if ours is below what it must reach. */
 async function guard(options: Options): Promise<boolean> {
-  const [load] = LOADS
   const systems = [new LedgerMq('warm', 'warm', options.settings), new Floor('warm')]
   for (const system of systems) await start(system)
   await warmUp(systems)
+  for (let tried = 0; tried < GUARD_TRIES; tried++)
+    if (await isFastEnough(systems, options)) return true
+  return false
+}
+
+async function isFastEnough(systems: readonly System[], options: Options): Promise<boolean> {
+  const [load] = LOADS
   const { series } = await measureRow(load!, systems, options)
   const [own, floor] = series
   for (const { system, reports } of series) {
