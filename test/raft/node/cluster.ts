@@ -104,6 +104,8 @@ export class TestNode {
   platform: Mortal
   readonly #real: Platform
   #waiting: Batch[] = []
+  /** Last entry that a state machine could have saved before the kill (R-D5). */
+  #keptIndex = Number.POSITIVE_INFINITY
   #nextIndex = 1
   /** Indexes of the entries that contained the texts. */
   #textIndexes: number[] = []
@@ -144,7 +146,8 @@ export class TestNode {
     }
     this.dead = false
     this.platform = new Mortal(this.#real, this.bootId)
-    const appliedIndex = changes.appliedIndex ?? this.#nextIndex - 1
+    const appliedIndex = changes.appliedIndex ?? Math.min(this.#nextIndex - 1, this.#keptIndex)
+    this.#keptIndex = Number.POSITIVE_INFINITY
     this.applied.length = Math.min(this.applied.length, appliedIndex)
     while ((this.#textIndexes.at(-1) ?? 0) > appliedIndex) {
       this.#textIndexes.pop()
@@ -227,6 +230,7 @@ export class TestNode {
 
   /** As `kill -9` does it; the node may be opened again after it. */
   async kill(): Promise<void> {
+    if (!this.dead) this.#keptIndex = this.raft?.durableIndex ?? 0
     this.dead = true
     await this.platform.kill()
   }
