@@ -7,6 +7,8 @@ import t from 'tap'
  */
 
 const LIMIT_MS = Number(process.env['TAP_TIMEOUT']) * 1000
+/** Time for a process to end by itself after its last file, ms. */
+const LINGER_MS = 10_000
 
 /** Teardowns outside of a file's tests. They run after that file: tap would end the process. */
 const teardowns: (() => unknown)[] = []
@@ -16,6 +18,12 @@ t.teardown = t.after = teardown => {
 
 process.on('message', (file: string) => {
   void run(file)
+})
+
+// A timer or socket that some test left behind must not hold up the run.
+process.once('disconnect', () => {
+  t.end()
+  setTimeout(() => process.exit(), LINGER_MS).unref()
 })
 
 async function run(file: string): Promise<void> {
