@@ -32,7 +32,7 @@ export const questionRules: Rules = new Map<number, Rule>([
 ])
 
 /**
- * What the calls, packets and links of other protocols need. `know` stands for those that touch
+ * Permissions for calls, packets and links of other protocols. `know` stands for those that touch
  * only what belongs to their own connection or session.
  */
 export const doorRules = {

@@ -40,7 +40,7 @@ t.test('strangers get nothing of the console, and readers change nothing', async
   const wrong: string[] = []
   for (const user of ['', 'reader', 'admin'])
     for (const { method: given, path } of routes) {
-      // What the pages show is tested elsewhere, and takes time.
+      // Page contents are tested elsewhere, and take time.
       if (user !== '' && !changes.has(path) && path !== '/') continue
       const method = given === 'ALL' ? 'POST' : given
       const headers = user === '' ? {} : { authorization: `Basic ${btoa(`${user}:secret`)}` }

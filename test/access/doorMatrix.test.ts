@@ -24,7 +24,7 @@ const NAMINGS = {
 type Naming = keyof typeof NAMINGS
 type Names = (typeof NAMINGS)[Naming]
 
-/** What is expected of a row, written down apart from the rules that the servers use. */
+/** Expected outcome of a row, written down apart from the rules that the servers use. */
 const EXPECTED = {
   account: (user: string) => user !== '',
   client: (user: string) => user === 'alice' || user === 'boss',

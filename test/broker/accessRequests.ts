@@ -35,13 +35,13 @@ export const CODES: Readonly<Record<string, number>> = {
 export const LEVELS = ['anybody', 'user', 'client', 'owner', 'operator'] as const
 export type Level = (typeof LEVELS)[number]
 
-/** What a request touches: a topic, a group, a message or client by its id. */
+/** The thing that a request touches: a topic, a group, a message or client by its id. */
 export type Touched = 'topic' | 'group' | 'id'
 
 type Expected = readonly [level: Level, touches: readonly Touched[], codes: string]
 
 /**
- * What the broker must decide. Written by hand, so that a mistake in src/access is not repeated here.
+ * The expected decision. Written by hand, so that a mistake in src/access is not repeated here.
  * All other codes are for operators. Deletions come last.
  */
 export const AT_BROKER: readonly Expected[] = [
@@ -105,7 +105,7 @@ export const AT_NAME_SERVER: readonly Expected[] = [
   ]
 ]
 
-/** What a request names; '' for no name. */
+/** Names in a request; '' for no name. */
 export interface Named {
   readonly topic: string
   readonly group: string
