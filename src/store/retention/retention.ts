@@ -5,7 +5,7 @@
  * before their time only if the log does not fit on a majority of the voters. Each deletion goes
  * through losses.ts, which tells the operator what it costs.
  */
-import type { Timer } from '../../platform/index.ts'
+import { type Timer, Turns } from '../../platform/index.ts'
 import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { Tables } from '../state/tables.ts'
@@ -53,7 +53,7 @@ export class Retention {
   #timer: Timer | null = null
   #busy = false
   #looking: Promise<unknown> = Promise.resolve()
-  #cleaning: Promise<boolean> = Promise.resolve(false)
+  readonly #cleanings = new Turns()
   #cleanDueMs: number
   /** Time of day minus log time, and the monotonic time since when it has been the same, ms. */
   #distance = { ms: 0, sinceMs: 0 }
@@ -147,9 +147,7 @@ export class Retention {
 
   /** Runs one deletion at a time, so that no message is counted twice. */
   #clean(manual: boolean): Promise<boolean> {
-    const done = this.#cleaning.then(() => this.#deleteSegments(manual))
-    this.#cleaning = done.catch(() => false)
-    return done
+    return this.#cleanings.run('log', () => this.#deleteSegments(manual))
   }
 
   async #deleteSegments(manual: boolean): Promise<boolean> {
