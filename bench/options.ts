@@ -60,6 +60,9 @@ const AFTER_1K: readonly RowName[] = [
   'groups'
 ]
 
+/** Rows that `--pairs` can measure. */
+const PAIRED_ROWS: readonly RowName[] = ['1k', '128', 'single', 'batch', 'secured', 'tls']
+
 export const LOADS: readonly Load[] = [
   {
     row: '1k',
@@ -134,8 +137,8 @@ export interface Options {
   floor: boolean
   /** Other built checkouts, which are measured in turns with this one. */
   against: string[]
-  /** Whether all systems of a row are loaded at the same time, instead of in turns. */
-  together: boolean
+  /** Measurements in slices, each with new clusters, instead of rounds; 0: none. */
+  pairs: number
   /** `key=value` each, for the configuration of our brokers. */
   settings: string[]
   sizes: Sizes
@@ -186,7 +189,7 @@ export function parseOptions(argv: readonly string[]): Options {
       space: { type: 'string', default: SPACES.join(',') },
       'no-floor': { type: 'boolean', default: false },
       against: { type: 'string', multiple: true, default: [] },
-      together: { type: 'boolean', default: false },
+      pairs: { type: 'string' },
       set: { type: 'string', multiple: true, default: [] },
       'read-mib': { type: 'string' },
       'log-mib': { type: 'string' },
@@ -211,6 +214,10 @@ export function parseOptions(argv: readonly string[]): Options {
   if (spaces.length === 0 && rows.some(row => (FURTHER_ROWS as readonly string[]).includes(row))) {
     throw new Error('--space none leaves ours out, which these rows are about.')
   }
+  const unpaired = rows.find(row => !PAIRED_ROWS.includes(row))
+  if (values.pairs !== undefined && (unpaired !== undefined || values.peers !== '')) {
+    throw new Error(`--pairs needs --rows of ${PAIRED_ROWS.join(', ')}, and no --peers.`)
+  }
   return {
     mode: values.guard ? 'guard' : 'table',
     rows: [...rows],
@@ -222,7 +229,7 @@ export function parseOptions(argv: readonly string[]): Options {
     spaces: [...spaces],
     floor: !values['no-floor'],
     against: values.against,
-    together: values.together,
+    pairs: whole('pairs', values.pairs, 0, ROUNDS_MAX),
     settings: values.set,
     sizes: {
       readMib: whole('read-mib', values['read-mib'], sizes.readMib, MIB_MAX),

@@ -1,5 +1,6 @@
+import type { ChildProcess } from 'node:child_process'
 import type { Options } from './options.ts'
-import type { System } from './system.ts'
+import { loadStarts, type System } from './system.ts'
 import type { Report } from './window.ts'
 
 /** One of those that are measured in turn. Null: it has nothing like that. */
@@ -27,19 +28,37 @@ export async function takeTurns(
   return reports
 }
 
+/** Long beside a round trip, short beside the moods of a shared host, ms. */
+const SLICE_MS = 50
+
 /**
- * As `takeTurns`, with all systems under load at once. They share the cores, so rates say little;
- * but whatever the host does slows all alike, and their CPU times can be compared closely.
+ * Measures all within the same seconds: their load programs run one at a time, each for `SLICE_MS`,
+ * so each system has the machine to itself and all meet the same noise. Latencies are left out.
  */
-export async function allAtOnce(
-  rounds: Options['rounds'],
-  systems: readonly System[],
-  measures: readonly Measure[]
-): Promise<Report[][]> {
-  const all: (Report | null)[][] = []
-  for (let round = 0; round < rounds; round += 1) {
-    for (const system of systems) await system.rest?.()
-    all.push(await Promise.all(measures.map(measure => measure())))
+export async function inSlices(measures: readonly Measure[]): Promise<(Report | null)[]> {
+  const { length } = measures
+  const loads: ChildProcess[] = []
+  let turn = 0
+  const add = (load: ChildProcess): void => {
+    loads.push(load)
+    load.kill('SIGSTOP')
   }
-  return measures.map((_, i) => all.flatMap(reports => reports[i] ?? []))
+  loadStarts.on('start', add)
+  // A load that has ended keeps its slices, so that the others get no more than their share.
+  const timer = setInterval(() => {
+    loads[turn % length]?.kill('SIGSTOP')
+    loads[++turn % length]?.kill('SIGCONT')
+  }, SLICE_MS)
+  try {
+    const reports = await Promise.all(measures.map(measure => measure()))
+    return reports.map(report => {
+      if (report === null) return null
+      const { messagesPerSecond, p50Ms, p99Ms, p999Ms, maxMs, longestPauseMs, ...rest } = report
+      return { ...rest, messagesPerSecond: messagesPerSecond * length }
+    })
+  } finally {
+    clearInterval(timer)
+    loadStarts.off('start', add)
+    for (const load of loads) load.kill('SIGCONT')
+  }
 }

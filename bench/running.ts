@@ -1,7 +1,7 @@
 import type { Series } from './figures.ts'
 import { LOADS, type Load, type Options } from './options.ts'
 import type { Row } from './results.ts'
-import { allAtOnce, takeTurns } from './rounds.ts'
+import { inSlices, takeTurns } from './rounds.ts'
 import type { System } from './system.ts'
 
 /** Load on each system before the first round. */
@@ -49,13 +49,46 @@ export async function warmUp(systems: readonly System[]): Promise<void> {
 export async function measureRow(
   load: Load,
   systems: readonly System[],
-  { seconds, warmupSeconds, rounds, together }: Options
+  { seconds, warmupSeconds, rounds }: Options
 ): Promise<Row> {
   const timing = { seconds, warmupSeconds, rate: null }
   const measures = systems.map(system => () => system.measure(load, timing))
-  const reports = await (together ? allAtOnce : takeTurns)(rounds, systems, measures)
+  const reports = await takeTurns(rounds, systems, measures)
   const series = systems.map(
     ({ name, space }, i): Series => ({ system: name, space, reports: reports[i]! })
   )
+  return { load, series: series.filter(each => each.reports.length > 0) }
+}
+
+/** Load on each new cluster before its one measurement. */
+const PAIR_WARMUP_SECONDS = 5
+
+/**
+ * Measures a load `pairs` times, each time with new processes: how V8 optimizes one, and where its
+ * memory lies, is luck that lasts as long as it runs.
+ */
+export async function measurePairs(
+  load: Load,
+  create: () => System[],
+  { seconds, pairs }: Options
+): Promise<Row> {
+  const series = create().map(({ name, space }): Series => ({ system: name, space, reports: [] }))
+  const { length } = series
+  const timing = {
+    seconds: seconds * length,
+    warmupSeconds: PAIR_WARMUP_SECONDS * length,
+    rate: null
+  }
+  for (let pair = 0; pair < pairs; pair++) {
+    const systems = create()
+    // Each pair has another order of starts and slices.
+    const order = [...systems.keys()].map(i => (pair + (pair % 2 === 0 ? i : length - i)) % length)
+    for (const i of order) await start(systems[i]!)
+    for (const system of systems) await system.rest?.()
+    const reports = await inSlices(order.map(i => () => systems[i]!.measure(load, timing)))
+    for (const [at, report] of reports.entries())
+      if (report) series[order[at]!]!.reports.push(report)
+    await stop(systems)
+  }
   return { load, series: series.filter(each => each.reports.length > 0) }
 }

@@ -1,4 +1,5 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { EventEmitter } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import net from 'node:net'
@@ -41,10 +42,14 @@ const here = dirname(fileURLToPath(import.meta.url))
 const exec = promisify(execFile)
 const STOP_TIMEOUT_MS = 10_000
 
+/** Emits each process that `runLoad` starts. */
+export const loadStarts = new EventEmitter<{ start: [ChildProcess] }>()
+
 /** Runs one of the load programs beside this file and resolves to what it reports. */
 export async function runLoad(program: string, args: readonly string[]): Promise<Report> {
-  const { stdout } = await exec(process.execPath, [join(here, program), ...args])
-  return JSON.parse(stdout) as Report
+  const running = exec(process.execPath, [join(here, program), ...args])
+  loadStarts.emit('start', running.child)
+  return JSON.parse((await running).stdout) as Report
 }
 
 /** Requests that an open loop may have open in all: what comes due in a pause of a tenth of a second at 40 000 a second. */

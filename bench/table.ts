@@ -14,7 +14,7 @@ import { Nats } from './peers/nats.ts'
 import { RocketMq } from './peers/rocketmq.ts'
 import { type Result, type Row, save } from './results.ts'
 import { takeTurns } from './rounds.ts'
-import { measureRow, start, startPeers, stop, warmUp } from './running.ts'
+import { measurePairs, measureRow, start, startPeers, stop, warmUp } from './running.ts'
 import { STARTS_HEAD, startLine, startTimes } from './start.ts'
 import type { System } from './system.ts'
 
@@ -56,12 +56,12 @@ export async function table(options: Options): Promise<void> {
     cases: [],
     starts: []
   }
-  console.log(
-    `${machine()}; load on the same machine; medians of ${options.rounds} rounds of ${options.seconds} s`
-  )
+  const times = options.pairs > 0 ? `${options.pairs} pairs` : `${options.rounds} rounds`
+  console.log(`${machine()}; load on the same machine; medians of ${times} of ${options.seconds} s`)
   console.log('Disk: "warm" writes to blocks that were written before, all others into new files')
   console.log(`Load average of the machine before the start: ${loadAverage.toFixed(2)}\n`)
-  if (options.rows.some(row => !OWN_ROWS.includes(row))) await besidePeers(options, result)
+  if (options.pairs > 0) await inPairs(options, result)
+  else if (options.rows.some(row => !OWN_ROWS.includes(row))) await besidePeers(options, result)
   if (FLAT_ROWS.some(row => options.rows.includes(row))) await flatness(options, result)
   if (options.rows.includes('start')) await starting(options, result)
   printPairs(result.rows)
@@ -114,6 +114,22 @@ async function besidePeers(options: Options, result: Result): Promise<void> {
     ...(asked('backlog-read') ? [() => readBacklog(first, sends, options)] : [])
   ])
   await stop(systems)
+}
+
+/** Measures each load with clusters that start anew for each pair. */
+async function inPairs(options: Options, result: Result): Promise<void> {
+  const create = (): System[] => [
+    ...options.spaces.map(space => new LedgerMq(space, space, options.settings)),
+    ...variantsOf(options),
+    ...(options.floor ? options.spaces.map(space => new Floor(space)) : [])
+  ]
+  for (const line of TABLE_HEAD) console.log(line)
+  for (const load of LOADS.filter(({ row }) => options.rows.includes(row))) {
+    const row = await measurePairs(load, create, options)
+    result.rows.push(row)
+    printRow(row)
+    await save(result)
+  }
 }
 
 /** Returns the clusters that differ from ours in the first space by access control or by their build. */

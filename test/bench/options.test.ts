@@ -15,7 +15,7 @@ t.test('without a word: ours and the floor in both spaces, no peer', async t => 
     spaces: ['warm', 'fresh'],
     floor: true,
     against: [],
-    together: false,
+    pairs: 0,
     settings: [],
     jsonFile: null
   })
