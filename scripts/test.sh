@@ -1,7 +1,8 @@
 #!/bin/sh
-# All checks of a change, with their own set-up: format and lint, types, build, tests.
-# The last line counts the tests. With TAP_REPORTS set, the reports stay in that folder.
-# With "--fast", slow tests are left out: test/helpers/runTests.ts says which.
+# Installs, checks types, builds, and runs the tests that need only Node.js. The last line counts them.
+#   --all   also format and lint, and tests with other programs, such as Chromium, where installed
+#   --fast  without slow tests: test/helpers/runTests.ts says which
+# With TAP_REPORTS set, the reports stay in that folder.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -15,10 +16,10 @@ fi
 # Programs in the background ignore SIGINT.
 trap 'trap "" TERM; kill 0; exit 130' INT
 status=0
-(
+if [ "${1:-}" = --all ]; then
   if node_modules/.bin/biome check . >&2; then verdict=ok; else verdict="not ok"; fi
   echo "$verdict 1 - format and lint" >"$reports/lint.tap"
-) &
+fi &
 node build/test/helpers/runTests.js "$reports" "$@" || status=1
 wait
 node build/test/helpers/countTests.js "$reports"/*.tap || status=1

@@ -1,22 +1,14 @@
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
-import process from 'node:process'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import type { Test } from 'tap'
+import { findProgram, needs } from '../helpers/needs.ts'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
-const executablePath = (process.env['PATH'] ?? '')
-  .split(':')
-  .flatMap(folder => NAMES.map(name => join(folder, name)))
-  .find(path => existsSync(path))
 
-/** Options for a test in a browser: it is left out where there is no Chromium. */
-export const inBrowser = {
-  skip: executablePath === undefined ? 'Chromium is not installed' : false
-}
+/** Options for a test in a browser. */
+export const inBrowser = needs(...NAMES)
 
 export function launch(): Promise<Browser> {
-  return chromium.launch({ executablePath: executablePath! })
+  return chromium.launch({ executablePath: findProgram(...NAMES)! })
 }
 
 /** Opens a page in Chromium. At its end, the test fails if a page scrolled sideways or had an error. */

@@ -1,4 +1,4 @@
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import t from 'tap'
@@ -10,6 +10,7 @@ import { serveMetrics, silentLogger } from '../../src/platform/index.ts'
 import { newDirectory } from '../broker/helpers.ts'
 import { consume, producerOf, startCluster } from '../client/cluster.ts'
 import { freePorts } from '../helpers/freePorts.ts'
+import { needs } from '../helpers/needs.ts'
 import { openConsole } from './console.ts'
 
 const HOUR_MS = 3_600_000
@@ -71,81 +72,73 @@ t.test('the largest series of a day are found', async t => {
   )
 })
 
-const hasPrometheus = spawnSync('prometheus', ['--version']).status === 0
-
-t.test(
-  'Prometheus has the history',
-  {
-    skip: hasPrometheus ? false : 'Prometheus is not installed'
-  },
-  async t => {
-    const cluster = await startCluster(t, 1)
-    const broker = await cluster.settled()
-    await cluster.topic('Orders', 2)
-    const metrics = await serveMetrics({
-      host: '127.0.0.1',
-      port: 0,
-      logger: silentLogger,
-      collect: () => collectMetrics(broker)
-    })
-    t.teardown(() => metrics.close())
-    const directory = newDirectory()
-    mkdirSync(directory)
-    const scrapes = [
-      { job_name: 'brokers', static_configs: [{ targets: [`127.0.0.1:${metrics.port}`] }] }
-    ]
-    const config = { global: { scrape_interval: '1s' }, scrape_configs: scrapes }
-    writeFileSync(`${directory}/prometheus.yml`, JSON.stringify(config))
-    const [port] = await freePorts(1)
-    const server = spawn(
-      'prometheus',
-      [
-        `--config.file=${directory}/prometheus.yml`,
-        `--storage.tsdb.path=${directory}/data`,
-        `--web.listen-address=127.0.0.1:${port}`
-      ],
-      { stdio: 'ignore' }
-    )
-    const ended = once(server, 'exit')
-    t.teardown(() => {
-      server.kill('SIGKILL')
-      return ended
-    })
-    const console = await openConsole(t, cluster.nameServer, {
-      prometheus: `http://127.0.0.1:${port}`
-    })
-    t.equal((await console.fetch('/groups')).status, 200, 'whatever Prometheus does')
-
-    const { got, consumer } = await consume(t, cluster, 'Orders', { group: 'billing' })
-    const producer = await producerOf(t, cluster)
-    const series = [
-      seriesOf.brokerIn('b'),
-      seriesOf.topicIn('Orders'),
-      seriesOf.groupOut('billing'),
-      seriesOf.topicIn('Nothing')
-    ]
-    const fields = new URLSearchParams({ series: series.join('\n') })
-    for (let sent = 1; ; sent++) {
-      await producer.send({ topic: 'Orders', body: 'x' })
-      await got.reach(sent)
-      const answer = await console.fetch(`/api/history?${fields}`)
-      const found = (await answer.json()) as HistoryAnswer
-      const last = found.series?.map(({ values }) => values.findLast(value => value !== null))
-      if (last?.slice(0, 3).every(value => (value ?? 0) > 0)) {
-        t.equal(last[3], undefined)
-        t.equal(found.series[0]!.values.length, 241, 'an hour in steps of 15 s')
-        break
-      }
-      await new Promise(resolve => setTimeout(resolve, 300))
-    }
-    t.match(await console.json<Charts>('/charts'), { topics: [{ name: 'Orders' }] })
-
-    await consumer.close()
+t.test('Prometheus has the history', needs('prometheus'), async t => {
+  const cluster = await startCluster(t, 1)
+  const broker = await cluster.settled()
+  await cluster.topic('Orders', 2)
+  const metrics = await serveMetrics({
+    host: '127.0.0.1',
+    port: 0,
+    logger: silentLogger,
+    collect: () => collectMetrics(broker)
+  })
+  t.teardown(() => metrics.close())
+  const directory = newDirectory()
+  mkdirSync(directory)
+  const scrapes = [
+    { job_name: 'brokers', static_configs: [{ targets: [`127.0.0.1:${metrics.port}`] }] }
+  ]
+  const config = { global: { scrape_interval: '1s' }, scrape_configs: scrapes }
+  writeFileSync(`${directory}/prometheus.yml`, JSON.stringify(config))
+  const [port] = await freePorts(1)
+  const server = spawn(
+    'prometheus',
+    [
+      `--config.file=${directory}/prometheus.yml`,
+      `--storage.tsdb.path=${directory}/data`,
+      `--web.listen-address=127.0.0.1:${port}`
+    ],
+    { stdio: 'ignore' }
+  )
+  const ended = once(server, 'exit')
+  t.teardown(() => {
     server.kill('SIGKILL')
-    await ended
-    const answer = await console.fetch('/api/charts')
-    t.equal(answer.status, 502)
-    t.match(await answer.json(), { error: `Prometheus at 127.0.0.1:${port}` })
-    t.equal((await console.fetch('/groups/billing')).status, 200)
+    return ended
+  })
+  const console = await openConsole(t, cluster.nameServer, {
+    prometheus: `http://127.0.0.1:${port}`
+  })
+  t.equal((await console.fetch('/groups')).status, 200, 'whatever Prometheus does')
+
+  const { got, consumer } = await consume(t, cluster, 'Orders', { group: 'billing' })
+  const producer = await producerOf(t, cluster)
+  const series = [
+    seriesOf.brokerIn('b'),
+    seriesOf.topicIn('Orders'),
+    seriesOf.groupOut('billing'),
+    seriesOf.topicIn('Nothing')
+  ]
+  const fields = new URLSearchParams({ series: series.join('\n') })
+  for (let sent = 1; ; sent++) {
+    await producer.send({ topic: 'Orders', body: 'x' })
+    await got.reach(sent)
+    const answer = await console.fetch(`/api/history?${fields}`)
+    const found = (await answer.json()) as HistoryAnswer
+    const last = found.series?.map(({ values }) => values.findLast(value => value !== null))
+    if (last?.slice(0, 3).every(value => (value ?? 0) > 0)) {
+      t.equal(last[3], undefined)
+      t.equal(found.series[0]!.values.length, 241, 'an hour in steps of 15 s')
+      break
+    }
+    await new Promise(resolve => setTimeout(resolve, 300))
   }
-)
+  t.match(await console.json<Charts>('/charts'), { topics: [{ name: 'Orders' }] })
+
+  await consumer.close()
+  server.kill('SIGKILL')
+  await ended
+  const answer = await console.fetch('/api/charts')
+  t.equal(answer.status, 502)
+  t.match(await answer.json(), { error: `Prometheus at 127.0.0.1:${port}` })
+  t.equal((await console.fetch('/groups/billing')).status, 200)
+})

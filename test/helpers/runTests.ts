@@ -14,8 +14,9 @@ import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 
 /**
- * Runs the compiled tests and writes TAP reports: `runTests.js REPORTS [--fast]`, where REPORTS is a
- * folder, for `countTests.ts`. TAP_JOBS processes (default: 4 for each core) run at a time.
+ * Runs the compiled tests and writes TAP reports: `runTests.js REPORTS [--fast | --all]`, where
+ * REPORTS is a folder, for `countTests.ts`. TAP_JOBS processes (default: 4 for each core) run at a
+ * time.
  */
 
 const ROOT = 'build/test'
@@ -42,6 +43,8 @@ const FAST_FOLDERS =
 /** … except for names of files that restart brokers, copy stores or simulate. */
 const SLOW_NAMES =
   /(copy|crash|damage|failover|group|import|master|masterLink|recovery|registration|simulation|slaves|snapshot|takeOver|timer|transaction)\.test\.js$/i
+/** Files for `--all`, besides tests that `needs.ts` marks: HAProxy, keepalived, tar and npm. */
+const ALL_ONLY = /^(ha\/|launch\/release\.|packages\/packages\.)/
 /** Files that change the process that they run in, and need one of their own. */
 const ALONE = /^(ha\/|client\/telemetry|sim\/sim\.)/
 /** Files that take longest, in the order of their start: a late one would leave cores idle. */
@@ -73,13 +76,30 @@ const LAST_WORDS_MAX = 4000
 const NAMED_MS = 5000
 
 const [reports = '', mode] = process.argv.slice(2)
+if (mode !== undefined && mode !== '--fast' && mode !== '--all') {
+  console.error(`Unknown option ${mode}: use --fast, --all or none.`)
+  process.exit(2)
+}
 const isFast = mode === '--fast'
+const isAll = mode === '--all'
+const ENVIRONMENT = {
+  ...process.env,
+  TESTS: isAll ? 'all' : 'usual',
+  TAP_TIMEOUT: String(FILE_LIMIT_S),
+  // tap removes a test's directory before its teardown stops the servers that write there.
+  TAP_SAVE_FIXTURE: '1',
+  // Node.js 20 parses these at each start, for 75 ms. No test talks to another machine.
+  NODE_EXTRA_CA_CERTS: undefined,
+  // Programs of bin end before optimizing them pays.
+  LEDGERMQ_NODE_OPTIONS: process.env['LEDGERMQ_NODE_OPTIONS'] ?? '--no-opt --single-threaded-gc'
+}
 const files = readdirSync(ROOT, { recursive: true, encoding: 'utf8' })
   .filter(file => file.endsWith('.test.js'))
   // The compiler leaves the tests of sources that were moved or deleted.
   .filter(file => existsSync(join('test', file.replace(/js$/, 'ts'))))
   .sort()
   .sort((a, b) => rank(a) - rank(b))
+  .filter(file => isAll || !ALL_ONLY.test(file))
   .filter(file => !isFast || (FAST_FOLDERS.test(file) && !SLOW_NAMES.test(file)))
 const alone = files.filter(file => ALONE.test(file))
 const shared = files.filter(file => !ALONE.test(file))
@@ -143,8 +163,7 @@ function start(program: string, name: string, argv: string[] = []): Started {
   const errors = openSync(log, 'w')
   const child = fork(join(ROOT, program), argv, {
     execArgv: [...V8_OPTIONS, '--enable-source-maps', '--import', WITHOUT_DOMAINS],
-    // tap removes a test's directory before its teardown stops the servers that write there.
-    env: { ...process.env, TAP_TIMEOUT: String(FILE_LIMIT_S), TAP_SAVE_FIXTURE: '1' },
+    env: ENVIRONMENT,
     stdio: ['ignore', output, errors, 'ipc']
   })
   closeSync(output)

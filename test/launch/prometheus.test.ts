@@ -7,6 +7,7 @@ import { startMetrics } from '../../src/launch/metricsStart.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { serving, startBroker } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { needs } from '../helpers/needs.ts'
 
 // promtool works for seconds on a slow machine.
 t.setTimeout(480_000)
@@ -64,13 +65,11 @@ t.test(
   }
 )
 
-t.test('the alerts fire when they should, and only then', async t => {
+t.test('the alerts fire when they should, and only then', needs('promtool'), async t => {
   try {
     await run('promtool', ['test', 'rules', 'ledgermq.test.yml'], { cwd: 'conf/prometheus' })
     t.pass('promtool agrees')
   } catch (error) {
-    const { code, stdout } = error as { code: string; stdout?: string }
-    if (code === 'ENOENT') t.comment('promtool is not installed (Debian: prometheus): not checked')
-    else t.fail(stdout ?? String(error))
+    t.fail((error as { stdout?: string }).stdout ?? String(error))
   }
 })
