@@ -203,7 +203,10 @@ export class LedgerMq implements System {
     if (leader === null) throw new Error('the cluster has no leader')
     const followers = layout.brokers.filter(member => member !== leader)
     const pids = await Promise.all(
-      [leader, ...followers].map(member => processes.brokerPid(member))
+      [leader, ...followers].map(
+        // Older builds have no supervisor.
+        async member => (await processes.brokerPid(member)) ?? processes.pid(member)
+      )
     )
     if (pids.includes(null)) throw new Error('a broker has ended')
     const [leaderPid = 0, ...followerPids] = pids as number[]
