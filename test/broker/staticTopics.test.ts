@@ -62,7 +62,7 @@ async function mqadmin(
     env: { NAMESRV_ADDR: nameServer, TMPDIR: t.testdirName },
     platform
   })
-  if (status !== 0) throw new Error(err)
+  if (status !== 0) throw new Error(out + err)
   return out
 }
 
@@ -403,10 +403,10 @@ t.test('mqadmin waits for no leader of a replaced master, nor to show a topic', 
 
   t.match(await run('updateStaticTopic -c C -t Fixed -qn 3'), /has 3 queues/)
   t.notMatch(await run('updateTopic -c C -t Ordinary'), /127.0.0.1:1 /)
+  await caughtUp(slave, master)
   t.match(await run('check'), /^OK: b is led by n0/)
   t.notMatch(await run('topicStatus -t Fixed'), /replaced/)
 
-  await caughtUp(slave, master)
   await pair.kill(master)
   t.match(await run('topicStatus -t Fixed'), /^__syslo__global__ +2 +0 +0 /m)
 })

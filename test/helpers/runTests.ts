@@ -43,8 +43,18 @@ const FAST_FOLDERS =
 /** … except for names of files that restart brokers, copy stores or simulate. */
 const SLOW_NAMES =
   /(copy|crash|damage|failover|group|import|master|masterLink|recovery|registration|simulation|slaves|snapshot|takeOver|timer|transaction)\.test\.js$/i
-/** Files for `--all`, besides tests that `needs.ts` marks: HAProxy, keepalived, tar and npm. */
-const ALL_ONLY = /^(ha\/|launch\/release\.|packages\/packages\.)/
+/** Files for `--all`, besides the tests that `needs.ts` marks. */
+const ALL_ONLY = [
+  // They need HAProxy, keepalived, tar or npm.
+  'ha/',
+  'launch/release.',
+  'packages/packages.',
+  // Groups of processes repeat what raft/node, broker and the simulation test in one process.
+  'launch/acl.',
+  'launch/disks.',
+  'launch/mastersAndSlaves.',
+  'launch/membership.'
+]
 /** Files that change the process that they run in, and need one of their own. */
 const ALONE = /^(ha\/|client\/telemetry|sim\/sim\.)/
 /** Files that take longest, in the order of their start: a late one would leave cores idle. */
@@ -99,7 +109,7 @@ const files = readdirSync(ROOT, { recursive: true, encoding: 'utf8' })
   .filter(file => existsSync(join('test', file.replace(/js$/, 'ts'))))
   .sort()
   .sort((a, b) => rank(a) - rank(b))
-  .filter(file => isAll || !ALL_ONLY.test(file))
+  .filter(file => isAll || !ALL_ONLY.some(prefix => file.startsWith(prefix)))
   .filter(file => !isFast || (FAST_FOLDERS.test(file) && !SLOW_NAMES.test(file)))
 const alone = files.filter(file => ALONE.test(file))
 const shared = files.filter(file => !ALONE.test(file))

@@ -17,7 +17,7 @@ import { runSeed } from './run.ts'
 t.setTimeout(600_000)
 
 /** Seeds of the campaign. CI plays more. */
-const SEEDS = { firstSeed: 10, lastSeed: 10 }
+const SEEDS = { firstSeed: 11, lastSeed: 11 }
 /** Simulated ms for a run of 3 s, with the message for "in 8 s" that ends each run. */
 const KEPT_UP_MS = 25_000
 /** A short one. */
