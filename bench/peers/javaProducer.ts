@@ -7,14 +7,14 @@ import { costs, cpuOf, watchedProcesses } from '../processes.ts'
 import { type Security, USER } from '../security.ts'
 import { Children, makeDirectory, pidArgs, type Target } from '../system.ts'
 import type { Report } from '../window.ts'
-import { JAVA_17_FLAGS, mavenCache, resolveClassPath, VERSION } from './rocketmq.ts'
+import { CLIENT_VERSION, JAVA_17_FLAGS, mavenCache, resolveClassPath } from './rocketmq.ts'
 
 const exec = promisify(execFile)
 const MAIN = 'org.apache.rocketmq.example.benchmark.Producer'
 const PACKAGE = 'example/src/main/java/org/apache/rocketmq/example/benchmark'
 const SOURCES = ['Producer.java', 'AclClient.java'].map(name => `${PACKAGE}/${name}`)
 const REPOSITORY = 'https://github.com/apache/rocketmq.git'
-const TAG = `rocketmq-all-${VERSION}`
+const TAG = `rocketmq-all-${CLIENT_VERSION}`
 const THREADS = 64
 const HEAP = '1g'
 /** It prints what it sent in the ten seconds before. */
@@ -28,13 +28,13 @@ const LINE_TIMEOUT_MS = 60_000
  * source files are taken from the project's repository (ROCKETMQ_GIT for another copy of it) and compiled; kept in the cache.
  */
 export async function resolveProducer(): Promise<{ text: string } | { reason: string }> {
-  const libraries = await resolveClassPath()
+  const libraries = await resolveClassPath(CLIENT_VERSION)
   if ('reason' in libraries) return libraries
-  const classes = join(mavenCache(), 'producer-classes')
+  const classes = join(mavenCache(CLIENT_VERSION), 'producer-classes')
   const compiled = join(classes, `${MAIN.replaceAll('.', '/')}.class`)
   const text = [classes, libraries.text].join(delimiter)
   if (await readFile(compiled).catch(() => null)) return { text }
-  const sources = await mkdtemp(join(mavenCache(), 'sources-'))
+  const sources = await mkdtemp(join(mavenCache(CLIENT_VERSION), 'sources-'))
   try {
     const url = process.env['ROCKETMQ_GIT'] ?? REPOSITORY
     const shallow = ['--depth', '1', '--filter=blob:none', '--no-checkout']

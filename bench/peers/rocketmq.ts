@@ -23,6 +23,8 @@ import type { Report } from '../window.ts'
 
 const exec = promisify(execFile)
 export const VERSION = '4.9.7'
+/** Version of the Java producer; its class path holds the client only. */
+export const CLIENT_VERSION = '4.9.8'
 const NODES = 3
 /** A broker also listens two below and one above the port that it is given. */
 const PORTS_PER_BROKER = 4
@@ -243,7 +245,7 @@ export async function resolveClassPath(
   try {
     await exec('mvn', [
       ...['-q', '-B', '-f', pom, `-Drocketmq.version=${version}`],
-      ...(version.startsWith('4.') ? [] : ['-Pproxy']),
+      version === CLIENT_VERSION ? '-Pclient' : version < '5' ? '-Pservers' : '-Pservers,proxy',
       'org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath',
       `-Dmdep.outputFile=${file}`
     ])
