@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto'
 import { doorRules } from '../access/index.ts'
-import { type AccessCheck, AccessPass } from '../client/parts.ts'
+import { type AccessCheck, AccessPass } from '../gateway/index.ts'
 import { LinkError } from './linkError.ts'
 
 /** Text that clients' passwords sign, so that brokers can check them. */

@@ -1,7 +1,6 @@
 import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
 import {
   type ClientInstance,
-  type GatewayPops,
   patiently,
   pull,
   queryProgress,
@@ -9,10 +8,11 @@ import {
   type Subscription,
   subscribeQueues
 } from '../client/parts.ts'
+import type { GatewayPops } from '../gateway/index.ts'
+import { READING_GROUP } from '../gateway/index.ts'
 import { popRetryTopics, RequestCode } from '../protocol/index.ts'
 import type { Origin, OriginPart } from './feed.ts'
 import { PLACE_WITHIN_MS } from './origins.ts'
-import { READING_GROUP } from './tails.ts'
 
 const MESSAGES_PER_PULL = 32
 

@@ -1,4 +1,5 @@
-import type { Identity, StoredTogether, StoreWaiter, Subscription } from '../client/parts.ts'
+import type { Subscription } from '../client/parts.ts'
+import type { Identity, StoredTogether, StoreWaiter } from '../gateway/index.ts'
 import type { Clock, Logger } from '../platform/index.ts'
 import type { GatewayMessage } from '../protocol/index.ts'
 import type { Feed } from './feed.ts'

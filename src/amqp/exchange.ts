@@ -1,5 +1,6 @@
 import type { ReceivedMessage } from '../client/index.ts'
-import type { GatewayNotices, PoppedMessage } from '../client/parts.ts'
+import type { PoppedMessage } from '../client/parts.ts'
+import type { GatewayNotices } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
 import type { Feed, Item } from './feed.ts'
 import { lookupOf } from './message.ts'

@@ -1,14 +1,13 @@
 import { MessageAdmin, NameServerAdmin, TopicAdmin } from '../client/index.ts'
+import { type ClientInstance, pause, tagSubscription } from '../client/parts.ts'
 import {
   type AccessCheck,
-  type ClientInstance,
   GatewayNotices,
   GatewayPops,
   GatewayStorages,
   gatewayBackend,
-  pause,
-  tagSubscription
-} from '../client/parts.ts'
+  Tails
+} from '../gateway/index.ts'
 import {
   clientConnectionsMax,
   type Listener,
@@ -33,7 +32,6 @@ import { storedProperties } from './message.ts'
 import { GroupOrigin, ReadingOrigin, type Subscribed } from './origins.ts'
 import type { AmqpSettings } from './settings.ts'
 import { type Joined, Subscriptions } from './subscriptions.ts'
-import { Tails } from './tails.ts'
 
 /** Time for SASL and `open`, ms. */
 const OPEN_WITHIN_MS = 10_000

@@ -1,18 +1,16 @@
 import type { ReceivedMessage, TopicRoute } from '../client/index.ts'
 import {
   type ClientInstance,
-  GatewayMessages,
-  type GatewayPops,
   type PoppedMessage,
   patiently,
   type Subscription,
   subscribeQueues,
   subscriptionStart
 } from '../client/parts.ts'
+import { GatewayMessages, type GatewayPops, TailReader, type Tails } from '../gateway/index.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
 import { decodePopHandle, RetryMark } from '../protocol/index.ts'
 import type { Item, Origin, OriginPart } from './feed.ts'
-import { TailReader, type Tails } from './tails.ts'
 
 /** Time for finding a place in a queue, ms. */
 export const PLACE_WITHIN_MS = 10_000

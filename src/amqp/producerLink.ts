@@ -1,4 +1,4 @@
-import type { Refusal, StoreWaiter } from '../client/parts.ts'
+import type { Refusal, StoreWaiter } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
 import { type Address, addressOf } from './addresses.ts'
 import type { GatewayContext } from './context.ts'

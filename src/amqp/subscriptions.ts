@@ -1,4 +1,4 @@
-import type { GatewayStorage } from '../client/parts.ts'
+import type { GatewayStorage } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 import { UNAUTHORIZED } from './access.ts'

@@ -1,4 +1,5 @@
-import { batchAckBody, type StoredTogether } from '../client/parts.ts'
+import { batchAckBody } from '../client/parts.ts'
+import type { StoredTogether } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { BatchAckMessageRequestBody, type GatewayMessage } from '../protocol/index.ts'
 import type { Feed, Item } from './feed.ts'

@@ -1,6 +1,7 @@
 import { createHmac } from 'node:crypto'
 import { doorRuleOf, doorRules } from '../access/index.ts'
-import { type AccessCheck, type AccessWatcher, pause } from '../client/parts.ts'
+import { pause } from '../client/parts.ts'
+import type { AccessCheck, AccessWatcher } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { Account } from './account.ts'
 import { rocketTopicOf } from './names.ts'

@@ -1,4 +1,4 @@
-import type { Claimant } from '../client/parts.ts'
+import type { Claimant } from '../gateway/index.ts'
 
 /** Permissions of a connected client. They hold until its user changes. */
 export class Account {

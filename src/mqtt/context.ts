@@ -1,4 +1,4 @@
-import type { GatewayStorages } from '../client/parts.ts'
+import type { GatewayStorages } from '../gateway/index.ts'
 import type { Logger, Platform } from '../platform/index.ts'
 import type { Access } from './access.ts'
 import type { Feeds } from './feeds.ts'

@@ -1,11 +1,6 @@
 import { type MessageQueue, queueKey, type TopicRoute } from '../client/index.ts'
-import {
-  type GatewayStorages,
-  patiently,
-  pause,
-  subscribeQueues,
-  subscriptionStart
-} from '../client/parts.ts'
+import { patiently, pause, subscribeQueues, subscriptionStart } from '../client/parts.ts'
+import type { GatewayStorages } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
 import { retainedSpace } from '../protocol/index.ts'
 import { Retained } from './retained.ts'

@@ -1,10 +1,10 @@
+import type { ClientInstance } from '../client/parts.ts'
 import {
   type AccessCheck,
-  type ClientInstance,
   GatewayNotices,
   GatewayStorages,
   gatewayBackend
-} from '../client/parts.ts'
+} from '../gateway/index.ts'
 import {
   clientConnectionsMax,
   type Listener,

@@ -1,4 +1,5 @@
-import { type ClientInstance, type GatewayStorages, pause } from '../client/parts.ts'
+import { type ClientInstance, pause } from '../client/parts.ts'
+import type { GatewayStorages } from '../gateway/index.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 

@@ -1,4 +1,4 @@
-import type { GatewayNotices, GatewayStorage } from '../client/parts.ts'
+import type { GatewayNotices, GatewayStorage } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf } from '../platform/index.ts'
 import { type MqttMessage, storedProperties } from './message.ts'
 import { GATEWAY_TOPIC, NOTICE_TOPIC } from './names.ts'

@@ -1,11 +1,6 @@
 import type { IPublishPacket } from 'mqtt-packet'
-import type {
-  ClientInstance,
-  GatewayStorage,
-  GatewayStorages,
-  Refusal,
-  StoreWaiter
-} from '../client/parts.ts'
+import type { ClientInstance } from '../client/parts.ts'
+import type { GatewayStorage, GatewayStorages, Refusal, StoreWaiter } from '../gateway/index.ts'
 import {
   encodeHost,
   GATEWAY_SPACE,

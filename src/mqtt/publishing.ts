@@ -1,5 +1,5 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
-import type { GatewayStorage, Refusal, StoreWaiter } from '../client/parts.ts'
+import type { GatewayStorage, Refusal, StoreWaiter } from '../gateway/index.ts'
 import type { GatewayChange } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { Connection } from './connection.ts'

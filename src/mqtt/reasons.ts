@@ -1,4 +1,4 @@
-import type { Refusal } from '../client/parts.ts'
+import type { Refusal } from '../gateway/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 
 /** Reason codes of MQTT 5 (2.4). */

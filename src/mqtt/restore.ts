@@ -1,4 +1,4 @@
-import type { GatewayStorages } from '../client/parts.ts'
+import type { GatewayStorages } from '../gateway/index.ts'
 import type { Feeds } from './feeds.ts'
 import type { Delivery } from './outbox.ts'
 import { readIds } from './packetIds.ts'

@@ -1,4 +1,4 @@
-import type { GatewayStorage } from '../client/parts.ts'
+import type { GatewayStorage } from '../gateway/index.ts'
 import type { Session } from './session.ts'
 
 /**

@@ -1,5 +1,5 @@
 import type { QoS } from 'mqtt-packet'
-import type { GatewayStorage } from '../client/parts.ts'
+import type { GatewayStorage } from '../gateway/index.ts'
 import type { Account } from './account.ts'
 import { matches } from './levelTree.ts'
 import type { MqttMessage } from './message.ts'

@@ -1,4 +1,4 @@
-import type { GatewayStorages } from '../client/parts.ts'
+import type { GatewayStorages } from '../gateway/index.ts'
 import { GATEWAY_SPACE, javaHash } from '../protocol/index.ts'
 import type { Feeds } from './feeds.ts'
 import type { Gateways } from './gateways.ts'

@@ -1,5 +1,6 @@
 import type { IConnectPacket } from 'mqtt-packet'
-import { type ClientInstance, type GatewayStorages, pause } from '../client/parts.ts'
+import { type ClientInstance, pause } from '../client/parts.ts'
+import type { GatewayStorages } from '../gateway/index.ts'
 import { type Timer, Turns } from '../platform/index.ts'
 import type { Access } from './access.ts'
 import type { Account } from './account.ts'

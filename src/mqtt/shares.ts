@@ -1,14 +1,7 @@
 import { hash } from 'node:crypto'
 import type { MessageQueue, TopicRoute } from '../client/index.ts'
-import {
-  type ClientInstance,
-  GatewayMessages,
-  GatewayPops,
-  type GatewayStorage,
-  type PoppedMessage,
-  pause,
-  subscribeQueues
-} from '../client/parts.ts'
+import { type ClientInstance, type PoppedMessage, pause, subscribeQueues } from '../client/parts.ts'
+import { GatewayMessages, GatewayPops, type GatewayStorage } from '../gateway/index.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
 import { groupProblem, SHARES_SPACE } from '../protocol/index.ts'
 import { matches } from './levelTree.ts'

@@ -1,5 +1,5 @@
 import type { IConnectPacket } from 'mqtt-packet'
-import type { Claimant } from '../client/parts.ts'
+import type { Claimant } from '../gateway/index.ts'
 import type { Publication } from './publisher.ts'
 
 /** Message that is published when a client is gone. */

@@ -1,5 +1,5 @@
 import { doorRuleOf, doorRules } from '../access/index.ts'
-import { type AccessCheck, AccessPass, type Claimant } from '../client/parts.ts'
+import { type AccessCheck, AccessPass, type Claimant } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { parseHostText } from '../protocol/index.ts'
 import type { Call } from './call.ts'

@@ -1,4 +1,5 @@
-import { AccessCheck, AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
+import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
+import { AccessCheck } from '../gateway/index.ts'
 import { type Logger, type Platform, reasonOf, type TlsSettings } from '../platform/index.ts'
 import { serverLimitsOn } from '../remoting/index.ts'
 import { Access } from './access.ts'

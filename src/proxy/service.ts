@@ -1,4 +1,4 @@
-import type { AccessPass } from '../client/parts.ts'
+import type { AccessPass } from '../gateway/index.ts'
 import type { Logger } from '../platform/index.ts'
 import type { Access } from './access.ts'
 import { type Call, callOf } from './call.ts'

@@ -1,7 +1,8 @@
 import t, { type Test } from 'tap'
 import { Exchange, type Notice, type Passed } from '../../src/amqp/exchange.ts'
 import type { Feed } from '../../src/amqp/feed.ts'
-import { GatewayNotices, type PoppedMessage } from '../../src/client/parts.ts'
+import type { PoppedMessage } from '../../src/client/parts.ts'
+import { GatewayNotices } from '../../src/gateway/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 

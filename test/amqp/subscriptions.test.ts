@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type Joined, Subscriptions } from '../../src/amqp/subscriptions.ts'
-import type { GatewayStorage } from '../../src/client/parts.ts'
+import type { GatewayStorage } from '../../src/gateway/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 

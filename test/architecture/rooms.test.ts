@@ -14,9 +14,10 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   namesrv: ['platform', 'protocol', 'access', 'remoting'],
   client: ['platform', 'protocol', 'access', 'remoting'],
   admin: ['platform', 'protocol', 'remoting', 'client'],
-  proxy: ['platform', 'protocol', 'access', 'remoting', 'client'],
-  mqtt: ['platform', 'protocol', 'access', 'remoting', 'client'],
-  amqp: ['platform', 'protocol', 'access', 'remoting', 'client'],
+  gateway: ['platform', 'protocol', 'access', 'client'],
+  proxy: ['platform', 'protocol', 'access', 'remoting', 'client', 'gateway'],
+  mqtt: ['platform', 'protocol', 'access', 'remoting', 'client', 'gateway'],
+  amqp: ['platform', 'protocol', 'access', 'remoting', 'client', 'gateway'],
   dashboard: ['platform', 'protocol', 'access', 'remoting', 'client', 'admin'],
   // The name server and the broker that an application's tests start in their own process.
   testing: ['platform', 'protocol', 'raft', 'store', 'broker', 'namesrv'],
@@ -41,6 +42,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 
 /** `index.ts` is what a package's user sees; servers on top of the client need what it is built from. */
 const SECOND_DOORS: Record<string, string | undefined> = {
+  gateway: join('src', 'client', 'parts.ts'),
   proxy: join('src', 'client', 'parts.ts'),
   mqtt: join('src', 'client', 'parts.ts'),
   amqp: join('src', 'client', 'parts.ts'),

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { GatewayStorages } from '../../src/client/parts.ts'
+import { GatewayStorages } from '../../src/gateway/index.ts'
 import { Feeds } from '../../src/mqtt/feeds.ts'
 import { Session } from '../../src/mqtt/session.ts'
 import { groupOfShare, Shares } from '../../src/mqtt/shares.ts'

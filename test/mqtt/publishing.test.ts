@@ -1,6 +1,6 @@
 import type { IPublishPacket } from 'mqtt-packet'
 import t from 'tap'
-import type { StoreWaiter } from '../../src/client/parts.ts'
+import type { StoreWaiter } from '../../src/gateway/index.ts'
 import type { Connected } from '../../src/mqtt/connecting.ts'
 import type { Connection } from '../../src/mqtt/connection.ts'
 import type { GatewayContext } from '../../src/mqtt/context.ts'

@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap'
-import { GatewayStorages } from '../../src/client/parts.ts'
+import { GatewayStorages } from '../../src/gateway/index.ts'
 import type { SessionRecord } from '../../src/mqtt/sessionRecord.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
 import { backendOf, type Cluster, startCluster } from '../client/cluster.ts'

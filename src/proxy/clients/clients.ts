@@ -1,4 +1,5 @@
-import type { AccessPass, ClientInstance, ResolvedOptions } from '../../client/parts.ts'
+import type { ClientInstance, ResolvedOptions } from '../../client/parts.ts'
+import type { AccessPass } from '../../gateway/index.ts'
 import type { Timer } from '../../platform/index.ts'
 import { type Access, checkProfile } from '../access.ts'
 import type { Call } from '../call.ts'

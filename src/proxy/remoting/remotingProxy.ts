@@ -1,6 +1,7 @@
 import { proxyRules } from '../../access/index.ts'
 import { ClientError } from '../../client/index.ts'
-import type { AccessCheck, ClientInstance } from '../../client/parts.ts'
+import type { ClientInstance } from '../../client/parts.ts'
+import type { AccessCheck } from '../../gateway/index.ts'
 import {
   AccessField,
   hostText,

@@ -1,6 +1,6 @@
+import type { PoppedMessage } from '../client/parts.ts'
 import type { Timer } from '../platform/index.ts'
-import { type GatewayPops, INVISIBLE_MS } from './gatewayPops.ts'
-import type { PoppedMessage } from './pop.ts'
+import { type GatewayPops, INVISIBLE_MS } from './pops.ts'
 
 /** Interval at which messages are renewed, see `GatewayPops.renew`, ms. */
 const RENEW_MS = 20_000

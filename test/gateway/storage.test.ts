@@ -1,10 +1,10 @@
 import t from 'tap'
-import { GatewayStorage, type Identity } from '../../src/client/gatewayStorage.ts'
 import type { ClientInstance } from '../../src/client/parts.ts'
+import { GatewayStorage, type Identity } from '../../src/gateway/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeGatewayStore, GatewayStored } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
-import { backendOf, startCluster } from './cluster.ts'
+import { backendOf, startCluster } from '../client/cluster.ts'
 
 t.test('messages that waited while requests failed may be stored already', async t => {
   const asked: string[] = []

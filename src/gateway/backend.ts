@@ -1,8 +1,6 @@
+import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
 import type { Logger, Platform } from '../platform/index.ts'
-import { AccessCheck } from './accessCheck.ts'
-import { AnyBroker } from './anyBroker.ts'
-import { ClientInstance } from './instance.ts'
-import { resolveOptions } from './options.ts'
+import { AccessCheck } from './access.ts'
 
 export interface GatewayBackendOptions {
   readonly nameServers: string

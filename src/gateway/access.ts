@@ -1,8 +1,7 @@
 import { type DoorPermission, doorPermissions } from '../access/index.ts'
+import { type AnyBroker, Recent } from '../client/parts.ts'
 import type { Clock, Timer } from '../platform/index.ts'
 import { AccessNews, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
-import type { AnyBroker } from './anyBroker.ts'
-import { Recent } from './recent.ts'
 
 /** Time for which a permission is cached, ms. Brokers of 0.1.0 tell of no change before. */
 const LIFE_MS = 20_000

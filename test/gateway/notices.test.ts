@@ -1,5 +1,5 @@
 import t from 'tap'
-import { GatewayNotices } from '../../src/client/parts.ts'
+import { GatewayNotices } from '../../src/gateway/index.ts'
 import { platform } from '../broker/helpers.ts'
 
 interface Notice {

@@ -1,3 +1,21 @@
+import type { MessageQueue } from '../client/index.ts'
+import {
+  atMost,
+  batchAckBody,
+  type ClientInstance,
+  changeInvisibleTime,
+  commitOffset,
+  type Finished,
+  isCuredByLeader,
+  type PoppedMessage,
+  type PopTarget,
+  patiently,
+  pop,
+  popNotification,
+  queryOffset,
+  subscriptionStart,
+  tagSubscription
+} from '../client/parts.ts'
 import { type Clock, reasonOf, type Timer } from '../platform/index.ts'
 import {
   encodeGatewayStore,
@@ -6,22 +24,6 @@ import {
   RequestCode,
   SystemTopic
 } from '../protocol/index.ts'
-import type { ClientInstance } from './instance.ts'
-import { commitOffset, queryOffset } from './offsets.ts'
-import { isCuredByLeader, patiently } from './patiently.ts'
-import {
-  batchAckBody,
-  changeInvisibleTime,
-  type Finished,
-  type PoppedMessage,
-  type PopTarget,
-  pop,
-  popNotification
-} from './pop.ts'
-import type { MessageQueue } from './queue.ts'
-import { atMost } from './sleeper.ts'
-import { subscriptionStart } from './startOffset.ts'
-import { tagSubscription } from './subscription.ts'
 
 /** Time after which a message without an answer or a renewal comes again, ms. */
 export const INVISIBLE_MS = 60_000

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { ClientError } from '../../src/client/index.ts'
-import { type ClientInstance, GatewayPops, type PoppedMessage } from '../../src/client/parts.ts'
+import type { ClientInstance, PoppedMessage } from '../../src/client/parts.ts'
+import { GatewayPops } from '../../src/gateway/index.ts'
 import { silentLogger, type Timer } from '../../src/platform/index.ts'
 import {
   BatchAckMessageRequestBody,

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { ClientError } from '../../src/client/index.ts'
-import { GatewayStorages } from '../../src/client/parts.ts'
+import { GatewayStorages } from '../../src/gateway/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
-import { backendOf, startCluster } from './cluster.ts'
+import { backendOf, startCluster } from '../client/cluster.ts'
 
 t.test('a gateway that starts while the leader changes waits for the next one', async t => {
   const cluster = await startCluster(t, 1)

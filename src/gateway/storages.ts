@@ -1,13 +1,15 @@
+import {
+  ClientError,
+  compareText,
+  isRefusal,
+  NameServerAdmin,
+  TopicAdmin,
+  type TopicRoute
+} from '../client/index.ts'
+import { atMost, type ClientInstance, LEADER_ID, pause, publishGroups } from '../client/parts.ts'
 import type { Timer } from '../platform/index.ts'
 import { ResponseCode, SystemTopic } from '../protocol/index.ts'
-import { NameServerAdmin } from './adminNameServer.ts'
-import { TopicAdmin } from './adminTopics.ts'
-import { ClientError, isRefusal } from './errors.ts'
-import { GatewayStorage } from './gatewayStorage.ts'
-import type { ClientInstance } from './instance.ts'
-import { compareText } from './queue.ts'
-import { LEADER_ID, publishGroups, type TopicRoute } from './route.ts'
-import { atMost, pause } from './sleeper.ts'
+import { GatewayStorage } from './storage.ts'
 
 const ROUTE_LOOK_MS = 100
 /** Looks for a first broker between two warnings. */

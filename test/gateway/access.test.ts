@@ -1,5 +1,6 @@
 import t from 'tap'
-import { AccessCheck, AccessPass, type AnyBroker } from '../../src/client/parts.ts'
+import type { AnyBroker } from '../../src/client/parts.ts'
+import { AccessCheck, AccessPass } from '../../src/gateway/index.ts'
 import { AccessNews, Demand, response } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 

@@ -1,3 +1,5 @@
+import { ClientError } from '../client/index.ts'
+import { type ClientInstance, pause, readBody } from '../client/parts.ts'
 import { reasonOf } from '../platform/index.ts'
 import {
   type BatchAck,
@@ -15,10 +17,6 @@ import {
   ResponseCode,
   SystemTopic
 } from '../protocol/index.ts'
-import { readBody } from './bodies.ts'
-import { ClientError } from './errors.ts'
-import type { ClientInstance } from './instance.ts'
-import { pause } from './sleeper.ts'
 
 /** Bytes of messages and changes in one request, unless a single one is larger. */
 const REQUEST_BYTES = 1024 * 1024
