@@ -5,10 +5,10 @@ export {
   flag,
   required,
   value
-} from './command.ts'
-export { readToolCredentials } from './credentials.ts'
-export { parseTime, permText, timeText } from './format.ts'
-export type { CommandIo, TextSink, ToolCredentials } from './io.ts'
-export { messageTracks } from './messageTrack.ts'
+} from './cli/command.ts'
+export { readToolCredentials } from './cli/credentials.ts'
+export type { CommandIo, TextSink, ToolCredentials } from './cli/io.ts'
+export { messageTracks } from './messages/messageTrack.ts'
 export { COMMANDS, runMqadmin } from './mqadmin.ts'
 export { type QuickstartOptions, runQuickstart } from './quickstart.ts'
+export { parseTime, permText, timeText } from './text/format.ts'

@@ -6,10 +6,10 @@ import {
   type ReceivedMessage
 } from '../client/index.ts'
 import { pause, reasonOf } from '../platform/index.ts'
-import { format } from './format.ts'
-import type { CommandIo } from './io.ts'
-import { sendResultText } from './messageQueries.ts'
-import { messageText } from './messageText.ts'
+import type { CommandIo } from './cli/io.ts'
+import { sendResultText } from './messages/messageQueries.ts'
+import { format } from './text/format.ts'
+import { messageText } from './text/messageText.ts'
 
 const TOPIC = 'TopicTest'
 const MESSAGES = 1_000

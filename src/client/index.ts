@@ -1,14 +1,14 @@
 export type { Logger, Platform, TlsFiles } from '../platform/index.ts'
 export { TOOLS_GROUP } from '../protocol/index.ts'
-export { Admin } from './admin.ts'
-export { AccessAdmin } from './adminAccess.ts'
-export type * from './adminAnswers.ts'
-export { AuthAdmin } from './adminAuth.ts'
-export { BrokerAdmin } from './adminBroker.ts'
-export { type KeyQuery, MessageAdmin } from './adminMessages.ts'
-export { type Clusters, NameServerAdmin } from './adminNameServer.ts'
-export { OffsetAdmin } from './adminOffsets.ts'
-export { TopicAdmin } from './adminTopics.ts'
+export { Admin } from './admin/admin.ts'
+export { AccessAdmin } from './admin/adminAccess.ts'
+export type * from './admin/adminAnswers.ts'
+export { AuthAdmin } from './admin/adminAuth.ts'
+export { BrokerAdmin } from './admin/adminBroker.ts'
+export { type KeyQuery, MessageAdmin } from './admin/adminMessages.ts'
+export { type Clusters, NameServerAdmin } from './admin/adminNameServer.ts'
+export { OffsetAdmin } from './admin/adminOffsets.ts'
+export { TopicAdmin } from './admin/adminTopics.ts'
 export {
   type AllocationStrategy,
   allocateQueues,
@@ -18,12 +18,31 @@ export {
   type MachineRooms,
   machineRoomAllocation,
   nearbyAllocation
-} from './allocation.ts'
-export { splitBatch } from './batch.ts'
-export type { Compression } from './compression.ts'
-export { consistentHashAllocation } from './consistentHash.ts'
-export type { ConsumeFrom, PushConsumerOptions } from './consumerOptions.ts'
-export type { AssignmentListener } from './division.ts'
+} from './assignment/allocation.ts'
+export { consistentHashAllocation } from './assignment/consistentHash.ts'
+export type { AssignmentListener } from './assignment/division.ts'
+export {
+  compareQueues,
+  compareText,
+  describeQueue,
+  type MessageQueue,
+  queueKey
+} from './cluster/queue.ts'
+export {
+  anyAddress,
+  type BrokerData,
+  type LogicalQueues,
+  leaderAddress,
+  publishQueues,
+  type QueueData,
+  subscribeGroups,
+  subscribeQueues,
+  type TopicRoute
+} from './cluster/route.ts'
+export type { ConsumeFrom, PushConsumerOptions } from './consume/consumerOptions.ts'
+export { DeadLetter, RetryLater } from './consume/failures.ts'
+export type { ConsumeContext, ConsumeVerdict, MessageListener } from './consume/listener.ts'
+export { PushConsumer } from './consume/pushConsumer.ts'
 export {
   asError,
   ClientError,
@@ -32,9 +51,10 @@ export {
   isRefusal
 } from './errors.ts'
 export type { ClientEvents, EventListener } from './events.ts'
-export { DeadLetter, RetryLater } from './failures.ts'
-export type { Body } from './json.ts'
-export type { ConsumeContext, ConsumeVerdict, MessageListener } from './listener.ts'
+export type { Compression } from './message/compression.ts'
+export type { Body } from './message/json.ts'
+export type { Message } from './message/outgoing.ts'
+export type { ReceivedMessage } from './message/received.ts'
 export type { Answerer, AnswerOptions } from './mq/answering.ts'
 export { Client } from './mq/client.ts'
 export type { ConnectOptions, QuestionOptions, ValueOptions } from './mq/clientOptions.ts'
@@ -50,35 +70,21 @@ export type {
   TransactionCheck
 } from './mq/transacting.ts'
 export { type ClientOptions, parseNameServers } from './options.ts'
-export type { Message } from './outgoing.ts'
-export type { PoppedMessage } from './pop.ts'
 export { PopConsumer, type ReceiveOptions } from './popConsumer.ts'
 export type { PopConsumerOptions } from './popConsumerOptions.ts'
-export { Producer, type RequestOptions, type SendOptions } from './producer.ts'
-export type { BatchingOptions, ProducerOptions } from './producerOptions.ts'
-export type { PullResult } from './pull.ts'
 export { PullConsumer, type PullRequest } from './pullConsumer.ts'
 export type { PullConsumerOptions } from './pullConsumerOptions.ts'
-export { PushConsumer } from './pushConsumer.ts'
-export { compareQueues, compareText, describeQueue, type MessageQueue, queueKey } from './queue.ts'
-export type { ReceivedMessage } from './received.ts'
-export {
-  anyAddress,
-  type BrokerData,
-  type LogicalQueues,
-  leaderAddress,
-  publishQueues,
-  type QueueData,
-  subscribeGroups,
-  subscribeQueues,
-  type TopicRoute
-} from './route.ts'
-export type { SendResult, SendStatus } from './sendRequest.ts'
-export type { MessageTrace } from './traceRecords.ts'
+export type { PoppedMessage } from './read/pop.ts'
+export type { PullResult } from './read/pull.ts'
+export { splitBatch } from './send/batch.ts'
+export { Producer, type RequestOptions, type SendOptions } from './send/producer.ts'
+export type { BatchingOptions, ProducerOptions } from './send/producerOptions.ts'
+export type { SendResult, SendStatus } from './send/sendRequest.ts'
 export {
   type TransactionListener,
   TransactionProducer,
   type TransactionProducerOptions,
   type TransactionResult,
   type TransactionVerdict
-} from './transactionProducer.ts'
+} from './send/transactionProducer.ts'
+export type { MessageTrace } from './trace/traceRecords.ts'

@@ -3,15 +3,19 @@
  * package's interface.
  */
 
-export { onlyCluster } from './adminNameServer.ts'
-export { AnyBroker } from './anyBroker.ts'
-export { readBody } from './bodies.ts'
-export { unknownGroup } from './callbacks.ts'
-export type { CallOptions, Fields } from './caller.ts'
-export { ClientInstance, type ConsumerMembership } from './instance.ts'
-export { commitOffset, queryOffset, queryProgress, queueEdge } from './offsets.ts'
+export { onlyCluster } from './admin/adminNameServer.ts'
+export { AnyBroker } from './cluster/anyBroker.ts'
+export { readBody } from './cluster/bodies.ts'
+export type { CallOptions, Fields } from './cluster/caller.ts'
+export { ClientInstance, type ConsumerMembership } from './cluster/instance.ts'
+export { isCuredByLeader, LEADER_WITHIN_MS, patiently } from './cluster/patiently.ts'
+export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
+export { unknownGroup } from './consume/callbacks.ts'
+export { runningInfoBody } from './consume/runningInfo.ts'
+export { DEAD_LETTER_REASON } from './consume/sendBack.ts'
+export { type ReceivedMessage, readMessages } from './message/received.ts'
 export { type ResolvedOptions, resolveOptions } from './options.ts'
-export { isCuredByLeader, LEADER_WITHIN_MS, patiently } from './patiently.ts'
+export { commitOffset, queryOffset, queryProgress, queueEdge } from './read/offsets.ts'
 export {
   batchAckBody,
   changeInvisibleTime,
@@ -21,22 +25,18 @@ export {
   pop,
   popLite,
   popNotification
-} from './pop.ts'
-export { type PullResult, pull } from './pull.ts'
-export { recallMessage } from './recall.ts'
-export { type ReceivedMessage, readMessages } from './received.ts'
-export { Recent } from './recent.ts'
-export { LEADER_ID, publishGroups, subscribeQueues } from './route.ts'
-export { runningInfoBody } from './runningInfo.ts'
-export { DEAD_LETTER_REASON } from './sendBack.ts'
-export { type QueueChoice, roundRobin, Sender } from './sender.ts'
-export type { SendParts } from './sendRequest.ts'
-export { atMost, pause } from './sleeper.ts'
-export { subscriptionStart } from './startOffset.ts'
+} from './read/pop.ts'
+export { type PullResult, pull } from './read/pull.ts'
+export { subscriptionStart } from './read/startOffset.ts'
 export {
   accepts,
   type Subscription,
   sqlSubscription,
   tagSubscription
-} from './subscription.ts'
-export { readTraceRecords, type TraceRecord } from './traceRecords.ts'
+} from './read/subscription.ts'
+export { Recent } from './recent.ts'
+export { recallMessage } from './send/recall.ts'
+export { type QueueChoice, roundRobin, Sender } from './send/sender.ts'
+export type { SendParts } from './send/sendRequest.ts'
+export { atMost, pause } from './sleeper.ts'
+export { readTraceRecords, type TraceRecord } from './trace/traceRecords.ts'

@@ -1,11 +1,18 @@
 import { decodePopHandle, ProtocolError, RequestCode } from '../protocol/index.ts'
 import { abortable, checkSignal } from './aborting.ts'
-import { checkFilter } from './checkFilter.ts'
+import { ClientInstance } from './cluster/instance.ts'
+import { patiently, reachNameServer } from './cluster/patiently.ts'
+import { subscribeGroups } from './cluster/route.ts'
 import { badArgument, ClientError } from './errors.ts'
 import type { ClientEvents, EventListener } from './events.ts'
-import { ClientInstance } from './instance.ts'
+import { checkReceived } from './message/received.ts'
 import { checkOptions, checkTopic, resolveOptions } from './options.ts'
-import { patiently, reachNameServer } from './patiently.ts'
+import {
+  type PopConsumerOptions,
+  type ResolvedPopOptions,
+  resolvePopOptions
+} from './popConsumerOptions.ts'
+import { checkFilter } from './read/checkFilter.ts'
 import {
   batchAckBody,
   changeInvisibleTime,
@@ -13,17 +20,15 @@ import {
   type PopTarget,
   pop,
   popNotification
-} from './pop.ts'
+} from './read/pop.ts'
 import {
-  type PopConsumerOptions,
-  type ResolvedPopOptions,
-  resolvePopOptions
-} from './popConsumerOptions.ts'
-import { checkReceived } from './received.ts'
-import { subscribeGroups } from './route.ts'
+  accepts,
+  type Subscription,
+  sqlSubscription,
+  tagSubscription
+} from './read/subscription.ts'
 import { atMost, pause } from './sleeper.ts'
-import { accepts, type Subscription, sqlSubscription, tagSubscription } from './subscription.ts'
-import { traceReceive } from './telemetry.ts'
+import { traceReceive } from './trace/telemetry.ts'
 
 /** Pause before a failed broker group is asked again, ms. The others are asked meanwhile. */
 const FAILURE_PAUSE_MS = 200

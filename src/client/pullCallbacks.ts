@@ -1,11 +1,11 @@
 import { RequestCode, ResetOffsetBody, ResponseCode, response } from '../protocol/index.ts'
-import { readBody } from './bodies.ts'
-import { unknownGroup } from './callbacks.ts'
-import type { ClientInstance } from './instance.ts'
+import { readBody } from './cluster/bodies.ts'
+import type { ClientInstance } from './cluster/instance.ts'
+import type { MessageQueue } from './cluster/queue.ts'
+import { unknownGroup } from './consume/callbacks.ts'
+import { consumerStatusBody, idleQueueInfo, runningInfoBody } from './consume/runningInfo.ts'
 import type { ResolvedPullOptions } from './pullConsumerOptions.ts'
-import type { MessageQueue } from './queue.ts'
-import { consumerStatusBody, idleQueueInfo, runningInfoBody } from './runningInfo.ts'
-import type { Subscription } from './subscription.ts'
+import type { Subscription } from './read/subscription.ts'
 
 /** Requests of brokers to a pull consumer. Queues have their full names. */
 export interface PullConsumerHooks {

@@ -1,22 +1,20 @@
 import type { Timer } from '../platform/index.ts'
 import { RequestCode } from '../protocol/index.ts'
 import { checkSignal } from './aborting.ts'
-import { checkFilter } from './checkFilter.ts'
-import { type AssignmentListener, Division, difference, tellAssignment } from './division.ts'
+import {
+  type AssignmentListener,
+  Division,
+  difference,
+  tellAssignment
+} from './assignment/division.ts'
+import { ClientInstance } from './cluster/instance.ts'
+import { patiently, reachNameServer } from './cluster/patiently.ts'
+import { checkQueues, compareQueues, type MessageQueue } from './cluster/queue.ts'
+import { subscribeQueues, type TopicRoute } from './cluster/route.ts'
 import { asError, badArgument, ClientError } from './errors.ts'
 import type { ClientEvents, EventListener } from './events.ts'
-import { ClientInstance } from './instance.ts'
-import {
-  checkOffset,
-  commitOffset,
-  LocalOffsetStore,
-  offsetByTime,
-  queryOffset,
-  queueEdge
-} from './offsets.ts'
+import type { ReceivedMessage } from './message/received.ts'
 import { checkTopic, resolveOptions } from './options.ts'
-import { patiently, reachNameServer } from './patiently.ts'
-import { type PullOptions, type PullResult, pull } from './pull.ts'
 import { servePullConsumer } from './pullCallbacks.ts'
 import {
   type PullConsumerOptions,
@@ -24,11 +22,23 @@ import {
   resolvePullOptions
 } from './pullConsumerOptions.ts'
 import { PullQueues } from './pullQueues.ts'
-import { checkQueues, compareQueues, type MessageQueue } from './queue.ts'
-import type { ReceivedMessage } from './received.ts'
-import { subscribeQueues, type TopicRoute } from './route.ts'
-import { startOffset } from './startOffset.ts'
-import { accepts, type Subscription, sqlSubscription, tagSubscription } from './subscription.ts'
+import { checkFilter } from './read/checkFilter.ts'
+import {
+  checkOffset,
+  commitOffset,
+  LocalOffsetStore,
+  offsetByTime,
+  queryOffset,
+  queueEdge
+} from './read/offsets.ts'
+import { type PullOptions, type PullResult, pull } from './read/pull.ts'
+import { startOffset } from './read/startOffset.ts'
+import {
+  accepts,
+  type Subscription,
+  sqlSubscription,
+  tagSubscription
+} from './read/subscription.ts'
 
 const POLL_TIMEOUT_MS = 5_000
 

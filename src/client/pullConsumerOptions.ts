@@ -1,5 +1,5 @@
-import { type AllocationStrategy, averageAllocation } from './allocation.ts'
-import type { ConsumeFrom } from './consumerOptions.ts'
+import { type AllocationStrategy, averageAllocation } from './assignment/allocation.ts'
+import type { ConsumeFrom } from './consume/consumerOptions.ts'
 import { badArgument } from './errors.ts'
 import { type ClientOptions, positive, resolveGroup, whole } from './options.ts'
 

@@ -1,9 +1,9 @@
 import type { Clock } from '../platform/index.ts'
+import { describeQueue, type MessageQueue, queueKey } from './cluster/queue.ts'
 import { asError, badArgument, ClientError } from './errors.ts'
-import { checkOffset } from './offsets.ts'
-import type { PullResult } from './pull.ts'
-import { describeQueue, type MessageQueue, queueKey } from './queue.ts'
-import type { ReceivedMessage } from './received.ts'
+import type { ReceivedMessage } from './message/received.ts'
+import { checkOffset } from './read/offsets.ts'
+import type { PullResult } from './read/pull.ts'
 import { atMost, pause } from './sleeper.ts'
 
 const RETRY_PAUSE_MS = 100

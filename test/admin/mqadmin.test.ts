@@ -2,8 +2,8 @@ process.env['TZ'] = 'UTC'
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
+import { parseArguments } from '../../src/admin/cli/parse.ts'
 import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'
-import { parseArguments } from '../../src/admin/parse.ts'
 import { compareText } from '../../src/client/index.ts'
 import {
   RequestCode,

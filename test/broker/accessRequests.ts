@@ -1,4 +1,4 @@
-import { batchAckBody } from '../../src/client/pop.ts'
+import { batchAckBody } from '../../src/client/read/pop.ts'
 import {
   CHECK_ACCESS,
   CLIENT_OWNER,

@@ -4,7 +4,7 @@ import { isInRange, parseRange, type Resource } from '../../src/access/model.ts'
 import { needsOf } from '../../src/access/needs.ts'
 import { compilePolicies, decide } from '../../src/access/policies.ts'
 import { Admin, type AuthAcl, type AuthPolicyEntry } from '../../src/client/index.ts'
-import { batchAckBody } from '../../src/client/pop.ts'
+import { batchAckBody } from '../../src/client/read/pop.ts'
 import {
   encodeHost,
   type RemotingCommand,

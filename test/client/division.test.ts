@@ -1,6 +1,6 @@
 import t from 'tap'
-import { Division } from '../../src/client/division.ts'
-import type { DividedGroup } from '../../src/client/rebalance.ts'
+import { Division } from '../../src/client/assignment/division.ts'
+import type { DividedGroup } from '../../src/client/assignment/rebalance.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 t.test('a topic without a route is looked for soon, and less often after a while', async t => {

@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import t from 'tap'
-import { compressorOf, unpackBody } from '../../src/client/compression.ts'
 import {
   type AllocationStrategy,
   allocateQueues,
@@ -13,10 +12,11 @@ import {
   nearbyAllocation,
   splitBatch
 } from '../../src/client/index.ts'
-import { LatencyFaults } from '../../src/client/latency.ts'
-import { decodeLz4Frame } from '../../src/client/lz4.ts'
+import { compressorOf, unpackBody } from '../../src/client/message/compression.ts'
+import { decodeLz4Frame } from '../../src/client/message/lz4.ts'
 import { Namespace } from '../../src/client/namespace.ts'
-import { roundRobin } from '../../src/client/sender.ts'
+import { LatencyFaults } from '../../src/client/send/latency.ts'
+import { roundRobin } from '../../src/client/send/sender.ts'
 import {
   afterConsumeRecord,
   beforeConsumeRecord,
@@ -25,7 +25,7 @@ import {
   recallRecord,
   TraceMessageKind,
   TraceOutcome
-} from '../../src/client/traceRecords.ts'
+} from '../../src/client/trace/traceRecords.ts'
 import { MessageSysFlag } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 

@@ -1,6 +1,6 @@
 import t from 'tap'
+import { LOCK_TRUST_MS, ProcessQueue } from '../../src/client/consume/processQueue.ts'
 import type { MessageQueue, ReceivedMessage } from '../../src/client/index.ts'
-import { LOCK_TRUST_MS, ProcessQueue } from '../../src/client/processQueue.ts'
 
 const queue0: MessageQueue = { topic: 'T', brokerName: 'b', queueId: 0 }
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { NameServers } from '../../src/client/nameServers.ts'
-import { RouteTable } from '../../src/client/routeTable.ts'
+import type { NameServers } from '../../src/client/cluster/nameServers.ts'
+import { RouteTable } from '../../src/client/cluster/routeTable.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { ResponseCode, response, TopicRouteData } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'

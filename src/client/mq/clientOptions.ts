@@ -1,6 +1,6 @@
-import type { Message } from '../outgoing.ts'
-import type { RequestOptions, SendOptions } from '../producer.ts'
-import type { ProducerOptions } from '../producerOptions.ts'
+import type { Message } from '../message/outgoing.ts'
+import type { RequestOptions, SendOptions } from '../send/producer.ts'
+import type { ProducerOptions } from '../send/producerOptions.ts'
 
 /** Options of `connect`. All are optional. */
 export interface ConnectOptions extends Partial<ProducerOptions> {

@@ -1,7 +1,7 @@
 import { abortable, checkSignal } from '../aborting.ts'
 import { because, ClientError } from '../errors.ts'
 import { checkOptions } from '../options.ts'
-import { Producer } from '../producer.ts'
+import { Producer } from '../send/producer.ts'
 import { Client } from './client.ts'
 import type { ConnectOptions } from './clientOptions.ts'
 import { checkNames } from './optionNames.ts'

@@ -1,9 +1,9 @@
 import { checkSignal } from '../aborting.ts'
-import type { PushConsumerOptions } from '../consumerOptions.ts'
-import type { ConsumeContext, MessageListener } from '../listener.ts'
+import type { PushConsumerOptions } from '../consume/consumerOptions.ts'
+import type { ConsumeContext, MessageListener } from '../consume/listener.ts'
+import { PushConsumer } from '../consume/pushConsumer.ts'
+import type { ReceivedMessage } from '../message/received.ts'
 import { type ClientOptions, checkFunction, checkOptions, whole } from '../options.ts'
-import { PushConsumer } from '../pushConsumer.ts'
-import type { ReceivedMessage } from '../received.ts'
 import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
 
 type Tuning = Omit<

@@ -1,5 +1,5 @@
-import { RetryLater } from '../failures.ts'
-import type { PushConsumer } from '../pushConsumer.ts'
+import { RetryLater } from '../consume/failures.ts'
+import type { PushConsumer } from '../consume/pushConsumer.ts'
 import type { Delivery, Handler } from './consuming.ts'
 
 interface Waiting<Value> {

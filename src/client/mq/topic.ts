@@ -1,7 +1,7 @@
 import { badArgument, because, ClientError } from '../errors.ts'
-import { encodeJson } from '../json.ts'
+import { encodeJson } from '../message/json.ts'
+import type { ReceivedMessage } from '../message/received.ts'
 import { checkTopic } from '../options.ts'
-import type { ReceivedMessage } from '../received.ts'
 import { checkedBy, type StandardSchema } from './standardSchema.ts'
 
 /** A topic whose messages are JSON of one type. `Input` is sent, `Output` is received. */

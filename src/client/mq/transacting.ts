@@ -1,12 +1,12 @@
 import { javaHash } from '../../protocol/index.ts'
 import { badArgument, ClientError } from '../errors.ts'
+import type { Message } from '../message/outgoing.ts'
+import type { ReceivedMessage } from '../message/received.ts'
 import { checkFunction } from '../options.ts'
-import type { Message } from '../outgoing.ts'
-import type { SendOptions } from '../producer.ts'
-import type { ProducerOptions } from '../producerOptions.ts'
-import type { ReceivedMessage } from '../received.ts'
-import type { SendResult } from '../sendRequest.ts'
-import { TransactionProducer, type TransactionVerdict } from '../transactionProducer.ts'
+import type { SendOptions } from '../send/producer.ts'
+import type { ProducerOptions } from '../send/producerOptions.ts'
+import type { SendResult } from '../send/sendRequest.ts'
+import { TransactionProducer, type TransactionVerdict } from '../send/transactionProducer.ts'
 import {
   type AnyTopic,
   decodeFrom,

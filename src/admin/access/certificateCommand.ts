@@ -1,0 +1,39 @@
+import { writeMemberCertificates } from '../../platform/index.ts'
+import { type Command, CommandError, flag, required } from '../cli/command.ts'
+import { timeText } from '../text/format.ts'
+
+const ID = /^\w{1,32}$/
+
+export const raftCertificates: Command = {
+  name: 'raftCertificates',
+  description:
+    'Make or renew the certificates by which members of a Raft group know each other (docs/security.md)',
+  options: [
+    required('d', 'directory', 'for the files; keep its ca.key secret and off the brokers'),
+    required('i', 'nodeIds', 'dLegerSelfId of the members, separated by commas'),
+    flag('a', 'newAuthority', 'make a new authority; the one before stays trusted')
+  ],
+  async run(context) {
+    const { args, platform } = context
+    const directory = args.need('d')
+    const ids = args
+      .need('i')
+      .split(',')
+      .map(id => id.trim())
+    const wrong = ids.find(id => !ID.test(id))
+    if (wrong !== undefined) throw new CommandError(`-i ${wrong}: use names such as n0,n1,n2`)
+    const { isNewAuthority, expiresMs } = await writeMemberCertificates(
+      platform.disk,
+      directory,
+      ids,
+      args.has('a')
+    )
+    const until = timeText(expiresMs)
+    context.print('%s%n', `Certificates of ${ids.join(', ')} are valid until ${until}.`)
+    if (isNewAuthority) context.print('%s%n', `Copy ${directory}/ca.pem to all members first.`)
+    context.print(
+      '%s%n',
+      `Then copy <id>.key and <id>.pem from ${directory} to each member. It reads them for its next connection.`
+    )
+  }
+}

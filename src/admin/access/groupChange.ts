@@ -1,0 +1,27 @@
+import { anyAddress } from '../../client/index.ts'
+import { type CommandContext, CommandError } from '../cli/command.ts'
+
+/**
+ * Applies a change at one broker of each group, because it reaches all members. Asking the others
+ * again would fail after a user changed its own secret key. Returns the addresses that were asked.
+ */
+export async function changeEach(
+  { args, admin }: CommandContext,
+  change: (address: string) => Promise<void>
+): Promise<readonly string[]> {
+  const broker = args.get('b')
+  if (broker !== null) {
+    await change(broker)
+    return [broker]
+  }
+  const cluster = args.need('c')
+  const reached: string[] = []
+  for (const group of await admin.nameServers.clusterBrokers(cluster)) {
+    const address = anyAddress(group)
+    if (address === null) continue
+    await change(address)
+    reached.push(...group.addresses.values())
+  }
+  if (reached.length === 0) throw new CommandError(`the cluster ${cluster} has no broker`)
+  return reached
+}

@@ -1,0 +1,316 @@
+import { join } from 'node:path'
+import { Admin, type Client, connect, Producer, parseNameServers } from '../../client/index.ts'
+import type { Platform } from '../../platform/index.ts'
+import { format } from '../text/format.ts'
+import { type Cell, JsonOutput } from '../text/jsonOutput.ts'
+import type { CommandIo, ToolCredentials } from './io.ts'
+
+const LOCAL_NAME_SERVER = '127.0.0.1:9876'
+const PROGRESS_MS = 1_000
+/** On a terminal, where one line is rewritten. */
+const BAR_MS = 100
+const BAR_COLUMNS = 30
+
+/** An option of a command, as the usage shows it. */
+export interface OptionSpec {
+  /** One letter; empty for an option with a long name only. */
+  readonly short: string
+  readonly long: string
+  /** `optional`: a value may follow. */
+  readonly takesValue: boolean | 'optional'
+  readonly required: boolean
+  readonly description: string
+}
+
+export interface Command {
+  readonly name: string
+  /** Another name that RocketMQ accepts. */
+  readonly alias?: string
+  readonly description: string
+  readonly options: readonly OptionSpec[]
+  /** Name of a word that may follow without an option; its value has the short name ''. */
+  readonly argument?: string
+  /**
+   * Two options, by short name, of which exactly one is required. The usage shows them as
+   * alternatives.
+   */
+  readonly oneOf?: readonly [string, string]
+  /** Exit status if the command fails or was called wrongly. Default 1. */
+  readonly failureStatus?: number
+  run(context: CommandContext): Promise<void>
+}
+
+/** A command was called wrongly. Prints the usage; exit status 1. */
+export class UsageError extends Error {
+  override readonly name = 'UsageError'
+}
+
+/** A command failed. Prints one sentence on stderr; exit status 1. */
+export class CommandError extends Error {
+  override readonly name = 'CommandError'
+}
+
+/** Declares an option with a value. */
+export function value(short: string, long: string, description: string): OptionSpec {
+  return { short, long, takesValue: true, required: false, description }
+}
+
+/** Declares a required option with a value. */
+export function required(short: string, long: string, description: string): OptionSpec {
+  return { short, long, takesValue: true, required: true, description }
+}
+
+/** Declares an option without a value. */
+export function flag(short: string, long: string, description: string): OptionSpec {
+  return { short, long, takesValue: false, required: false, description }
+}
+
+/** Options of one call, by short name. */
+export class Arguments {
+  readonly #values: ReadonlyMap<string, string | true>
+
+  constructor(values: ReadonlyMap<string, string | true>) {
+    this.#values = values
+  }
+
+  has(short: string): boolean {
+    return this.#values.has(short)
+  }
+
+  /** Returns the trimmed value; null if the option is missing. */
+  get(short: string): string | null {
+    const given = this.#values.get(short)
+    return typeof given === 'string' ? given.trim() : null
+  }
+
+  /** Returns the value of a required option. */
+  need(short: string): string {
+    const given = this.get(short)
+    if (given === null) throw new UsageError(`the option -${short} is missing`)
+    return given
+  }
+
+  whole(short: string, fallback: number): number {
+    const given = this.get(short)
+    if (given === null) return fallback
+    if (!/^-?\d+$/.test(given))
+      throw new UsageError(`-${short} needs a whole number, not "${given}"`)
+    return Number(given)
+  }
+
+  /** Returns a boolean option, which most RocketMQ options write as the text `true` or `false`. */
+  truth(short: string, fallback: boolean): boolean {
+    const given = this.get(short)
+    if (given === null) return fallback
+    if (!/^(true|false)$/i.test(given)) {
+      throw new UsageError(`-${short} needs true or false, not "${given}"`)
+    }
+    return given.toLowerCase() === 'true'
+  }
+}
+
+/** Servers and account for a command that is given none. */
+export interface ToolAccess {
+  /** null: those of the environment. */
+  readonly nameServers: string | null
+  readonly credentials: ToolCredentials
+}
+
+/** Connections of a running command, for functions that only ask. */
+export type WithAdmin = Pick<CommandContext, 'admin'>
+
+/** Arguments, output and connections of a running command. */
+export class CommandContext {
+  readonly args: Arguments
+  readonly io: CommandIo
+  /** Exit status after a success. */
+  status = 0
+  readonly #access: ToolAccess
+  #admin: Admin | null = null
+  /** Table head to print before the next text. */
+  #head = ''
+  /** null for people. */
+  readonly #json: JsonOutput | null
+  #progressMs: number
+  #hasBar = false
+
+  constructor(args: Arguments, io: CommandIo, access: ToolAccess) {
+    this.args = args
+    this.io = io
+    const wanted = args.get('format')
+    if (wanted !== null && wanted !== 'json') throw new UsageError('--format can be json only')
+    this.#json = wanted === null ? null : new JsonOutput(io.stdout)
+    this.#access = access
+    this.#progressMs = io.platform.clock.monotonicMs()
+  }
+
+  get platform(): Platform {
+    return this.io.platform
+  }
+
+  /** Admin client. Connects on first use and is closed when the command ends. */
+  get admin(): Admin {
+    this.#admin ??= new Admin({
+      nameServers: [...this.nameServers],
+      platform: this.platform,
+      ...this.#access.credentials
+    })
+    return this.#admin
+  }
+
+  /**
+   * Name servers from `-n`, else from a named cluster or NAMESRV_ADDR. A command that names its broker can do without:
+   * in a disaster there may be none.
+   */
+  get nameServers(): readonly string[] {
+    const given =
+      this.args.get('n') ?? this.#access.nameServers ?? this.io.env['NAMESRV_ADDR'] ?? ''
+    if (given.trim() === '' && this.args.get('b') !== null) return [LOCAL_NAME_SERVER]
+    if (given.trim() === '') {
+      throw new CommandError(
+        'no name server given: use -n host:port, or set NAMESRV_ADDR in the environment, or choose a cluster with mqadmin context'
+      )
+    }
+    return parseNameServers(given)
+  }
+
+  /** Prints a text made by `format`. */
+  print(pattern: string, ...values: readonly Cell[]): void {
+    if (this.#json === null) this.write(format(pattern, ...values))
+    else this.#json.print(pattern, values)
+  }
+
+  /** Prints a text made by `format` to people; programs have no use for it. */
+  remark(pattern: string, ...values: readonly Cell[]): void {
+    if (this.#json === null) this.write(format(pattern, ...values))
+  }
+
+  /**
+   * Prints the head of a table together with its first row, or at the end, so that a failing
+   * command shows only its error.
+   */
+  head(pattern: string, ...values: readonly Cell[]): void {
+    if (this.#json !== null) this.#json.print(pattern, values)
+    else this.#head += format(pattern, ...values)
+  }
+
+  /**
+   * Shows on stderr how far a long command is: as a bar on a terminal, else as a line a second.
+   */
+  progress(what: string, done: number, all = 100): void {
+    const percent = all <= 0 ? 100 : Math.floor((done * 100) / all)
+    const nowMs = this.platform.clock.monotonicMs()
+    const { isTerminal = false, stderr } = this.io
+    if (nowMs - this.#progressMs < (isTerminal ? BAR_MS : PROGRESS_MS)) return
+    this.#progressMs = nowMs
+    const filled = Math.round((BAR_COLUMNS * percent) / 100)
+    const bar = '#'.repeat(filled).padEnd(BAR_COLUMNS)
+    stderr(isTerminal ? `\r[${bar}] ${percent} % ${what}\x1b[K` : `${what}: ${percent} %\n`)
+    this.#hasBar = isTerminal
+  }
+
+  /** Removes the bar, so that other text has a line of its own. */
+  #endProgress(): void {
+    if (this.#hasBar) this.io.stderr('\r\x1b[K')
+    this.#hasBar = false
+  }
+
+  /** Prints a text unchanged. */
+  write(text: string): void {
+    if (this.#json !== null) {
+      this.#json.text(text)
+      return
+    }
+    this.#endProgress()
+    const head = this.#head
+    this.#head = ''
+    if (head + text !== '') this.io.stdout(head + text)
+  }
+
+  /** Prints a value to programs, and `text` to people. */
+  show(value: unknown, text: () => string): void {
+    if (this.#json === null) this.write(text())
+    else this.#json.value(value)
+  }
+
+  /** Declares that the output may never end, before the first of it. */
+  isEndless(): void {
+    if (this.#json !== null) this.#json.isEndless = true
+  }
+
+  /** Completes the output. After a failure, nothing is printed that is not a result. */
+  end(hasFailed = false): void {
+    this.#endProgress()
+    if (this.#json !== null) this.#json.end(hasFailed)
+    else if (!hasFailed) this.write('')
+  }
+
+  /** Writes a file and creates its directory if necessary. Returns its path. */
+  async save(directory: string, name: string, bytes: Buffer): Promise<string> {
+    const path = join(directory, name)
+    await this.platform.disk.makeDirectory(directory)
+    await this.platform.disk.writeFileAtomic(path, bytes)
+    return path
+  }
+
+  /** Reports a problem that does not end the command. */
+  warn(text: string): void {
+    this.#endProgress()
+    this.io.stderr(`${text}\n`)
+  }
+
+  /**
+   * Returns a started producer, which the caller closes. `nameServers`: default, as for `admin`.
+   */
+  async producer(
+    group: string,
+    { trace = false, nameServers }: { trace?: boolean; nameServers?: string } = {}
+  ): Promise<Producer> {
+    const producer = new Producer({
+      group,
+      trace,
+      nameServers: nameServers ?? [...this.nameServers],
+      platform: this.platform,
+      ...this.#access.credentials
+    })
+    try {
+      await producer.start()
+    } catch (error) {
+      await producer.close()
+      throw error
+    }
+    return producer
+  }
+
+  /** Returns a connected client, which the caller closes. */
+  connect(): Promise<Client> {
+    return connect([...this.nameServers], { platform: this.platform, ...this.#access.credentials })
+  }
+
+  /**
+   * Yields the address of `-b`, or the leader of each broker group of the cluster of `-c`, as
+   * `Admin.eachLeader` does.
+   */
+  async *targets(patienceMs?: number): AsyncGenerator<string, void> {
+    const broker = this.args.get('b')
+    if (broker === null) yield* this.admin.eachLeader(this.args.need('c'), patienceMs)
+    else yield broker
+  }
+
+  async close(): Promise<void> {
+    this.#endProgress()
+    await this.#admin?.close()
+  }
+}
+
+/** 5.3 also finds the brokers of light queues this way, which have no route of their own. */
+export const ROUTE = value(
+  'c',
+  'cluster',
+  'a cluster, or a light queue’s topic: ask the brokers of its route'
+)
+
+export const BROKER_OR_CLUSTER: readonly OptionSpec[] = [
+  value('b', 'brokerAddr', 'address of one broker, host:port'),
+  value('c', 'clusterName', 'name of a cluster, for all of its broker groups')
+]

@@ -1,0 +1,103 @@
+/** Named clusters of a user (`mqadmin context`), so that commands need no addresses and keys. */
+import { dirname } from 'node:path'
+import { format } from '../text/format.ts'
+import { type Command, CommandError, flag, value } from './command.ts'
+import { readSecret } from './input.ts'
+import type { CommandIo, ToolCredentials } from './io.ts'
+
+/** The file has secret keys. */
+const MODE = 0o600
+const NAME = /^[\w.-]{1,64}$/
+
+interface Cluster extends ToolCredentials {
+  /** As after `-n`. */
+  readonly nameServers: string
+}
+
+interface Contexts {
+  selected: string
+  readonly clusters: Record<string, Cluster>
+}
+
+function pathOf({ env }: CommandIo): string {
+  const base = env['XDG_CONFIG_HOME'] || `${env['HOME'] ?? ''}/.config`
+  return `${base}/ledgermq/contexts.json`
+}
+
+async function readContexts(io: CommandIo): Promise<Contexts> {
+  const path = pathOf(io)
+  const { disk } = io.platform
+  if (!(await disk.exists(path))) return { selected: '', clusters: {} }
+  try {
+    return JSON.parse((await disk.readFile(path)).toString('utf8')) as Contexts
+  } catch (error) {
+    throw new CommandError(`${path} cannot be read: repair or remove it`, { cause: error })
+  }
+}
+
+/**
+ * Returns the cluster of `--context` or LEDGERMQ_CONTEXT, else the selected one if NAMESRV_ADDR is
+ * not set; null if there is none.
+ */
+export async function currentCluster(io: CommandIo, named: string | null): Promise<Cluster | null> {
+  const name = named ?? io.env['LEDGERMQ_CONTEXT'] ?? ''
+  if (name === '' && (io.env['NAMESRV_ADDR'] ?? '').trim() !== '') return null
+  const { selected, clusters } = await readContexts(io)
+  if (name !== '' && clusters[name] === undefined)
+    throw new CommandError(`there is no context ${name}: mqadmin context lists them`)
+  return clusters[name || selected] ?? null
+}
+
+export const context: Command = {
+  name: 'context',
+  description: 'List named clusters, select one for the next commands, or make one with -n',
+  argument: 'name',
+  options: [
+    value('a', 'accessKey', 'with -n: account for this cluster'),
+    value('s', 'secretKey', 'with -n: its secret key; - reads standard input'),
+    flag('d', 'delete', 'remove it')
+  ],
+  async run(context) {
+    const { args, io } = context
+    const contexts = await readContexts(io)
+    const { clusters } = contexts
+    const name = args.get('')
+    if (name === null) {
+      const line = '%-1s %-24s  %s%n'
+      context.head(line, '#', '#Name', '#Name Servers')
+      for (const [known, { nameServers }] of Object.entries(clusters)) {
+        const selected = known === contexts.selected
+        context.show({ name: known, nameServers, selected }, () =>
+          format(line, selected ? '*' : '', known, nameServers)
+        )
+      }
+      return
+    }
+    if (!NAME.test(name)) throw new CommandError(`${name}: use letters, digits, _, - and .`)
+    const nameServers = args.get('n')
+    if (nameServers !== null) {
+      const accessKey = args.get('a')
+      const secretKey = await readSecret(io, args.get('s'))
+      if ((accessKey === null) !== (secretKey === null))
+        throw new CommandError('give both -a and -s, or none of them')
+      clusters[name] = {
+        nameServers,
+        ...(accessKey === null || secretKey === null ? {} : { accessKey, secretKey })
+      }
+    }
+    if (clusters[name] === undefined)
+      throw new CommandError(`there is no context ${name}: make it with -n host:port`)
+    if (args.has('d')) delete clusters[name]
+    contexts.selected = args.has('d') ? '' : name
+    const path = pathOf(io)
+    await io.platform.disk.makeDirectory(dirname(path))
+    await io.platform.disk.writeFileAtomic(path, Buffer.from(JSON.stringify(contexts)), MODE)
+    if (args.has('d')) context.print('%s%n', `Removed ${name}.`)
+    else
+      context.print('%s%n', `Commands without -n now use ${name}, ${clusters[name]!.nameServers}.`)
+    if (!args.has('d') && (io.env['NAMESRV_ADDR'] ?? '') !== '')
+      context.warn(
+        'NAMESRV_ADDR is set and comes first: unset it, or add --context to each command'
+      )
+  }
+}

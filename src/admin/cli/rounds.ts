@@ -1,0 +1,34 @@
+import { ClientError } from '../../client/index.ts'
+import { pause, reasonOf } from '../../platform/index.ts'
+import { type CommandContext, CommandError } from './command.ts'
+
+/** Some brokers did not answer; the others' data was shown. `silent` has the reason for each. */
+export class PartlyShownError extends CommandError {
+  constructor(silent: readonly string[]) {
+    super(`no answer from ${silent.join(', ')}`)
+  }
+}
+
+/**
+ * Runs `round` once, or repeatedly if `seconds` is above 0. A failed round is reported and the next
+ * one may succeed, so that a failover can be watched. If the first round shows nothing, the command
+ * was called wrongly and ends.
+ */
+export async function inRounds(
+  context: CommandContext,
+  seconds: number,
+  round: () => Promise<void>
+): Promise<void> {
+  if (seconds <= 0) return round()
+  context.isEndless()
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      await round()
+    } catch (error) {
+      const isElection = error instanceof ClientError && error.code === 'NO_LEADER'
+      if (isFirst && !isElection && !(error instanceof PartlyShownError)) throw error
+      context.warn(reasonOf(error))
+    }
+    await pause(context.platform.clock, seconds * 1_000)
+  }
+}

@@ -1,0 +1,154 @@
+import { type MessageQueue, subscribeQueues } from '../../client/index.ts'
+import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
+
+const SECONDS = 10
+const BYTES = 1024
+const OPEN = 256
+const PULL_MESSAGES = 32
+const MIB = 1024 * 1024
+/** Latencies are counted in steps of 2 %, from 0.01 ms on. */
+const STEP = Math.log(1.02)
+const SHORTEST_MS = 0.01
+
+export const bench: Command = {
+  name: 'bench',
+  description: 'Measure how fast a topic takes messages, and how fast it gives them back',
+  options: [
+    required('t', 'topic', 'topic to send to; its consumers get these messages too'),
+    value('s', 'size', `bytes of each message (default ${BYTES})`),
+    value('o', 'open', `sends that are open at a time (default ${OPEN}; 1: one after the other)`),
+    value('d', 'duration', `seconds of sending (default ${SECONDS})`)
+  ],
+  async run(context) {
+    const { args, admin } = context
+    const seconds = args.whole('d', SECONDS)
+    const open = args.whole('o', OPEN)
+    const bytes = args.whole('s', BYTES)
+    if (seconds < 1 || open < 1 || bytes < 1)
+      throw new CommandError('-d, -o and -s need at least 1')
+    const queues = subscribeQueues(await admin.route(args.need('t')))
+    const begins = await Promise.all(queues.map(queue => admin.messages.maxOffset(queue)))
+    const line = '%-8s  %12s  %12s  %10s  %10s  %10s  %10s%n'
+    context.head(
+      line,
+      '#Test',
+      '#Messages/s',
+      '#MiB/s',
+      '#Median ms',
+      '#P99 ms',
+      '#P999 ms',
+      '#Longest ms'
+    )
+    const sent = await measureSends(context, { seconds, open, bytes })
+    printRates(context, line, 'send', sent, bytes)
+    const read = await measureReads(context, queues, begins)
+    printRates(context, line, 'consume', read, bytes)
+  }
+}
+
+interface Measured {
+  readonly count: number
+  readonly tookMs: number
+  readonly latencies: Latencies
+}
+
+function printRates(
+  context: CommandContext,
+  line: string,
+  what: string,
+  { count, tookMs, latencies }: Measured,
+  bytes: number
+): void {
+  const perSecond = (count * 1_000) / tookMs
+  const [median, most, nearlyAll] = [0.5, 0.99, 0.999].map(share => latencies.at(share).toFixed(2))
+  context.print(
+    line,
+    what,
+    Math.round(perSecond),
+    ((perSecond * bytes) / MIB).toFixed(1),
+    median!,
+    most!,
+    nearlyAll!,
+    latencies.longestMs.toFixed(2)
+  )
+}
+
+async function measureSends(
+  context: CommandContext,
+  { seconds, open, bytes }: { seconds: number; open: number; bytes: number }
+): Promise<Measured> {
+  const { clock } = context.platform
+  const topic = context.args.need('t')
+  const body = Buffer.alloc(bytes, 'x')
+  const producer = await context.producer('PID_BENCH')
+  try {
+    // Opens the connections before the measurement.
+    await producer.send({ topic, body })
+    const latencies = new Latencies()
+    const beganMs = clock.monotonicMs()
+    const endMs = beganMs + seconds * 1_000
+    const sendOn = async (): Promise<void> => {
+      for (let nowMs = clock.monotonicMs(); nowMs < endMs; ) {
+        await producer.send({ topic, body })
+        const thenMs = clock.monotonicMs()
+        latencies.add(thenMs - nowMs)
+        nowMs = thenMs
+        context.progress('sending', nowMs - beganMs, endMs - beganMs)
+      }
+    }
+    await Promise.all(Array.from({ length: open }, sendOn))
+    return { count: latencies.count, tookMs: clock.monotonicMs() - beganMs, latencies }
+  } finally {
+    await producer.close()
+  }
+}
+
+/** Reads everything from `begins` on, all queues at once. Latencies are those of pulls. */
+async function measureReads(
+  context: CommandContext,
+  queues: readonly MessageQueue[],
+  begins: readonly number[]
+): Promise<Measured> {
+  const { messages } = context.admin
+  const { clock } = context.platform
+  const latencies = new Latencies()
+  const ends = await Promise.all(queues.map(queue => messages.maxOffset(queue)))
+  const beganMs = clock.monotonicMs()
+  let count = 0
+  const readAll = async (queue: MessageQueue, at: number): Promise<void> => {
+    for (let offset = begins[at]!; offset < ends[at]!; ) {
+      const askedMs = clock.monotonicMs()
+      const result = await messages.pull(queue, offset, { maxMessages: PULL_MESSAGES })
+      latencies.add(clock.monotonicMs() - askedMs)
+      count += result.messages.length
+      if (result.nextOffset <= offset) return
+      offset = result.nextOffset
+    }
+  }
+  await Promise.all(queues.map(readAll))
+  return { count, tookMs: Math.max(1, clock.monotonicMs() - beganMs), latencies }
+}
+
+/** Counts latencies, not samples, so that a long run needs no more memory. */
+class Latencies {
+  count = 0
+  longestMs = 0
+  readonly #counts: number[] = []
+
+  add(ms: number): void {
+    const at = Math.max(0, Math.ceil(Math.log(ms / SHORTEST_MS) / STEP))
+    this.#counts[at] = (this.#counts[at] ?? 0) + 1
+    this.count += 1
+    this.longestMs = Math.max(this.longestMs, ms)
+  }
+
+  /** Returns the latency that this share of all did not exceed, ms. */
+  at(share: number): number {
+    let left = this.count * share
+    for (let at = 0; at < this.#counts.length; at++) {
+      left -= this.#counts[at] ?? 0
+      if (left <= 0) return Math.min(this.longestMs, SHORTEST_MS * Math.exp(at * STEP))
+    }
+    return this.longestMs
+  }
+}

@@ -1,0 +1,11 @@
+import type { BrokerData } from '../../client/index.ts'
+import { type CommandContext, CommandError } from '../cli/command.ts'
+
+/** Returns the brokers with this name. Rejects if the name server knows none. */
+export async function brokersNamed(context: CommandContext, name: string): Promise<BrokerData> {
+  const { brokers } = await context.admin.nameServers.clusters()
+  const found = brokers.get(name)
+  if (found !== undefined) return found
+  const known = [...brokers.keys()].join(', ') || 'none'
+  throw new CommandError(`the broker name ${name} is unknown to the name server (known: ${known})`)
+}

@@ -1,0 +1,273 @@
+/** Commands that export a cluster's metadata, settings and metrics as JSON files. */
+import {
+  isGroupTopic,
+  isSystemGroup,
+  languageName,
+  RequestCode,
+  SubscriptionGroupConfig,
+  SubscriptionGroupWrapper,
+  SystemTopic,
+  TopicConfig,
+  TopicList,
+  versionName
+} from '../../protocol/index.ts'
+import {
+  BROKER_OR_CLUSTER,
+  type Command,
+  type CommandContext,
+  flag,
+  required,
+  value
+} from '../cli/command.ts'
+import { connectionOf } from '../groups/groupCommands.ts'
+import { longestCount } from './statisticsCommands.ts'
+
+const filePath = value('f', 'filePath', 'directory for the file (default /tmp/rocketmq/export)')
+const NOTHING = Buffer.from('{}')
+const CONFIG_KEYS = [
+  'brokerClusterName',
+  'brokerId',
+  'brokerName',
+  'brokerRole',
+  'fileReservedTime',
+  'filterServerNums',
+  'flushDiskType',
+  'maxMessageSize',
+  'messageDelayLevel',
+  'msgTraceTopicName',
+  'slaveReadEnable',
+  'traceOn',
+  'traceTopicEnable',
+  'useTLS',
+  'autoCreateTopicEnable',
+  'autoCreateSubscriptionGroup'
+] as const
+
+export const exportMetadata: Command = {
+  name: 'exportMetadata',
+  description: 'Export the topics and consumer groups of a cluster, or of one broker, to a file',
+  oneOf: ['b', 'c'],
+  options: [
+    ...BROKER_OR_CLUSTER,
+    filePath,
+    flag('t', 'topic', 'only topics'),
+    flag('g', 'subscriptionGroup', 'only consumer groups'),
+    flag('s', 'specialTopic', 'retry and dead letter topics too')
+  ],
+  async run(context) {
+    const { args, platform } = context
+    const withTopics = args.has('t') || !args.has('g')
+    const withGroups = !args.has('t')
+    const topics = new Map<string, TopicConfig>()
+    const groups = new Map<string, SubscriptionGroupConfig>()
+    for await (const address of context.targets()) {
+      // A topic's queues are those of all broker groups together.
+      for (const topic of withTopics ? await userTopics(context, address, args.has('s')) : []) {
+        const { readQueueNums = 0, writeQueueNums = 0 } = topics.get(topic.topicName) ?? {}
+        topic.readQueueNums += readQueueNums
+        topic.writeQueueNums += writeQueueNums
+        topics.set(topic.topicName, topic)
+      }
+      for (const group of withGroups ? await userGroups(context, address) : []) {
+        group.retryQueueNums += groups.get(group.groupName)?.retryQueueNums ?? 0
+        groups.set(group.groupName, group)
+      }
+    }
+    const topicConfigTable = plain(topics, config => TopicConfig.write(config))
+    const subscriptionGroupTable = plain(groups, config => SubscriptionGroupConfig.write(config))
+    const name = !withGroups ? 'topic' : !withTopics ? 'subscriptionGroup' : 'metadata'
+    await write(context, `${name}.json`, {
+      ...(withTopics ? { topicConfigTable } : {}),
+      ...(withGroups ? { subscriptionGroupTable } : {}),
+      exportTime: Math.round(platform.clock.wallMs())
+    })
+  }
+}
+
+export const exportConfigs: Command = {
+  name: 'exportConfigs',
+  description: "Export the most important settings of a cluster's brokers to a file",
+  options: [required('c', 'clusterName', 'name of the cluster'), filePath],
+  async run(context) {
+    const { args, admin } = context
+    const groups = await admin.nameServers.clusterBrokers(args.need('c'))
+    const brokerConfigs: Record<string, Record<string, string>> = {}
+    for (const { brokerName, addresses } of groups) {
+      const leader = addresses.get(0)
+      if (leader === undefined) {
+        leaveOut(context, brokerName)
+        continue
+      }
+      const config = await admin.brokers.config(leader)
+      brokerConfigs[brokerName] = Object.fromEntries(
+        CONFIG_KEYS.map(key => [key, config.get(key) ?? ''])
+      )
+    }
+    const ids = groups.flatMap(({ addresses }) => [...addresses.keys()])
+    const clusterScale = {
+      namesrvSize: context.nameServers.length,
+      masterBrokerSize: ids.filter(id => id === 0).length,
+      slaveBrokerSize: ids.filter(id => id !== 0).length
+    }
+    await write(context, 'configs.json', { brokerConfigs, clusterScale })
+  }
+}
+
+export const exportMetrics: Command = {
+  name: 'exportMetrics',
+  description: 'Export the traffic, disk usage and client versions of a cluster to a file',
+  options: [required('c', 'clusterName', 'name of the cluster'), filePath],
+  async run(context) {
+    const { args, admin } = context
+    const evaluateReport: Record<string, unknown> = {}
+    const totalTps = { normalInTps: 0, normalOutTps: 0, transInTps: 0, scheduleInTps: 0 }
+    const totalOneDayNum = {
+      normalOneDayInNum: 0,
+      normalOneDayOutNum: 0,
+      transOneDayInNum: 0,
+      scheduleOneDayInNum: 0
+    }
+    for (const { brokerName, addresses } of await admin.nameServers.clusterBrokers(
+      args.need('c')
+    )) {
+      const address = addresses.get(0)
+      if (address === undefined) {
+        leaveOut(context, brokerName)
+        continue
+      }
+      const info = await admin.brokers.runtimeInfo(address)
+      const groups = await userGroups(context, address)
+      const { tps, oneDayNum } = await traffic(context, address, info)
+      addTo(totalTps, tps)
+      addTo(totalOneDayNum, oneDayNum)
+      const config = await admin.brokers.config(address)
+      evaluateReport[brokerName] = {
+        runtimeEnv: {
+          cpuNum: config.get('clientCallbackExecutorThreads'),
+          totalMemKBytes: info.get('totalMemKBytes')
+        },
+        runtimeQuota: {
+          diskRatio: {
+            commitLogDiskRatio: info.get('commitLogDiskRatio'),
+            consumeQueueDiskRatio: info.get('consumeQueueDiskRatio')
+          },
+          tps,
+          oneDayNum,
+          messageAverageSize: info.get('putMessageAverageSize'),
+          topicSize: (await userTopics(context, address, false)).length,
+          groupSize: groups.length
+        },
+        runtimeVersion: {
+          rocketmqVersion: info.get('brokerVersionDesc'),
+          clientInfo: await clientVersions(context, groups)
+        }
+      }
+    }
+    const { normalInTps, normalOutTps, transInTps, scheduleInTps } = totalTps
+    await write(context, 'metrics.json', {
+      evaluateReport,
+      totalData: {
+        totalTps: {
+          totalNormalInTps: normalInTps,
+          totalNormalOutTps: normalOutTps,
+          totalTransInTps: transInTps,
+          totalScheduleInTps: scheduleInTps
+        },
+        totalOneDayNum
+      }
+    })
+  }
+}
+
+/** Says that a broker group is missing in the export, which is then no success. */
+function leaveOut(context: CommandContext, brokerName: string): void {
+  context.warn(`${brokerName} has no leader at present, and is left out`)
+  context.status = 1
+}
+
+async function traffic(
+  { admin }: CommandContext,
+  address: string,
+  info: ReadonlyMap<string, string>
+) {
+  const first = (name: string): number => Number((info.get(name) ?? '').split(' ')[0]) || 0
+  const grown = (name: string): number =>
+    first(`${name}TotalTodayMorning`) - first(`${name}TotalYesterdayMorning`)
+  const puts = (topic: string) => admin.brokers.stats(address, 'TOPIC_PUT_NUMS', topic)
+  const half = await puts(SystemTopic.TRANS_HALF)
+  const delayed = await puts(SystemTopic.SCHEDULE)
+  return {
+    tps: {
+      normalInTps: first('putTps'),
+      // 4.9 and 5.x spell the key differently.
+      normalOutTps: first('getTransferedTps') || first('getTransferredTps'),
+      transInTps: half?.statsMinute.tps ?? 0,
+      scheduleInTps: delayed?.statsMinute.tps ?? 0
+    },
+    oneDayNum: {
+      normalOneDayInNum: grown('msgPut'),
+      normalOneDayOutNum: grown('msgGet'),
+      transOneDayInNum: half === null ? 0 : longestCount(half),
+      scheduleOneDayInNum: delayed === null ? 0 : longestCount(delayed)
+    }
+  }
+}
+
+function addTo<K extends string>(
+  total: Record<K, number>,
+  more: Readonly<Record<K, number>>
+): void {
+  for (const key of Object.keys(total) as K[]) total[key] += more[key]
+}
+
+/** Returns each client version once, such as `JAVA%V4_9_8`. */
+async function clientVersions(
+  context: CommandContext,
+  groups: readonly SubscriptionGroupConfig[]
+): Promise<string[]> {
+  const found = new Set<string>()
+  for (const { groupName } of groups) {
+    // Most groups have no connected member, which is answered with an error.
+    const connection = await connectionOf(context, groupName, null).catch(() => null)
+    for (const { language, version } of connection?.connectionSet ?? [])
+      found.add(`${languageName(language)}%${versionName(version)}`)
+  }
+  return [...found]
+}
+
+async function userTopics(
+  { admin }: CommandContext,
+  address: string,
+  withSpecial: boolean
+): Promise<TopicConfig[]> {
+  const answer = await admin.ask(address, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER)
+  const system = new Set(TopicList.decode(answer.body ?? NOTHING).topicList)
+  return [...(await admin.topics.all(address)).values()].filter(
+    ({ topicName }) => !system.has(topicName) && (withSpecial || !isGroupTopic(topicName))
+  )
+}
+
+async function userGroups(
+  { admin }: CommandContext,
+  address: string
+): Promise<SubscriptionGroupConfig[]> {
+  const answer = await admin.ask(address, RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
+  const { subscriptionGroupTable } = SubscriptionGroupWrapper.decode(answer.body ?? NOTHING)
+  return [...subscriptionGroupTable.values()].filter(({ groupName }) => !isSystemGroup(groupName))
+}
+
+/** Converts values to the form of RocketMQ's JSON. */
+function plain<T>(
+  table: ReadonlyMap<string, T>,
+  text: (config: T) => string | undefined
+): Record<string, unknown> {
+  return Object.fromEntries(
+    [...table].map(([name, config]) => [name, JSON.parse(text(config) ?? 'null') as unknown])
+  )
+}
+
+async function write(context: CommandContext, name: string, content: unknown): Promise<void> {
+  const directory = context.args.get('f') ?? '/tmp/rocketmq/export'
+  const bytes = Buffer.from(JSON.stringify(content, null, '\t'))
+  context.print('export %s success%n', await context.save(directory, name, bytes))
+}

@@ -1,0 +1,42 @@
+import { anyAddress, ClientError, leaderAddress } from '../../client/index.ts'
+import { pause } from '../../platform/index.ts'
+import { type CommandContext, CommandError } from '../cli/command.ts'
+
+/** Time in which a broker group may elect a leader, ms. */
+const PATIENCE_MS = 15_000
+const RETRY_MS = 200
+
+/** Asks a broker group, for what all of its members know: its leader, or a replica without one. */
+export async function atAny<T>(
+  { admin }: CommandContext,
+  brokerName: string,
+  ask: (address: string) => Promise<T>
+): Promise<T> {
+  const { brokers } = await admin.nameServers.clusters()
+  const address = anyAddress(brokers.get(brokerName))
+  if (address === null) throw new CommandError(`no broker of ${brokerName} is registered any more`)
+  return ask(address)
+}
+
+/** Asks the leader of a broker group, and waits for one if there is none. */
+export async function atLeader<T>(
+  { admin, platform }: CommandContext,
+  brokerName: string,
+  ask: (address: string) => Promise<T>
+): Promise<T> {
+  const { clock } = platform
+  const untilMs = clock.monotonicMs() + PATIENCE_MS
+  for (;;) {
+    try {
+      const { brokers } = await admin.nameServers.clusters()
+      const address = leaderAddress(brokers.get(brokerName))
+      if (address === null)
+        throw new ClientError('NO_LEADER', `the broker group ${brokerName} has no leader`)
+      return await ask(address)
+    } catch (error) {
+      const mayPass = error instanceof ClientError && error.retryable
+      if (!mayPass || clock.monotonicMs() >= untilMs) throw error
+      await pause(clock, RETRY_MS)
+    }
+  }
+}

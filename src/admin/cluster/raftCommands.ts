@@ -1,0 +1,441 @@
+import {
+  type BrokerData,
+  ClientError,
+  compareText,
+  type RaftAnswer,
+  type RaftStatus
+} from '../../client/index.ts'
+import { pause, reasonOf } from '../../platform/index.ts'
+import { PASSING_REFUSALS } from '../../protocol/index.ts'
+import {
+  BROKER_OR_CLUSTER,
+  type Command,
+  type CommandContext,
+  CommandError,
+  type OptionSpec,
+  required,
+  UsageError,
+  value
+} from '../cli/command.ts'
+import { inRounds } from '../cli/rounds.ts'
+import { format } from '../text/format.ts'
+
+/**
+ * Commands that show and change the members of a broker's Raft group (docs/raft.md). RocketMQ has
+ * no equivalent.
+ */
+
+const MEMBER_LINE = '%-6s  %-8s  %-13s  %-22s  %-22s  %12s  %10s  %-5s  %-8s%n'
+/** Time for which a change is repeated after a passing refusal, s. */
+const PASSING_SECONDS = 15
+const CATCH_UP_SECONDS = 60
+
+const NODE_ID = (description: string): OptionSpec => required('i', 'nodeId', description)
+
+export const raftStatus: Command = {
+  name: 'raftStatus',
+  description: 'Show the members of a Raft group, its leader and their progress',
+  options: [...BROKER_OR_CLUSTER, value('r', 'interval', 'repeat at this interval, seconds')],
+  oneOf: ['b', 'c'],
+  async run(context) {
+    const seconds = context.args.whole('r', 0)
+    await inRounds(context, seconds, async () => {
+      await printStatus(context)
+      if (seconds > 0) context.print('%n')
+    })
+  }
+}
+
+type Member = RaftStatus['members'][number]
+
+async function printStatus(context: CommandContext): Promise<void> {
+  const asked = context.args.get('b')
+  const statuses =
+    asked === null ? await groupStatuses(context) : [await context.admin.brokers.raftStatus(asked)]
+  for (const [at, status] of statuses.entries()) {
+    if (at > 0) context.print('%n')
+    printGroup(context, status)
+  }
+}
+
+/**
+ * Returns the status of each group in the cluster, from its leader if possible, else from any
+ * member that answers.
+ */
+async function groupStatuses(context: CommandContext): Promise<RaftStatus[]> {
+  const cluster = context.args.need('c')
+  const groups = await context.admin.nameServers.clusterBrokers(cluster)
+  const found: RaftStatus[] = []
+  for (const group of groups) found.push(await statusOfGroup(context, group))
+  return found
+}
+
+/** No member of a group tells its status. */
+export class NoStatusError extends CommandError {
+  /** Reasons by address. */
+  readonly failures: ReadonlyMap<string, unknown>
+
+  constructor(brokerName: string, failures: ReadonlyMap<string, unknown>) {
+    const texts = [...failures].map(([address, error]) => `${address} (${reasonOf(error)})`)
+    super(`${brokerName}: no answer from ${texts.join(', ')}`)
+    this.failures = failures
+  }
+}
+
+/** Asks the leader, then the others. Rejects with a `NoStatusError` if none tells it. */
+export async function statusOfGroup(
+  context: CommandContext,
+  { brokerName, addresses }: BrokerData
+): Promise<RaftStatus> {
+  const failures = new Map<string, unknown>()
+  for (const [, address] of [...addresses].sort(([a], [b]) => a - b)) {
+    try {
+      return await context.admin.brokers.raftStatus(address)
+    } catch (error) {
+      failures.set(address, error)
+    }
+  }
+  throw new NoStatusError(brokerName, failures)
+}
+
+function printGroup(context: CommandContext, status: RaftStatus): void {
+  const { group, selfId, role, term, leaderId, configurationVersion, commitIndex, lastIndex } =
+    status
+  const open = status.configurationCommitted ? '' : ' (not committed yet)'
+  const leader = leaderId === '' ? 'none' : leaderId
+  context.print('#Group         %s%n', group)
+  context.print('#Asked         %s, %s%n', selfId, selfText(status))
+  context.print('#Leader        %s, term %s%n', leader, term)
+  if (status.leaderless !== '') context.print('#No leader     %s%n', status.leaderless)
+  context.print('#Configuration %s%s%n', configurationVersion, open)
+  context.print(
+    '#Log           last %s, committed %s, applied here %s%n',
+    lastIndex,
+    commitIndex,
+    status.appliedIndex
+  )
+  const titles = ['#Id', '#Role', '#State', '#Raft', '#Broker', '#Match', '#Lag', '#Prio', '#Disk']
+  context.print(MEMBER_LINE, ...titles)
+  const members = [...status.members].sort((a, b) => compareText(a.id, b.id))
+  for (const member of members) {
+    const knows = role === 'leader'
+    context.print(
+      MEMBER_LINE,
+      member.id,
+      member.id === leaderId && member.role === 'voter' ? 'leader' : roleOf(member),
+      memberState({ ...member, problem: '' }, status),
+      member.raftAddr,
+      member.brokerAddr,
+      knows ? member.matchIndex : '-',
+      knows ? member.lagEntries : '-',
+      member.priority,
+      member.uid.slice(0, 8)
+    )
+  }
+  for (const member of members)
+    for (const trouble of memberTroubles(member))
+      context.print('#Trouble       %s %s%n', member.id, trouble)
+}
+
+/** Clocks that differ by less are as good as equal, ms. */
+const CLOCK_OFF_MS = 1_000
+
+function secondsText(aheadMs: number): string {
+  return `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`
+}
+
+/** Returns what the table has no room for. */
+function memberTroubles({ unlisted, clockAheadMs = 0, problem }: Member): string[] {
+  const found = problem === '' ? [] : [`is not connected: ${problem}`]
+  if (unlisted) found.push('is listed by no name server, so clients do not find it')
+  if (Math.abs(clockAheadMs) >= CLOCK_OFF_MS)
+    found.push(`has a clock that is ${secondsText(clockAheadMs)} that of most members`)
+  return found
+}
+
+/** Returns the role; a learner that never becomes a voter is a slave. */
+function roleOf({ role, priority }: Member): string {
+  return role === 'learner' && priority < 0 ? 'slave' : role
+}
+
+/** Returns the state of a member in a few words, `up` if all is well. */
+export function memberState(member: Member, { role, selfId }: RaftStatus): string {
+  const isSelf = member.id === selfId
+  if (!isSelf && !member.connected)
+    return member.problem === '' ? 'not connected' : `not connected: ${member.problem}`
+  if (!isSelf && role === 'leader' && !member.active) return 'silent'
+  if (member.paused) return 'paused, disk full'
+  return member.diskFull ? 'up, disk full' : 'up'
+}
+
+function selfText({ membership, role, trouble, members, selfId }: RaftStatus): string {
+  const isSlave = members.some(member => member.id === selfId && roleOf(member) === 'slave')
+  const parts = [role]
+  if (membership === 'removed') parts.push('removed from the group, serves no clients')
+  else if (membership === 'waiting')
+    parts.push('not a member yet: add it with mqadmin raftAddMember')
+  else if (isSlave) parts.push('slave')
+  else if (membership === 'learner') parts.push('learner, catching up')
+  if (trouble !== '') parts.push(trouble)
+  return parts.join(', ')
+}
+
+/** Returns a node to ask: that of `-b`, or one that answers of the only group of `-c`. */
+async function groupNode(context: CommandContext): Promise<string> {
+  const broker = context.args.get('b')
+  if (broker !== null) return broker
+  const cluster = context.args.need('c')
+  const groups = await context.admin.nameServers.clusterBrokers(cluster)
+  if (groups.length > 1) {
+    const names = groups.map(group => group.brokerName).join(', ')
+    throw new UsageError(`${cluster} has several groups (${names}): name a broker of one with -b`)
+  }
+  const registered = [...(groups[0]?.addresses ?? [])].sort(([a], [b]) => a - b)
+  const failures: string[] = []
+  for (const [, address] of registered) {
+    try {
+      await context.admin.brokers.raftStatus(address)
+      return address
+    } catch (error) {
+      failures.push(`${address} (${reasonOf(error)})`)
+    }
+  }
+  throw new CommandError(
+    failures.length === 0
+      ? `no broker of the cluster ${cluster} is registered`
+      : `no answer from ${failures.join(', ')}`
+  )
+}
+
+/**
+ * Repeats a request that came at a bad moment, during another change or an election. If the leader
+ * was lost meanwhile, it may have made the change: the next leader then refuses it with
+ * `doneRefusal`, which counts as success.
+ */
+async function insist(
+  context: CommandContext,
+  ask: (node: string) => Promise<RaftAnswer>,
+  doneRefusal = ''
+): Promise<RaftAnswer> {
+  const { clock } = context.platform
+  const deadlineMs = clock.monotonicMs() + PASSING_SECONDS * 1000
+  let told = ''
+  let wasLost = false
+  for (;;) {
+    const answer = await groupNode(context).then(ask).catch(lostAnswer)
+    const { refusal, text } = answer
+    if (refusal === '') return answer
+    if (wasLost && refusal === doneRefusal)
+      return {
+        ...answer,
+        refusal: '',
+        text: `${text}: the change was made before the connection to the leader was lost`
+      }
+    wasLost ||= refusal === 'lost'
+    if (!PASSING_REFUSALS.includes(refusal) || clock.monotonicMs() > deadlineMs)
+      throw new CommandError(text)
+    if (told !== text) context.print('%s%n', `Waiting: ${text}`)
+    told = text
+    await pause(clock, 1_000)
+  }
+}
+
+/** Creates the answer for a leader that died or cannot be reached. */
+function lostAnswer(error: unknown): RaftAnswer {
+  if (!(error instanceof ClientError && error.retryable)) throw error
+  return { refusal: 'lost', text: `no answer from the leader (${error.message})`, leaderId: '' }
+}
+
+export const raftAddMember: Command = {
+  name: 'raftAddMember',
+  description: 'Add a running node to a Raft group, and wait until it is a voter',
+  options: [
+    ...BROKER_OR_CLUSTER,
+    NODE_ID('dLegerSelfId of the new node'),
+    value('a', 'raftAddr', 'host:port where members reach it (default: from its configuration)'),
+    value(
+      'p',
+      'priority',
+      'the member with the highest priority above 0 leads when it can (default 0)'
+    )
+  ],
+  oneOf: ['b', 'c'],
+  async run(context) {
+    const id = context.args.need('i')
+    const change = { op: 'add' as const, id, ...addressAndPriority(context) }
+    const ask = (node: string): Promise<RaftAnswer> =>
+      context.admin.brokers.raftChangeMember(node, change)
+    const answer = await insist(context, ask, 'isMember')
+    context.print('%s%n', answer.text)
+    await untilVoter(context, id)
+  }
+}
+
+export const raftPromote: Command = {
+  name: 'raftPromote',
+  description:
+    'Turn a running master and its slaves into a Raft group, which elects a new leader by itself; or put a group in the place of the RocketMQ master that it copies',
+  options: [
+    ...BROKER_OR_CLUSTER,
+    value(
+      'i',
+      'nodeId',
+      'the only slave to promote, such as s1 (default: all, one after the other)'
+    )
+  ],
+  oneOf: ['b', 'c'],
+  async run(context) {
+    const wanted = context.args.get('i')
+    const status = await context.admin.brokers.raftStatus(await groupNode(context))
+    if (status.copiedMaster !== undefined) return takeOver(context)
+    const { members } = status
+    const slaves = members.filter(
+      member => roleOf(member) === 'slave' && (wanted ?? member.id) === member.id
+    )
+    if (slaves.length === 0)
+      throw new CommandError(
+        `${wanted === null ? 'the master has no slaves' : `${wanted} is not a slave`}: see raftStatus`
+      )
+    for (const { id } of slaves) {
+      const change = { op: 'update' as const, id, priority: 0 }
+      await insist(context, node => context.admin.brokers.raftChangeMember(node, change))
+      await untilVoter(context, id)
+    }
+    const now = await context.admin.brokers.raftStatus(await groupNode(context))
+    const voters = now.members.filter(({ role }) => role === 'voter').length
+    context.print('%s%n', votersText(voters))
+  }
+}
+
+/**
+ * Puts the group in the place of the RocketMQ master that it copies. If the leader changes meanwhile, the
+ * next one begins anew.
+ */
+async function takeOver(context: CommandContext): Promise<void> {
+  const { brokers } = context.admin
+  let told = ''
+  for (let isOver = false; !isOver; ) {
+    const { text } = await insist(context, async node => {
+      const { leaderAddr, leaderId } = await brokers.raftStatus(node)
+      if (leaderAddr === '')
+        return { refusal: 'notLeader', text: 'the group has no leader', leaderId }
+      const answer = await brokers.raftTakeOver(leaderAddr)
+      isOver = answer.refusal === ''
+      return answer.refusal === 'running' ? { ...answer, refusal: '' } : answer
+    })
+    if (told !== text) context.print('%s%n', text)
+    told = text
+    if (!isOver) await pause(context.platform.clock, 500)
+  }
+}
+
+function votersText(voters: number): string {
+  const lost = (voters - 1) >> 1
+  if (lost > 0) return `The group has ${voters} voters: it goes on without any ${lost} of them.`
+  return `The group has ${voters} voters and needs each of them. Start another SLAVE of this brokerName and promote it too: three voters go on without any one.`
+}
+
+async function untilVoter(context: CommandContext, id: string): Promise<void> {
+  const { clock } = context.platform
+  const deadlineMs = clock.monotonicMs() + CATCH_UP_SECONDS * 1000
+  while (clock.monotonicMs() < deadlineMs) {
+    // The node asked before may be gone.
+    const status = await groupNode(context)
+      .then(node => context.admin.brokers.raftStatus(node))
+      .catch(() => null)
+    if (status?.members.some(member => member.id === id && member.role === 'voter') === true) {
+      context.print('%s is a voter of the group.%n', id)
+      return
+    }
+    await pause(clock, 1_000)
+  }
+  context.print(
+    '%s%n',
+    `${id} is still catching up and continues without this command: see mqadmin raftStatus`
+  )
+}
+
+function addressAndPriority(context: CommandContext): { raftAddr?: string; priority?: number } {
+  const raftAddr = context.args.get('a')
+  return {
+    ...(raftAddr === null ? {} : { raftAddr }),
+    ...(context.args.has('p') ? { priority: context.args.whole('p', 0) } : {})
+  }
+}
+
+export const raftUpdateMember: Command = {
+  name: 'raftUpdateMember',
+  description: 'Change the address or the priority of a member of a Raft group',
+  options: [
+    ...BROKER_OR_CLUSTER,
+    NODE_ID('id of the member'),
+    value('a', 'raftAddr', 'new host:port where the other members reach it'),
+    value('p', 'priority', 'the member with the highest priority above 0 leads when it can')
+  ],
+  oneOf: ['b', 'c'],
+  async run(context) {
+    const { args } = context
+    if (!args.has('a') && !args.has('p')) throw new UsageError('give -a, -p or both')
+    const change = { op: 'update' as const, id: args.need('i'), ...addressAndPriority(context) }
+    const answer = await insist(context, node =>
+      context.admin.brokers.raftChangeMember(node, change)
+    )
+    context.print('%s%n', answer.text)
+  }
+}
+
+export const raftRemoveMember: Command = {
+  name: 'raftRemoveMember',
+  description: 'Remove a node from a Raft group; a leader hands over first',
+  options: [...BROKER_OR_CLUSTER, NODE_ID('id of the member, running or lost')],
+  oneOf: ['b', 'c'],
+  async run(context) {
+    const id = context.args.need('i')
+    const change = { op: 'remove' as const, id }
+    const ask = (node: string): Promise<RaftAnswer> =>
+      context.admin.brokers.raftChangeMember(node, change)
+    const answer = await insist(context, ask, 'unknownMember')
+    context.print('%s%n', answer.text)
+  }
+}
+
+export const raftTransferLeader: Command = {
+  name: 'raftTransferLeader',
+  description: 'Hand the leadership of a Raft group to another member',
+  options: [
+    ...BROKER_OR_CLUSTER,
+    value('i', 'nodeId', 'id of the new leader (default: the best follower)')
+  ],
+  oneOf: ['b', 'c'],
+  async run(context) {
+    const node = await groupNode(context)
+    const answer = await context.admin.brokers.raftTransferLeader(node, context.args.get('i') ?? '')
+    if (answer.refusal !== '') throw new CommandError(answer.text)
+    context.print('%s%n', answer.text)
+  }
+}
+
+export const raftForceRecover: Command = {
+  name: 'raftForceRecover',
+  description: 'Let a Raft group recover without voters whose disks are lost; may lose messages',
+  options: [
+    required('b', 'brokerAddr', 'address of one remaining broker; repeat for each of them'),
+    required('i', 'nodeIds', 'ids of the lost voters, separated by commas')
+  ],
+  async run(context) {
+    const ids = context.args
+      .need('i')
+      .split(',')
+      .map(id => id.trim())
+    const broker = context.args.need('b')
+    context.warn(
+      format(
+        'WARNING: acknowledged messages that are only on the disks of %s will be lost.',
+        ids.join(', ')
+      )
+    )
+    const answer = await context.admin.brokers.raftForceRecover(broker, ids)
+    if (answer.refusal !== '') throw new CommandError(answer.text)
+    context.print('%s%n', answer.text)
+  }
+}

@@ -1,0 +1,95 @@
+import { fileProblem, reasonOf } from '../../platform/index.ts'
+import { type Command, type CommandContext, CommandError, value } from '../cli/command.ts'
+
+/** Newest part of each log file that is included, bytes. */
+const LOG_BYTES_MAX = 2 * 1024 * 1024
+const LOG_FILE = /\.log$/
+/** Values behind these words may be secret, in logs as in settings. */
+const SECRET =
+  /((?:secret|password|token|credential|accesskey)\w*["']?\s*[=:]\s*["']?)[^\s"',;}]+/gi
+const SETTING = /(secret|password|credential|accesskey|initauthenticationuser)(?!required)/i
+
+export const report: Command = {
+  name: 'report',
+  description:
+    'Write one archive for a bug report: versions, settings, status and logs, without messages and secrets',
+  options: [
+    value('c', 'clusterName', 'only this cluster'),
+    value('f', 'file', 'archive to write (default ledgermq-report-<time>.zip)'),
+    value('l', 'logDirectory', 'logs of this machine (default: where its brokers write them)')
+  ],
+  async run(context) {
+    const { args, platform } = context
+    const files = new Map<string, Buffer>()
+    await addCluster(context, files)
+    await addLogs(context, files)
+    const time = new Date(platform.clock.wallMs()).toISOString().slice(0, 19).replaceAll(':', '-')
+    const path = args.get('f') ?? `ledgermq-report-${time}.zip`
+    const { zipSync } = await import('fflate')
+    const archive = Buffer.from(zipSync(Object.fromEntries(files)))
+    await platform.disk.writeFileAtomic(path, archive).catch((error: unknown) => {
+      const problem = fileProblem(error, () => ': name another file with -f')
+      throw problem === null ? error : new CommandError(problem, { cause: error })
+    })
+    context.print('%s%n', `${path} has ${files.size} files: ${[...files.keys()].join(', ')}.`)
+    context.print(
+      '%s%n',
+      'It names hosts, topics, groups and clients. Look through it before you publish it.'
+    )
+  }
+}
+
+/** Adds what brokers and name servers say, or why they do not. */
+async function addCluster(context: CommandContext, files: Map<string, Buffer>): Promise<void> {
+  const { admin, args } = context
+  const add = async (name: string, ask: () => Promise<unknown>): Promise<void> => {
+    const answer = await ask().catch((error: unknown) => ({ error: reasonOf(error) }))
+    files.set(name, Buffer.from(`${JSON.stringify(answer, plain, 2)}\n`))
+  }
+  const only = args.get('c')
+  const { nameServers, brokers } = admin
+  await add('clusters.json', () => nameServers.clusters())
+  for (const address of nameServers.addresses)
+    await add(`${fileOf(address)}/nameServer.json`, () => nameServers.config(address))
+  const known = await (only === null
+    ? nameServers.clusters().then(({ brokers }) => [...brokers.values()])
+    : nameServers.clusterBrokers(only)
+  ).catch(() => [])
+  const all = known.flatMap(({ addresses }) => [...addresses.values()])
+  for (const [at, address] of all.entries()) {
+    const folder = fileOf(address)
+    context.progress(`asking ${address}`, at, all.length)
+    await add(`${folder}/status.json`, () => brokers.runtimeInfo(address))
+    await add(`${folder}/raft.json`, () => brokers.raftStatus(address))
+    await add(`${folder}/settings.json`, () => brokers.config(address))
+    await add(`${folder}/topics.json`, () => admin.topics.all(address))
+    await add(`${folder}/groups.json`, () => admin.topics.groups(address))
+  }
+}
+
+function fileOf(address: string): string {
+  return address.replaceAll(/[^\w.-]/g, '_')
+}
+
+/** Writes maps as objects, and hides secret settings. */
+function plain(key: string, value: unknown): unknown {
+  if (SETTING.test(key) && typeof value === 'string' && value !== '') return '***'
+  return value instanceof Map ? Object.fromEntries(value) : value
+}
+
+async function addLogs(context: CommandContext, files: Map<string, Buffer>): Promise<void> {
+  const { args, io, platform } = context
+  const { disk } = platform
+  const wanted = args.get('l')
+  const directory =
+    wanted ?? io.env['LEDGERMQ_LOG_DIR'] ?? `${io.env['HOME'] ?? ''}/logs/rocketmqlogs`
+  const names = (await disk.list(directory)).filter(({ name }) => LOG_FILE.test(name))
+  if (names.length === 0 && wanted !== null) throw new CommandError(`${wanted} has no log files`)
+  for (const { name, bytes } of names) {
+    const file = await disk.open(`${directory}/${name}`)
+    const length = Math.min(bytes, LOG_BYTES_MAX)
+    const text = Buffer.alloc(length)
+    await file.read(text, 0, length, bytes - length).finally(() => file.close())
+    files.set(`logs/${name}`, Buffer.from(text.toString('utf8').replaceAll(SECRET, '$1***')))
+  }
+}

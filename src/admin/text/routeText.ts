@@ -1,0 +1,65 @@
+import type { LogicalQueues, TopicRoute } from '../../client/index.ts'
+
+/**
+ * Formats a route as RocketMQ's tools do: JSON indented by tabs, except that broker ids are bare
+ * numbers in one line.
+ */
+export function routeText(route: TopicRoute): string {
+  const brokers = route.brokers.map(broker => {
+    const pairs = [...broker.addresses].map(([id, address]) => `${id}:${JSON.stringify(address)}`)
+    return object(3, [
+      ['brokerAddrs', pairs.length === 0 ? '{}' : `{${pairs.join(',')}\n${tabs(3)}}`],
+      ['brokerName', JSON.stringify(broker.brokerName)],
+      ['cluster', JSON.stringify(broker.cluster)]
+    ])
+  })
+  const queues = route.queues.map(data =>
+    object(3, [
+      ['brokerName', JSON.stringify(data.brokerName)],
+      ['perm', String(data.perm)],
+      ['readQueueNums', String(data.readQueueNums)],
+      ['topicSysFlag', String(data.topicSysFlag)],
+      ['writeQueueNums', String(data.writeQueueNums)]
+    ])
+  )
+  const fields: [string, string][] = [
+    ['brokerDatas', list(brokers)],
+    ['filterServerTable', '{}']
+  ]
+  if (route.orderConf !== null) fields.push(['orderTopicConf', JSON.stringify(route.orderConf)])
+  fields.push(['queueDatas', list(queues)])
+  if (route.logical) fields.push(['topicQueueMappingByBroker', mappingsText(route.logical)])
+  return object(1, fields)
+}
+
+function mappingsText({ registered }: LogicalQueues): string {
+  const mappings = [...registered].map(([brokerName, mapping]): [string, string] => {
+    const pairs = [...mapping.currIdMap].map(([id, physicalId]) => `${id}:${physicalId}`)
+    const text = object(3, [
+      ['bname', JSON.stringify(mapping.bname)],
+      ['currIdMap', `{${pairs.join(',')}\n${tabs(3)}}`],
+      ['dirty', String(mapping.dirty)],
+      ['epoch', String(mapping.epoch)],
+      ['scope', JSON.stringify(mapping.scope)],
+      ['topic', JSON.stringify(mapping.topic)],
+      ['totalQueues', String(mapping.totalQueues)]
+    ])
+    return [brokerName, text]
+  })
+  return object(2, mappings)
+}
+
+/** `depth` is that of the fields. */
+function object(depth: number, fields: readonly (readonly [string, string])[]): string {
+  const lines = fields.map(([name, text]) => `${tabs(depth)}"${name}":${text}`)
+  return `{\n${lines.join(',\n')}\n${tabs(depth - 1)}}`
+}
+
+function list(items: readonly string[]): string {
+  if (items.length === 0) return '[]'
+  return `[\n${items.map(item => tabs(2) + item).join(',\n')}\n${tabs(1)}]`
+}
+
+function tabs(count: number): string {
+  return '\t'.repeat(count)
+}

@@ -1,0 +1,98 @@
+import { describeQueue } from '../../client/index.ts'
+import type { ConsumerRunningInfo, ProcessQueueInfo } from '../../protocol/index.ts'
+import { format, timeWithMillis } from './format.ts'
+
+/** Time after which a member counts as blocked if messages wait, ms. */
+const BLOCKED_MS = 60_000
+const QUEUE_TITLE = '%-64s  %-32s  %-4s  %-20s%n'
+
+/** Formats a consumer's running info as RocketMQ's tools do. */
+export function runningInfoText(info: ConsumerRunningInfo): string {
+  const { properties, subscriptionSet, mqTable, statusTable, jstack } = info
+  let text = '#Consumer Properties#\n'
+  for (const [name, value] of properties) text += format('%-40s: %s%n', name, value)
+  text += '\n\n#Consumer Subscription#\n'
+  for (const [i, { topic, classFilterMode, subString }] of subscriptionSet.entries())
+    text += format(
+      '%03d Topic: %-40s ClassFilter: %-8s SubExpression: %s%n',
+      i + 1,
+      topic,
+      classFilterMode,
+      subString
+    )
+  text += '\n\n#Consumer Offset#\n'
+  text += format(QUEUE_TITLE, '#Topic', '#Broker Name', '#QID', '#Consumer Offset')
+  for (const [{ topic, brokerName, queueId }, { commitOffset }] of mqTable)
+    text += format('%-32s  %-32s  %-4d  %-20d%n', topic, brokerName, queueId, commitOffset)
+  text += '\n\n#Consumer MQ Detail#\n'
+  text += format(QUEUE_TITLE, '#Topic', '#Broker Name', '#QID', '#ProcessQueueInfo')
+  for (const [{ topic, brokerName, queueId }, queue] of mqTable)
+    text += format('%-64s  %-32s  %-4d  %s%n', topic, brokerName, queueId, processQueueText(queue))
+  text += '\n\n#Consumer RT&TPS#\n'
+  text += format(
+    '%-64s  %14s %14s %14s %14s %18s %25s%n',
+    '#Topic',
+    '#Pull RT',
+    '#Pull TPS',
+    '#Consume RT',
+    '#ConsumeOK TPS',
+    '#ConsumeFailed TPS',
+    '#ConsumeFailedMsgsInHour'
+  )
+  for (const [topic, status] of statusTable)
+    text += format(
+      '%-32s  %14.2f %14.2f %14.2f %14.2f %18.2f %25d%n',
+      topic,
+      status.pullRT,
+      status.pullTPS,
+      status.consumeRT,
+      status.consumeOKTPS,
+      status.consumeFailedTPS,
+      status.consumeFailedMsgs
+    )
+  return jstack === undefined ? text : `${text}\n\n#Consumer jstack#\n${jstack}`
+}
+
+function processQueueText(queue: ProcessQueueInfo): string {
+  const {
+    lastLockTimestamp,
+    lastPullTimestamp,
+    lastConsumeTimestamp,
+    transactionMsgCount,
+    locked,
+    tryUnlockTimes,
+    droped
+  } = queue
+  return (
+    `ProcessQueueInfo [commitOffset=${queue.commitOffset}, cachedMsgMinOffset=${queue.cachedMsgMinOffset}, ` +
+    `cachedMsgMaxOffset=${queue.cachedMsgMaxOffset}, cachedMsgCount=${queue.cachedMsgCount}, ` +
+    `cachedMsgSizeInMiB=${queue.cachedMsgSizeInMiB}, transactionMsgMinOffset=${queue.transactionMsgMinOffset}, ` +
+    `transactionMsgMaxOffset=${queue.transactionMsgMaxOffset}, transactionMsgCount=${transactionMsgCount}, ` +
+    `locked=${locked}, tryUnlockTimes=${tryUnlockTimes}, lastLockTimestamp=${timeWithMillis(lastLockTimestamp)}, ` +
+    `droped=${droped}, lastPullTimestamp=${timeWithMillis(lastPullTimestamp)}, ` +
+    `lastConsumeTimestamp=${timeWithMillis(lastConsumeTimestamp)}]`
+  )
+}
+
+/** Returns a line for each queue of a push consumer that makes no progress. */
+export function processQueueProblems(
+  clientId: string,
+  { properties, mqTable }: ConsumerRunningInfo,
+  nowMs: number
+): string {
+  if (properties.get('PROP_CONSUME_TYPE') !== 'CONSUME_PASSIVELY') return ''
+  const isOrderly = properties.get('PROP_CONSUMEORDERLY') === 'true'
+  let text = ''
+  for (const [queue, state] of mqTable) {
+    const { locked, droped, tryUnlockTimes, lastLockTimestamp, lastConsumeTimestamp } = state
+    const name = describeQueue(queue)
+    const idleMs = Math.round(nowMs - lastConsumeTimestamp)
+    if (isOrderly && !locked)
+      text += `${clientId} ${name} can't lock for a while, ${Math.round(nowMs - lastLockTimestamp)}ms\n`
+    else if (isOrderly && droped && tryUnlockTimes > 0)
+      text += `${clientId} ${name} unlock ${tryUnlockTimes} times, still failed\n`
+    else if (!isOrderly && idleMs > BLOCKED_MS && state.cachedMsgCount > 0)
+      text += `${clientId} ${name} can't consume for a while, maybe blocked, ${idleMs}ms\n`
+  }
+  return text
+}

@@ -1,0 +1,81 @@
+import { type MessageQueue, queueKey } from '../../client/index.ts'
+import type { Segment } from '../../protocol/index.ts'
+import { type CommandContext, CommandError } from '../cli/command.ts'
+import { atLeader } from '../cluster/leaders.ts'
+import { type Configs, leadingSegments } from './staticTopics.ts'
+
+/**
+ * Removes the segments of moved queues whose messages have expired, so that their broker groups are
+ * not needed any more. With `givesUp`, also those at groups that no name server knows.
+ */
+export async function dropExpired(
+  context: CommandContext,
+  topic: string,
+  configs: Configs,
+  givesUp: boolean
+): Promise<void> {
+  const moved = [...leadingSegments(configs)].filter(([, segments]) => segments.length > 1)
+  const older = new Set(moved.flatMap(([, segments]) => segments.slice(0, -1).map(s => s.bname)))
+  const filled = new Set<string>()
+  const { brokers } = await context.admin.nameServers.clusters()
+  for (const brokerName of older) {
+    if (!brokers.has(brokerName) && givesUp) continue
+    if (!brokers.has(brokerName))
+      throw new CommandError(
+        `no name server knows ${brokerName}, which may have messages of ${topic}: start it, or give them up with -fr true`
+      )
+    const stats = await atLeader(context, brokerName, address =>
+      context.admin.topics.stats(address, topic)
+    )
+    for (const [queue, { minOffset, maxOffset }] of stats.offsetTable)
+      if (minOffset < maxOffset) filled.add(queueKey(queue))
+  }
+  for (const [queueId, segments] of moved) {
+    const last = segments.at(-1)!
+    const kept = segments.filter(segment => segment === last || filled.has(keyOf(topic, segment)))
+    if (kept.length === segments.length) continue
+    for (const segment of segments)
+      if (!kept.includes(segment)) await carryGroups(context, topic, segment, last)
+    configs.get(last.bname)!.mappingDetail.hostedQueues.set(queueId, kept)
+    context.print(
+      'queue %d: %d expired parts are removed%n',
+      queueId,
+      segments.length - kept.length
+    )
+  }
+}
+
+function keyOf(topic: string, segment: Segment): string {
+  return queueKey(queueOf(topic, segment))
+}
+
+function queueOf(topic: string, { bname, queueId }: Segment): MessageQueue {
+  return { topic, brokerName: bname, queueId }
+}
+
+/**
+ * Gives the groups that had an offset in an expired segment, and none in the last one, an offset at
+ * its beginning. Without it they would count as new, and may start at its end.
+ */
+async function carryGroups(
+  context: CommandContext,
+  topic: string,
+  expired: Segment,
+  last: Segment
+): Promise<void> {
+  const { admin } = context
+  const { brokers } = await admin.nameServers.clusters()
+  if (!brokers.has(expired.bname)) return
+  const groups = await atLeader(context, expired.bname, address =>
+    admin.topics.consumerGroups(address, topic)
+  )
+  const key = keyOf(topic, last)
+  await atLeader(context, last.bname, async address => {
+    for (const group of groups) {
+      const { offsetTable } = await admin.offsets.consumeStats(address, group, topic)
+      const row = offsetTable.find(([queue]) => queueKey(queue) === key)?.[1]
+      if ((row?.consumerOffset ?? 0) === 0)
+        await admin.offsets.set(address, group, queueOf(topic, last), 0)
+    }
+  })
+}

@@ -1,0 +1,242 @@
+import { type BrokerData, isRefusal } from '../../client/index.ts'
+import {
+  isPlaced,
+  logicalOffset,
+  ResponseCode,
+  type Segment,
+  TopicRemappingDetailWrapper
+} from '../../protocol/index.ts'
+import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
+import { atAny, atLeader } from '../cluster/leaders.ts'
+import { dropExpired } from './expiredSegments.ts'
+import {
+  type Configs,
+  checkConsistent,
+  leadingSegments,
+  type Plan,
+  planMoves,
+  planQueues,
+  withoutQueues
+} from './staticTopics.ts'
+
+/**
+ * RocketMQ's brokers may still store sends that they accepted before a queue left them. Its tools
+ * leave this gap for them (`blockSeqRoundUp`).
+ */
+const GAP = 10_000
+
+const options = [
+  value('b', 'brokers', 'names of the broker groups that get the queues, separated by commas'),
+  value('c', 'clusters', 'clusters that get the queues, separated by commas'),
+  required('t', 'topic', 'name of the topic'),
+  value('mf', 'mapFile', 'carry out the mapping data in this file, e.g. of an interrupted change'),
+  value(
+    'fr',
+    'forceReplace',
+    'replace a contradicting mapping (with -mf), or give up lost messages'
+  )
+]
+
+export const updateStaticTopic: Command = {
+  name: 'updateStaticTopic',
+  description: 'Create a static topic, which has a fixed number of queues, or give it more',
+  oneOf: ['b', 'c'],
+  options: [...options, required('qn', 'totalQueueNum', 'total number of queues')],
+  async run(context) {
+    const queues = context.args.whole('qn', 0)
+    if (queues < 1) throw new CommandError(`-qn needs 1 or more, not ${queues}`)
+    await change(context, 'CREATE_OR_UPDATE', async (topic, configs, targets) =>
+      planQueues(topic, configs, { targets, queues, nowMs: context.platform.clock.wallMs() })
+    )
+  }
+}
+
+export const remappingStaticTopic: Command = {
+  name: 'remappingStaticTopic',
+  description: 'Move queues of a static topic, so that these broker groups share them evenly',
+  oneOf: ['b', 'c'],
+  options,
+  async run(context) {
+    await change(context, 'REMAPPING', async (topic, configs, targets) => {
+      if (configs.size === 0) throw new CommandError(`no broker has the static topic ${topic}`)
+      checkConsistent(topic, configs)
+      await dropExpired(context, topic, configs, context.args.truth('fr', false))
+      return planMoves(topic, configs, { targets, nowMs: context.platform.clock.wallMs() })
+    })
+  }
+}
+
+async function change(
+  context: CommandContext,
+  type: string,
+  planOf: (topic: string, configs: Configs, targets: ReadonlySet<string>) => Promise<Plan>
+): Promise<void> {
+  const { args } = context
+  const topic = args.need('t')
+  const file = args.get('mf')
+  if (file !== null) {
+    await carryOut(context, await readPlan(context, topic, file), args.truth('fr', false))
+    return
+  }
+  const targets = await targetsOf(context)
+  const configs = await configsOf(context, topic, atLeader)
+  await savePlan(context, 'old', type, { topic, configs, mapIn: new Set(), mapOut: new Set() })
+  const plan = await planOf(topic, configs, targets)
+  await addOthers(context, plan)
+  await savePlan(context, 'new', type, plan)
+  await carryOut(context, plan, false)
+}
+
+async function targetsOf({ args, admin }: CommandContext): Promise<ReadonlySet<string>> {
+  const groups = await admin.nameServers.clusterBrokers(null)
+  const nameOf = ({ cluster, brokerName }: BrokerData): string =>
+    args.get('b') === null ? cluster : brokerName
+  const named = (args.get('b') ?? args.need('c')).split(',').map(name => name.trim())
+  const known = new Set(groups.map(nameOf))
+  const missing = named.find(name => !known.has(name))
+  if (missing !== undefined)
+    throw new CommandError(
+      `no name server knows ${missing} (known: ${[...known].join(', ') || 'none'})`
+    )
+  const wanted = groups.filter(group => named.includes(nameOf(group)))
+  return new Set(wanted.map(({ brokerName }) => brokerName))
+}
+
+/**
+ * Returns the topic's settings at all broker groups that have it. Rejects if it is not static. Only
+ * leaders know the newest ones: whoever wants to change them passes `atLeader`.
+ */
+export async function configsOf(
+  context: CommandContext,
+  topic: string,
+  at: typeof atLeader = atAny
+): Promise<Configs> {
+  const configs: Configs = new Map()
+  for (const { brokerName } of await context.admin.nameServers.clusterBrokers(null)) {
+    const config = await at(context, brokerName, async address => {
+      try {
+        return await context.admin.topics.config(address, topic)
+      } catch (error) {
+        if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+        throw error
+      }
+    })
+    if (config === null) continue
+    const { mappingDetail } = config
+    if (mappingDetail === undefined)
+      throw new CommandError(
+        `${topic} is no static topic: ${brokerName} has it with ${config.writeQueueNums} queues of its own`
+      )
+    configs.set(brokerName, { ...config, mappingDetail })
+  }
+  return configs
+}
+
+/**
+ * Adds the other broker groups of the clusters. They get the mapping without queues, so that a group
+ * that is away is noticed.
+ */
+async function addOthers({ admin }: CommandContext, { topic, configs }: Plan): Promise<void> {
+  const groups = await admin.nameServers.clusterBrokers(null)
+  const { epoch, totalQueues } = [...configs.values()][0]!.mappingDetail
+  const clusters = new Set(
+    groups.filter(({ brokerName }) => configs.has(brokerName)).map(({ cluster }) => cluster)
+  )
+  for (const { cluster, brokerName } of groups) {
+    if (!clusters.has(cluster) || configs.has(brokerName)) continue
+    const config = withoutQueues(topic, brokerName)
+    Object.assign(config.mappingDetail, { epoch, totalQueues })
+    configs.set(brokerName, config)
+  }
+}
+
+async function savePlan(
+  context: CommandContext,
+  age: 'old' | 'new',
+  type: string,
+  { topic, configs, mapIn, mapOut }: Plan
+): Promise<void> {
+  const epoch = [...configs.values()][0]?.mappingDetail.epoch ?? 0
+  const body = TopicRemappingDetailWrapper.encode({
+    brokerConfigMap: configs,
+    brokerToMapIn: [...mapIn],
+    brokerToMapOut: [...mapOut],
+    epoch,
+    topic,
+    type
+  })
+  const directory = context.io.env['TMPDIR'] ?? '/tmp'
+  const name = `${topic}-${epoch}.${age === 'old' ? 'before' : 'after'}`
+  const path = await context.save(directory, name, body)
+  context.print('The %s mapping data is written to file %s%n', age, path)
+}
+
+async function readPlan(context: CommandContext, topic: string, path: string): Promise<Plan> {
+  const saved = TopicRemappingDetailWrapper.decode(await context.platform.disk.readFile(path))
+  if (saved.topic !== topic)
+    throw new CommandError(`${path} has the mapping of "${saved.topic}", not of ${topic}`)
+  const configs: Configs = new Map()
+  for (const [brokerName, { mappingDetail, ...config }] of saved.brokerConfigMap) {
+    if (mappingDetail === undefined) throw new CommandError(`${path} has no mapping of ${topic}`)
+    configs.set(brokerName, { ...config, mappingDetail })
+  }
+  return {
+    topic,
+    configs,
+    mapIn: new Set(saved.brokerToMapIn),
+    mapOut: new Set(saved.brokerToMapOut)
+  }
+}
+
+/**
+ * Carries out a plan in RocketMQ's order (`MQAdminUtils.remappingStaticTopic`), so that a queue can
+ * be written at any time: its new group takes writes, its old one no longer does, and then its new
+ * group learns at which offset it continues. Each step may be repeated.
+ */
+async function carryOut(context: CommandContext, plan: Plan, force: boolean): Promise<void> {
+  const { topic, configs, mapIn, mapOut } = plan
+  const put = (brokerName: string): Promise<boolean> =>
+    atLeader(context, brokerName, address =>
+      context.admin.topics.putStatic(address, configs.get(brokerName)!, force)
+    )
+  for (const brokerName of mapIn) await put(brokerName)
+  const led = leadingSegments(configs)
+  for (const brokerName of mapOut) {
+    const endsAreFinal = await put(brokerName)
+    const { offsetTable } = await atLeader(context, brokerName, address =>
+      context.admin.topics.stats(address, topic)
+    )
+    for (const [queueId, segments] of led) {
+      const [before, last] = segments.slice(-2)
+      if (last === undefined || before?.bname !== brokerName || isPlaced(last)) continue
+      const end = offsetTable.find(([queue]) => queue.queueId === before.queueId)?.[1].maxOffset
+      if (end === undefined) throw new CommandError(`${brokerName} has no queue ${before.queueId}`)
+      const moved = { ...last, logicOffset: continuedAt(before, end, endsAreFinal) }
+      configs
+        .get(last.bname)!
+        .mappingDetail.hostedQueues.set(queueId, [...segments.slice(0, -1), moved])
+      const { logicOffset } = moved
+      context.print(
+        'queue %d moves from %s to %s at offset %d%n',
+        queueId,
+        brokerName,
+        last.bname,
+        logicOffset
+      )
+    }
+  }
+  for (const brokerName of mapIn) await put(brokerName)
+  for (const brokerName of configs.keys())
+    if (!mapIn.has(brokerName) && !mapOut.has(brokerName)) await put(brokerName)
+  const queues = led.size
+  context.print('static topic %s has %d queues%n', topic, queues)
+}
+
+/** Returns the logical offset of the segment after one that ends at `end`. */
+function continuedAt(before: Segment, end: number, isFinal: boolean): number {
+  const offset = logicalOffset(before, end)
+  // Two segments never begin at the same offset.
+  if (isFinal) return Math.max(offset, before.logicOffset + 1)
+  const blocks = Math.floor(offset / GAP) + (offset % GAP < GAP / 2 ? 1 : 2)
+  return blocks * GAP
+}

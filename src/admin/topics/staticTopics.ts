@@ -1,0 +1,177 @@
+import { compareText, type StaticTopicConfig } from '../../client/index.ts'
+import {
+  isPlaced,
+  type Segment,
+  TopicConfig,
+  TopicQueueMappingDetail
+} from '../../protocol/index.ts'
+import { CommandError } from '../cli/command.ts'
+
+/** A static topic's settings by broker name, each with its mapping. */
+export type Configs = Map<string, StaticTopicConfig & { mappingDetail: TopicQueueMappingDetail }>
+
+/** A change that is ready to be carried out. */
+export interface Plan {
+  readonly topic: string
+  readonly configs: Configs
+  /** Broker names that get queues from others, and that lose some. */
+  readonly mapIn: ReadonlySet<string>
+  readonly mapOut: ReadonlySet<string>
+}
+
+/** A new epoch is at least so much larger, ms: the clocks of tools differ. */
+const EPOCH_STEP = 1_000
+
+/** Returns the segments of each logical queue as its leader knows them, by queue id. */
+export function leadingSegments(configs: Configs): Map<number, readonly Segment[]> {
+  const found = new Map<number, readonly Segment[]>()
+  for (const [brokerName, { mappingDetail }] of configs)
+    for (const [queueId, segments] of mappingDetail.hostedQueues)
+      if (segments.at(-1)?.bname === brokerName) found.set(queueId, segments)
+  return found
+}
+
+/** Throws CommandError unless all broker groups have the same, complete mapping. */
+export function checkConsistent(topic: string, configs: Configs): void {
+  const [first, ...others] = configs.values()
+  if (first === undefined) return
+  const { epoch, totalQueues } = first.mappingDetail
+  const same = others.every(
+    ({ mappingDetail }) =>
+      mappingDetail.epoch === epoch && mappingDetail.totalQueues === totalQueues
+  )
+  const led = leadingSegments(configs)
+  const isWhole = led.size === totalQueues && [...led.values()].every(all => all.every(isPlaced))
+  if (!same || !isWhole)
+    throw new CommandError(
+      `the last change of the static topic ${topic} was not finished: repeat that command with -mf and the file of its new mapping data`
+    )
+}
+
+/** Plans a new topic, or more queues for one. Existing queues stay where they are. */
+export function planQueues(
+  topic: string,
+  configs: Configs,
+  { targets, queues, nowMs }: { targets: ReadonlySet<string>; queues: number; nowMs: number }
+): Plan {
+  checkConsistent(topic, configs)
+  const led = leadingSegments(configs)
+  if (queues < led.size)
+    throw new CommandError(
+      `a static topic cannot lose queues: ${topic} has ${led.size}, not ${queues}`
+    )
+  if (queues === led.size) throw new CommandError(`${topic} has ${queues} queues already`)
+  const names = [...new Set([...targets, ...configs.keys()])].sort(compareText)
+  const load = loadOf(names, led)
+  for (let queueId = led.size; queueId < queues; queueId++) {
+    const brokerName = names.reduce((a, b) => (load.get(b)! < load.get(a)! ? b : a))
+    load.set(brokerName, load.get(brokerName)! + 1)
+    addSegment(configs, topic, brokerName, queueId, [])
+  }
+  renew(configs, queues, nowMs)
+  return { topic, configs, mapIn: new Set(), mapOut: new Set() }
+}
+
+/** Plans to spread the queues evenly over these broker groups. As few as possible move. */
+export function planMoves(
+  topic: string,
+  configs: Configs,
+  { targets, nowMs }: { targets: ReadonlySet<string>; nowMs: number }
+): Plan {
+  checkConsistent(topic, configs)
+  const led = leadingSegments(configs)
+  const load = loadOf([...targets], led)
+  // Those that have most now keep one more if the number is uneven.
+  const names = [...targets].sort((a, b) => load.get(b)! - load.get(a)! || compareText(a, b))
+  const wanted = new Map(
+    names.map((name, i) => [name, Math.floor((led.size + names.length - 1 - i) / names.length)])
+  )
+  const mapIn = new Set<string>()
+  const mapOut = new Set<string>()
+  const moving: number[] = []
+  for (const [queueId, segments] of [...led].sort(([a], [b]) => a - b)) {
+    const leader = segments.at(-1)!.bname
+    const left = wanted.get(leader) ?? 0
+    if (left > 0) wanted.set(leader, left - 1)
+    else moving.push(queueId)
+  }
+  for (const queueId of moving) {
+    const [brokerName, left] = [...wanted].find(([, count]) => count > 0)!
+    wanted.set(brokerName, left - 1)
+    const segments = led.get(queueId)!
+    const before = segments.at(-1)!.bname
+    const moved = addSegment(configs, topic, brokerName, queueId, segments)
+    configs.get(before)!.mappingDetail.hostedQueues.set(queueId, moved)
+    mapIn.add(brokerName)
+    mapOut.add(before)
+  }
+  renew(configs, led.size, nowMs)
+  return { topic, configs, mapIn, mapOut }
+}
+
+function loadOf(
+  names: readonly string[],
+  led: ReadonlyMap<number, readonly Segment[]>
+): Map<string, number> {
+  const load = new Map(names.map(name => [name, 0]))
+  for (const segments of led.values()) {
+    const name = segments.at(-1)!.bname
+    if (load.has(name)) load.set(name, load.get(name)! + 1)
+  }
+  return load
+}
+
+/**
+ * Continues a logical queue with a new physical one. Its first segment begins at 0; the offset of a
+ * later one is unknown until the segment before is closed.
+ */
+function addSegment(
+  configs: Configs,
+  topic: string,
+  brokerName: string,
+  queueId: number,
+  before: readonly Segment[]
+): Segment[] {
+  let config = configs.get(brokerName)
+  if (config === undefined) {
+    config = withoutQueues(topic, brokerName)
+    configs.set(brokerName, config)
+  }
+  const count = Math.max(config.writeQueueNums, config.readQueueNums) + 1
+  config.writeQueueNums = count
+  config.readQueueNums = count
+  const last = before.at(-1)
+  const added: Segment = {
+    gen: last === undefined ? 0 : last.gen + 1,
+    queueId: count - 1,
+    bname: brokerName,
+    logicOffset: last === undefined ? 0 : -1,
+    startOffset: 0,
+    endOffset: -1,
+    timeOfStart: -1,
+    timeOfEnd: -1
+  }
+  const segments = [...before, added]
+  config.mappingDetail.hostedQueues.set(queueId, segments)
+  return segments
+}
+
+/** Returns the settings of a broker group that has none of the topic's queues. */
+export function withoutQueues(
+  topic: string,
+  brokerName: string
+): StaticTopicConfig & { mappingDetail: TopicQueueMappingDetail } {
+  return {
+    ...TopicConfig.of({ topicName: topic, readQueueNums: 0, writeQueueNums: 0 }),
+    mappingDetail: TopicQueueMappingDetail.of({ topic, bname: brokerName })
+  }
+}
+
+function renew(configs: Configs, totalQueues: number, nowMs: number): void {
+  const details = [...configs.values()].map(({ mappingDetail }) => mappingDetail)
+  const last = details.reduce((latest, { epoch }) => Math.max(latest, epoch), 0)
+  for (const detail of details) {
+    detail.epoch = Math.max(last + EPOCH_STEP, Math.round(nowMs))
+    detail.totalQueues = totalQueues
+  }
+}

@@ -1,0 +1,60 @@
+import { parseFileVersions, RequestCode } from '../../protocol/index.ts'
+import { readBody } from '../cluster/bodies.ts'
+import { field } from '../cluster/caller.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import type * as Answers from './adminAnswers.ts'
+
+/**
+ * Accounts of brokers with `aclEnable=true`. A change at any member of a group reaches all of them.
+ */
+export class AccessAdmin {
+  readonly #instance: ClientInstance
+
+  constructor(instance: ClientInstance) {
+    this.#instance = instance
+  }
+
+  /** UPDATE_AND_CREATE_ACL_CONFIG (50). */
+  async putAccount(broker: string, account: Answers.AccessAccount): Promise<void> {
+    const { topicPerms, groupPerms, admin = false, ...fields } = account
+    await this.#instance.caller.ask(broker, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, {
+      ...fields,
+      admin,
+      topicPerms: topicPerms?.join(),
+      groupPerms: groupPerms?.join()
+    })
+  }
+
+  /** DELETE_ACL_CONFIG (51). */
+  async deleteAccount(broker: string, accessKey: string): Promise<void> {
+    await this.#instance.caller.ask(broker, RequestCode.DELETE_ACL_CONFIG, { accessKey })
+  }
+
+  /**
+   * UPDATE_GLOBAL_WHITE_ADDRS_CONFIG (53): sets the addresses that need no account. `file` is a
+   * full path; default plain_acl.yml.
+   */
+  async putWhiteAddresses(
+    broker: string,
+    addresses: readonly string[],
+    file?: string
+  ): Promise<void> {
+    await this.#instance.caller.ask(broker, RequestCode.UPDATE_GLOBAL_WHITE_ADDRS_CONFIG, {
+      globalWhiteAddrs: addresses.join(),
+      aclFileFullPath: file
+    })
+  }
+
+  /** GET_BROKER_CLUSTER_ACL_INFO (52), for this broker only. */
+  async versions(broker: string): Promise<Answers.AccessVersions> {
+    const code = RequestCode.GET_BROKER_CLUSTER_ACL_INFO
+    const answer = await this.#instance.caller.ask(broker, code)
+    const text = field(broker, answer, 'allAclFileVersion')
+    return {
+      clusterName: field(broker, answer, 'clusterName'),
+      brokerName: field(broker, answer, 'brokerName'),
+      brokerAddress: field(broker, answer, 'brokerAddr'),
+      files: readBody({ decode: () => parseFileVersions(text) }, null, broker)
+    }
+  }
+}

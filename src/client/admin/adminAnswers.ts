@@ -1,0 +1,79 @@
+import type { TopicConfigAndQueueMapping } from '../../protocol/index.ts'
+
+/** Answers to an `Admin`. Most are bodies of the protocol as they are. */
+export type {
+  AclInfo as AuthAcl,
+  BrokerStatsData,
+  BrokerStatsItem,
+  ClientConnection,
+  ConsumeMessageDirectlyResult,
+  ConsumeQueueData,
+  ConsumerConnection,
+  ConsumeStats,
+  ConsumeStatsList,
+  EpochEntry,
+  EpochEntryCache,
+  GroupRetryPolicy,
+  HAClientRuntimeInfo,
+  HAConnectionRuntimeInfo,
+  HARuntimeInfo,
+  OffsetWrapper as ConsumeOffset,
+  PolicyEntryInfo as AuthPolicyEntry,
+  PolicyInfo as AuthPolicy,
+  ProducerInfo,
+  QueryConsumeQueueResponseBody as ConsumeQueuePart,
+  QueueTable,
+  QueueTimeSpan,
+  RaftAnswerBody as RaftAnswer,
+  RaftMemberInfo as RaftMember,
+  RaftStatusBody as RaftStatus,
+  SetMessageRequestModeRequestBody as MessageRequestMode,
+  SimpleSubscriptionData,
+  SubscriptionData,
+  SubscriptionGroupConfig,
+  TopicConfig,
+  TopicOffset,
+  TopicStatsTable,
+  UserInfo as AuthUser
+} from '../../protocol/index.ts'
+
+/**
+ * A topic's settings, and where its logical queues are if it is static.
+ *
+ * @internal
+ */
+export type StaticTopicConfig = TopicConfigAndQueueMapping
+
+/**
+ * An account of brokers with `aclEnable=true`. Fields that are null or missing stay unchanged,
+ * except `admin`.
+ */
+export interface AccessAccount {
+  /** Name of the account; like the secret key longer than 6 characters. */
+  accessKey: string
+  secretKey: string
+  /** Whether the account may change topics, groups, settings and accounts. Default false. */
+  admin?: boolean
+  /** Addresses that need neither signature nor permission, such as `10.0.0.*`. */
+  whiteRemoteAddress?: string | null
+  /** Permission for topics that are not listed: `DENY`, `PUB`, `SUB` or `PUB|SUB`. */
+  defaultTopicPerm?: string | null
+  /** Permission for groups that are not listed. */
+  defaultGroupPerm?: string | null
+  /** Permissions by topic, as `topicA=PUB|SUB`. */
+  topicPerms?: readonly string[] | null
+  /** Permissions by group, as `groupA=SUB`. */
+  groupPerms?: readonly string[] | null
+}
+
+/** The access control files of one broker. */
+export interface AccessVersions {
+  clusterName: string
+  brokerName: string
+  brokerAddress: string
+  /**
+   * Files by full path, with the number of changes by commands and the time of the last, ms since
+   * 1970; 0 if none.
+   */
+  files: ReadonlyMap<string, { counter: number; timestamp: number }>
+}

@@ -1,0 +1,88 @@
+import { AclInfo, AclInfos, RequestCode, UserInfo, UserInfos } from '../../protocol/index.ts'
+import { type Decoder, readBody } from '../cluster/bodies.ts'
+import type { Fields } from '../cluster/caller.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import type * as Answers from './adminAnswers.ts'
+
+/**
+ * Users and policies of brokers with `authenticationEnabled=true`. A change at any member of a
+ * group reaches all of them.
+ */
+export class AuthAdmin {
+  readonly #instance: ClientInstance
+
+  constructor(instance: ClientInstance) {
+    this.#instance = instance
+  }
+
+  /** AUTH_CREATE_USER (3001). */
+  createUser(broker: string, user: Answers.AuthUser): Promise<void> {
+    const { username } = user
+    return this.#tell(broker, RequestCode.AUTH_CREATE_USER, { username }, UserInfo.encode(user))
+  }
+
+  /** AUTH_UPDATE_USER (3002). */
+  updateUser(broker: string, user: Answers.AuthUser): Promise<void> {
+    const { username } = user
+    return this.#tell(broker, RequestCode.AUTH_UPDATE_USER, { username }, UserInfo.encode(user))
+  }
+
+  /** AUTH_DELETE_USER (3003): deletes the user and its policies. */
+  deleteUser(broker: string, username: string): Promise<void> {
+    return this.#tell(broker, RequestCode.AUTH_DELETE_USER, { username })
+  }
+
+  /** AUTH_GET_USER (3004). Resolves to null if there is no such user. */
+  user(broker: string, username: string): Promise<Answers.AuthUser | null> {
+    return this.#ask(broker, RequestCode.AUTH_GET_USER, { username }, UserInfo)
+  }
+
+  /** AUTH_LIST_USER (3005): users whose names contain `filter`. */
+  async users(broker: string, filter = ''): Promise<readonly Answers.AuthUser[]> {
+    return (await this.#ask(broker, RequestCode.AUTH_LIST_USER, { filter }, UserInfos)) ?? []
+  }
+
+  /** AUTH_CREATE_ACL (3006): adds to the subject's policies. */
+  createAcl(broker: string, subject: string, acl: Answers.AuthAcl): Promise<void> {
+    return this.#tell(broker, RequestCode.AUTH_CREATE_ACL, { subject }, AclInfo.encode(acl))
+  }
+
+  /** AUTH_UPDATE_ACL (3007): also adds to the subject's policies. */
+  updateAcl(broker: string, subject: string, acl: Answers.AuthAcl): Promise<void> {
+    return this.#tell(broker, RequestCode.AUTH_UPDATE_ACL, { subject }, AclInfo.encode(acl))
+  }
+
+  /**
+   * AUTH_DELETE_ACL (3008): deletes the subject's policies on one resource, or all without
+   * `resource`.
+   */
+  deleteAcl(broker: string, subject: string, resource?: string): Promise<void> {
+    return this.#tell(broker, RequestCode.AUTH_DELETE_ACL, { subject, resource })
+  }
+
+  /** AUTH_GET_ACL (3009). Resolves to null if the subject has no policies. */
+  acl(broker: string, subject: string): Promise<Answers.AuthAcl | null> {
+    return this.#ask(broker, RequestCode.AUTH_GET_ACL, { subject }, AclInfo)
+  }
+
+  /**
+   * AUTH_LIST_ACL (3010): policies of subjects, and on resources, whose names contain these texts.
+   */
+  async acls(
+    broker: string,
+    subjectFilter = '',
+    resourceFilter = ''
+  ): Promise<readonly Answers.AuthAcl[]> {
+    const fields = { subjectFilter, resourceFilter }
+    return (await this.#ask(broker, RequestCode.AUTH_LIST_ACL, fields, AclInfos)) ?? []
+  }
+
+  async #tell(broker: string, code: number, fields: Fields, body?: Buffer): Promise<void> {
+    await this.#instance.caller.ask(broker, code, fields, { body: body ?? null })
+  }
+
+  async #ask<T>(broker: string, code: number, fields: Fields, form: Decoder<T>): Promise<T | null> {
+    const { body } = await this.#instance.caller.ask(broker, code, fields)
+    return body === null || body.length === 0 ? null : readBody(form, body, broker)
+  }
+}

@@ -1,0 +1,244 @@
+import {
+  BrokerStatsData,
+  ConsumeStatsList,
+  configText,
+  EpochEntryCache,
+  HARuntimeInfo,
+  KVTable,
+  ProducerTableInfo,
+  RaftAnswerBody,
+  RaftRequestCode,
+  RaftStatusBody,
+  RequestCode,
+  ResponseCode,
+  readConfigText,
+  SetMessageRequestModeRequestBody
+} from '../../protocol/index.ts'
+import { readBody } from '../cluster/bodies.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { isRefusal } from '../errors.ts'
+import type * as Answers from './adminAnswers.ts'
+
+/** For requests that take long, such as starts of brokers, which replay their logs. */
+const START = { timeoutMs: 120_000 }
+
+/** Requests to single brokers. */
+export class BrokerAdmin {
+  readonly #instance: ClientInstance
+
+  constructor(instance: ClientInstance) {
+    this.#instance = instance
+  }
+
+  /**
+   * SET_MESSAGE_REQUEST_MODE (401): sets how clients of 5.x read a topic for a group.
+   * `popShareQueueNum` members share a queue; 0 means all.
+   */
+  async setRequestMode(broker: string, mode: Answers.MessageRequestMode): Promise<void> {
+    const body = SetMessageRequestModeRequestBody.encode(mode)
+    await this.#instance.caller.ask(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, {}, { body })
+  }
+
+  /** GET_BROKER_RUNTIME_INFO (28): the broker's run-time figures by RocketMQ's names. */
+  async runtimeInfo(broker: string): Promise<ReadonlyMap<string, string>> {
+    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_RUNTIME_INFO)
+    return readBody(KVTable, answer.body, broker).table
+  }
+
+  /** GET_BROKER_CONFIG (26), in the broker's order. */
+  async config(broker: string): Promise<ReadonlyMap<string, string>> {
+    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_CONFIG)
+    return readConfigText(answer.body?.toString('utf8') ?? '')
+  }
+
+  /**
+   * UPDATE_BROKER_CONFIG (25). Resolves to null if the change is in effect, else to the step that
+   * is still needed.
+   */
+  async updateConfig(broker: string, key: string, value: string): Promise<string | null> {
+    const body = Buffer.from(configText([[key, value]]), 'utf8')
+    const code = RequestCode.UPDATE_BROKER_CONFIG
+    const { remark } = await this.#instance.caller.ask(broker, code, {}, { body })
+    return remark === null || remark === '' ? null : remark
+  }
+
+  /** VIEW_BROKER_STATS_DATA (315). Resolves to null if nothing was counted under this name yet. */
+  async stats(
+    broker: string,
+    statsName: string,
+    statsKey: string
+  ): Promise<Answers.BrokerStatsData | null> {
+    try {
+      const answer = await this.#instance.caller.ask(broker, RequestCode.VIEW_BROKER_STATS_DATA, {
+        statsName,
+        statsKey
+      })
+      return readBody(BrokerStatsData, answer.body, broker)
+    } catch (error) {
+      if (isRefusal(error, ResponseCode.SYSTEM_ERROR)) return null
+      throw error
+    }
+  }
+
+  /** GET_BROKER_CONSUME_STATS (317): progress of all groups at this broker. */
+  async consumeStats(
+    broker: string,
+    isOrder: boolean,
+    timeoutMs: number
+  ): Promise<Answers.ConsumeStatsList> {
+    const code = RequestCode.GET_BROKER_CONSUME_STATS
+    const answer = await this.#instance.caller.ask(broker, code, { isOrder }, { timeoutMs })
+    return readBody(ConsumeStatsList, answer.body, broker)
+  }
+
+  /**
+   * The same with one entry for each topic, which has the sums of its queues and no times. RocketMQ's
+   * brokers answer with all queues.
+   *
+   * @internal
+   */
+  async consumeSums(broker: string, timeoutMs: number): Promise<Answers.ConsumeStatsList> {
+    const code = RequestCode.GET_BROKER_CONSUME_STATS
+    const fields = { isOrder: false, sums: true }
+    const answer = await this.#instance.caller.ask(broker, code, fields, { timeoutMs })
+    return readBody(ConsumeStatsList, answer.body, broker)
+  }
+
+  /** GET_ALL_PRODUCER_INFO (328), by producer group. */
+  async producers(broker: string): Promise<ReadonlyMap<string, readonly Answers.ProducerInfo[]>> {
+    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_PRODUCER_INFO)
+    return readBody(ProducerTableInfo, answer.body, broker).data
+  }
+
+  /**
+   * GET_BROKER_HA_STATUS (907) of RocketMQ 5: progress of this master's slaves, or of this slave.
+   */
+  async haStatus(broker: string): Promise<Answers.HARuntimeInfo> {
+    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_HA_STATUS)
+    return readBody(HARuntimeInfo, answer.body, broker)
+  }
+
+  /**
+   * GET_BROKER_EPOCH_CACHE (1007) of RocketMQ 5: start of each master's epoch in this broker's log.
+   */
+  async epochCache(broker: string): Promise<Answers.EpochEntryCache> {
+    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
+    return readBody(EpochEntryCache, answer.body, broker)
+  }
+
+  /** RAFT_STATUS: the broker's group as this node sees it. */
+  async raftStatus(broker: string): Promise<Answers.RaftStatus> {
+    const answer = await this.#instance.caller.ask(broker, RaftRequestCode.RAFT_STATUS)
+    return readBody(RaftStatusBody, answer.body, broker)
+  }
+
+  /**
+   * RAFT_CHANGE_MEMBER, to any node of the group. A refusal by the leader is an answer, not an
+   * error.
+   */
+  async raftChangeMember(
+    broker: string,
+    change: { op: 'add' | 'remove' | 'update'; id: string; raftAddr?: string; priority?: number }
+  ): Promise<Answers.RaftAnswer> {
+    const { op, id, raftAddr, priority } = change
+    const fields = {
+      op,
+      id,
+      ...(raftAddr === undefined ? {} : { raftAddr }),
+      ...(priority === undefined ? {} : { priority })
+    }
+    return this.#raft(broker, RaftRequestCode.RAFT_CHANGE_MEMBER, fields)
+  }
+
+  /** RAFT_TRANSFER_LEADER. An empty `id` means the best follower. */
+  raftTransferLeader(broker: string, id: string): Promise<Answers.RaftAnswer> {
+    return this.#raft(broker, RaftRequestCode.RAFT_TRANSFER_LEADER, { id })
+  }
+
+  /** RAFT_FORCE_RECOVER, for this node only. */
+  raftForceRecover(broker: string, ids: readonly string[]): Promise<Answers.RaftAnswer> {
+    return this.#raft(broker, RaftRequestCode.RAFT_FORCE_RECOVER, { ids: ids.join() })
+  }
+
+  /**
+   * RAFT_MAKE_BACKUP: makes a snapshot of this node with everything that it has applied. Resolves
+   * to its manifest, for `mqadmin backup`, and the store time after it, ms since 1970.
+   */
+  async makeBackup(broker: string): Promise<{ manifest: Buffer; timeMs: number }> {
+    const answer = await this.#instance.caller.ask(
+      broker,
+      RaftRequestCode.RAFT_MAKE_BACKUP,
+      {},
+      START
+    )
+    const timeMs = Number(answer.extFields?.['storeTime'])
+    return { manifest: answer.body ?? Buffer.alloc(0), timeMs }
+  }
+
+  /**
+   * RAFT_BACKUP_DONE: tells the group of a complete backup with the `timeMs` of `makeBackup`, so that
+   * it can warn when backups stop.
+   */
+  async backupDone(broker: string, timeMs: number): Promise<void> {
+    const fields = { storeTime: Math.floor(timeMs) }
+    await this.#instance.caller.ask(broker, RaftRequestCode.RAFT_BACKUP_DONE, fields)
+  }
+
+  /**
+   * RAFT_READ_BACKUP: reads from `offset` on, 1 MiB at most. Rejects with REFUSED if the broker no
+   * longer keeps the snapshot.
+   */
+  async readBackup(
+    broker: string,
+    file: { snapshotId: string; name: string; offset: number; length: number }
+  ): Promise<Buffer> {
+    const code = RaftRequestCode.RAFT_READ_BACKUP
+    const answer = await this.#instance.caller.ask(broker, code, file, START)
+    return answer.body ?? Buffer.alloc(0)
+  }
+
+  /** RAFT_TAKE_OVER, to the leader. The refusal `running` asks to call again. */
+  raftTakeOver(broker: string): Promise<Answers.RaftAnswer> {
+    return this.#raft(broker, RaftRequestCode.RAFT_TAKE_OVER, {})
+  }
+
+  async #raft(
+    broker: string,
+    code: number,
+    fields: Record<string, string | number>
+  ): Promise<Answers.RaftAnswer> {
+    const answer = await this.#instance.caller.ask(broker, code, fields)
+    return readBody(RaftAnswerBody, answer.body, broker)
+  }
+
+  /** CLEAN_EXPIRED_CONSUMEQUEUE (306). */
+  async cleanExpiredConsumeQueues(broker: string): Promise<void> {
+    await this.#instance.caller.ask(broker, RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)
+  }
+
+  /** CLEAN_UNUSED_TOPIC (316). */
+  async cleanUnusedTopics(broker: string): Promise<void> {
+    await this.#instance.caller.ask(broker, RequestCode.CLEAN_UNUSED_TOPIC)
+  }
+
+  /** DELETE_EXPIRED_COMMITLOG (329). */
+  async deleteExpiredCommitLog(broker: string): Promise<void> {
+    await this.#instance.caller.ask(broker, RequestCode.DELETE_EXPIRED_COMMITLOG)
+  }
+
+  /**
+   * ADD_BROKER (902): has a broker container start a broker with a configuration file of its
+   * machine. Resolves when the broker serves.
+   */
+  async addToContainer(container: string, configPath: string): Promise<void> {
+    await this.#instance.caller.ask(container, RequestCode.ADD_BROKER, { configPath }, START)
+  }
+
+  /** REMOVE_BROKER (903): has a broker container stop a broker gracefully. */
+  async removeFromContainer(
+    container: string,
+    broker: { brokerClusterName: string; brokerName: string; brokerId: number }
+  ): Promise<void> {
+    await this.#instance.caller.ask(container, RequestCode.REMOVE_BROKER, { ...broker }, START)
+  }
+}

@@ -1,0 +1,225 @@
+import {
+  hostText,
+  parseOffsetMessageId,
+  RequestCode,
+  ResponseCode,
+  TOOLS_GROUP
+} from '../../protocol/index.ts'
+import { numberField } from '../cluster/caller.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
+import { badArgument, ClientError } from '../errors.ts'
+import { type ReceivedMessage, readMessages } from '../message/received.ts'
+import { offsetByTime, placeOf, queueEdge } from '../read/offsets.ts'
+import { type PullResult, pull } from '../read/pull.ts'
+import { tagSubscription } from '../read/subscription.ts'
+import { type MessageTrace, readTraces } from '../trace/traceRecords.ts'
+import { NameServerAdmin } from './adminNameServer.ts'
+
+/** Queries by key may have to read much. */
+const VIEW_TIMEOUT_MS = 6_000
+const QUERY_TIMEOUT_MS = 18_000
+
+/** Search by key. */
+export interface KeyQuery {
+  readonly topic: string
+  /** One of the message's keys; must match exactly. */
+  readonly key: string
+  /** Topic or cluster whose brokers are asked. Default: the topic. Light queues have no route. */
+  readonly route?: string | undefined
+  /** Default 64. */
+  readonly maxMessages?: number
+  /** ms since 1970. Default: no bound. */
+  readonly beginMs?: number
+  readonly endMs?: number
+}
+
+/** Finds and reads messages. */
+export class MessageAdmin {
+  readonly #instance: ClientInstance
+
+  constructor(instance: ClientInstance) {
+    this.#instance = instance
+  }
+
+  /**
+   * Returns the message of an offset message id. The id names the broker that stored it first; if
+   * that one cannot be reached, the leaders are asked, because every member of a group has the same
+   * log.
+   */
+  async byOffsetId(offsetMessageId: string): Promise<ReceivedMessage> {
+    const id = parseOffsetMessageId(offsetMessageId)
+    if (id === null) throw badArgument(`"${offsetMessageId}" is not an offset message id`)
+    try {
+      return await this.#view(hostText(id.host), id.physicalOffset)
+    } catch (error) {
+      if (!(error instanceof ClientError) || error.code === 'REFUSED') throw error
+      const message = await this.#viewElsewhere(offsetMessageId, id.physicalOffset)
+      if (message === null) throw error
+      return message
+    }
+  }
+
+  /**
+   * Finds the message of an offset message id at the registered brokers only, whatever address the
+   * id names. Returns null if none of them has it.
+   */
+  async atRegisteredBrokers(offsetMessageId: string): Promise<ReceivedMessage | null> {
+    const id = parseOffsetMessageId(offsetMessageId)
+    return id === null ? null : this.#viewElsewhere(offsetMessageId, id.physicalOffset)
+  }
+
+  /**
+   * Returns the broker group that has a message; undefined if no group is registered with the broker
+   * that stored it.
+   */
+  async keeper({ queue, storeHost }: ReceivedMessage): Promise<BrokerData | undefined> {
+    const { brokers } = await new NameServerAdmin(this.#instance).clusters()
+    const isKeeper = ({ brokerName, addresses }: BrokerData): boolean =>
+      queue.brokerName === ''
+        ? [...addresses.values()].includes(storeHost)
+        : brokerName === queue.brokerName
+    return [...brokers.values()].find(isKeeper)
+  }
+
+  async #viewElsewhere(id: string, physicalOffset: number): Promise<ReceivedMessage | null> {
+    const { brokers } = await new NameServerAdmin(this.#instance).clusters()
+    for (const broker of brokers.values()) {
+      const address = anyAddress(broker)
+      const message =
+        address === null
+          ? null
+          : await this.#view(address, physicalOffset, broker.brokerName).catch(() => null)
+      // The log of another group has other messages at the same position.
+      if (message?.offsetMessageId === id.toUpperCase()) return message
+    }
+    return null
+  }
+
+  /** VIEW_MESSAGE_BY_ID (33). */
+  async #view(address: string, physicalOffset: number, brokerName = ''): Promise<ReceivedMessage> {
+    const answer = await this.#instance.caller.ask(
+      address,
+      RequestCode.VIEW_MESSAGE_BY_ID,
+      { offset: physicalOffset },
+      { timeoutMs: VIEW_TIMEOUT_MS }
+    )
+    const message = readMessages(answer.body, brokerName)[0]
+    if (message === undefined) {
+      throw new ClientError('MALFORMED_ANSWER', `${address} sent no message`, { address })
+    }
+    return message
+  }
+
+  /** QUERY_MESSAGE (12) at each broker group of the topic. Newest last; empty if there is none. */
+  async byKey(query: KeyQuery): Promise<ReceivedMessage[]> {
+    const found = await this.#query(query, false)
+    // The index holds hashes only, so compare the keys themselves.
+    return found.filter(message => message.keys.includes(query.key))
+  }
+
+  /** Finds messages by the id that their sender assigned. `route`: as in KeyQuery. */
+  async byUniqueKey(topic: string, uniqueKey: string, route?: string): Promise<ReceivedMessage[]> {
+    const found = await this.#query({ topic, key: uniqueKey, route, maxMessages: 32 }, true)
+    return found.filter(message => message.messageId === uniqueKey)
+  }
+
+  /**
+   * Returns the trace records about the message with the client-side id `key`; `topic` is the trace
+   * topic.
+   */
+  async traces(query: KeyQuery): Promise<MessageTrace[]> {
+    const found = await this.byKey(query)
+    return found.flatMap(({ body, bornHost }) => readTraces(String(body), query.key, bornHost))
+  }
+
+  /**
+   * Pulls once in the tools' own group. `expression` selects tags. `waitMs`: time that the broker
+   * waits for the next message, default 0.
+   */
+  pull(
+    queue: MessageQueue,
+    offset: number,
+    options: { maxMessages?: number; expression?: string; waitMs?: number } = {}
+  ): Promise<PullResult> {
+    return pull(this.#instance, {
+      group: TOOLS_GROUP,
+      queue,
+      offset,
+      maxMessages: options.maxMessages ?? 32,
+      subscription: tagSubscription(
+        queue.topic,
+        options.expression ?? '*',
+        Math.round(this.#instance.platform.clock.wallMs())
+      ),
+      suspendMs: options.waitMs ?? 0
+    })
+  }
+
+  /** GET_MIN_OFFSET (31). */
+  minOffset(queue: MessageQueue): Promise<number> {
+    return queueEdge(this.#instance, RequestCode.GET_MIN_OFFSET, queue)
+  }
+
+  /** GET_MAX_OFFSET (30): offset behind the last message. */
+  maxOffset(queue: MessageQueue): Promise<number> {
+    return queueEdge(this.#instance, RequestCode.GET_MAX_OFFSET, queue)
+  }
+
+  /** SEARCH_OFFSET_BY_TIMESTAMP (29). */
+  offsetByTime(queue: MessageQueue, timestampMs: number): Promise<number> {
+    return offsetByTime(this.#instance, queue, timestampMs)
+  }
+
+  /** GET_EARLIEST_MSG_STORETIME (32): ms since 1970; -1 if the queue is empty. */
+  async earliestStoreTime(queue: MessageQueue): Promise<number> {
+    const address = await this.#instance.leaderOf(queue)
+    const code = RequestCode.GET_EARLIEST_MSG_STORETIME
+    const answer = await this.#instance.caller.ask(address, code, placeOf(queue))
+    return numberField(address, answer, 'timestamp')
+  }
+
+  async #query(query: KeyQuery, unique: boolean): Promise<ReceivedMessage[]> {
+    const route = await this.route(query.route ?? query.topic)
+    const asked = route.brokers.map(async broker => {
+      const address = anyAddress(broker)
+      if (address === null) return []
+      const answer = await this.#instance.caller.call(
+        address,
+        RequestCode.QUERY_MESSAGE,
+        {
+          topic: query.topic,
+          key: query.key,
+          maxNum: query.maxMessages ?? 64,
+          beginTimestamp: query.beginMs ?? 0,
+          endTimestamp: query.endMs ?? Number.MAX_SAFE_INTEGER,
+          _UNIQUE_KEY_QUERY: unique
+        },
+        { timeoutMs: QUERY_TIMEOUT_MS }
+      )
+      if (answer.code === ResponseCode.QUERY_NOT_FOUND) return []
+      if (answer.code !== ResponseCode.SUCCESS) {
+        throw new ClientError('REFUSED', answer.remark ?? `code ${answer.code}`, {
+          responseCode: answer.code,
+          address
+        })
+      }
+      return readMessages(answer.body, broker.brokerName)
+    })
+    const found = (await Promise.all(asked)).flat()
+    return found.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
+  }
+
+  /**
+   * Returns a topic's route. The queues of its brokers can be read from then on, also those of
+   * topics without a route. Rejects with response code 17 if the topic does not exist.
+   */
+  async route(topic: string): Promise<TopicRoute> {
+    const route = await this.#instance.routes.refresh(topic)
+    if (route !== null) return route
+    throw new ClientError('NO_ROUTE', `no name server knows the topic ${topic}`, {
+      responseCode: ResponseCode.TOPIC_NOT_EXIST
+    })
+  }
+}

@@ -1,0 +1,185 @@
+import {
+  ClusterInfo,
+  KVTable,
+  RequestCode,
+  ResponseCode,
+  readConfigText,
+  TopicList
+} from '../../protocol/index.ts'
+import { brokerDataOf, readBody, readTopicRoute } from '../cluster/bodies.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { answerField } from '../cluster/nameServers.ts'
+import { compareText } from '../cluster/queue.ts'
+import { type BrokerData, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
+import { badArgument, ClientError } from '../errors.ts'
+
+/** Clusters and broker groups that a name server knows. */
+export interface Clusters {
+  /** Broker names by cluster. */
+  readonly clusters: ReadonlyMap<string, readonly string[]>
+  readonly brokers: ReadonlyMap<string, BrokerData>
+}
+
+/**
+ * Returns only the broker groups of a cluster. Name servers may have several. If they do not know this
+ * one, all groups remain: files of RocketMQ name a cluster that ours need not have.
+ */
+export function onlyCluster(found: Clusters, cluster: string | undefined): Clusters {
+  const names = cluster === undefined ? undefined : found.clusters.get(cluster)
+  if (cluster === undefined || names === undefined) return found
+  return {
+    clusters: new Map([[cluster, names]]),
+    brokers: new Map([...found.brokers].filter(([name]) => names.includes(name)))
+  }
+}
+
+/** Requests to name servers: reads go to one of them, changes to all. */
+export class NameServerAdmin {
+  readonly #instance: ClientInstance
+
+  constructor(instance: ClientInstance) {
+    this.#instance = instance
+  }
+
+  /** `host:port` of each configured name server. */
+  get addresses(): readonly string[] {
+    return this.#instance.nameServers.addresses
+  }
+
+  /** GET_ROUTEINFO_BY_TOPIC (105). */
+  async route(topic: string): Promise<TopicRoute> {
+    const { address, command } = await this.#instance.nameServers.ask(
+      RequestCode.GET_ROUTEINFO_BY_TOPIC,
+      { topic, acceptStandardJsonOnly: true }
+    )
+    return readTopicRoute(topic, command.body, address)
+  }
+
+  /** GET_BROKER_CLUSTER_INFO (106) of this name server, or of any one. */
+  async clusters(nameServer: string | null = null): Promise<Clusters> {
+    const { nameServers, caller } = this.#instance
+    const code = RequestCode.GET_BROKER_CLUSTER_INFO
+    const { address, command } =
+      nameServer === null
+        ? await nameServers.ask(code)
+        : { address: nameServer, command: await caller.ask(nameServer, code) }
+    const info = readBody(ClusterInfo, command.body, address)
+    return {
+      clusters: info.clusterAddrTable,
+      brokers: new Map([...info.brokerAddrTable].map(([name, data]) => [name, brokerDataOf(data)]))
+    }
+  }
+
+  /**
+   * Returns the broker groups of a cluster by name, or of all if it is null, without brokers that a
+   * group has replaced, as this name server or any one lists them. Rejects with BAD_ARGUMENT if it does
+   * not know the cluster.
+   */
+  async clusterBrokers(
+    cluster: string | null,
+    nameServer: string | null = null
+  ): Promise<BrokerData[]> {
+    const { clusters, brokers } = await this.clusters(nameServer)
+    const names = cluster === null ? brokers.keys() : clusters.get(cluster)
+    if (names === undefined) {
+      const known = [...clusters.keys()].join(', ') || 'none'
+      throw badArgument(`the cluster ${cluster} is unknown to the name server (known: ${known})`)
+    }
+    const groups = [...names].sort(compareText).map(name => brokers.get(name))
+    return withoutReplaced(groups.filter(data => data !== undefined))
+  }
+
+  /** GET_ALL_TOPIC_LIST_FROM_NAMESERVER (206). */
+  async topics(): Promise<readonly string[]> {
+    return this.#topicList(RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, {})
+  }
+
+  /** GET_TOPICS_BY_CLUSTER (224). */
+  async topicsOfCluster(cluster: string): Promise<readonly string[]> {
+    return this.#topicList(RequestCode.GET_TOPICS_BY_CLUSTER, { cluster })
+  }
+
+  /** GET_KV_CONFIG (101). Resolves to null if there is no such entry. */
+  async kv(namespace: string, key: string): Promise<string | null> {
+    const { nameServers } = this.#instance
+    const answer = await nameServers.call(RequestCode.GET_KV_CONFIG, { namespace, key })
+    if (answer.command.code === ResponseCode.QUERY_NOT_FOUND) return null
+    if (answer.command.code !== ResponseCode.SUCCESS) {
+      throw new ClientError('REFUSED', answer.command.remark ?? 'the entry cannot be read', {
+        responseCode: answer.command.code,
+        address: answer.address
+      })
+    }
+    return answer.command.extFields?.['value'] ?? null
+  }
+
+  /** GET_KVLIST_BY_NAMESPACE (219). */
+  async kvList(namespace: string): Promise<ReadonlyMap<string, string>> {
+    const { nameServers } = this.#instance
+    const answer = await nameServers.ask(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
+    return readBody(KVTable, answer.command.body, answer.address).table
+  }
+
+  /** PUT_KV_CONFIG (100) at every name server. */
+  async putKv(namespace: string, key: string, value: string): Promise<void> {
+    const { nameServers } = this.#instance
+    await nameServers.askEach(RequestCode.PUT_KV_CONFIG, { namespace, key, value })
+  }
+
+  /** DELETE_KV_CONFIG (102) at every name server. */
+  async deleteKv(namespace: string, key: string): Promise<void> {
+    await this.#instance.nameServers.askEach(RequestCode.DELETE_KV_CONFIG, { namespace, key })
+  }
+
+  /**
+   * WIPE_WRITE_PERM_OF_BROKER (205) at one name server. Resolves to the number of changed topics.
+   */
+  async wipeWritePerm(nameServer: string, brokerName: string): Promise<number> {
+    return this.#writePerm(nameServer, RequestCode.WIPE_WRITE_PERM_OF_BROKER, brokerName, 'wipe')
+  }
+
+  /**
+   * ADD_WRITE_PERM_OF_BROKER (327) at one name server. Resolves to the number of changed topics.
+   */
+  async addWritePerm(nameServer: string, brokerName: string): Promise<number> {
+    return this.#writePerm(nameServer, RequestCode.ADD_WRITE_PERM_OF_BROKER, brokerName, 'add')
+  }
+
+  /** DELETE_TOPIC_IN_NAMESRV (216) at every name server. */
+  async deleteTopic(topic: string, clusterName: string): Promise<void> {
+    const { nameServers } = this.#instance
+    await nameServers.askEach(RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic, clusterName })
+  }
+
+  /** GET_NAMESRV_CONFIG (319) of one name server, in its order. */
+  async config(nameServer: string): Promise<ReadonlyMap<string, string>> {
+    const answer = await this.#instance.caller.ask(nameServer, RequestCode.GET_NAMESRV_CONFIG)
+    return readConfigText(answer.body?.toString('utf8') ?? '')
+  }
+
+  /**
+   * UPDATE_NAMESRV_CONFIG (318) at every name server. Resolves to null if the change is in effect,
+   * else to the step that is still needed.
+   */
+  async updateConfig(key: string, value: string): Promise<string | null> {
+    const body = Buffer.from(`${key}=${value}\n`, 'utf8')
+    const code = RequestCode.UPDATE_NAMESRV_CONFIG
+    const answers = await this.#instance.nameServers.askEach(code, {}, { body })
+    return answers.map(({ command }) => command.remark).find(remark => remark) ?? null
+  }
+
+  async #topicList(code: number, fields: Record<string, string>): Promise<readonly string[]> {
+    const { address, command } = await this.#instance.nameServers.ask(code, fields)
+    return readBody(TopicList, command.body, address).topicList
+  }
+
+  async #writePerm(
+    address: string,
+    code: number,
+    brokerName: string,
+    verb: 'wipe' | 'add'
+  ): Promise<number> {
+    const command = await this.#instance.caller.ask(address, code, { brokerName })
+    return Number(answerField({ address, command }, `${verb}TopicCount`))
+  }
+}

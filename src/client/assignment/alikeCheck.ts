@@ -1,0 +1,64 @@
+import { ConsumerConnection, RETRY_PREFIX, RequestCode } from '../../protocol/index.ts'
+import { readBody } from '../cluster/bodies.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { asError, badArgument, ClientError } from '../errors.ts'
+import type { Members } from './rebalance.ts'
+
+/** Largest group that is checked. The answer names all of its members. */
+const MEMBERS_MAX = 100
+
+/**
+ * Reports members of a group that subscribe to other topics. Each topic's queues are divided among
+ * all members, so that nobody reads the part of those that do not subscribe to it.
+ */
+export class AlikeCheck {
+  readonly #instance: ClientInstance
+  readonly #group: string
+  readonly #reported = new Set<string>()
+  #refused: boolean = false
+
+  constructor(instance: ClientInstance, group: string) {
+    this.#instance = instance
+    this.#group = group
+  }
+
+  /** Compares this client's topics with those that the broker knows. Never rejects. */
+  async run({ address, clientIds }: Members, topics: () => readonly string[]): Promise<void> {
+    if (this.#refused || clientIds.length < 2 || clientIds.length > MEMBERS_MAX) return
+    try {
+      // GET_CONSUMER_CONNECTION_LIST: brokers keep the subscriptions of the last heartbeat.
+      const answer = await this.#instance.caller.ask(
+        address,
+        RequestCode.GET_CONSUMER_CONNECTION_LIST,
+        { consumerGroup: this.#group }
+      )
+      const { subscriptionTable } = readBody(ConsumerConnection, answer.body, address)
+      const ours = new Set(topics())
+      for (const topic of subscriptionTable.keys()) {
+        if (!ours.has(topic) && !topic.startsWith(RETRY_PREFIX)) this.#report(topic)
+      }
+    } catch (error) {
+      // Access control may keep consumers from asking.
+      this.#refused = error instanceof ClientError && error.code === 'REFUSED' && !error.retryable
+      this.#instance.logger.debug('The subscriptions of the group are unknown', {
+        group: this.#group,
+        error: asError(error).message
+      })
+    }
+  }
+
+  #report(fullTopic: string): void {
+    if (this.#reported.has(fullTopic)) return
+    this.#reported.add(fullTopic)
+    const { namespace } = this.#instance
+    const group = namespace.plain(this.#group)
+    const topic = namespace.plain(fullTopic)
+    this.#instance.report(
+      'Members of one group subscribe to different topics',
+      badArgument(
+        `another member of the group ${group} subscribes to ${topic}, this one does not: a part of the messages is not delivered. Give each topic a group of its own, or subscribe all members to the same topics`
+      ),
+      { group, topic }
+    )
+  }
+}

@@ -1,0 +1,149 @@
+import { compareQueues, compareText, type MessageQueue, queueKey } from '../cluster/queue.ts'
+
+/**
+ * Assigns queues to the members of a group. Each member computes the assignment by itself from the
+ * same two lists, so a strategy must give the same result as RocketMQ's
+ * (`AllocateMessageQueueStrategy`), and all members must use the same one.
+ */
+export interface AllocationStrategy {
+  /** RocketMQ's name of the strategy, for logs. */
+  readonly name: string
+  /**
+   * Returns the queues of `self`. Both lists are sorted and not empty; `self` is one of `clients`.
+   */
+  allocate(
+    self: string,
+    queues: readonly MessageQueue[],
+    clients: readonly string[]
+  ): readonly MessageQueue[]
+}
+
+/** `AVG`, RocketMQ's default: consecutive queues; the numbers per member differ by one at most. */
+export const averageAllocation: AllocationStrategy = {
+  name: 'AVG',
+  allocate(self, queues, clients) {
+    const position = clients.indexOf(self)
+    const remainder = queues.length % clients.length
+    const base = Math.floor(queues.length / clients.length)
+    const size = queues.length <= clients.length ? 1 : base + (position < remainder ? 1 : 0)
+    const start =
+      remainder > 0 && position < remainder ? position * size : position * size + remainder
+    return queues.slice(start, start + size)
+  }
+}
+
+/**
+ * `AVG_BY_CIRCLE`: queues are assigned in turn, so that each member gets some of every broker
+ * group.
+ */
+export const circleAllocation: AllocationStrategy = {
+  name: 'AVG_BY_CIRCLE',
+  allocate(self, queues, clients) {
+    const position = clients.indexOf(self)
+    return queues.filter((_, at) => at % clients.length === position)
+  }
+}
+
+/**
+ * `CONFIG`: always these queues, whatever members there are. With a namespace, topics have their
+ * full names.
+ */
+export function fixedAllocation(fixed: readonly MessageQueue[]): AllocationStrategy {
+  const wanted = new Set(fixed.map(queueKey))
+  return {
+    name: 'CONFIG',
+    allocate: (_self, queues) => queues.filter(q => wanted.has(queueKey(q)))
+  }
+}
+
+/**
+ * `MACHINE_ROOM`: only queues of brokers named `<room>@…` with one of these rooms, divided evenly.
+ */
+export function machineRoomAllocation(rooms: readonly string[]): AllocationStrategy {
+  const wanted = new Set(rooms)
+  return {
+    name: 'MACHINE_ROOM',
+    allocate(self, queues, clients) {
+      const position = clients.indexOf(self)
+      const near = queues.filter(({ brokerName }) => {
+        const parts = brokerName.split('@')
+        return parts.length === 2 && wanted.has(parts[0]!)
+      })
+      const size = Math.floor(near.length / clients.length)
+      const own = near.slice(position * size, (position + 1) * size)
+      const leftOver = near[size * clients.length + position]
+      return leftOver === undefined ? own : [...own, leftOver]
+    }
+  }
+}
+
+/**
+ * Locations of brokers and consumers. If a function throws or returns an empty text, the current
+ * assignment stays.
+ */
+export interface MachineRooms {
+  /** Returns the room of a queue, usually from `queue.brokerName`. */
+  ofQueue(queue: MessageQueue): string
+  /** Returns the room of a client, from its id `<ip>@<instanceName>`. */
+  ofClient(clientId: string): string
+}
+
+/**
+ * `MACHINE_ROOM_NEARBY`: members share the queues of their own room. Queues of a room without
+ * members are shared by all.
+ */
+export function nearbyAllocation(
+  rooms: MachineRooms,
+  within: AllocationStrategy = averageAllocation
+): AllocationStrategy {
+  return {
+    name: `MACHINE_ROOM_NEARBY-${within.name}`,
+    allocate(self, queues, clients) {
+      const queuesByRoom = byRoom(queues, queue => rooms.ofQueue(queue))
+      const clientsByRoom = byRoom(clients, client => rooms.ofClient(client))
+      const own = rooms.ofClient(self)
+      const given = [...allocate(within, self, queuesByRoom.get(own), clientsByRoom.get(own))]
+      for (const room of [...queuesByRoom.keys()].sort(compareText)) {
+        if (room === own || clientsByRoom.has(room)) continue
+        given.push(...allocate(within, self, queuesByRoom.get(room), clients))
+      }
+      return given
+    }
+  }
+}
+
+function allocate(
+  strategy: AllocationStrategy,
+  self: string,
+  queues: readonly MessageQueue[] | undefined,
+  clients: readonly string[] | undefined
+): readonly MessageQueue[] {
+  if (queues === undefined || clients === undefined || !clients.includes(self)) return []
+  return strategy.allocate(self, queues, clients)
+}
+
+function byRoom<T>(items: readonly T[], roomOf: (item: T) => string): Map<string, T[]> {
+  const rooms = new Map<string, T[]>()
+  for (const item of items) {
+    const room = roomOf(item)
+    if (room === '') throw new Error(`no machine room is known for ${JSON.stringify(item)}`)
+    const found = rooms.get(room)
+    if (found === undefined) rooms.set(room, [item])
+    else found.push(item)
+  }
+  return rooms
+}
+
+/**
+ * Sorts both lists as all members do, then applies the strategy. A client that is not listed gets
+ * no queues.
+ */
+export function allocateQueues(
+  strategy: AllocationStrategy,
+  self: string,
+  queues: readonly MessageQueue[],
+  clients: readonly string[]
+): readonly MessageQueue[] {
+  if (queues.length === 0 || !clients.includes(self)) return []
+  return strategy.allocate(self, [...queues].sort(compareQueues), [...clients].sort(compareText))
+}

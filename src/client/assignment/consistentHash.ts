@@ -1,0 +1,37 @@
+import { createHash } from 'node:crypto'
+import { describeQueue } from '../cluster/queue.ts'
+import { whole } from '../options.ts'
+import type { AllocationStrategy } from './allocation.ts'
+
+const VIRTUAL_NODES_DEFAULT = 10
+
+/**
+ * `CONSISTENT_HASH`: members and queues are hashed onto a ring, and a queue belongs to the next
+ * member. If a member comes or goes, only its own queues move. `virtualNodes` is the number of
+ * points of a member, at least 1, default 10 as in RocketMQ.
+ */
+export function consistentHashAllocation(virtualNodes?: number): AllocationStrategy {
+  const places = whole('virtualNodes', virtualNodes, VIRTUAL_NODES_DEFAULT, 1)
+  return {
+    name: 'CONSISTENT_HASH',
+    allocate(self, queues, clients) {
+      const ring = new Map<number, string>()
+      for (const client of clients) {
+        // The later one wins if two points have the same hash.
+        for (let place = 0; place < places; place++)
+          ring.set(ringHash(`${client}-${place}`), client)
+      }
+      const hashes = [...ring.keys()].sort((a, b) => a - b)
+      return queues.filter(queue => {
+        const hash = ringHash(describeQueue(queue))
+        const next = hashes.find(each => each >= hash) ?? hashes[0]!
+        return ring.get(next) === self
+      })
+    }
+  }
+}
+
+/** Returns the first four bytes of the MD5, as RocketMQ does. */
+function ringHash(text: string): number {
+  return createHash('md5').update(text, 'utf8').digest().readUInt32BE(0)
+}

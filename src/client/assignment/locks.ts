@@ -1,0 +1,88 @@
+import {
+  handoverName,
+  LockBatchRequestBody,
+  LockBatchResponseBody,
+  RequestCode
+} from '../../protocol/index.ts'
+import { readBody } from '../cluster/bodies.ts'
+import { patiently } from '../cluster/patiently.ts'
+import { type MessageQueue, queueKey } from '../cluster/queue.ts'
+import type { ConsumerGroup } from '../consume/group.ts'
+import { asError } from '../errors.ts'
+
+const LOCK_TIMEOUT_MS = 1_000
+
+type LockingGroup = Pick<ConsumerGroup, 'instance'> & {
+  readonly options: Pick<ConsumerGroup['options'], 'group' | 'orderly'>
+}
+
+export interface Locked {
+  /** Locked queues, by `queueKey`. */
+  readonly granted: ReadonlySet<string>
+  /**
+   * Whether connected members hold some of the others; null if the broker does not tell, as
+   * RocketMQ's.
+   */
+  readonly heldByMember: boolean | null
+}
+
+/**
+ * LOCK_BATCH_MQ (41): locks queues of one broker group. For a concurrent consumer, LedgerMQ ends
+ * the locks of members that are gone. Rejects if the leader cannot be asked.
+ */
+export async function lockQueues(
+  { instance, options }: LockingGroup,
+  queues: readonly MessageQueue[]
+): Promise<Locked> {
+  const address = await instance.leaderOf(queues[0]!)
+  const answer = await instance.caller.ask(
+    address,
+    RequestCode.LOCK_BATCH_MQ,
+    {},
+    { body: lockBody({ instance, options }, queues), timeoutMs: LOCK_TIMEOUT_MS }
+  )
+  const { lockOKMQSet } = readBody(LockBatchResponseBody, answer.body, address)
+  const held = answer.extFields?.['heldByMember']
+  return {
+    granted: new Set(lockOKMQSet.map(queueKey)),
+    heldByMember: held === undefined ? null : held === 'true'
+  }
+}
+
+/**
+ * UNLOCK_BATCH_MQ (42); tries for `withinMs` while a new leader may cure a failure. If it cannot be
+ * told, the lock expires after a minute.
+ */
+export async function unlockQueues(
+  { instance, options }: LockingGroup,
+  queues: readonly MessageQueue[],
+  withinMs: number
+): Promise<void> {
+  const { topic, brokerName } = queues[0]!
+  const body = lockBody({ instance, options }, queues)
+  try {
+    await patiently(instance, topic, withinMs, async () => {
+      const address = await instance.leaderOf(queues[0]!)
+      const code = RequestCode.UNLOCK_BATCH_MQ
+      await instance.caller.ask(address, code, {}, { body, timeoutMs: LOCK_TIMEOUT_MS })
+    })
+  } catch (error) {
+    instance.logger.info('Queues could not be unlocked, their locks will expire', {
+      group: options.group,
+      brokerName,
+      error: asError(error).message
+    })
+  }
+}
+
+function lockBody(
+  { instance, options: { group, orderly } }: LockingGroup,
+  queues: readonly MessageQueue[]
+): Buffer {
+  return LockBatchRequestBody.encode({
+    clientId: instance.clientId,
+    consumerGroup: orderly ? group : handoverName(group),
+    mqSet: [...queues],
+    onlyThisBroker: false
+  })
+}

@@ -1,0 +1,143 @@
+import type { ClientInstance } from '../cluster/instance.ts'
+import { type MessageQueue, queueKey } from '../cluster/queue.ts'
+import type { ConsumerGroup } from '../consume/group.ts'
+import type { ProcessQueue } from '../consume/processQueue.ts'
+import { asError, ClientError } from '../errors.ts'
+import { type Locked, lockQueues, unlockQueues } from './locks.ts'
+
+/** Interval at which locks are renewed, ms. Brokers end them after 60 s. */
+export const LOCK_RENEWAL_MS = 20_000
+/** Time in which a new leader may take what a queue's next owner waits for, ms. */
+export const HANDOVER_WITHIN_MS = 5_000
+/** Most queues in one request for new locks. */
+const GATHERED_MAX = 1_000
+
+/**
+ * Locks of a clustering consumer's queues. An orderly consumer handles nothing without them. A
+ * concurrent one waits for them before its first pull: the member that had the queue holds its lock
+ * until it has committed what it handled.
+ */
+export class QueueLocks {
+  readonly #group: ConsumerGroup
+  readonly #lost: (process: ProcessQueue) => void
+  /** Start of the wait for a queue that another member holds, monotonic ms. */
+  readonly #waitingMs = new WeakMap<ProcessQueue, number>()
+  /** Requests that are sent at the end of this turn of the event loop, by broker group. */
+  readonly #gathering = new Map<string, { queues: MessageQueue[]; locked: Promise<Locked> }>()
+
+  /** `lost` is called with a queue that another member may have worked on. */
+  constructor(group: ConsumerGroup, lost: (process: ProcessQueue) => void) {
+    this.#group = group
+    this.#lost = lost
+  }
+
+  /** Returns whether the queue may be pulled now. Locks it if necessary. */
+  async mayPull(process: ProcessQueue): Promise<boolean> {
+    const { instance, options } = this.#group
+    if (!options.clustering) return true
+    if (!options.orderly) return process.nextPullOffset !== null || this.#isLeft(process)
+    const nowMs = instance.platform.clock.monotonicMs()
+    if (process.isLocked(nowMs)) return true
+    const { granted } = await this.#lock(process.queue)
+    if (!granted.has(queueKey(process.queue))) return false
+    // Another member may have worked on the queue meanwhile: continue at the committed offset.
+    if (process.count > 0) {
+      this.#lost(process)
+      return false
+    }
+    process.nextPullOffset = null
+    process.lockedAtMs = nowMs
+    return this.#isStillOurs(process)
+  }
+
+  /** Locks the queues of one rebalance together: each request is an entry in the brokers' log. */
+  #lock(queue: MessageQueue): Promise<Locked> {
+    const { routes, platform } = this.#group.instance
+    const brokerName = routes.groupOf(queue)
+    const open = this.#gathering.get(brokerName)
+    if (open !== undefined && open.queues.length < GATHERED_MAX) {
+      open.queues.push(queue)
+      return open.locked
+    }
+    const queues = [queue]
+    const locked = new Promise<void>(resolve => platform.clock.turnEnd(resolve)).then(() => {
+      this.#gathering.delete(brokerName)
+      return lockQueues(this.#group, queues)
+    })
+    this.#gathering.set(brokerName, { queues, locked })
+    return locked
+  }
+
+  /** Returns whether no other member works on the queue, as far as the broker can tell. */
+  async #isLeft(process: ProcessQueue): Promise<boolean> {
+    const { instance, options } = this.#group
+    const nowMs = instance.platform.clock.monotonicMs()
+    const sinceMs = this.#waitingMs.get(process) ?? nowMs
+    this.#waitingMs.set(process, sinceMs)
+    const isOver = nowMs - sinceMs >= options.closeTimeoutMs
+    try {
+      const { granted, heldByMember } = await this.#lock(process.queue)
+      if (granted.has(queueKey(process.queue))) return this.#isStillOurs(process)
+      // RocketMQ's brokers do not tell, and keep the locks of crashed members for a minute.
+      return heldByMember === null ? isOver : !heldByMember
+    } catch (error) {
+      // Without locks, messages may come twice. That is better than not at all.
+      const mayPass = error instanceof ClientError && error.retryable && error.code !== 'NO_LEADER'
+      return !mayPass || isOver
+    }
+  }
+
+  /** Releases the lock again if the queue was taken away while it was requested. */
+  async #isStillOurs(process: ProcessQueue): Promise<boolean> {
+    if (!process.leaving || this.#group.queues.has(queueKey(process.queue))) return true
+    await unlockQueues(this.#group, [process.queue], HANDOVER_WITHIN_MS)
+    return false
+  }
+
+  async renew(): Promise<void> {
+    const { instance, options, queues } = this.#group
+    for (const held of byBroker(instance, [...queues.values()], process => process.queue)) {
+      const nowMs = instance.platform.clock.monotonicMs()
+      const locked = held.filter(process =>
+        options.orderly ? process.isLocked(nowMs) : process.nextPullOffset !== null
+      )
+      if (locked.length === 0) continue
+      try {
+        const { granted } = await lockQueues(
+          this.#group,
+          locked.map(process => process.queue)
+        )
+        if (!options.orderly) continue
+        for (const process of locked) {
+          if (granted.has(queueKey(process.queue))) process.lockedAtMs = nowMs
+          else this.#lost(process)
+        }
+      } catch (error) {
+        instance.logger.warn('Queue locks could not be renewed', { error: asError(error).message })
+      }
+    }
+  }
+
+  /** Releases the locks of queues whose offsets are committed. Tries for `withinMs`. */
+  async unlock(queues: readonly MessageQueue[], withinMs: number): Promise<void> {
+    if (!this.#group.options.clustering) return
+    const held = byBroker(this.#group.instance, queues, queue => queue)
+    await Promise.all(held.map(together => unlockQueues(this.#group, together, withinMs)))
+  }
+}
+
+/** Groups items by broker group: locks are requested from one at a time. */
+function byBroker<T>(
+  { routes }: ClientInstance,
+  items: readonly T[],
+  queueOf: (item: T) => MessageQueue
+): T[][] {
+  const groups = new Map<string, T[]>()
+  for (const item of items) {
+    const brokerName = routes.groupOf(queueOf(item))
+    const group = groups.get(brokerName)
+    if (group === undefined) groups.set(brokerName, [item])
+    else group.push(item)
+  }
+  return [...groups.values()]
+}

@@ -1,0 +1,95 @@
+import { GetConsumerListByGroupResponseBody, RequestCode } from '../../protocol/index.ts'
+import { readBody } from '../cluster/bodies.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { compareText, type MessageQueue } from '../cluster/queue.ts'
+import { anyAddress, leaderAddress, subscribeQueues, type TopicRoute } from '../cluster/route.ts'
+import type { ResolvedConsumerOptions } from '../consume/consumerOptions.ts'
+import { asError, ClientError } from '../errors.ts'
+import { allocateQueues } from './allocation.ts'
+
+/**
+ * Queues of one topic after a rebalance; null to keep the old assignment, because the members are
+ * unknown; `missing` if the topic does not exist.
+ */
+export type Assignment = readonly MessageQueue[] | 'missing' | null
+
+/** A consumer's properties that a division needs. */
+export interface DividedGroup {
+  readonly instance: ClientInstance
+  readonly options: Pick<ResolvedConsumerOptions, 'group' | 'clustering' | 'allocation'>
+}
+
+/** Members of the group that a broker knows. */
+export interface Members {
+  /** `host:port` of the broker. */
+  readonly address: string
+  readonly clientIds: readonly string[]
+}
+
+/**
+ * Returns this client's queues of a topic, by the members that a broker knows (`RebalanceImpl`).
+ * `known`: the members that brokers have named for other topics of this round; it gets new ones.
+ */
+export async function assignTopic(
+  group: DividedGroup,
+  topic: string,
+  known: Members[]
+): Promise<Assignment> {
+  const { instance, options } = group
+  try {
+    const route = await instance.routes.get(topic)
+    if (route === null) return 'missing'
+    const queues = subscribeQueues(route)
+    if (!options.clustering) return queues
+    const members = await groupMembers(group, route, known)
+    if (members === null) return null
+    return allocateQueues(options.allocation, instance.clientId, queues, members.clientIds)
+  } catch (error) {
+    const fields = { group: options.group, topic, error: asError(error).message }
+    if (error instanceof ClientError) {
+      instance.logger.debug('The queues of a topic could not be divided now', fields)
+    } else instance.logger.error('The allocation strategy failed: nothing changes', fields)
+    return null
+  }
+}
+
+/**
+ * GET_CONSUMER_LIST_BY_GROUP (38). Resolves to null if no broker names any member, or if the list
+ * lacks this client: a broker that just started does not know everyone yet, and releasing all
+ * queues for that would be wrong.
+ */
+async function groupMembers(
+  group: DividedGroup,
+  route: TopicRoute,
+  known: Members[]
+): Promise<Members | null> {
+  const { instance, options } = group
+  const brokers = [...route.brokers].sort((a, b) => compareText(a.brokerName, b.brokerName))
+  for (const broker of brokers) {
+    const address = leaderAddress(broker) ?? anyAddress(broker)
+    if (address === null) continue
+    const named = known.find(members => members.address === address)
+    if (named !== undefined) return named
+    try {
+      const answer = await instance.caller.ask(address, RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
+        consumerGroup: options.group
+      })
+      const form = GetConsumerListByGroupResponseBody
+      const clientIds = readBody(form, answer.body, address).consumerIdList
+      if (!clientIds.includes(instance.clientId)) continue
+      const members = { address, clientIds }
+      known.push(members)
+      return members
+    } catch (error) {
+      instance.logger.debug('A broker did not name the members of the group', {
+        group: options.group,
+        address,
+        error: asError(error).message
+      })
+    }
+  }
+  // Repeats the heartbeats; the list is requested again soon.
+  instance.heartbeatAll()
+  instance.routes.refreshSoon(route.topic)
+  return null
+}

@@ -1,0 +1,54 @@
+import type { RemotingCommand } from '../../protocol/index.ts'
+import { NameServerAdmin, onlyCluster } from '../admin/adminNameServer.ts'
+import { ClientError } from '../errors.ts'
+import { Recent } from '../recent.ts'
+import type { CallOptions, Fields } from './caller.ts'
+import type { ClientInstance } from './instance.ts'
+
+/** Time for which the list of brokers is cached, ms. */
+const LIFE_MS = 20_000
+
+/** Asks any broker, for data that all of them have: groups and accounts. */
+export class AnyBroker {
+  readonly #backend: ClientInstance
+  readonly #addresses: Recent<readonly string[]>
+  readonly #cluster: string | undefined
+
+  /** `cluster`: the only one to ask, if the name servers know it. */
+  constructor(backend: ClientInstance, cluster?: string) {
+    this.#cluster = cluster
+    this.#backend = backend
+    this.#addresses = new Recent(backend.platform.clock, LIFE_MS, () => this.#find())
+  }
+
+  /**
+   * Resolves to the answer of the first reachable broker. Rejects if it refuses, or if none is
+   * reachable.
+   */
+  async ask(code: number, fields: Fields, options: CallOptions = {}): Promise<RemotingCommand> {
+    let failure: unknown = null
+    for (const address of await this.#addresses.get('')) {
+      try {
+        return await this.#backend.caller.ask(address, code, fields, options)
+      } catch (error) {
+        if (!(error instanceof ClientError && error.retryable) || error.code === 'REFUSED')
+          throw error
+        failure = error
+      }
+    }
+    throw failure
+  }
+
+  async #find(): Promise<readonly string[]> {
+    const clusters = await new NameServerAdmin(this.#backend).clusters()
+    const { brokers } = onlyCluster(clusters, this.#cluster)
+    // Leaders first: followers may lack the newest data.
+    const addresses = [...brokers.values()]
+      .flatMap(broker => [...broker.addresses])
+      .sort(([a], [b]) => a - b)
+      .map(([, address]) => address)
+    if (addresses.length === 0)
+      throw new ClientError('NO_LEADER', 'no broker is registered at the name server')
+    return addresses
+  }
+}

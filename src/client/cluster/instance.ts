@@ -1,0 +1,311 @@
+import type { LogFields, Logger, Platform, Timer } from '../../platform/index.ts'
+import {
+  type ConsumeFromWhere,
+  HeartbeatData,
+  RETRY_PREFIX,
+  RequestCode,
+  SystemTopic
+} from '../../protocol/index.ts'
+import { asError, ClientError } from '../errors.ts'
+import { Events } from '../events.ts'
+import { Namespace } from '../namespace.ts'
+import type { ResolvedOptions } from '../options.ts'
+import { type Subscription, subscriptionBody } from '../read/subscription.ts'
+import { Caller } from './caller.ts'
+import { NameServers } from './nameServers.ts'
+import type { MessageQueue } from './queue.ts'
+import { anyAddress, type BrokerData, LEADER_ID, leaderAddress, type TopicRoute } from './route.ts'
+import { RouteTable } from './routeTable.ts'
+
+/** Delay before a heartbeat to a broker that closed our connection, ms. */
+const GREET_AGAIN_MS = 1_000
+
+/** Heartbeat data of one consumer group. */
+export interface ConsumerMembership {
+  readonly group: string
+  readonly consumeType: 'CONSUME_ACTIVELY' | 'CONSUME_PASSIVELY' | 'CONSUME_POP'
+  readonly messageModel: 'CLUSTERING' | 'BROADCASTING'
+  readonly consumeFrom: ConsumeFromWhere
+  subscriptions(): readonly Subscription[]
+}
+
+/** Groups of this client. Both lists may grow after the start. */
+export interface Membership {
+  readonly producerGroups: readonly string[]
+  readonly consumer: ConsumerMembership | null
+  /** Topics whose brokers get heartbeats. Default: all topics with a known route. */
+  readonly topics?: () => readonly string[]
+}
+
+/**
+ * Connections, routes and heartbeats of a producer, consumer or admin client. Each client has its
+ * own, so that closing one never affects another.
+ */
+export class ClientInstance {
+  readonly platform: Platform
+  readonly logger: Logger
+  readonly clientId: string
+  readonly caller: Caller
+  readonly namespace: Namespace
+  readonly nameServers: NameServers
+  readonly routes: RouteTable
+  readonly events: Events
+  /** Does not tell `onError`. */
+  readonly #quietLogger: Logger
+  readonly #onError: ResolvedOptions['onError']
+  readonly #membership: Membership
+  readonly #heartbeat: Timer
+  /**
+   * Brokers that accepted our heartbeat, with their versions; they are told when the client closes.
+   */
+  readonly #greeted = new Map<string, number>()
+  /** Heartbeats under way by address, and the one that follows with what has changed since. */
+  readonly #greeting = new Map<string, { done: Promise<void>; next: Promise<void> | null }>()
+  /** Has the routes that this instance uses; null if they are its own. */
+  readonly #host: ClientInstance | null
+  readonly #forgetRoutes: () => void
+  #closed: boolean = false
+
+  /**
+   * `clientId` defaults to `<ip>@<instanceName>`. `host`: an instance whose name servers and routes
+   * this one uses, and which is closed later.
+   */
+  constructor(
+    options: ResolvedOptions,
+    membership: Membership,
+    clientId?: string,
+    host?: ClientInstance
+  ) {
+    const { platform, logger } = options
+    this.platform = platform
+    this.logger = logger
+    this.events = new Events(logger)
+    this.#quietLogger = options.quietLogger
+    this.#onError = options.onError
+    const address = platform.network.hostAddresses()[0] ?? '127.0.0.1'
+    const instance =
+      options.instanceName ??
+      `${platform.random.below(0x1_0000_0000).toString(36)}#${Math.round(platform.clock.wallMs())}`
+    this.clientId = clientId ?? `${address}@${instance}`
+    this.namespace = new Namespace(options.namespace)
+    this.caller = new Caller(options)
+    this.nameServers = host?.nameServers ?? new NameServers(options, this.caller)
+    this.routes =
+      host?.routes ??
+      new RouteTable(this.nameServers, platform.clock, logger, options.routePollIntervalMs)
+    this.#membership = membership
+    this.#heartbeat = platform.clock.every(options.heartbeatIntervalMs, () => this.heartbeatAll())
+    this.#host = host ?? null
+    this.#forgetRoutes = this.routes.onChange((route, before) => this.#routeChanged(route, before))
+    if (host === undefined)
+      this.routes.onLeader(({ brokerName, addresses }) =>
+        this.events.emit('leaderChanged', { brokerName, address: addresses.get(LEADER_ID) ?? null })
+      )
+    this.caller.remoting.onDisconnect(({ remoteAddress }, reason) =>
+      this.#lost(remoteAddress, reason)
+    )
+  }
+
+  get closed(): boolean {
+    return this.#closed
+  }
+
+  /** Logs a problem that no rejected promise reports, and tells `onError`. */
+  report(message: string, thrown: unknown, fields: LogFields): void {
+    const error = asError(thrown)
+    const isOurs = error instanceof ClientError || !(thrown instanceof Error)
+    this.#quietLogger.warn(message, {
+      ...fields,
+      error: isOurs ? error.message : error.stack
+    })
+    this.#onError?.(error, { problem: message, ...fields })
+  }
+
+  /** Returns the version of a broker group's leader (`MQVersion`); null if it is unknown. */
+  brokerVersion(brokerName: string): number | null {
+    const address = leaderAddress(this.routes.broker(brokerName))
+    return address === null ? null : (this.#greeted.get(address) ?? null)
+  }
+
+  /** Returns the address of a queue's leader; refreshes the route if none is known. */
+  leaderOf(queue: MessageQueue): Promise<string> {
+    return this.leader(queue.topic, queue.brokerName, queue.queueId)
+  }
+
+  /**
+   * Returns the leader's address; refreshes the route if none is known. Rejects with NO_LEADER.
+   * `queueId` is needed for logical queues, whose broker name says nothing.
+   */
+  async leader(topic: string, brokerName: string, queueId = -1): Promise<string> {
+    const find = (): string | null =>
+      leaderAddress(this.routes.broker(this.routes.groupOf({ topic, brokerName, queueId })))
+    const known = find()
+    if (known !== null) return known
+    await this.routes.refresh(topic)
+    const address = find()
+    if (address === null) {
+      throw new ClientError('NO_LEADER', `the broker group ${brokerName} has no leader at present`)
+    }
+    return address
+  }
+
+  /** Returns the leader's address, or that of any replica while there is no leader. */
+  async replica(topic: string, brokerName: string, queueId = -1): Promise<string> {
+    const broker = (): BrokerData | undefined =>
+      this.routes.broker(this.routes.groupOf({ topic, brokerName, queueId }))
+    const known = leaderAddress(broker())
+    if (known !== null) return known
+    await this.routes.refresh(topic)
+    const address = anyAddress(broker())
+    if (address === null) {
+      throw new ClientError('NO_LEADER', `no address of the broker group ${brokerName} is known`)
+    }
+    return address
+  }
+
+  /** Sends a heartbeat to every broker of the known routes. Logs failures. */
+  heartbeatAll(): void {
+    this.greetAll().catch(() => {})
+  }
+
+  /** Sends heartbeats and resolves when each broker has answered or failed. */
+  async greetAll(): Promise<void> {
+    // Any broker may get a missing topic, and must know who waits for it. All have this topic.
+    if (this.#awaitsTopic()) await this.routes.get(SystemTopic.SELF_TEST).catch(() => null)
+    await Promise.all(this.#addresses().map(address => this.#greet(address)))
+  }
+
+  /** Sends heartbeats to the leaders and resolves when each has answered or failed. */
+  async introduce(): Promise<void> {
+    const strangers = this.#addresses().filter(address => !this.#greeted.has(address))
+    await Promise.all(strangers.map(address => this.#greet(address)))
+  }
+
+  /** Unregisters from all brokers, then closes all connections. May be called twice. */
+  async close(): Promise<void> {
+    if (this.#closed) return
+    this.#closed = true
+    this.#heartbeat.cancel()
+    this.#forgetRoutes()
+    if (this.#host === null) this.routes.close()
+    const { producerGroups, consumer } = this.#membership
+    const goodbyes = [
+      { producerGroup: producerGroups[0], consumerGroup: consumer?.group },
+      ...producerGroups.slice(1).map(producerGroup => ({ producerGroup }))
+    ].map(groups => ({ clientID: this.clientId, ...groups }))
+    await Promise.all(
+      [...this.#greeted.keys()].flatMap(address =>
+        goodbyes.map(fields =>
+          // A broker that is gone need not be told.
+          this.caller.call(address, RequestCode.UNREGISTER_CLIENT, fields).catch(() => {})
+        )
+      )
+    )
+    await this.caller.close()
+  }
+
+  #awaitsTopic(): boolean {
+    const { consumer, topics } = this.#membership
+    if (consumer?.messageModel !== 'CLUSTERING' || topics !== undefined) return false
+    return consumer
+      .subscriptions()
+      .some(({ topic }) => !topic.startsWith(RETRY_PREFIX) && this.routes.known(topic) === null)
+  }
+
+  /**
+   * Returns the brokers for heartbeats: consumers tell every replica, so that each can list the
+   * group's members; producers only tell leaders.
+   */
+  #addresses(): string[] {
+    const found = new Set<string>()
+    for (const broker of this.routes.brokers(this.#membership.topics?.())) {
+      for (const [id, address] of broker.addresses) {
+        if (id === LEADER_ID || this.#membership.consumer !== null) found.add(address)
+      }
+    }
+    return [...found]
+  }
+
+  /**
+   * Sends a heartbeat, one at a time to each broker: all topics of a new consumer get their routes
+   * at once, and each heartbeat names all of them.
+   */
+  #greet(address: string): Promise<void> {
+    const running = this.#greeting.get(address)
+    if (running !== undefined) {
+      running.next ??= running.done.then(() => this.#greet(address))
+      return running.next
+    }
+    const done = this.#sendHeartbeat(address).finally(() => this.#greeting.delete(address))
+    this.#greeting.set(address, { done, next: null })
+    return done
+  }
+
+  async #sendHeartbeat(address: string): Promise<void> {
+    const { producerGroups, consumer } = this.#membership
+    if (this.#closed || (producerGroups.length === 0 && consumer === null)) return
+    const body = HeartbeatData.encode({
+      clientID: this.clientId,
+      consumerDataSet:
+        consumer === null
+          ? []
+          : [
+              {
+                consumeFromWhere: consumer.consumeFrom,
+                consumeType: consumer.consumeType,
+                groupName: consumer.group,
+                messageModel: consumer.messageModel,
+                subscriptionDataSet: consumer.subscriptions().map(subscriptionBody),
+                unitMode: false
+              }
+            ],
+      heartbeatFingerprint: 0,
+      producerDataSet: producerGroups.map(groupName => ({ groupName })),
+      withoutSub: false
+    })
+    try {
+      const answer = await this.caller.ask(address, RequestCode.HEART_BEAT, {}, { body })
+      const isNew = !this.#greeted.has(address)
+      this.#greeted.set(address, answer.version)
+      if (isNew && !this.#closed) this.events.emit('connected', { address })
+    } catch (error) {
+      if (this.#closed) return
+      this.logger.warn('A heartbeat failed', { address, error: asError(error).message })
+    }
+  }
+
+  /**
+   * Refreshes the route, because another broker may lead, and repeats the heartbeat, because a
+   * restarted broker does not know us.
+   */
+  #lost(address: string, reason: string): void {
+    if (this.#closed) return
+    this.events.emit('lost', { address, reason })
+    this.routes.refreshAt(address)
+    if (!this.#greeted.delete(address)) return
+    this.platform.clock.after(GREET_AGAIN_MS, () => {
+      if (this.#addresses().includes(address) && !this.#greeted.has(address)) {
+        void this.#greet(address)
+      }
+    })
+  }
+
+  #routeChanged(route: TopicRoute, before: TopicRoute | null): void {
+    if (this.#membership.topics?.().includes(route.topic) === false) return
+    const old = new Set(before?.brokers.flatMap(b => [...b.addresses.values()]) ?? [])
+    const leadersBefore = new Set(before?.brokers.map(leaderAddress) ?? [])
+    for (const broker of route.brokers) {
+      for (const [id, address] of broker.addresses) {
+        const wanted = id === LEADER_ID || this.#membership.consumer !== null
+        const isNew = !old.has(address) || (id === LEADER_ID && !leadersBefore.has(address))
+        if (wanted && isNew) void this.#greet(address)
+      }
+    }
+    if (before !== null && this.#host === null) {
+      this.logger.info('A route changed', {
+        topic: route.topic,
+        leaders: route.brokers.map(b => `${b.brokerName}=${leaderAddress(b) ?? 'none'}`).join(' ')
+      })
+    }
+  }
+}

@@ -1,0 +1,44 @@
+import type { MessageQueue } from '../../protocol/index.ts'
+import { badArgument } from '../errors.ts'
+
+export type { MessageQueue }
+
+/** Throws BAD_ARGUMENT for anything but a queue. */
+export function checkQueue(queue: MessageQueue): void {
+  const { topic, brokerName, queueId } = (queue ?? {}) as Partial<MessageQueue>
+  if (typeof topic === 'string' && typeof brokerName === 'string' && Number.isInteger(queueId))
+    return
+  throw badArgument(
+    'a queue is an object { topic, brokerName, queueId }, as the client returns them'
+  )
+}
+
+/** Throws BAD_ARGUMENT for anything but a list of queues. */
+export function checkQueues(queues: readonly MessageQueue[]): void {
+  if (!Array.isArray(queues)) throw badArgument('a list of queues is needed')
+  queues.forEach(checkQueue)
+}
+
+/** Returns a key for maps; equal for equal queues. */
+export function queueKey(queue: MessageQueue): string {
+  return `${queue.topic}\u0000${queue.brokerName}\u0000${queue.queueId}`
+}
+
+/** Compares queues by topic, broker name and number, the order in which all clients divide them. */
+export function compareQueues(a: MessageQueue, b: MessageQueue): number {
+  return (
+    compareText(a.topic, b.topic) ||
+    compareText(a.brokerName, b.brokerName) ||
+    a.queueId - b.queueId
+  )
+}
+
+/** Compares like Java's strings: by UTF-16 units, never by locale. */
+export function compareText(a: string, b: string): number {
+  return a < b ? -1 : a > b ? 1 : 0
+}
+
+/** Formats a queue as RocketMQ does. */
+export function describeQueue(queue: MessageQueue): string {
+  return `MessageQueue [topic=${queue.topic}, brokerName=${queue.brokerName}, queueId=${queue.queueId}]`
+}

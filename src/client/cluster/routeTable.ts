@@ -1,0 +1,200 @@
+import type { Clock, Logger, Timer } from '../../platform/index.ts'
+import { isLogicalBrokerName, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import { asError, ClientError } from '../errors.ts'
+import { readTopicRoute } from './bodies.ts'
+import type { NameServers } from './nameServers.ts'
+import type { MessageQueue } from './queue.ts'
+import { type BrokerData, leaderAddress, sameRoute, type TopicRoute } from './route.ts'
+
+/**
+ * Most topics whose routes are cached. Beyond it, unused ones that nobody watches are forgotten, and if
+ * there are none, further routes are fetched each time.
+ */
+const TOPICS_MAX = 10_000
+/** Age below which a route is not fetched again, however many sends fail, ms. */
+const REFRESH_GAP_MS = 50
+
+export type RouteListener = (route: TopicRoute, before: TopicRoute | null) => void
+
+interface Known {
+  route: TopicRoute
+  askedMs: number
+  /** Whether it was looked up since `#hasRoom` saw it last. */
+  isUsed: boolean
+}
+
+/**
+ * Routes of the topics in use, updated regularly and after failures. A name server that does not
+ * answer, or no longer knows a topic, removes no known route.
+ */
+export class RouteTable {
+  readonly #nameServers: NameServers
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #known = new Map<string, Known>()
+  readonly #watched = new Set<string>()
+  readonly #asking = new Map<string, Promise<TopicRoute | null>>()
+  readonly #listeners = new Set<RouteListener>()
+  readonly #leaderListeners: ((broker: BrokerData) => void)[] = []
+  readonly #brokers = new Map<string, BrokerData>()
+  readonly #poll: Timer
+  #closed: boolean = false
+
+  constructor(nameServers: NameServers, clock: Clock, logger: Logger, pollIntervalMs: number) {
+    this.#nameServers = nameServers
+    this.#clock = clock
+    this.#logger = logger
+    this.#poll = clock.every(pollIntervalMs, () => this.refreshAll())
+  }
+
+  /** Returns a function that removes the listener. */
+  onChange(listener: RouteListener): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Registers a listener for changes of a broker group's leader, in whichever route they show. */
+  onLeader(listener: (broker: BrokerData) => void): void {
+    this.#leaderListeners.push(listener)
+  }
+
+  /** Updates the topic's route regularly from now on, even if it does not exist yet. */
+  watch(topic: string): void {
+    if (this.#watched.size < TOPICS_MAX) this.#watched.add(topic)
+  }
+
+  known(topic: string): TopicRoute | null {
+    const known = this.#known.get(topic)
+    if (known === undefined) return null
+    known.isUsed = true
+    return known.route
+  }
+
+  /**
+   * Returns the known route, else asks a name server; null if the topic does not exist. Rejects if
+   * no name server answers.
+   */
+  async get(topic: string): Promise<TopicRoute | null> {
+    return this.known(topic) ?? (await this.refresh(topic))
+  }
+
+  broker(brokerName: string): BrokerData | undefined {
+    return this.#brokers.get(brokerName)
+  }
+
+  /** Returns the name of a queue's broker group; for a logical queue, as the known route says. */
+  groupOf({ topic, brokerName, queueId }: MessageQueue): string {
+    if (!isLogicalBrokerName(brokerName)) return brokerName
+    return this.known(topic)?.logical?.groups[queueId] ?? brokerName
+  }
+
+  /** Returns the broker groups of the known routes of these topics. Default: of all. */
+  brokers(topics: Iterable<string> = this.#known.keys()): readonly BrokerData[] {
+    const named = new Set<string>()
+    for (const topic of topics) {
+      for (const broker of this.#known.get(topic)?.route.brokers ?? []) named.add(broker.brokerName)
+    }
+    return [...this.#brokers.values()].filter(broker => named.has(broker.brokerName))
+  }
+
+  /**
+   * Fetches a route; concurrent calls share one request. Resolves to null if the topic does not
+   * exist and no route was known.
+   */
+  refresh(topic: string): Promise<TopicRoute | null> {
+    const known = this.#known.get(topic)
+    if (known !== undefined && this.#clock.monotonicMs() - known.askedMs < REFRESH_GAP_MS) {
+      return Promise.resolve(known.route)
+    }
+    const running = this.#asking.get(topic)
+    if (running !== undefined) return running
+    const asking = this.#ask(topic).finally(() => this.#asking.delete(topic))
+    this.#asking.set(topic, asking)
+    return asking
+  }
+
+  /** Fetches the routes of all topics in use. Logs failures and keeps the known routes. */
+  refreshAll(): void {
+    for (const topic of new Set([...this.#known.keys(), ...this.#watched])) this.refreshSoon(topic)
+  }
+
+  /** Fetches the routes of topics on this address, to which a connection was lost. */
+  refreshAt(address: string): void {
+    for (const [topic, { route }] of this.#known) {
+      if (route.brokers.some(b => [...b.addresses.values()].includes(address))) {
+        this.refreshSoon(topic)
+      }
+    }
+  }
+
+  refreshSoon(topic: string): void {
+    this.refresh(topic).catch((error: unknown) => {
+      if (this.#closed) return
+      this.#logger.warn('The route of a topic could not be refreshed', {
+        topic,
+        error: asError(error).message
+      })
+    })
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#poll.cancel()
+    this.#listeners.clear()
+    this.#leaderListeners.length = 0
+  }
+
+  async #ask(topic: string): Promise<TopicRoute | null> {
+    const { address, command } = await this.#nameServers.call(RequestCode.GET_ROUTEINFO_BY_TOPIC, {
+      topic,
+      acceptStandardJsonOnly: true
+    })
+    const known = this.#known.get(topic)
+    const before = known?.route ?? null
+    if (command.code === ResponseCode.TOPIC_NOT_EXIST) return before
+    if (command.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
+      // Both kinds of port are in the same lists, and a broker's remark names a number only.
+      const message = `${address} is no name server: pass the address of one, usually with port 9876`
+      throw new ClientError('BAD_ARGUMENT', message, { responseCode: command.code, address })
+    }
+    if (command.code !== ResponseCode.SUCCESS) {
+      throw new ClientError('REFUSED', command.remark ?? `code ${command.code}`, {
+        responseCode: command.code,
+        address
+      })
+    }
+    const route = readTopicRoute(topic, command.body, address)
+    if (known !== undefined || this.#hasRoom()) {
+      const isUsed = known?.isUsed ?? false
+      this.#known.set(topic, { route, askedMs: this.#clock.monotonicMs(), isUsed })
+    }
+    for (const broker of route.brokers) this.#learn(broker)
+    if (before === null || !sameRoute(before, route)) {
+      for (const listener of this.#listeners) listener(route, before)
+    }
+    return route
+  }
+
+  /** Forgets a route that was not used for a while (CLOCK algorithm) if the table is full. */
+  #hasRoom(): boolean {
+    if (this.#known.size < TOPICS_MAX) return true
+    if (this.#watched.size >= TOPICS_MAX) return false
+    // The second time, all of them count as unused.
+    let left = 2 * TOPICS_MAX
+    for (const [topic, known] of this.#known) {
+      if (left-- === 0) break
+      this.#known.delete(topic)
+      if (!known.isUsed && !this.#watched.has(topic)) return true
+      known.isUsed = false
+      this.#known.set(topic, known)
+    }
+    return false
+  }
+
+  #learn(broker: BrokerData): void {
+    const before = this.#brokers.get(broker.brokerName)
+    this.#brokers.set(broker.brokerName, broker)
+    if (before === undefined || leaderAddress(before) === leaderAddress(broker)) return
+    for (const listener of this.#leaderListeners) listener(broker)
+  }
+}

@@ -1,0 +1,142 @@
+import type { ConsumeFromWhere } from '../../protocol/index.ts'
+import { type AllocationStrategy, averageAllocation } from '../assignment/allocation.ts'
+import { badArgument } from '../errors.ts'
+import { type ClientOptions, positive, resolveGroup, whole } from '../options.ts'
+import type { MessageListener } from './listener.ts'
+
+/**
+ * Start position of a group in a queue without a committed offset. A queue that still starts at 0
+ * is always read from there.
+ */
+export type ConsumeFrom = 'last' | 'first' | { readonly timestampMs: number }
+
+/** Options of a push consumer. Invalid values are refused with BAD_ARGUMENT. */
+export interface PushConsumerOptions extends ClientOptions {
+  /**
+   * Consumer group. Its members share the messages of its topics and must have the same
+   * subscriptions.
+   */
+  group: string
+  /** Called with messages. */
+  listener: MessageListener
+  /** Whether the messages of a queue are handled one after the other, in order. Default false. */
+  orderly?: boolean
+  /**
+   * `clustering`: members share the messages. `broadcasting`: each member gets all of them. Default
+   * clustering.
+   */
+  messageModel?: 'clustering' | 'broadcasting'
+  /** Start position without a committed offset. Default last. */
+  consumeFrom?: ConsumeFrom
+  /**
+   * Assignment of queues to members; must be the same for all of them. Default averageAllocation.
+   */
+  allocation?: AllocationStrategy
+  /** Concurrent listener calls, at least 1. Default 20. */
+  concurrency?: number
+  /** Most messages per listener call, at least 1. Default 1. */
+  messagesPerCall?: number
+  /** Most messages per pull, at least 1; brokers return fewer if they are large. Default 32. */
+  messagesPerPull?: number
+  /**
+   * Deliveries after the first, until a message becomes a dead letter. -1 means 16, or no limit if
+   * `orderly`. Default -1.
+   */
+  maxReconsumeTimes?: number
+  /** Time for which `start` waits for a name server or a leader, ms. Default 10000. */
+  retryWithinMs?: number
+  /**
+   * Time after which a message that a listener still holds is sent back, ms. Concurrent clustering
+   * consumers only. Default 900000.
+   */
+  consumeTimeoutMs?: number
+  /** Time that the broker holds a pull while there is no message, ms. Default 15000. */
+  pullSuspendMs?: number
+  /** Messages of one queue in memory above which pulling pauses. Default 1000. */
+  queueMessagesMax?: number
+  /** Body bytes of one queue in memory above which pulling pauses. Default 100 MiB. */
+  queueBytesMax?: number
+  /**
+   * Distance between the first and the last offset in memory above which pulling pauses. Concurrent
+   * consumers only. Default 2000.
+   */
+  queueSpanMax?: number
+  /** Interval between commits of offsets, ms. Default 5000. */
+  persistIntervalMs?: number
+  /** Interval between rebalances, ms. Membership changes rebalance at once. Default 20000. */
+  rebalanceIntervalMs?: number
+  /**
+   * Time that `close`, or a queue that moves to another member, waits for running listeners, ms, at
+   * least 0. Later results do not count: the message is delivered again. RocketMQ's brokers do not
+   * tell whether a queue's former member crashed, so that the next one waits for as long. Default
+   * 10000.
+   */
+  closeTimeoutMs?: number
+  /** Directory for offset files, required for broadcasting. Created if missing. */
+  offsetDirectory?: string
+}
+
+export interface ResolvedConsumerOptions {
+  readonly group: string
+  readonly listener: MessageListener
+  readonly orderly: boolean
+  readonly clustering: boolean
+  readonly consumeFrom: ConsumeFrom
+  readonly allocation: AllocationStrategy
+  readonly concurrency: number
+  readonly messagesPerCall: number
+  readonly messagesPerPull: number
+  readonly maxReconsumeTimes: number
+  readonly retryWithinMs: number
+  readonly consumeTimeoutMs: number
+  readonly pullSuspendMs: number
+  readonly queueMessagesMax: number
+  readonly queueBytesMax: number
+  readonly queueSpanMax: number
+  readonly persistIntervalMs: number
+  readonly rebalanceIntervalMs: number
+  readonly closeTimeoutMs: number
+  readonly offsetDirectory: string | null
+}
+
+/** RocketMQ's value for "no limit". */
+const UNLIMITED = 2_147_483_647
+const RETRIES_DEFAULT = 16
+
+export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedConsumerOptions {
+  const group = resolveGroup(options)
+  const orderly = options.orderly ?? false
+  const clustering = options.messageModel !== 'broadcasting'
+  if (!clustering && options.offsetDirectory === undefined) {
+    throw badArgument('a broadcasting consumer needs an offsetDirectory for its offsets')
+  }
+  const retries = whole('maxReconsumeTimes', options.maxReconsumeTimes, -1, -1)
+  return {
+    group,
+    listener: options.listener,
+    orderly,
+    clustering,
+    consumeFrom: options.consumeFrom ?? 'last',
+    allocation: options.allocation ?? averageAllocation,
+    concurrency: whole('concurrency', options.concurrency, 20, 1),
+    messagesPerCall: whole('messagesPerCall', options.messagesPerCall, 1, 1),
+    messagesPerPull: whole('messagesPerPull', options.messagesPerPull, 32, 1),
+    maxReconsumeTimes: retries === -1 ? (orderly ? UNLIMITED : RETRIES_DEFAULT) : retries,
+    retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
+    consumeTimeoutMs: positive('consumeTimeoutMs', options.consumeTimeoutMs, 900_000),
+    pullSuspendMs: positive('pullSuspendMs', options.pullSuspendMs, 15_000),
+    queueMessagesMax: whole('queueMessagesMax', options.queueMessagesMax, 1_000, 1),
+    queueBytesMax: whole('queueBytesMax', options.queueBytesMax, 100 * 1_048_576, 1),
+    queueSpanMax: whole('queueSpanMax', options.queueSpanMax, 2_000, 1),
+    persistIntervalMs: positive('persistIntervalMs', options.persistIntervalMs, 5_000),
+    rebalanceIntervalMs: positive('rebalanceIntervalMs', options.rebalanceIntervalMs, 20_000),
+    closeTimeoutMs: whole('closeTimeoutMs', options.closeTimeoutMs, 10_000, 0),
+    offsetDirectory: options.offsetDirectory ?? null
+  }
+}
+
+/** Returns the name for heartbeats. */
+export function consumeFromName(from: ConsumeFrom): ConsumeFromWhere {
+  if (from === 'last') return 'CONSUME_FROM_LAST_OFFSET'
+  return from === 'first' ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_TIMESTAMP'
+}

@@ -1,0 +1,135 @@
+import { RETRY_PREFIX } from '../../protocol/index.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import { asError, ClientError } from '../errors.ts'
+import type { ReceivedMessage } from '../message/received.ts'
+import { traceHandle } from '../trace/telemetry.ts'
+import { TraceOutcome } from '../trace/traceRecords.ts'
+import { isHopeless, RetryLater, SettledFailure } from './failures.ts'
+import { type ConsumerGroup, statsOf } from './group.ts'
+import type { ConsumeContext } from './listener.ts'
+import type { ProcessQueue } from './processQueue.ts'
+
+const SUSPEND_DEFAULT_MS = 1_000
+const DEAD_LETTER_LEVEL = -1
+
+type Verdict = 'done' | 'later' | 'hold' | 'rollback'
+
+/** One call of the user's listener, and what came of it. */
+export class ListenerCall implements ConsumeContext {
+  readonly queue: MessageQueue
+  delayLevel = 0
+  consumedCount: number
+  suspendMs = SUSPEND_DEFAULT_MS
+  verdict: Verdict = 'later'
+  /** Time until the next delivery, ms; null if `delayLevel` says it. */
+  retryAfterMs: number | null = null
+  /** The exception as one line; null if there was none. */
+  thrown: string | null = null
+  durationMs = 0
+  #controller: AbortController | null = null
+  #aborted: boolean = false
+
+  constructor(queue: MessageQueue, count: number) {
+    this.queue = queue
+    this.consumedCount = count
+  }
+
+  /** Created on demand: most listeners do not look at it, and it costs more than all the rest. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    if (this.#aborted) this.abort()
+    return this.#controller.signal
+  }
+
+  abort(): void {
+    this.#aborted = true
+    this.#controller?.abort(
+      new ClientError('ABORTED', 'the queue was released: the messages are delivered again')
+    )
+  }
+
+  /** Whether no further delivery is wanted. */
+  get isDead(): boolean {
+    return this.verdict === 'later' && this.delayLevel < 0
+  }
+
+  failed(error: unknown): void {
+    this.thrown = asError(reasonOf(error)).message
+    this.verdict = error instanceof SettledFailure ? 'done' : 'later'
+    if (isHopeless(error)) this.delayLevel = DEAD_LETTER_LEVEL
+    if (!(error instanceof RetryLater)) return
+    this.retryAfterMs = error.afterMs
+    this.suspendMs = error.afterMs ?? this.suspendMs
+  }
+}
+
+/**
+ * Calls the user's listener. Never rejects; an exception becomes `later`. `process` is null for a
+ * message that an operator chose.
+ */
+export async function callListener(
+  group: ConsumerGroup,
+  process: ProcessQueue | null,
+  messages: readonly ReceivedMessage[]
+): Promise<ListenerCall> {
+  const { clock } = group.instance.platform
+  const { namespace } = group.instance
+  const plain = namespace.plainMessages(messages)
+  const queue = process?.queue ?? messages[0]!.queue
+  const call = new ListenerCall(namespace.plainQueue(queue), messages.length)
+  const traced = group.tracer?.consuming(plain) ?? null
+  const startedMs = clock.monotonicMs()
+  process?.calls.add(call)
+  try {
+    const trace = {
+      group: namespace.plain(group.options.group),
+      topic: plain[0]!.topic,
+      messages: plain
+    }
+    const said = await traceHandle(trace, () => group.listener.call(plain, call))
+    call.verdict = verdictOf(said, group.options.orderly)
+  } catch (error) {
+    call.failed(error)
+    const cause = reasonOf(error)
+    if (!(cause instanceof RetryLater) && (cause !== error || !isHopeless(cause))) {
+      group.instance.report('The message listener failed', cause, {
+        group: group.options.group,
+        topic: messages[0]?.topic,
+        messageId: messages[0]?.messageId
+      })
+    }
+  }
+  process?.calls.delete(call)
+  const durationMs = clock.monotonicMs() - startedMs
+  call.durationMs = durationMs
+  const consumed = call.verdict === 'done' || call.verdict === 'hold'
+  if (traced !== null) {
+    const late = durationMs >= group.options.consumeTimeoutMs
+    const failed = call.thrown === null ? TraceOutcome.failed : TraceOutcome.exception
+    const outcome = late ? TraceOutcome.timeout : failed
+    group.tracer?.consumed(traced, consumed, consumed ? TraceOutcome.success : outcome)
+  }
+  const ok = consumed ? Math.min(call.consumedCount, messages.length) : 0
+  const topic = messages[0]?.topic ?? queue.topic
+  statsOf(group, topic.startsWith(RETRY_PREFIX) ? queue.topic : topic).consumed(
+    ok,
+    messages.length - ok,
+    durationMs
+  )
+  return call
+}
+
+/** Returns the application's own error, if it was wrapped. */
+function reasonOf(error: unknown): unknown {
+  const isWrapped = error instanceof SettledFailure || error instanceof RetryLater
+  return isWrapped ? (error.cause ?? error) : error
+}
+
+/** Throws for a text that is no verdict: taking it for `done` might lose a message. */
+function verdictOf(said: unknown, orderly: boolean): Verdict {
+  if (said === 'later' || said === 'hold' || said === 'rollback') return orderly ? said : 'later'
+  if (typeof said !== 'string' || said === 'done') return 'done'
+  throw new TypeError(
+    `the listener returned "${said}": return nothing, or 'done', 'later', 'hold' or 'rollback'`
+  )
+}

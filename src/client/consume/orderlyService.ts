@@ -1,0 +1,167 @@
+import type { ReceivedMessage } from '../message/received.ts'
+import type { Sender } from '../send/sender.ts'
+import { Sleeper } from '../sleeper.ts'
+import type { ConsumerGroup, ConsumeService } from './group.ts'
+import { callListener, type ListenerCall } from './listenerCall.ts'
+import type { ProcessQueue } from './processQueue.ts'
+import { sendBack } from './sendBack.ts'
+
+const SUSPEND_MIN_MS = 10
+const SUSPEND_MAX_MS = 30_000
+/** Delay before a queue with an uncertain lock is checked again, ms. */
+const LOCK_RECHECK_MS = 100
+
+/**
+ * Runs one listener call at a time for each queue, in its order. A failed message blocks its queue
+ * until it succeeds.
+ */
+export class OrderlyService implements ConsumeService {
+  readonly #group: ConsumerGroup
+  readonly #sender: Sender
+  readonly #working = new Map<ProcessQueue, { done: Promise<void>; sleeper: Sleeper }>()
+  /** Consumed messages that are not to be committed yet, by queue. */
+  readonly #held = new WeakMap<ProcessQueue, ReceivedMessage[]>()
+  readonly #slots: (() => void)[] = []
+  #running = 0
+  #paused: boolean = false
+  #stopped: boolean = false
+
+  constructor(group: ConsumerGroup, sender: Sender) {
+    this.#group = group
+    this.#sender = sender
+  }
+
+  arrived(queue: ProcessQueue): void {
+    if (this.#stopped || this.#paused || queue.dropped || this.#working.has(queue)) return
+    const sleeper = new Sleeper(this.#group.instance.platform.clock)
+    const done = this.#work(queue, sleeper).finally(() => {
+      this.#working.delete(queue)
+      // More messages may have arrived after the last check.
+      if (queue.hasWaiting && !queue.dropped) this.arrived(queue)
+    })
+    this.#working.set(queue, { done, sleeper })
+  }
+
+  idle(queue: ProcessQueue): Promise<void> {
+    const working = this.#working.get(queue)
+    working?.sleeper.stop()
+    return working?.done ?? Promise.resolve()
+  }
+
+  pause(): void {
+    this.#paused = true
+  }
+
+  resume(): void {
+    this.#paused = false
+    for (const queue of this.#group.queues.values()) if (queue.hasWaiting) this.arrived(queue)
+  }
+
+  stop(): void {
+    this.#stopped = true
+    for (const { sleeper } of this.#working.values()) sleeper.stop()
+  }
+
+  async #work(queue: ProcessQueue, sleeper: Sleeper): Promise<void> {
+    const { clock } = this.#group.instance.platform
+    while (!this.#stopped && !this.#paused && !queue.dropped && queue.hasWaiting) {
+      if (this.#group.options.clustering && !queue.isLocked(clock.monotonicMs())) {
+        await sleeper.sleep(LOCK_RECHECK_MS)
+        continue
+      }
+      await this.#slot()
+      let suspendMs = 0
+      try {
+        if (!this.#stopped && !this.#paused && !queue.dropped)
+          suspendMs = await this.#consume(queue)
+      } finally {
+        this.#running--
+        this.#slots.shift()?.()
+      }
+      if (suspendMs > 0) await sleeper.sleep(suspendMs)
+    }
+  }
+
+  /** Consumes the next messages. Returns the pause before the queue continues, 0 for none. */
+  async #consume(queue: ProcessQueue): Promise<number> {
+    const { clock } = this.#group.instance.platform
+    const batch = queue.take(this.#group.options.messagesPerCall, clock.monotonicMs())
+    if (batch.length === 0) return 0
+    const call = await callListener(this.#group, queue, batch)
+    const { verdict } = call
+    if (queue.dropped) return 0
+    if (verdict === 'done') {
+      this.#finish(queue, [...this.#takeHeld(queue), ...batch])
+      return 0
+    }
+    if (verdict === 'hold') {
+      const held = this.#held.get(queue)
+      if (held === undefined) this.#held.set(queue, batch)
+      else held.push(...batch)
+      return 0
+    }
+    const pauseMs = Math.min(Math.max(call.suspendMs, SUSPEND_MIN_MS), SUSPEND_MAX_MS)
+    if (verdict === 'rollback') {
+      queue.putBack([...this.#takeHeld(queue), ...batch])
+      return pauseMs
+    }
+    if (!this.#group.options.clustering) {
+      this.#finish(queue, batch)
+      return 0
+    }
+    const { gone, left } = await this.#giveUp(batch, call)
+    if (gone.length > 0) this.#finish(queue, gone)
+    if (left.length === 0) return 0
+    queue.putBack(left)
+    return pauseMs
+  }
+
+  #takeHeld(queue: ProcessQueue): readonly ReceivedMessage[] {
+    const held = this.#held.get(queue) ?? []
+    this.#held.delete(queue)
+    return held
+  }
+
+  /**
+   * Counts the failed delivery, as nobody else does while the messages wait here. `gone`: those that
+   * failed too often, or for good, and were sent to the retry topic, from where they become dead
+   * letters.
+   */
+  async #giveUp(
+    batch: readonly ReceivedMessage[],
+    { isDead, thrown }: ListenerCall
+  ): Promise<{ gone: ReceivedMessage[]; left: ReceivedMessage[] }> {
+    const { maxReconsumeTimes } = this.#group.options
+    const gone: ReceivedMessage[] = []
+    const left: ReceivedMessage[] = []
+    for (const delivered of batch) {
+      const message = { ...delivered, reconsumeTimes: delivered.reconsumeTimes + 1 }
+      const isGone =
+        (isDead || message.reconsumeTimes > maxReconsumeTimes) &&
+        (await sendBack(this.#group, this.#sender, message, {
+          delayLevel: -1,
+          retryAfterMs: null,
+          thrown: thrown ?? 'it failed too often'
+        }))
+      if (isGone) gone.push(message)
+      else left.push(message)
+    }
+    return { gone, left }
+  }
+
+  #finish(queue: ProcessQueue, messages: readonly ReceivedMessage[]): void {
+    const offset = queue.finish(messages)
+    if (offset !== null) this.#group.offsets.update(queue.queue, offset)
+  }
+
+  /**
+   * Waits for one of the `concurrency` slots. The holder releases it by `#running--` and waking the
+   * next.
+   */
+  async #slot(): Promise<void> {
+    while (this.#running >= this.#group.options.concurrency) {
+      await new Promise<void>(resolve => this.#slots.push(resolve))
+    }
+    this.#running++
+  }
+}

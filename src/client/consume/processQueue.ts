@@ -1,0 +1,177 @@
+import type { MessageQueue } from '../cluster/queue.ts'
+import type { ReceivedMessage } from '../message/received.ts'
+
+/** Time for which a granted lock is trusted, ms (`ProcessQueue.REBALANCE_LOCK_MAX_LIVE_TIME`). */
+export const LOCK_TRUST_MS = 30_000
+
+const STATE_WAITING = 0
+const STATE_RUNNING = 1
+const STATE_DONE = 2
+
+interface Slot {
+  message: ReceivedMessage
+  state: 0 | 1 | 2
+  startedMs: number
+}
+
+/**
+ * Messages of one queue that were pulled and are not finished.
+ *
+ *   slots:   done | running | done | waiting | waiting
+ *            ^ head: its offset may be committed      ^ put() appends
+ *
+ * A slot is removed only at the head, so the committed offset never passes an unfinished message.
+ */
+export class ProcessQueue {
+  readonly queue: MessageQueue
+  /** Running listener calls. */
+  readonly calls = new Set<{ abort(): void }>()
+  /** Next offset to pull; null if unknown. */
+  nextPullOffset: number | null = null
+  suggestedBrokerId = 0
+  lockedAtMs = Number.NEGATIVE_INFINITY
+  lastPullMs = 0
+  lastConsumeMs = 0
+  readonly #slots: Slot[] = []
+  #firstWaiting = 0
+  #bytes = 0
+  #endOffset: number | null = null
+  #leaving: boolean = false
+  #dropped: boolean = false
+
+  constructor(queue: MessageQueue) {
+    this.queue = queue
+  }
+
+  /**
+   * Whether the queue was taken away: no more pulls, and results of running listeners are ignored.
+   */
+  get dropped(): boolean {
+    return this.#dropped
+  }
+
+  /** Whether the queue gives out no more messages. Results of running listeners still count. */
+  get leaving(): boolean {
+    return this.#leaving
+  }
+
+  leave(): void {
+    this.#leaving = true
+  }
+
+  drop(): void {
+    this.#leaving = true
+    this.#dropped = true
+    for (const call of this.calls) call.abort()
+  }
+
+  get count(): number {
+    return this.#slots.length
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get hasWaiting(): boolean {
+    return !this.#leaving && this.#firstWaiting < this.#slots.length
+  }
+
+  /** Distance between the first and the last offset held. */
+  get span(): number {
+    const first = this.#slots[0]
+    const last = this.#slots.at(-1)
+    return first === undefined || last === undefined
+      ? 0
+      : last.message.queueOffset - first.message.queueOffset
+  }
+
+  get firstOffset(): number | null {
+    return this.#slots[0]?.message.queueOffset ?? null
+  }
+
+  get lastOffset(): number | null {
+    return this.#slots.at(-1)?.message.queueOffset ?? null
+  }
+
+  isLocked(nowMs: number): boolean {
+    return nowMs - this.lockedAtMs < LOCK_TRUST_MS
+  }
+
+  /** Appends pulled messages, in the order of the queue. */
+  put(messages: readonly ReceivedMessage[]): void {
+    for (const message of messages) {
+      // A pull that was repeated after a lost answer may return a message twice.
+      if (this.#endOffset !== null && message.queueOffset < this.#endOffset) continue
+      this.#slots.push({ message, state: STATE_WAITING, startedMs: 0 })
+      this.#bytes += message.body.length
+      this.#endOffset = message.queueOffset + 1
+    }
+  }
+
+  /** Takes up to `max` waiting messages, which are then running. */
+  take(max: number, nowMs: number): ReceivedMessage[] {
+    const taken: ReceivedMessage[] = []
+    if (this.#leaving) return taken
+    while (taken.length < max && this.#firstWaiting < this.#slots.length) {
+      const slot = this.#slots[this.#firstWaiting++]!
+      if (slot.state !== STATE_WAITING) continue
+      slot.state = STATE_RUNNING
+      slot.startedMs = nowMs
+      taken.push(slot.message)
+    }
+    while (this.#slots[this.#firstWaiting]?.state === STATE_DONE) this.#firstWaiting++
+    this.lastConsumeMs = nowMs
+    return taken
+  }
+
+  /** Marks messages as finished. Returns the offset that may be committed now. */
+  finish(messages: readonly ReceivedMessage[]): number | null {
+    for (const message of messages) {
+      const slot = this.#find(message.queueOffset)
+      if (slot !== undefined) slot.state = STATE_DONE
+    }
+    let gone = 0
+    while (this.#slots[gone]?.state === STATE_DONE) {
+      this.#bytes -= this.#slots[gone]!.message.body.length
+      gone++
+    }
+    if (gone > 0) {
+      this.#slots.splice(0, gone)
+      this.#firstWaiting = Math.max(0, this.#firstWaiting - gone)
+    }
+    return this.firstOffset ?? this.#endOffset
+  }
+
+  /** Puts unconsumed messages back, as they are given; they are taken again, oldest first. */
+  putBack(messages: readonly ReceivedMessage[]): void {
+    for (const message of messages) {
+      const slot = this.#find(message.queueOffset)
+      if (slot?.state !== STATE_RUNNING) continue
+      slot.state = STATE_WAITING
+      slot.message = message
+    }
+    const first = this.#slots.findIndex(slot => slot.state === STATE_WAITING)
+    this.#firstWaiting = first === -1 ? this.#slots.length : first
+  }
+
+  /** Returns the oldest message if a listener has held it for `limitMs` or longer. */
+  stuck(nowMs: number, limitMs: number): ReceivedMessage | null {
+    const head = this.#slots[0]
+    return head?.state === STATE_RUNNING && nowMs - head.startedMs >= limitMs ? head.message : null
+  }
+
+  /** Binary search, because offsets ascend. */
+  #find(offset: number): Slot | undefined {
+    let low = 0
+    let high = this.#slots.length - 1
+    while (low <= high) {
+      const middle = (low + high) >>> 1
+      const slot = this.#slots[middle]!
+      if (slot.message.queueOffset === offset) return slot
+      if (slot.message.queueOffset < offset) low = middle + 1
+      else high = middle - 1
+    }
+    return undefined
+  }
+}

@@ -1,0 +1,394 @@
+import type { Timer } from '../../platform/index.ts'
+import { retryTopic } from '../../protocol/index.ts'
+import {
+  type AssignmentListener,
+  Division,
+  difference,
+  tellAssignment
+} from '../assignment/division.ts'
+import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from '../assignment/queueLocks.ts'
+import { ClientInstance } from '../cluster/instance.ts'
+import { reachNameServer } from '../cluster/patiently.ts'
+import { type MessageQueue, queueKey } from '../cluster/queue.ts'
+import { leaderAddress, type TopicRoute } from '../cluster/route.ts'
+import { asError, badArgument, ClientError } from '../errors.ts'
+import type { ClientEvents, EventListener } from '../events.ts'
+import { checkTopic, resolveOptions } from '../options.ts'
+import { checkFilter } from '../read/checkFilter.ts'
+import { LocalOffsetStore, RemoteOffsetStore } from '../read/offsets.ts'
+import { type Subscription, sqlSubscription, tagSubscription } from '../read/subscription.ts'
+import { Sender } from '../send/sender.ts'
+import { atMost } from '../sleeper.ts'
+import { Tracer } from '../trace/tracer.ts'
+import { serveBrokerRequests } from './callbacks.ts'
+import { ConcurrentService } from './concurrentService.ts'
+import {
+  consumeFromName,
+  type PushConsumerOptions,
+  resolveConsumerOptions
+} from './consumerOptions.ts'
+import type { ConsumerGroup, ConsumeService } from './group.ts'
+import { ListenerFrame } from './listenerFrame.ts'
+import { OrderlyService } from './orderlyService.ts'
+import { ProcessQueue } from './processQueue.ts'
+import { PullLoop } from './pullLoop.ts'
+
+/** Time in which `close` repeats the last commit, ms: longer than an election. */
+const CLOSE_COMMIT_WITHIN_MS = 3_000
+/** Time for which `start` waits for the start positions of its queues, ms. */
+const PLACED_WITHIN_MS = 5_000
+
+/** Delivers messages of subscribed topics to a listener. */
+export class PushConsumer {
+  readonly #group: ConsumerGroup
+  readonly #service: ConsumeService
+  readonly #sender: Sender
+  readonly #locks: QueueLocks
+  readonly #loops = new Map<string, PullLoop>()
+  /** Released queues whose listeners still run; they are not taken again before. */
+  readonly #releasing = new Map<string, Promise<void>>()
+  readonly #timers: Timer[] = []
+  #division: Division | null = null
+  readonly #assignmentListeners: AssignmentListener[] = []
+  #paused: boolean = false
+  #closing: Promise<void> | null = null
+  #state: 'new' | 'started' | 'closed' = 'new'
+
+  constructor(options: PushConsumerOptions) {
+    const consumer = resolveConsumerOptions(options)
+    const common = resolveOptions(
+      // A broadcasting client needs the same id again to find its offsets.
+      consumer.clustering ? options : { instanceName: 'DEFAULT', ...options }
+    )
+    const subscriptions = new Map<string, Subscription>()
+    const instance = new ClientInstance(common, {
+      producerGroups: ['CLIENT_INNER_PRODUCER'],
+      consumer: {
+        group: consumer.group,
+        consumeType: 'CONSUME_PASSIVELY',
+        messageModel: consumer.clustering ? 'CLUSTERING' : 'BROADCASTING',
+        consumeFrom: consumeFromName(consumer.consumeFrom),
+        subscriptions: () => [...subscriptions.values()]
+      }
+    })
+    const offsets = consumer.clustering
+      ? new RemoteOffsetStore(instance, consumer.group)
+      : new LocalOffsetStore(instance, consumer.group, consumer.offsetDirectory!)
+    this.#group = {
+      instance,
+      options: consumer,
+      offsets,
+      subscriptions,
+      queues: new Map(),
+      stats: new Map(),
+      tracer:
+        common.trace === null
+          ? null
+          : new Tracer(instance, options.group, common.trace.topic, common.binaryHeaders),
+      listener: new ListenerFrame(consumer.listener)
+    }
+    this.#sender = new Sender(instance, {
+      group: 'CLIENT_INNER_PRODUCER',
+      sendTimeoutMs: 3_000,
+      retryWithinMs: consumer.retryWithinMs,
+      retries: 2,
+      newTopicQueues: 4,
+      binaryHeaders: common.binaryHeaders
+    })
+    this.#service = consumer.orderly
+      ? new OrderlyService(this.#group, this.#sender)
+      : new ConcurrentService(this.#group, this.#sender)
+    this.#locks = new QueueLocks(this.#group, process => {
+      process.drop()
+      this.#release(process)
+    })
+    serveBrokerRequests(this.#group, {
+      rebalance: () => this.rebalance(),
+      resetOffsets: offsetsByQueue => this.#resetOffsets(offsetsByQueue)
+    })
+    instance.routes.onChange((route, before) => this.#routeChanged(route, before))
+  }
+
+  /** Client id as brokers know it: `<ip>@<instanceName>`. */
+  get clientId(): string {
+    return this.#group.instance.clientId
+  }
+
+  /** Whether `close` was called. */
+  get closed(): boolean {
+    return this.#state === 'closed'
+  }
+
+  /** Queues assigned to this client. */
+  get assignment(): readonly MessageQueue[] {
+    const { instance, queues } = this.#group
+    return [...queues.values()].map(({ queue }) => instance.namespace.plainQueue(queue))
+  }
+
+  /**
+   * Subscribes to a topic by tags: `*`, or tags joined by `||`. Possible before and after the
+   * start. Replaces an earlier subscription to the topic.
+   */
+  subscribe(topic: string, expression = '*'): void {
+    checkTopic(topic)
+    this.#subscribe(tagSubscription(this.#full(topic), expression, this.#now()))
+  }
+
+  /** Subscribes by an SQL92 expression over message properties, if the broker allows it. */
+  subscribeSql(topic: string, expression: string): void {
+    checkTopic(topic)
+    this.#subscribe(sqlSubscription(this.#full(topic), expression, this.#now()))
+  }
+
+  /** Ends the subscription and releases the topic's queues. */
+  unsubscribe(topic: string): void {
+    const full = this.#full(topic)
+    this.#group.subscriptions.delete(full)
+    for (const process of [...this.#group.queues.values()]) {
+      if (process.queue.topic === full) this.#release(process)
+    }
+    if (this.#state === 'started') this.#group.instance.heartbeatAll()
+  }
+
+  /**
+   * Joins the group. Resolves when the queues were divided; topics that do not exist yet join
+   * later. `close()` also after a failure.
+   */
+  async start(): Promise<void> {
+    const { instance, options, subscriptions, offsets } = this.#group
+    if (this.#state === 'closed') throw new ClientError('CLOSED', 'the consumer was closed')
+    if (this.#state === 'started') return
+    if (subscriptions.size === 0) throw badArgument('subscribe to a topic before start()')
+    await reachNameServer(instance, options.retryWithinMs)
+    const topics = [...subscriptions.keys()]
+    await Promise.all(topics.map(topic => instance.routes.refresh(topic)))
+    await this.#checkFilters()
+    if (options.clustering) {
+      this.#subscribe(tagSubscription(retryTopic(options.group), '*', this.#now()))
+    }
+    this.#state = 'started'
+    await instance.greetAll()
+    if (this.closed) return
+    const { clock } = instance.platform
+    this.#timers.push(
+      clock.every(options.persistIntervalMs, () => void this.#group.offsets.persist())
+    )
+    if (options.clustering) {
+      this.#timers.push(clock.every(LOCK_RENEWAL_MS, () => void this.#locks.renew()))
+    }
+    this.#division = new Division(this.#group, options.rebalanceIntervalMs, {
+      topics: () => [...subscriptions.keys()],
+      divided: (topic, queues) => this.#adopt(topic, queues),
+      // Brokers remember this for clustering groups.
+      missing: async topic => {
+        if (offsets instanceof LocalOffsetStore) await offsets.awaitTopic(topic)
+      }
+    })
+    await this.#division.run()
+    // A new group starts at the end of a queue, which must not move past the caller's next send.
+    const placed = [...this.#loops.values()].map(loop => loop.placed)
+    await atMost(clock, PLACED_WITHIN_MS, Promise.all(placed))
+  }
+
+  /**
+   * Registers a listener for changes of `assignment`, retry topics included. Its exceptions are
+   * logged.
+   */
+  onAssignment(listener: AssignmentListener): void {
+    this.#assignmentListeners.push(listener)
+  }
+
+  /** Stops deliveries until `resume`. Running listener calls go on. */
+  pause(): void {
+    this.#paused = true
+    this.#service.pause()
+  }
+
+  /** Ends a `pause`. */
+  resume(): void {
+    this.#paused = false
+    this.#service.resume()
+    for (const loop of this.#loops.values()) loop.retry()
+  }
+
+  /** Registers a listener of an event. Returns a function that removes it. */
+  on<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): () => void {
+    return this.#group.instance.events.on(name, listener)
+  }
+
+  /** Requests a rebalance. Changes of members or routes cause one by themselves. */
+  rebalance(): void {
+    if (this.#state === 'started') void this.#division?.run()
+  }
+
+  /** Commits the offsets of consumed messages. This also happens every 5 s and at `close`. */
+  async commit(): Promise<void> {
+    await this.#group.offsets.persist()
+  }
+
+  /** Whether a running listener call awaits the caller, who must not wait for it then. */
+  get awaitsCaller(): boolean {
+    return this.#group.listener.awaitsCaller
+  }
+
+  /**
+   * Stops pulling, waits for running listeners, commits offsets and leaves the group. May be called
+   * twice. If a listener awaits it, it resolves at once, and the consumer closes behind that call.
+   */
+  close(): Promise<void> {
+    if (this.#closing === null) {
+      this.#closing = this.#close()
+      this.#group.instance.events.emit('closing', {})
+    }
+    return this.awaitsCaller ? Promise.resolve() : this.#closing
+  }
+
+  async #close(): Promise<void> {
+    this.#state = 'closed'
+    for (const timer of this.#timers) timer.cancel()
+    this.#division?.stop()
+    this.#service.stop()
+    const { options, queues, offsets, instance } = this.#group
+    for (const loop of this.#loops.values()) loop.end()
+    const idle = [...queues.values()].map(process => this.#service.idle(process))
+    await atMost(
+      instance.platform.clock,
+      options.closeTimeoutMs,
+      Promise.all([...idle, ...this.#releasing.values()])
+    )
+    for (const loop of this.#loops.values()) loop.stop()
+    await offsets.persist(CLOSE_COMMIT_WITHIN_MS)
+    const held = [...queues.values()].map(process => process.queue)
+    await this.#locks.unlock(held, 0)
+    await this.#group.tracer?.close()
+    this.#sender.close()
+    await instance.close()
+  }
+
+  /** Closes the consumer at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  #subscribe(subscription: Subscription): void {
+    if (this.#state === 'closed') throw new ClientError('CLOSED', 'the consumer was closed')
+    this.#group.subscriptions.set(subscription.topic, subscription)
+    this.#group.instance.routes.watch(subscription.topic)
+    if (this.#state !== 'started') return
+    this.#group.instance.heartbeatAll()
+    this.rebalance()
+  }
+
+  /**
+   * CHECK_CLIENT_CONFIG (46): refuses an SQL92 expression that does not compile, which would never
+   * deliver anything.
+   */
+  async #checkFilters(): Promise<void> {
+    for (const subscription of this.#group.subscriptions.values()) {
+      if (subscription.expressionType !== 'TAG') await checkFilter(this.#group, subscription)
+    }
+  }
+
+  #adopt(topic: string, assigned: readonly MessageQueue[]): void {
+    const held = [...this.#group.queues.values()].filter(({ queue }) => queue.topic === topic)
+    const { added, removed } = difference(
+      held.map(process => process.queue),
+      // The topic may have been unsubscribed during the division.
+      this.#group.subscriptions.has(topic) ? assigned : []
+    )
+    for (const queue of removed) this.#release(this.#group.queues.get(queueKey(queue))!)
+    const taken = added.filter(queue => !this.#releasing.has(queueKey(queue)))
+    for (const queue of taken) this.#take(queue, null)
+    if (taken.length > 0 || removed.length > 0) {
+      tellAssignment(this.#group, this.#assignmentListeners, taken, removed)
+    }
+  }
+
+  #take(queue: MessageQueue, startOffset: number | null): void {
+    const process = new ProcessQueue(queue)
+    process.nextPullOffset = startOffset
+    const key = queueKey(queue)
+    this.#group.queues.set(key, process)
+    const loop = new PullLoop(this.#group, process, this.#service, {
+      mayPull: queueToPull => this.#locks.mayPull(queueToPull),
+      paused: () => this.#paused,
+      moved: (old, offset) => this.#restart(old, offset)
+    })
+    this.#loops.set(key, loop)
+    loop.run().catch((error: unknown) => {
+      this.#group.instance.logger.error('A pull loop ended by itself', {
+        ...queue,
+        error: asError(error).stack
+      })
+      if (this.#group.queues.get(key) === process) this.#release(process)
+    })
+  }
+
+  /**
+   * Releases a queue to another member: running listeners finish, the offset is committed, then the
+   * lock is released, for which the other member waits.
+   */
+  #release(process: ProcessQueue): void {
+    const key = queueKey(process.queue)
+    if (this.#group.queues.get(key) !== process) return
+    this.#group.queues.delete(key)
+    this.#loops.get(key)?.end()
+    this.#loops.delete(key)
+    process.leave()
+    const { options, offsets, instance } = this.#group
+    const leaving = (async () => {
+      // Members that do not wait for the lock begin near the right place.
+      await offsets.persist()
+      await atMost(instance.platform.clock, options.closeTimeoutMs, this.#service.idle(process))
+      process.drop()
+      await offsets.persist(HANDOVER_WITHIN_MS)
+      offsets.forget(process.queue)
+      await this.#locks.unlock([process.queue], HANDOVER_WITHIN_MS)
+    })().finally(() => {
+      this.#releasing.delete(key)
+      // The queue may have been assigned to us again meanwhile.
+      this.rebalance()
+    })
+    this.#releasing.set(key, leaving)
+  }
+
+  /** Continues at another offset and discards the messages in memory. */
+  #restart(process: ProcessQueue, offset: number): void {
+    const key = queueKey(process.queue)
+    if (this.#group.queues.get(key) !== process) return
+    this.#loops.get(key)?.stop()
+    this.#group.offsets.update(process.queue, offset)
+    void this.#group.offsets.persist()
+    const lockedAtMs = process.lockedAtMs
+    this.#take(process.queue, offset)
+    this.#group.queues.get(key)!.lockedAtMs = lockedAtMs
+  }
+
+  #resetOffsets(offsetsByQueue: ReadonlyMap<string, number>): void {
+    for (const process of [...this.#group.queues.values()]) {
+      const offset = offsetsByQueue.get(queueKey(process.queue))
+      if (offset !== undefined) this.#restart(process, offset)
+    }
+  }
+
+  #routeChanged(route: TopicRoute, before: TopicRoute | null): void {
+    const { routes } = this.#group.instance
+    const leaders = new Map(before?.brokers.map(b => [b.brokerName, leaderAddress(b)]) ?? [])
+    for (const broker of route.brokers) {
+      if (leaders.get(broker.brokerName) === leaderAddress(broker)) continue
+      for (const [key, process] of this.#group.queues) {
+        if (routes.groupOf(process.queue) === broker.brokerName) this.#loops.get(key)?.retry()
+      }
+    }
+    if (this.#group.subscriptions.has(route.topic)) this.rebalance()
+  }
+
+  /** Returns the full name of a topic. */
+  #full(topic: string): string {
+    return this.#group.instance.namespace.full(topic)
+  }
+
+  #now(): number {
+    return Math.round(this.#group.instance.platform.clock.wallMs())
+  }
+}

@@ -1,0 +1,104 @@
+import { badArgument, because, ClientError } from '../errors.ts'
+
+/** Body of a message to send: text as UTF-8, bytes as they are, everything else as JSON. */
+export type Body = string | Uint8Array | object | number | boolean | null
+
+/**
+ * Size of the blocks that short texts are encoded into, bytes. Those of Node.js hold only a few
+ * messages, and a new one costs more than the encoding.
+ */
+const BLOCK_BYTES = 65_536
+const SHORT_CHARACTERS_MAX = 4_096
+/** Most bytes of UTF-8 for each unit of a string. */
+const BYTES_PER_UNIT = 3
+
+let block = Buffer.alloc(0)
+let blockAt = 0
+
+/** Returns the bytes of a body. Throws BAD_ARGUMENT if it cannot be written as JSON. */
+export function encodeBody(body: Body): Buffer {
+  if (typeof body === 'string') return encodeText(body)
+  if (Buffer.isBuffer(body)) return body
+  if (ArrayBuffer.isView(body)) return Buffer.from(body.buffer, body.byteOffset, body.byteLength)
+  return body instanceof ArrayBuffer ? Buffer.from(body) : encodeJson(body)
+}
+
+/**
+ * Returns a value as JSON, also a text. Throws BAD_ARGUMENT if JSON has no form for it or for a part
+ * of it. `changed` is called with the text if its reader may get something else than `value`.
+ */
+export function encodeJson(value: unknown, changed?: (text: string) => void): Buffer {
+  let text: string | undefined
+  let isPlain: boolean
+  try {
+    text = JSON.stringify(value)
+    isPlain = isPlainJson(value, '')
+  } catch (error) {
+    if (error instanceof ClientError) throw error
+    throw because('BAD_ARGUMENT', 'the body cannot be written as JSON', error)
+  }
+  if (text === undefined) throw badArgument(`the body is ${describe(value)}, which JSON has not`)
+  if (!isPlain) changed?.(text)
+  return encodeText(text)
+}
+
+/**
+ * Whether a value is the same after JSON. Throws BAD_ARGUMENT for bytes, a Map or a Set, of which
+ * JSON keeps nothing that is of use. `name` is that of its property.
+ */
+function isPlainJson(value: unknown, name: string): boolean {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true
+  if (typeof value === 'number') return Number.isFinite(value)
+  if (typeof value !== 'object') return false
+  let isPlain = true
+  if (Array.isArray(value)) {
+    for (const item of value) if (!isPlainJson(item, name)) isPlain = false
+    return isPlain
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) {
+    isPlain = false
+    checkConvertible(value, name)
+    // A Date, for example.
+    if ('toJSON' in value) return false
+  }
+  for (const key in value) {
+    if (!isPlainJson((value as Record<string, unknown>)[key], key)) isPlain = false
+  }
+  return isPlain
+}
+
+function checkConvertible(value: object, name: string): void {
+  // Not by `instanceof`: test runners have classes of their own.
+  const kind = Object.prototype.toString.call(value).slice('[object '.length, -1)
+  const isBytes = ArrayBuffer.isView(value) || kind === 'ArrayBuffer'
+  if (!isBytes && ((kind !== 'Map' && kind !== 'Set') || 'toJSON' in value)) return
+  const advice = isBytes
+    ? "send a text, such as buffer.toString('base64')"
+    : `send ${kind === 'Map' ? 'Object.fromEntries(map)' : '[...set]'}`
+  const place = name === '' ? 'the value' : `"${name}"`
+  throw badArgument(`${place} is a ${kind}, which does not survive JSON: ${advice}`)
+}
+
+function encodeText(text: string): Buffer {
+  if (text.length > SHORT_CHARACTERS_MAX) return Buffer.from(text, 'utf8')
+  if (blockAt + text.length * BYTES_PER_UNIT > block.length) {
+    block = Buffer.allocUnsafeSlow(BLOCK_BYTES)
+    blockAt = 0
+  }
+  const from = blockAt
+  blockAt += block.write(text, from, 'utf8')
+  return block.subarray(from, blockAt)
+}
+
+function describe(value: unknown): string {
+  return value === undefined ? 'undefined' : `a ${typeof value}`
+}
+
+/** `json()` of every received message, so that copies of a message keep it too. */
+export function jsonOf(this: { readonly body: Buffer; readonly messageId: string }): unknown {
+  try {
+    return JSON.parse(this.body.toString('utf8'))
+  } catch (error) {
+    throw because('INVALID_MESSAGE', `the message ${this.messageId} is no JSON`, error)
+  }
+}

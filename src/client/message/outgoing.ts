@@ -1,0 +1,183 @@
+import { MessageProperty, PROPERTIES_BYTES_MAX, propertiesText } from '../../protocol/index.ts'
+import { badArgument } from '../errors.ts'
+import { checkTopic } from '../options.ts'
+import type { Compressor } from './compression.ts'
+import { type Body, encodeBody } from './json.ts'
+
+/** A message to send. A received message is one too, and is sent to its topic again. */
+export interface Message {
+  readonly topic: string
+  /** Text is sent as UTF-8, bytes as they are, everything else as JSON; must not be empty. */
+  readonly body: Body
+  /** Tag that consumers select by. */
+  readonly tag?: string | null
+  /** Keys to find the message by, without spaces. */
+  readonly keys?: string | readonly string[]
+  /**
+   * User properties. Reserved names are refused, except in those of a received message, where they
+   * are left out.
+   */
+  readonly properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string>
+  /** Delay level: 1 to 18 deliver after 1 s to 2 h by default. 0 or undefined: at once. */
+  readonly delayLevel?: number
+  /**
+   * Delivery time, ms since 1970, instead of a level. Past times deliver at once. Brokers accept up
+   * to 3 days ahead by default.
+   */
+  readonly deliverAtMs?: number
+  /** Delay in ms, at least 1, instead of a level or a time. */
+  readonly delayMs?: number
+  /** Key of messages that belong together; passed on to consumers. */
+  readonly shardingKey?: string
+  /** A number that is stored with the message. */
+  readonly flag?: number
+}
+
+/** A checked and encoded message, ready for any number of attempts with the same unique key. */
+export interface PreparedMessage {
+  readonly topic: string
+  readonly uniqueKey: string
+  readonly body: Buffer
+  readonly sysFlag: number
+  readonly flag: number
+  readonly propertiesText: string
+  readonly propertiesBytes: number
+  /** Whether it has a delay level or a delivery time, which batches cannot have. */
+  readonly delayed: boolean
+}
+
+/** Reserved properties and system flags that a kind of producer adds. */
+export interface MessageMarks {
+  readonly sysFlag: number
+  readonly properties: Readonly<Record<string, string>>
+}
+
+export interface PrepareLimits {
+  /** Body size from which bodies are compressed; Infinity for never. */
+  readonly compressFromBytes: number
+  readonly compressor: Compressor
+  /** Largest body before compression, bytes. */
+  readonly messageBytesMax: number
+}
+
+const RESERVED: ReadonlySet<string> = new Set(Object.values(MessageProperty))
+
+/** Throws BAD_ARGUMENT for anything but an object. */
+export function checkMessage(message: Message): void {
+  if (typeof message === 'object' && message !== null) return
+  throw badArgument("a message is an object such as { topic: 'Orders', body: 'text' }")
+}
+
+/** Returns the properties that the sender of a received message set. */
+export function userProperties(
+  properties: ReadonlyMap<string, string>
+): readonly (readonly [string, string])[] {
+  return [...properties].filter(([name]) => !RESERVED.has(name))
+}
+
+/** Checks and encodes a message. Throws BAD_ARGUMENT for anything that a broker would refuse. */
+export function prepareMessage(
+  message: Message,
+  uniqueKey: string,
+  limits: PrepareLimits,
+  marks: MessageMarks | null = null
+): PreparedMessage {
+  checkTopic(message.topic)
+  const body = encodeBody(message.body)
+  if (body.length === 0) throw badArgument('the message has no body')
+  if (body.length > limits.messageBytesMax) {
+    throw badArgument(`the body has ${body.length} bytes, allowed are ${limits.messageBytesMax}`)
+  }
+  const properties = propertiesOf(message, uniqueKey)
+  for (const [name, value] of Object.entries(marks?.properties ?? {})) properties.set(name, value)
+  const text = propertiesText(properties)
+  const propertiesBytes = Buffer.byteLength(text)
+  if (propertiesBytes > PROPERTIES_BYTES_MAX) {
+    throw badArgument(
+      `the properties have ${propertiesBytes} bytes, allowed are ${PROPERTIES_BYTES_MAX}`
+    )
+  }
+  // Compressed here and not in the thread pool, so that later small messages cannot overtake it.
+  const compress = body.length >= limits.compressFromBytes
+  return {
+    topic: message.topic,
+    uniqueKey,
+    body: compress ? limits.compressor.pack(body) : body,
+    sysFlag: (compress ? limits.compressor.sysFlag : 0) | (marks?.sysFlag ?? 0),
+    flag: message.flag ?? 0,
+    propertiesText: text,
+    propertiesBytes,
+    delayed: isDelayed(message)
+  }
+}
+
+/** Whether the message has a delay level or a delivery time. */
+export function isDelayed(message: Message): boolean {
+  return (
+    (message.delayLevel ?? 0) > 0 ||
+    message.deliverAtMs !== undefined ||
+    message.delayMs !== undefined
+  )
+}
+
+function propertiesOf(message: Message, uniqueKey: string): Map<string, string> {
+  const properties = new Map<string, string>()
+  const given = message.properties ?? {}
+  for (const [name, value] of given instanceof Map
+    ? userProperties(given)
+    : Object.entries(given)) {
+    if (RESERVED.has(name))
+      throw badArgument(
+        `the property name ${name} is reserved; pass the properties of a received message as they are`
+      )
+    if (name === '' || value === '')
+      throw badArgument('property names and values must not be empty')
+    set(properties, name, value)
+  }
+  const keys = typeof message.keys === 'string' ? [message.keys] : (message.keys ?? [])
+  if (keys.length > 0) set(properties, MessageProperty.KEYS, keys.join(' '))
+  set(properties, MessageProperty.UNIQ_KEY, uniqueKey)
+  set(properties, MessageProperty.WAIT, 'true')
+  if (message.tag !== undefined && message.tag !== null && message.tag !== '') {
+    set(properties, MessageProperty.TAGS, message.tag)
+  }
+  if (message.shardingKey !== undefined) {
+    set(properties, MessageProperty.SHARDING_KEY, message.shardingKey)
+  }
+  const level = message.delayLevel ?? 0
+  if (!Number.isInteger(level) || level < 0) {
+    throw badArgument(`the delay level must be a whole number from 0 on, not ${level}`)
+  }
+  if (level > 0) set(properties, MessageProperty.DELAY, String(level))
+  setTime(properties, message, level)
+  return properties
+}
+
+function setTime(properties: Map<string, string>, message: Message, level: number): void {
+  const { deliverAtMs, delayMs } = message
+  const given = [level > 0 ? level : undefined, deliverAtMs, delayMs]
+  if (given.filter(each => each !== undefined).length > 1) {
+    throw badArgument('a message has one of delayLevel, deliverAtMs and delayMs')
+  }
+  for (const [name, key, ms] of [
+    ['deliverAtMs', MessageProperty.TIMER_DELIVER_MS, deliverAtMs],
+    ['delayMs', MessageProperty.TIMER_DELAY_MS, delayMs]
+  ] as const) {
+    if (ms === undefined) continue
+    if (!Number.isSafeInteger(ms) || ms < 1) {
+      throw badArgument(`${name} must be a whole number of ms from 1 on, not ${ms}`)
+    }
+    set(properties, key, String(ms))
+  }
+}
+
+/** Sets a property. Names and values cannot contain the two separators. */
+function set(properties: Map<string, string>, name: string, value: string): void {
+  if (typeof value !== 'string')
+    throw badArgument(`the property ${name} must be a text, not ${typeof value}`)
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
+  if (/[\u0001\u0002]/.test(name) || /[\u0001\u0002]/.test(value)) {
+    throw badArgument(`the property ${name} contains the control character 1 or 2`)
+  }
+  properties.set(name, value)
+}

@@ -1,0 +1,109 @@
+import {
+  decodeStoredMessages,
+  encodeHost,
+  type Host,
+  hostText,
+  MessageProperty,
+  offsetMessageId,
+  type StoredMessage
+} from '../../protocol/index.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import { badArgument } from '../errors.ts'
+import { type Compression, unpackBody } from './compression.ts'
+import { jsonOf } from './json.ts'
+
+/** A received message. */
+export interface ReceivedMessage {
+  /** Topic that it was sent to, also if it comes from a retry topic. */
+  readonly topic: string
+  /** Queue that it was read from; for retries a queue of the retry topic. */
+  readonly queue: MessageQueue
+  readonly queueOffset: number
+  /** Decompressed; see `undecoded`. */
+  readonly body: Buffer
+  /**
+   * Compression that could not be undone (zstd before Node.js 22.15, or damaged data); `body` is
+   * then as stored. Otherwise null.
+   */
+  readonly undecoded: Compression | null
+  /**
+   * Parses the body. Throws INVALID_MESSAGE if it is no JSON; thrown on by a listener, that makes the
+   * message a dead letter at once.
+   */
+  json(): unknown
+  readonly tag: string | null
+  readonly keys: readonly string[]
+  readonly properties: ReadonlyMap<string, string>
+  /** Id that the sender assigned, else the broker's id. */
+  readonly messageId: string
+  /** The broker's id: store host and position in the log. */
+  readonly offsetMessageId: string
+  readonly commitLogOffset: number
+  /** Number of earlier deliveries that were sent back; 0 at the first. */
+  readonly reconsumeTimes: number
+  /** Send time by the sender's clock, ms since 1970. */
+  readonly bornTimestamp: number
+  /** Address of the sender, `ip:port`. */
+  readonly bornHost: string
+  /** Store time by the broker's clock, ms since 1970. */
+  readonly storeTimestamp: number
+  readonly storeHost: string
+  readonly storeSizeBytes: number
+  readonly bodyCrc: number
+  readonly flag: number
+  readonly sysFlag: number
+  readonly preparedTransactionOffset: number
+}
+
+/** Throws BAD_ARGUMENT for anything but a received message. */
+export function checkReceived(message: ReceivedMessage): void {
+  if ((message as Partial<ReceivedMessage> | null)?.properties instanceof Map) return
+  throw badArgument('a received message is needed, as consumers get them')
+}
+
+/** Reads the messages of an answer to a pull, query or view. */
+export function readMessages(body: Buffer | null, brokerName: string): ReceivedMessage[] {
+  if (body === null) return []
+  return decodeStoredMessages(body).map(stored => received(stored, brokerName))
+}
+
+/** Encoded address of the last message's broker, which is that of most others too. */
+let lastHost: Host & { encoded: Buffer } = { address: '', port: 0, encoded: Buffer.alloc(0) }
+
+function encodedHost({ address, port }: Host): Buffer {
+  if (address !== lastHost.address || port !== lastHost.port)
+    lastHost = { address, port, encoded: encodeHost(address, port) }
+  return lastHost.encoded
+}
+
+/** Converts a stored message. A retry shows the topic that it was sent to first. */
+function received(stored: StoredMessage, brokerName: string): ReceivedMessage {
+  const { properties } = stored
+  const offsetId = offsetMessageId(encodedHost(stored.storeHost), stored.physicalOffset)
+  const { body, undecoded } = unpackBody(stored.body, stored.sysFlag)
+  const keys = properties.get(MessageProperty.KEYS)
+  return {
+    topic: properties.get(MessageProperty.RETRY_TOPIC) ?? stored.topic,
+    queue: { topic: stored.topic, brokerName, queueId: stored.queueId },
+    queueOffset: stored.queueOffset,
+    body,
+    undecoded,
+    json: jsonOf,
+    tag: properties.get(MessageProperty.TAGS) ?? null,
+    keys: keys === undefined ? [] : keys.split(' ').filter(key => key !== ''),
+    properties,
+    messageId: properties.get(MessageProperty.UNIQ_KEY) ?? offsetId,
+    offsetMessageId: offsetId,
+    commitLogOffset: stored.physicalOffset,
+    reconsumeTimes: stored.reconsumeTimes,
+    bornTimestamp: stored.bornTimestamp,
+    bornHost: hostText(stored.bornHost),
+    storeTimestamp: stored.storeTimestamp,
+    storeHost: hostText(stored.storeHost),
+    storeSizeBytes: stored.totalSize,
+    bodyCrc: stored.bodyCrc,
+    flag: stored.flag,
+    sysFlag: stored.sysFlag,
+    preparedTransactionOffset: stored.preparedTransactionOffset
+  }
+}

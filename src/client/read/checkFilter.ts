@@ -1,0 +1,33 @@
+import { CheckClientRequestBody, RequestCode } from '../../protocol/index.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { patiently } from '../cluster/patiently.ts'
+import { leaderAddress } from '../cluster/route.ts'
+import { type Subscription, subscriptionBody } from './subscription.ts'
+
+/**
+ * CHECK_CLIENT_CONFIG (46): lets the brokers compile an SQL92 expression. Rejects with their error,
+ * so that no consumer starts with a filter that never matches.
+ */
+export async function checkFilter(
+  group: {
+    readonly instance: ClientInstance
+    readonly options: { readonly group: string; readonly retryWithinMs: number }
+  },
+  subscription: Subscription
+): Promise<void> {
+  const { instance, options } = group
+  const { topic } = subscription
+  const body = CheckClientRequestBody.encode({
+    clientId: instance.clientId,
+    group: options.group,
+    subscriptionData: subscriptionBody(subscription)
+  })
+  await patiently(instance, topic, options.retryWithinMs, async () => {
+    for (const broker of (await instance.routes.get(topic))?.brokers ?? []) {
+      const address = leaderAddress(broker)
+      if (address !== null) {
+        await instance.caller.ask(address, RequestCode.CHECK_CLIENT_CONFIG, {}, { body })
+      }
+    }
+  })
+}

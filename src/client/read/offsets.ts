@@ -1,0 +1,342 @@
+import {
+  isLogicalBrokerName,
+  OffsetsInFlight,
+  type QueueTable,
+  RequestCode,
+  ResetOffsetBody,
+  ResponseCode
+} from '../../protocol/index.ts'
+import { readBody } from '../cluster/bodies.ts'
+import { type Fields, numberField } from '../cluster/caller.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { patiently } from '../cluster/patiently.ts'
+import { type MessageQueue, queueKey } from '../cluster/queue.ts'
+import { asError, badArgument, refused } from '../errors.ts'
+
+/** Time limit of offset requests, which take longer than small calls, ms. */
+const OFFSET_CALL_TIMEOUT_MS = 5_000
+
+/** Committed offsets of a group. `update` only remembers an offset, `persist` stores it. */
+export interface OffsetStore {
+  /**
+   * Returns the stored offset; null if the group has none for this queue. Rejects if it is unknown
+   * at present.
+   */
+  read(queue: MessageQueue): Promise<number | null>
+  update(queue: MessageQueue, offset: number): void
+  /** Returns the latest updated offset, else null. */
+  current(queue: MessageQueue): number | null
+  /**
+   * Stores changed offsets; tries for `withinMs` (default 0, once) while a new leader may cure a
+   * failure. Also resolves if some of it failed; those are stored next time.
+   */
+  persist(withinMs?: number): Promise<void>
+  /** Forgets a queue that moved to another member. */
+  forget(queue: MessageQueue): void
+}
+
+interface Progress {
+  readonly queue: MessageQueue
+  offset: number
+  storedOffset: number | null
+}
+
+/** Offsets of a clustering group, stored by the brokers. */
+export class RemoteOffsetStore implements OffsetStore {
+  readonly #instance: ClientInstance
+  readonly #group: string
+  readonly #progress = new Map<string, Progress>()
+
+  constructor(instance: ClientInstance, group: string) {
+    this.#instance = instance
+    this.#group = group
+  }
+
+  async read(queue: MessageQueue): Promise<number | null> {
+    return queryOffset(this.#instance, this.#group, queue)
+  }
+
+  update(queue: MessageQueue, offset: number): void {
+    const known = this.#progress.get(queueKey(queue))
+    if (known !== undefined) known.offset = offset
+    else this.#progress.set(queueKey(queue), { queue, offset, storedOffset: null })
+  }
+
+  current(queue: MessageQueue): number | null {
+    return this.#progress.get(queueKey(queue))?.offset ?? null
+  }
+
+  async persist(withinMs = 0): Promise<void> {
+    const changed = [...this.#progress.values()].filter(p => p.offset !== p.storedOffset)
+    await Promise.all(changed.map(progress => this.#store(progress, withinMs)))
+  }
+
+  forget(queue: MessageQueue): void {
+    this.#progress.delete(queueKey(queue))
+  }
+
+  async #store(progress: Progress, withinMs: number): Promise<void> {
+    const { queue, offset } = progress
+    try {
+      await patiently(this.#instance, queue.topic, withinMs, () =>
+        commitOffset(this.#instance, this.#group, queue, offset)
+      )
+      progress.storedOffset = offset
+    } catch (error) {
+      this.#instance.routes.refreshSoon(queue.topic)
+      this.#instance.logger.warn('An offset could not be stored yet', {
+        group: this.#group,
+        ...queue,
+        offset,
+        error: asError(error).message
+      })
+    }
+  }
+}
+
+/**
+ * Offsets of a broadcasting member, in the file that RocketMQ's clients use
+ * (`LocalFileOffsetStore`): `<directory>/<clientId>/<group>/offsets.json`.
+ */
+export class LocalOffsetStore implements OffsetStore {
+  readonly #instance: ClientInstance
+  readonly #directory: string
+  readonly #path: string
+  readonly #offsets = new Map<string, { queue: MessageQueue; offset: number }>()
+  #loading: Promise<void> | null = null
+  #changed: boolean = false
+  #writing: Promise<void> = Promise.resolve()
+
+  constructor(instance: ClientInstance, group: string, directory: string) {
+    this.#instance = instance
+    this.#directory = `${directory}/${instance.clientId}/${group}`
+    this.#path = `${this.#directory}/offsets.json`
+  }
+
+  async read(queue: MessageQueue): Promise<number | null> {
+    this.#loading ??= this.#load().catch(error => {
+      // The disk may answer next time.
+      this.#loading = null
+      throw error
+    })
+    await this.#loading
+    return this.current(queue) ?? this.current(anyQueueOf(queue.topic))
+  }
+
+  /** Makes all queues of a topic that does not exist yet start at 0. `persist` stores it. */
+  async awaitTopic(topic: string): Promise<void> {
+    if ((await this.read(anyQueueOf(topic))) === null) this.update(anyQueueOf(topic), 0)
+  }
+
+  update(queue: MessageQueue, offset: number): void {
+    this.#offsets.set(queueKey(queue), { queue, offset })
+    this.#changed = true
+  }
+
+  current(queue: MessageQueue): number | null {
+    return this.#offsets.get(queueKey(queue))?.offset ?? null
+  }
+
+  async persist(): Promise<void> {
+    try {
+      await this.#write()
+    } catch (error) {
+      this.#instance.logger.warn('The offsets file could not be written', {
+        path: this.#path,
+        error: asError(error).message
+      })
+    }
+  }
+
+  /** As `persist`, but rejects with the disk's error. */
+  async #write(): Promise<void> {
+    // Writes run one after the other; each stores the offsets known when it begins.
+    const turn = this.#writing.then(() => this.#writeChanged())
+    this.#writing = turn.catch(() => {})
+    await turn
+  }
+
+  /** Updates and writes one queue's offset; the others stay unchanged in the file. */
+  async store(queue: MessageQueue, offset: number): Promise<void> {
+    await this.read(queue)
+    this.update(queue, offset)
+    await this.#write()
+  }
+
+  async #writeChanged(): Promise<void> {
+    if (!this.#changed) return
+    this.#changed = false
+    // The file has the format of a reset's body.
+    const content = ResetOffsetBody.encode({
+      offsetTable: [...this.#offsets.values()].map(({ queue, offset }) => [queue, offset])
+    })
+    try {
+      await this.#instance.platform.disk.makeDirectory(this.#directory)
+      await this.#instance.platform.disk.writeFileAtomic(this.#path, content)
+    } catch (error) {
+      this.#changed = true
+      throw error
+    }
+  }
+
+  forget(): void {
+    // A broadcasting client keeps all queues.
+  }
+
+  async #load(): Promise<void> {
+    for (const [queue, offset] of await this.#stored()) {
+      if (!this.#offsets.has(queueKey(queue))) this.#offsets.set(queueKey(queue), { queue, offset })
+    }
+  }
+
+  /**
+   * Reads the file or, if a client was killed while writing it, the copy that RocketMQ's clients keep.
+   * Without either, the queues are read as if for the first time.
+   */
+  async #stored(): Promise<QueueTable<number>> {
+    const { disk } = this.#instance.platform
+    for (const path of [this.#path, `${this.#path}.bak`]) {
+      if (!(await disk.exists(path))) continue
+      const content = await disk.readFile(path)
+      try {
+        return ResetOffsetBody.decode(content).offsetTable
+      } catch (error) {
+        this.#instance.logger.warn('An offsets file is damaged', {
+          path,
+          error: asError(error).message
+        })
+      }
+    }
+    return []
+  }
+}
+
+/** Returns the entry of an offsets file that stands for queues without one of their own. */
+function anyQueueOf(topic: string): MessageQueue {
+  return { topic, brokerName: '', queueId: -1 }
+}
+
+/**
+ * Returns the header fields that name a queue. Brokers of 5.x take the number for that of a logical
+ * queue if the topic is static, unless `lo` is false.
+ */
+export function placeOf({ topic, brokerName, queueId }: MessageQueue): Fields {
+  const lo = isLogicalBrokerName(brokerName) ? null : false
+  return { topic, queueId, bname: brokerName, lo }
+}
+
+/**
+ * QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue. For a queue
+ * that still begins at 0 brokers say 0 then, unless `zeroIfNone` is false.
+ */
+export async function queryOffset(
+  instance: ClientInstance,
+  group: string,
+  queue: MessageQueue,
+  zeroIfNone = true
+): Promise<number | null> {
+  const progress = await askProgress(instance, group, queue, {
+    setZeroIfNotFound: zeroIfNone ? null : false
+  })
+  return progress?.offset ?? null
+}
+
+/** Place of a group in a queue. */
+export interface QueueProgress {
+  /** Offset of the next message that nobody has pulled or popped. */
+  readonly offset: number
+  /** Popped messages that are not acknowledged: ranges with their first offset and their end. */
+  readonly inFlight: readonly (readonly number[])[]
+}
+
+/** QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue. */
+export function queryProgress(
+  instance: ClientInstance,
+  group: string,
+  queue: MessageQueue
+): Promise<QueueProgress | null> {
+  return askProgress(instance, group, queue, { setZeroIfNotFound: false, inFlight: true })
+}
+
+async function askProgress(
+  instance: ClientInstance,
+  group: string,
+  queue: MessageQueue,
+  fields: Fields
+): Promise<QueueProgress | null> {
+  const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
+  const answer = await instance.caller.call(
+    address,
+    RequestCode.QUERY_CONSUMER_OFFSET,
+    { consumerGroup: group, ...placeOf(queue), ...fields },
+    { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
+  )
+  if (answer.code === ResponseCode.QUERY_NOT_FOUND) return null
+  if (answer.code !== ResponseCode.SUCCESS) throw refused(address, answer.code, answer.remark)
+  const offset = numberField(address, answer, 'offset')
+  // Older brokers answer without a body.
+  const inFlight =
+    answer.body === null ? [] : readBody(OffsetsInFlight, answer.body, address).ranges
+  return { offset, inFlight }
+}
+
+/** Throws BAD_ARGUMENT for an invalid offset. */
+export function checkOffset(offset: number): void {
+  if (Number.isSafeInteger(offset) && offset >= 0) return
+  throw badArgument(`an offset must be a whole number from 0 on, not ${offset}`)
+}
+
+/** UPDATE_CONSUMER_OFFSET (15); waits for the answer. */
+export async function commitOffset(
+  instance: ClientInstance,
+  group: string,
+  queue: MessageQueue,
+  offset: number
+): Promise<void> {
+  checkOffset(offset)
+  const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
+  await instance.caller.ask(
+    address,
+    RequestCode.UPDATE_CONSUMER_OFFSET,
+    {
+      consumerGroup: group,
+      ...placeOf(queue),
+      commitOffset: offset
+    },
+    { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
+  )
+}
+
+/**
+ * Time limit of requests for minimum, maximum and by-time offsets, ms. All three go to the leader,
+ * and to a slave only while its master is gone.
+ */
+const EDGE_CALL_TIMEOUT_MS = 6_000
+
+export async function queueEdge(
+  instance: ClientInstance,
+  code: typeof RequestCode.GET_MAX_OFFSET | typeof RequestCode.GET_MIN_OFFSET,
+  queue: MessageQueue
+): Promise<number> {
+  const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
+  const answer = await instance.caller.ask(address, code, placeOf(queue), {
+    timeoutMs: EDGE_CALL_TIMEOUT_MS
+  })
+  return numberField(address, answer, 'offset')
+}
+
+/** SEARCH_OFFSET_BY_TIMESTAMP (29): the first message stored at `timestampMs` or later. */
+export async function offsetByTime(
+  instance: ClientInstance,
+  queue: MessageQueue,
+  timestampMs: number
+): Promise<number> {
+  const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
+  const answer = await instance.caller.ask(
+    address,
+    RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
+    { ...placeOf(queue), timestamp: timestampMs },
+    { timeoutMs: EDGE_CALL_TIMEOUT_MS }
+  )
+  return numberField(address, answer, 'offset')
+}

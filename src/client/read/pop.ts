@@ -1,0 +1,333 @@
+import {
+  type BatchAck,
+  BatchAckMessageRequestBody,
+  decodePopHandle,
+  encodePopHandle,
+  MessageProperty,
+  markedTopic,
+  POP_ORDER_REVIVE_QUEUE,
+  type PopQueueInfo,
+  parseOrderCounts,
+  parsePopInfo,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  RetryMark,
+  retryMarkOf
+} from '../../protocol/index.ts'
+import { field, numberField } from '../cluster/caller.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { malformedAnswer, refused } from '../errors.ts'
+import { type ReceivedMessage, readMessages } from '../message/received.ts'
+import type { ResolvedPopOptions } from '../popConsumerOptions.ts'
+import type { Subscription } from './subscription.ts'
+
+/** Time that a call may take beyond the broker's wait, ms. */
+const ANSWER_MARGIN_MS = 15_000
+
+/** A popped message. */
+export interface PoppedMessage extends ReceivedMessage {
+  /** Identifies this delivery for `ack` and `changeInvisible`. */
+  readonly handle: string
+  /** Number of this delivery, from 1. */
+  readonly deliveryAttempt: number
+}
+
+/** A topic on one broker group. */
+export interface PopTarget {
+  readonly topic: string
+  readonly brokerName: string
+}
+
+export interface PopCall {
+  readonly subscription: Subscription
+  readonly maxMessages: number
+  readonly invisibleMs: number
+  readonly waitMs: number
+  /** Identifies the attempt, so that repeating it returns the same messages; '' for none. */
+  readonly attemptId: string
+  /**
+   * Name of the gateway that pops for its clients. Others get the messages as soon as it sends no
+   * GATEWAY_STORE for some seconds.
+   */
+  readonly gateway?: string
+}
+
+/**
+ * Sends one POP_MESSAGE (200050) to the leader. Resolves to an empty list if nothing came in time.
+ */
+export async function pop(
+  instance: ClientInstance,
+  options: Pick<ResolvedPopOptions, 'group' | 'popFrom' | 'orderly'>,
+  target: PopTarget,
+  call: PopCall
+): Promise<PoppedMessage[]> {
+  const address = await instance.leader(target.topic, target.brokerName)
+  const answer = await instance.caller.call(
+    address,
+    RequestCode.POP_MESSAGE,
+    {
+      consumerGroup: options.group,
+      topic: target.topic,
+      queueId: -1,
+      maxMsgNums: call.maxMessages,
+      invisibleTime: call.invisibleMs,
+      pollTime: call.waitMs,
+      // 0 makes the broker use its own time, because clocks differ.
+      bornTime: 0,
+      initMode: options.popFrom === 'first' ? 0 : 1,
+      expType: call.subscription.expressionType,
+      exp: call.subscription.expression,
+      order: options.orderly,
+      attemptId: call.attemptId || null,
+      gateway: call.gateway,
+      bname: target.brokerName
+    },
+    { timeoutMs: call.waitMs + ANSWER_MARGIN_MS }
+  )
+  if (answer.code === ResponseCode.POLLING_TIMEOUT || answer.code === ResponseCode.PULL_NOT_FOUND)
+    return []
+  if (answer.code !== ResponseCode.SUCCESS) throw refused(address, answer.code, answer.remark)
+  try {
+    return readPopped(address, answer, target.brokerName)
+  } catch (error) {
+    throw malformedAnswer(address, error)
+  }
+}
+
+/**
+ * Sends one POP_LITE_MESSAGE (200070): takes messages of any lite topics to which `clientId`
+ * subscribes. Resolves to an empty list if nothing came in time.
+ */
+export async function popLite(
+  instance: ClientInstance,
+  { group, clientId }: { readonly group: string; readonly clientId: string },
+  target: PopTarget,
+  call: Omit<PopCall, 'subscription'>
+): Promise<PoppedMessage[]> {
+  const address = await instance.leader(target.topic, target.brokerName)
+  const answer = await instance.caller.call(
+    address,
+    RequestCode.POP_LITE_MESSAGE,
+    {
+      consumerGroup: group,
+      clientId,
+      topic: target.topic,
+      maxMsgNum: call.maxMessages,
+      invisibleTime: call.invisibleMs,
+      pollTime: call.waitMs,
+      bornTime: 0,
+      attemptId: call.attemptId
+    },
+    { timeoutMs: call.waitMs + ANSWER_MARGIN_MS }
+  )
+  if (answer.code === ResponseCode.POLLING_TIMEOUT) return []
+  if (answer.code !== ResponseCode.SUCCESS) throw refused(address, answer.code, answer.remark)
+  try {
+    const popTime = numberField(address, answer, 'popTime')
+    const invisibleMs = numberField(address, answer, 'invisibleTime')
+    const counts = field(address, answer, 'orderCountInfo').split(';')
+    return readMessages(answer.body, target.brokerName).map((message, i) => {
+      // The message's own offset is that in its parent topic.
+      const offset = Number(message.properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET))
+      const handle = encodePopHandle({
+        startOffset: offset,
+        popTime,
+        invisibleMs,
+        reviveQueueId: POP_ORDER_REVIVE_QUEUE,
+        mark: RetryMark.none,
+        brokerName: target.brokerName,
+        queueId: 0,
+        offset
+      })
+      return { ...message, handle, deliveryAttempt: Number(counts[i] ?? 0) + 1 }
+    })
+  } catch (error) {
+    throw malformedAnswer(address, error)
+  }
+}
+
+function readPopped(address: string, answer: RemotingCommand, brokerName: string): PoppedMessage[] {
+  const popTime = numberField(address, answer, 'popTime')
+  const invisibleMs = numberField(address, answer, 'invisibleTime')
+  const reviveQueueId = numberField(address, answer, 'reviveQid')
+  const counts = parseOrderCounts(answer.extFields?.['orderCountInfo'] ?? '')
+  const queues = parsePopInfo(
+    field(address, answer, 'startOffsetInfo'),
+    field(address, answer, 'msgOffsetInfo')
+  ).map(info => ({
+    ...info,
+    handle: encodePopHandle({ ...info, popTime, invisibleMs, reviveQueueId, brokerName })
+  }))
+  return readMessages(answer.body, brokerName).map(message => {
+    const { properties, queueOffset } = message
+    const handle =
+      properties.get(MessageProperty.POP_CK) ?? `${queueOf(message, queues).handle} ${queueOffset}`
+    let before = message.reconsumeTimes
+    if (reviveQueueId === POP_ORDER_REVIVE_QUEUE) {
+      const { mark } = decodePopHandle(handle)
+      before = counts.get(`${mark} qo${message.queue.queueId}%${queueOffset}`) ?? 0
+    }
+    // A copy of so many fields would cost more than all the rest.
+    return Object.assign(message, { handle, deliveryAttempt: before + 1 })
+  })
+}
+
+/** Returns the popped queue that the message is from. */
+function queueOf<Q extends PopQueueInfo>(message: ReceivedMessage, queues: readonly Q[]): Q {
+  const { queueId, topic } = message.queue
+  const offset = message.queueOffset
+  const mark = retryMarkOf(topic)
+  let found: Q | null = null
+  for (const queue of queues) {
+    if (queue.queueId !== queueId || !queue.offsets.includes(offset)) continue
+    // A retry topic's queue has the same number and offsets. Only retries that had no room for
+    // their handle hide their topic.
+    if (queue.mark === mark) return queue
+    found ??= queue
+  }
+  if (found === null) throw new Error(`nothing is said of queue ${queueId}, offset ${offset}`)
+  return found
+}
+
+/**
+ * NOTIFICATION (200054): resolves to whether there is a message to pop, after `waitMs` at the
+ * latest.
+ */
+export async function popNotification(
+  instance: ClientInstance,
+  options: Pick<ResolvedPopOptions, 'group' | 'orderly'>,
+  target: PopTarget,
+  waitMs: number
+): Promise<boolean> {
+  const address = await instance.leader(target.topic, target.brokerName)
+  const answer = await instance.caller.ask(
+    address,
+    RequestCode.NOTIFICATION,
+    {
+      consumerGroup: options.group,
+      topic: target.topic,
+      queueId: -1,
+      pollTime: waitMs,
+      bornTime: 0,
+      order: options.orderly,
+      bname: target.brokerName
+    },
+    { timeoutMs: waitMs + ANSWER_MARGIN_MS }
+  )
+  return answer.extFields?.['hasMsg'] === 'true'
+}
+
+/** A popped message with its topic's full name; handles only tell whether it is a retry topic. */
+export interface Handled {
+  readonly topic: string
+  readonly handle: string
+  /** The lite topic below `topic` that it is from. */
+  readonly liteTopic?: string | null
+}
+
+/** A message that its consumer group has finished. */
+export interface Finished extends Handled {
+  readonly group: string
+}
+
+/**
+ * Encodes messages of one broker group for BATCH_ACK_MESSAGE (200151): one record for each pop and
+ * queue. `group` is the consumer group of messages that name none.
+ */
+export function batchAckBody(
+  group: string,
+  brokerName: string,
+  messages: readonly (Handled | Finished)[]
+): Buffer {
+  const acks = new Map<string, BatchAck>()
+  for (const message of messages) {
+    const { topic, handle } = message
+    const consumerGroup = 'group' in message ? message.group : group
+    const named = decodePopHandle(handle)
+    const key = `${consumerGroup} ${topic} ${handle.slice(0, handle.lastIndexOf(' '))}`
+    const ack = acks.get(key) ?? {
+      consumerGroup,
+      topic,
+      retry: named.mark,
+      startOffset: named.startOffset,
+      queueId: named.queueId,
+      reviveQueueId: named.reviveQueueId,
+      popTime: named.popTime,
+      invisibleTime: named.invisibleMs,
+      bits: Buffer.alloc(0)
+    }
+    ack.bits = withBit(ack.bits, (named.offset ?? named.startOffset) - named.startOffset)
+    acks.set(key, ack)
+  }
+  return BatchAckMessageRequestBody.encode({ brokerName, acks: [...acks.values()] })
+}
+
+function withBit(bits: Buffer, i: number): Buffer {
+  let all = bits
+  if (i >> 3 >= bits.length) {
+    all = Buffer.alloc((i >> 3) + 1)
+    bits.copy(all)
+  }
+  all[i >> 3]! |= 1 << (i & 7)
+  return all
+}
+
+/**
+ * CHANGE_MESSAGE_INVISIBLETIME (200053). Resolves to the new handle. With `keepsHandle` the given
+ * one stays valid too, and a message that is no longer in flight is refused with NO_MESSAGE.
+ * RocketMQ's brokers ignore `keepsHandle`. `suspends` holds up the whole lite topic. `failures`:
+ * failed deliveries that the message counts when it comes again; RocketMQ's brokers count one.
+ */
+export async function changeInvisibleTime(
+  instance: ClientInstance,
+  group: string,
+  { topic, handle, liteTopic = null }: Handled,
+  invisibleMs: number,
+  {
+    keepsHandle = false,
+    suspends = false,
+    failures = 1,
+    gateway = null
+  }: {
+    keepsHandle?: boolean
+    suspends?: boolean
+    failures?: number
+    gateway?: string | null
+  } = {}
+): Promise<string> {
+  const named = decodePopHandle(handle)
+  const { brokerName, queueId, mark } = named
+  const offset = named.offset ?? named.startOffset
+  const address = await instance.leader(topic, brokerName)
+  const answer = await instance.caller.ask(
+    address,
+    RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
+    {
+      consumerGroup: group,
+      topic: markedTopic(topic, group, mark),
+      queueId,
+      offset,
+      extraInfo: handle,
+      invisibleTime: invisibleMs,
+      keepHandle: keepsHandle ? true : null,
+      liteTopic,
+      suspend: suspends ? true : null,
+      failures: failures === 1 ? null : failures,
+      gateway,
+      bname: brokerName
+    },
+    {}
+  )
+  // An orderly message that was acknowledged meanwhile has no new handle.
+  if (answer.extFields?.['popTime'] === undefined) return handle
+  const reviveQueueId = numberField(address, answer, 'reviveQid')
+  return encodePopHandle({
+    ...named,
+    startOffset: reviveQueueId === POP_ORDER_REVIVE_QUEUE ? named.startOffset : offset,
+    popTime: numberField(address, answer, 'popTime'),
+    invisibleMs: numberField(address, answer, 'invisibleTime'),
+    reviveQueueId,
+    offset
+  })
+}

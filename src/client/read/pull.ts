@@ -1,0 +1,153 @@
+import {
+  PullSysFlag,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode
+} from '../../protocol/index.ts'
+import { numberField } from '../cluster/caller.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import { anyAddress, LEADER_ID } from '../cluster/route.ts'
+import { ClientError, refused } from '../errors.ts'
+import { type ReceivedMessage, readMessages } from '../message/received.ts'
+import { traceReceive } from '../trace/telemetry.ts'
+import { placeOf } from './offsets.ts'
+import type { Subscription } from './subscription.ts'
+
+/**
+ * Time that a call may take beyond the broker's wait, ms: its check of held pulls, and transport.
+ */
+const ANSWER_MARGIN_MS = 15_000
+
+export interface PullOptions {
+  readonly group: string
+  readonly queue: MessageQueue
+  readonly offset: number
+  readonly maxMessages: number
+  readonly subscription: Subscription
+  /** Time that the broker waits for a message, ms. Default: 0. */
+  readonly suspendMs?: number
+  /** Offset to commit for the group with the pull. Default: null for none. */
+  readonly commitOffset?: number | null
+  /** Broker id that the last answer suggested. Default: the leader's, 0. */
+  readonly brokerId?: number
+}
+
+/** Result of one pull. */
+export interface PullResult {
+  /** `offsetIllegal` means that the requested offset does not exist: continue at `nextOffset`. */
+  readonly status: 'found' | 'noNewMessage' | 'noMatchedMessage' | 'offsetIllegal'
+  /** In the order of the queue; empty unless `found`. */
+  readonly messages: readonly ReceivedMessage[]
+  /** Offset of the next pull. */
+  readonly nextOffset: number
+  /** Offset of the queue's oldest message. */
+  readonly minOffset: number
+  /** Offset behind the queue's newest message. */
+  readonly maxOffset: number
+  /** Broker id to ask next; 0 is the leader. */
+  readonly suggestedBrokerId: number
+}
+
+const STATUS: ReadonlyMap<number, PullResult['status']> = new Map([
+  [ResponseCode.SUCCESS, 'found'],
+  [ResponseCode.PULL_NOT_FOUND, 'noNewMessage'],
+  [ResponseCode.PULL_RETRY_IMMEDIATELY, 'noMatchedMessage'],
+  [ResponseCode.PULL_OFFSET_MOVED, 'offsetIllegal']
+])
+
+/** Sends one PULL_MESSAGE (11). Rejects with a ClientError if the answer has no offsets. */
+export function pull(instance: ClientInstance, options: PullOptions): Promise<PullResult> {
+  const { namespace } = instance
+  const trace = {
+    group: namespace.plain(options.group),
+    topic: namespace.plain(options.queue.topic)
+  }
+  return traceReceive(trace, () => pullOnce(instance, options))
+}
+
+async function pullOnce(instance: ClientInstance, options: PullOptions): Promise<PullResult> {
+  const { queue, subscription, suspendMs = 0, commitOffset = null, brokerId = LEADER_ID } = options
+  const { address, id } = await source(instance, queue, brokerId)
+  // Only the leader stores offsets.
+  const commits = commitOffset !== null && id === LEADER_ID
+  const answer = await instance.caller.call(
+    address,
+    RequestCode.PULL_MESSAGE,
+    {
+      consumerGroup: options.group,
+      ...placeOf(queue),
+      queueOffset: options.offset,
+      maxMsgNums: options.maxMessages,
+      sysFlag:
+        PullSysFlag.subscription |
+        (commits ? PullSysFlag.commitOffset : 0) |
+        (suspendMs > 0 ? PullSysFlag.suspend : 0),
+      commitOffset: commits ? commitOffset : 0,
+      suspendTimeoutMillis: suspendMs,
+      // Sent with every pull, so that a new leader that does not know us yet serves us at once.
+      subscription: subscription.expression,
+      subVersion: subscription.version,
+      expressionType: subscription.expressionType
+    },
+    { timeoutMs: suspendMs + ANSWER_MARGIN_MS }
+  )
+  return readPullAnswer(address, queue, answer)
+}
+
+function readPullAnswer(address: string, queue: MessageQueue, answer: RemotingCommand): PullResult {
+  const status = STATUS.get(answer.code)
+  if (status === undefined) throw refused(address, answer.code, answer.remark)
+  return {
+    status,
+    messages: status === 'found' ? messagesOf(queue, answer) : [],
+    nextOffset: numberField(address, answer, 'nextBeginOffset'),
+    minOffset: numberField(address, answer, 'minOffset'),
+    maxOffset: numberField(address, answer, 'maxOffset'),
+    suggestedBrokerId: numberField(address, answer, 'suggestWhichBrokerId')
+  }
+}
+
+/**
+ * Returns the messages of a pull. Those of a logical queue are stored with the number and offsets of
+ * a physical one.
+ */
+function messagesOf(queue: MessageQueue, { body, extFields }: RemotingCommand): ReceivedMessage[] {
+  const messages = readMessages(body, queue.brokerName)
+  const delta = Number(extFields?.['offsetDelta'] ?? Number.NaN)
+  if (Number.isNaN(delta)) return messages
+  return messages.map(message => ({
+    ...message,
+    queue: { ...message.queue, queueId: queue.queueId },
+    queueOffset: message.queueOffset + delta
+  }))
+}
+
+/**
+ * Returns the suggested replica, else the leader, else any replica: reads continue while there is
+ * no leader.
+ */
+async function source(
+  instance: ClientInstance,
+  queue: MessageQueue,
+  brokerId: number
+): Promise<{ address: string; id: number }> {
+  const { routes } = instance
+  let broker = routes.broker(routes.groupOf(queue))
+  if (broker === undefined) {
+    await routes.refresh(queue.topic)
+    broker = routes.broker(routes.groupOf(queue))
+  }
+  for (const id of [brokerId, LEADER_ID]) {
+    const address = broker?.addresses.get(id)
+    if (address !== undefined) return { address, id }
+  }
+  const address = anyAddress(broker)
+  if (address === null) {
+    throw new ClientError(
+      'NO_LEADER',
+      `no address of the broker group ${queue.brokerName} is known`
+    )
+  }
+  return { address, id: Math.min(...broker!.addresses.keys()) }
+}

@@ -1,0 +1,107 @@
+import { encodeBatch, MessageProperty, propertiesText } from '../../protocol/index.ts'
+import { badArgument } from '../errors.ts'
+import { encodeBody } from '../message/json.ts'
+import type { Message, PreparedMessage } from '../message/outgoing.ts'
+import { whole } from '../options.ts'
+import type { SendParts, SendResult } from './sendRequest.ts'
+
+/** Throws BAD_ARGUMENT for messages that cannot be in one batch (`MessageBatch`). */
+export function checkBatch(messages: readonly PreparedMessage[], bytesMax: number): void {
+  const first = messages[0]
+  if (first === undefined) throw badArgument('a batch needs at least one message')
+  for (const message of messages) {
+    if (message.topic !== first.topic) throw badArgument('a batch has messages of one topic only')
+    if (message.delayed) throw badArgument('a batch cannot have delayed messages')
+    if (message.topic.startsWith('%RETRY%')) throw badArgument('a retry topic takes no batches')
+  }
+  const bytes = batchBytes(messages)
+  if (bytes > bytesMax) throw badArgument(`the batch has ${bytes} bytes, allowed are ${bytesMax}`)
+}
+
+function batchBytes(messages: readonly PreparedMessage[]): number {
+  return messages.reduce((sum, message) => sum + batchEntryBytes(message), 0)
+}
+
+/** Returns the encoded size: size word, magic, CRC, flag, two length words, body, properties. */
+export function batchEntryBytes(message: PreparedMessage): number {
+  return 22 + message.body.length + message.propertiesBytes
+}
+
+/**
+ * Combines messages into one request; they become consecutive messages of one queue, all or none.
+ */
+export function batchParts(messages: readonly PreparedMessage[], bornTimestamp: number): SendParts {
+  const keys = messages.map(message => message.uniqueKey).join(',')
+  return {
+    topic: messages[0]!.topic,
+    uniqueKeys: keys,
+    body: encodeBatch(
+      messages.map(({ flag, body, propertiesText: text }) => ({
+        flag,
+        body,
+        properties: Buffer.from(text, 'utf8')
+      }))
+    ),
+    sysFlag: 0,
+    flag: 0,
+    // The broker appends these to the properties of each message, so they must hold for all of
+    // them.
+    propertiesText: propertiesText([[MessageProperty.WAIT, 'true']]),
+    batch: true,
+    reply: false,
+    bornTimestamp,
+    reconsumeTimes: 0,
+    maxReconsumeTimes: null
+  }
+}
+
+/** Returns the result of each message of a batch as if it had been sent alone. */
+export function resultsOfMembers(batch: SendResult): SendResult[] {
+  const offsetIds = batch.offsetMessageId.split(',')
+  return batch.messageId.split(',').map((messageId, at) => ({
+    ...batch,
+    messageId,
+    offsetMessageId: offsetIds[at] ?? batch.offsetMessageId,
+    queueOffset: batch.queueOffset + at
+  }))
+}
+
+/** Largest overhead per message of a batch: lengths, unique key, property names. */
+const ENTRY_OVERHEAD_BYTES = 200
+const SPLIT_BYTES_DEFAULT = 1_000_000
+
+/**
+ * Splits messages into batches for `sendBatch`, in their order. Each has one topic and at most
+ * `bytesMax` bytes (default 1 MB); a larger message is a batch by itself. Throws BAD_ARGUMENT if
+ * `bytesMax` is below 1.
+ */
+export function* splitBatch(
+  messages: Iterable<Message>,
+  bytesMax?: number
+): Generator<readonly Message[], void, undefined> {
+  const limit = whole('bytesMax', bytesMax, SPLIT_BYTES_DEFAULT, 1)
+  let batch: Message[] = []
+  let bytes = 0
+  for (const message of messages) {
+    const more = entryBytesAtMost(message)
+    const fits = bytes + more <= limit && batch[0]?.topic === message.topic
+    if (batch.length > 0 && !fits) {
+      yield batch
+      batch = []
+      bytes = 0
+    }
+    batch.push(message)
+    bytes += more
+  }
+  if (batch.length > 0) yield batch
+}
+
+function entryBytesAtMost(message: Message): number {
+  const { body, keys = [], tag, shardingKey = '', properties = {} } = message
+  const bodyBytes = encodeBody(body).length
+  const texts = [...(typeof keys === 'string' ? [keys] : keys), tag ?? '', shardingKey]
+  const pairs = properties instanceof Map ? [...properties] : Object.entries(properties)
+  for (const pair of pairs) texts.push(...pair)
+  const textBytes = texts.reduce((sum, text) => sum + Buffer.byteLength(text) + 1, 0)
+  return ENTRY_OVERHEAD_BYTES + bodyBytes + textBytes
+}

@@ -1,0 +1,494 @@
+import { UniqueKeyGenerator } from '../../protocol/index.ts'
+import { abortable, checkSignal } from '../aborting.ts'
+import { ClientInstance } from '../cluster/instance.ts'
+import { patiently, reachNameServer } from '../cluster/patiently.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import { badArgument, ClientError } from '../errors.ts'
+import type { ClientEvents, EventListener } from '../events.ts'
+import { type Body, encodeBody } from '../message/json.ts'
+import {
+  checkMessage,
+  type Message,
+  type MessageMarks,
+  type PreparedMessage,
+  prepareMessage
+} from '../message/outgoing.ts'
+import { checkReceived, type ReceivedMessage } from '../message/received.ts'
+import { checkOptions, checkTopic, positive, resolveOptions } from '../options.ts'
+import { sendsAreTraced, traceSend } from '../trace/telemetry.ts'
+import { Tracer } from '../trace/tracer.ts'
+import { batchParts, checkBatch } from './batch.ts'
+import { Batcher } from './batcher.ts'
+import { InFlight } from './inFlight.ts'
+import { LatencyFaults } from './latency.ts'
+import {
+  type ProducerOptions,
+  type ResolvedProducerOptions,
+  resolveProducerOptions
+} from './producerOptions.ts'
+import { recallMessage } from './recall.ts'
+import { failedReply, isGivenUp, Requests, replyTo } from './requests.ts'
+import { fixedQueue, type QueueChoice, roundRobin, Sender } from './sender.ts'
+import { type SendParts, type SendResult, singleParts } from './sendRequest.ts'
+
+/** Most topics with a batch under construction; messages of further ones are sent alone. */
+const BATCHED_TOPICS_MAX = 1_000
+
+const REQUEST_TIMEOUT_MS = 3_000
+/** The caller's signal says when it is enough. */
+const REQUEST_TIMEOUT_WITH_SIGNAL_MS = 600_000
+
+/** Options for sending one message or batch. */
+export interface SendOptions {
+  /** Queue to send to. */
+  readonly queue?: MessageQueue
+  /**
+   * Chooses one of the topic's queues, for example by a key whose messages must stay in order. Gets
+   * those of groups that elect a leader too; the send then waits for it.
+   */
+  readonly selectQueue?: (queues: readonly MessageQueue[], message: Message) => MessageQueue
+  /** Time for all attempts, ms. Default: the producer's `retryWithinMs`. */
+  readonly withinMs?: number
+  /** Ends the wait. The message may be stored nevertheless. */
+  readonly signal?: AbortSignal
+}
+
+/** Options of a request. */
+export interface RequestOptions extends SendOptions {
+  /** Time for sending and for the reply, ms. Default 3000, or 600000 with a `signal`. */
+  readonly timeoutMs?: number
+}
+
+/**
+ * Sends messages. `send` resolves when the message is stored, and rejects with a `ClientError` if
+ * that failed for too long. After a TIMEOUT or CONNECTION error the message may be stored
+ * nevertheless.
+ */
+export class Producer {
+  readonly #instance: ClientInstance
+  readonly #options: ResolvedProducerOptions
+  readonly #sender: Sender
+  readonly #uniqueKeys: UniqueKeyGenerator
+  readonly #batchers = new Map<string, Batcher>()
+  readonly #anyQueue: QueueChoice
+  readonly #requests: Requests
+  readonly #tracer: Tracer | null
+  readonly #inFlight: InFlight
+  #state: 'new' | 'started' | 'closed' = 'new'
+
+  constructor(options: ProducerOptions) {
+    this.#options = resolveProducerOptions(options)
+    this.#inFlight = new InFlight(this.#options)
+    const resolved = resolveOptions(options)
+    this.#instance = new ClientInstance(resolved, {
+      producerGroups: [this.#options.group],
+      consumer: null
+    })
+    const { trace, binaryHeaders } = resolved
+    this.#tracer =
+      trace === null ? null : new Tracer(this.#instance, options.group, trace.topic, binaryHeaders)
+    const faults = this.#options.sendLatencyFaultEnable
+      ? new LatencyFaults(resolved.platform.clock)
+      : null
+    this.#sender = new Sender(this.#instance, {
+      ...this.#options,
+      binaryHeaders,
+      watcher: this.#tracer,
+      faults
+    })
+    this.#requests = new Requests(this.#instance)
+    const { random, network } = resolved.platform
+    this.#uniqueKeys = new UniqueKeyGenerator({
+      address: network.hostAddresses()[0] ?? '127.0.0.1',
+      processId: random.below(0x10000),
+      random: random.bytes(4)
+    })
+    this.#anyQueue = roundRobin(random.below(1_024), faults)
+  }
+
+  /** Client id as brokers know it: `<ip>@<instanceName>`. */
+  get clientId(): string {
+    return this.#instance.clientId
+  }
+
+  /** Whether `close` was called. */
+  get closed(): boolean {
+    return this.#state === 'closed'
+  }
+
+  /** Number of sent messages without an answer. */
+  get inFlight(): number {
+    return this.#inFlight.count
+  }
+
+  /**
+   * Connects. Resolves when a name server has answered; sends are refused before. Rejects with
+   * NO_NAME_SERVER if none does within `retryWithinMs`. May be repeated after a failure; `close()`
+   * in either case.
+   */
+  async start(): Promise<void> {
+    if (this.#state === 'closed') throw new ClientError('CLOSED', 'the producer was closed')
+    await reachNameServer(this.#instance, this.#options.retryWithinMs)
+    if (this.closed) throw new ClientError('CLOSED', 'the producer was closed')
+    this.#state = 'started'
+  }
+
+  /**
+   * Returns the queues that the topic's messages may go to. Rejects with NO_ROUTE if the topic does
+   * not exist and sending does not create it, with NO_LEADER if no queue is writable within
+   * `retryWithinMs`.
+   */
+  async queues(topic: string): Promise<readonly MessageQueue[]> {
+    this.#checkStarted()
+    const { namespace } = this.#instance
+    const full = namespace.full(topic)
+    const { retryWithinMs } = this.#options
+    const find = (): Promise<readonly MessageQueue[]> => this.#sender.queues(full)
+    const queues = await patiently(this.#instance, full, retryWithinMs, find)
+    return queues.map(queue => namespace.plainQueue(queue))
+  }
+
+  /**
+   * Sends a message. Rejects with BAD_ARGUMENT, before anything is sent, if brokers would refuse
+   * it.
+   */
+  async send(message: Message, options: SendOptions = {}): Promise<SendResult> {
+    this.#checkStarted()
+    checkMessage(message)
+    checkOptions(options)
+    checkSignal(options.signal)
+    return this.#traced([message], ([traced]) => this.#send(traced!, options))
+  }
+
+  #send(message: Message, options: SendOptions): Promise<SendResult> {
+    // A body that is worth compressing is sent alone: batches are never compressed.
+    const batching =
+      this.#batching(options) && encodeBody(message.body).length < this.#options.compressFromBytes
+    const prepared = this.#prepare(message, batching)
+    if (batching && !prepared.delayed && !message.topic.startsWith('%')) {
+      const batcher = this.#batcher(prepared.topic)
+      if (batcher !== null) {
+        return this.#track(1, prepared.body.length, options, () => batcher.add(prepared))
+      }
+    }
+    return this.#track(1, prepared.body.length, options, () =>
+      this.#deliver(this.#single(prepared), message, options)
+    )
+  }
+
+  /**
+   * Sends messages of one topic, which are stored consecutively in one queue, all or none. Rejects
+   * with BAD_ARGUMENT if there are none, if they have several topics, a delay or a retry topic, or
+   * if they are larger than `messageBytesMax` together; `splitBatch` cuts long lists.
+   */
+  async sendBatch(messages: readonly Message[], options: SendOptions = {}): Promise<SendResult> {
+    this.#checkStarted()
+    if (!Array.isArray(messages)) throw badArgument('a batch is a list of messages')
+    messages.forEach(checkMessage)
+    checkOptions(options)
+    checkSignal(options.signal)
+    return this.#traced(messages, traced => {
+      const prepared = traced.map(message => this.#prepare(message, true))
+      checkBatch(prepared, this.#options.messageBytesMax)
+      const parts = this.#batch(prepared)
+      return this.#track(messages.length, parts.body.length, options, () =>
+        this.#deliver(parts, messages[0]!, options)
+      )
+    })
+  }
+
+  #traced<T>(
+    messages: readonly Message[],
+    run: (traced: readonly Message[]) => Promise<T>
+  ): Promise<T> {
+    if (!sendsAreTraced()) return run(messages)
+    return traceSend(this.#instance.namespace.plain(this.#options.group), messages, run)
+  }
+
+  /**
+   * Sends a message and resolves to the `reply` of a consumer. Rejects with TIMEOUT if none came in
+   * time, with ANSWER_FAILED if the consumer called `refuse`; in both cases it may have handled the
+   * message. The first request to a missing topic creates it, and usually times out.
+   */
+  async request(message: Message, options: RequestOptions = {}): Promise<ReceivedMessage> {
+    const place = new Error()
+    this.#checkStarted()
+    checkMessage(message)
+    checkOptions(options)
+    const { signal } = options
+    checkSignal(signal)
+    const standardMs = signal === undefined ? REQUEST_TIMEOUT_MS : REQUEST_TIMEOUT_WITH_SIGNAL_MS
+    const timeoutMs = positive('timeoutMs', options.timeoutMs, standardMs)
+    return abortable(signal, this.#request(message, options, timeoutMs, place))
+  }
+
+  async #request(
+    message: Message,
+    options: RequestOptions,
+    timeoutMs: number,
+    place: Error
+  ): Promise<ReceivedMessage> {
+    const untilMs = this.#instance.platform.clock.monotonicMs() + timeoutMs
+    // A broker can push a reply only to a client that it knows.
+    const topic = this.#instance.namespace.full(message.topic)
+    const { signal } = options
+    const queues = (): Promise<unknown> => this.#sender.queues(topic)
+    await patiently(this.#instance, topic, timeoutMs, queues, signal)
+    await this.#instance.introduce()
+    checkSignal(signal)
+    const withinMs = Math.max(1, untilMs - this.#instance.platform.clock.monotonicMs())
+    const correlationId = this.#uniqueKeys.next(this.#instance.platform.clock.wallMs())
+    const replied = this.#requests.wait(
+      { correlationId, topic: message.topic, timeoutMs, place },
+      withinMs
+    )
+    const giveUp = (): void => this.#requests.giveUp(correlationId)
+    signal?.addEventListener('abort', giveUp, { once: true })
+    // Nobody awaits it until the message was sent.
+    replied.finally(() => signal?.removeEventListener('abort', giveUp)).catch(() => {})
+    try {
+      const marks = this.#requests.marks(correlationId, timeoutMs)
+      await this.sendMarked(message, { ...options, withinMs }, marks)
+    } catch (error) {
+      giveUp()
+      throw error
+    }
+    return replied
+  }
+
+  /**
+   * Replies to a message that was sent by `request`. Rejects with BAD_ARGUMENT for any other
+   * message, with REFUSED if the requester is gone.
+   */
+  async reply(request: ReceivedMessage, body: Body): Promise<SendResult> {
+    return this.#reply(request, body, {})
+  }
+
+  /**
+   * Whether the sender of a request has given up, so that nobody wants a reply. The clocks of the
+   * broker and of this machine must agree within a second. Returns false for any other message.
+   */
+  isGivenUp(request: ReceivedMessage): boolean {
+    checkReceived(request)
+    const { platform, logger } = this.#instance
+    const isLate = isGivenUp(request, platform.clock.wallMs())
+    if (isLate) {
+      const { topic, messageId, storeTimestamp } = request
+      logger.debug('The sender of a request has given up', { topic, messageId, storeTimestamp })
+    }
+    return isLate
+  }
+
+  /**
+   * Tells the sender of a request why it gets no reply. Resolves to false if that client would take
+   * the reason for the reply, as RocketMQ's clients do: it waits until its time is over.
+   */
+  async refuse(request: ReceivedMessage, reason: string): Promise<boolean> {
+    const failed = failedReply(request, reason)
+    if (failed !== null) await this.#reply(request, failed.body, failed.properties)
+    return failed !== null
+  }
+
+  async #reply(
+    request: ReceivedMessage,
+    body: Body,
+    properties: Readonly<Record<string, string>>
+  ): Promise<SendResult> {
+    this.#checkStarted()
+    const { topic, marks } = replyTo(request)
+    const message = { topic, body, properties }
+    const prepared = this.#prepare(message, false, marks)
+    const parts = { ...this.#single(prepared), topic, reply: true }
+    const wanted = request.queue.brokerName
+    return this.#track(1, prepared.body.length, {}, () =>
+      this.#sender.send(parts, (queues, avoidBroker) => {
+        const near = queues.filter(queue => queue.brokerName === wanted)
+        return this.#anyQueue(near.length > 0 ? near : queues, avoidBroker)
+      })
+    )
+  }
+
+  /**
+   * Cancels a message that waits for its delivery time, by the `recallHandle` of its send. Resolves
+   * to its message id. Rejects with REFUSED if the broker does not allow it (`recallMessageEnable`)
+   * or the time is over.
+   */
+  async recall(topic: string, recallHandle: string): Promise<string> {
+    this.#checkStarted()
+    checkTopic(topic)
+    if (typeof recallHandle !== 'string') throw badArgument('the recall handle must be a text')
+    const { namespace } = this.#instance
+    const traced = { topic, messageId: recallHandle, success: false }
+    try {
+      const messageId = await recallMessage(this.#instance, {
+        group: this.#options.group,
+        topic: namespace.full(topic),
+        recallHandle,
+        withinMs: this.#options.retryWithinMs
+      })
+      this.#tracer?.recalled({ ...traced, messageId, success: true })
+      return messageId
+    } catch (error) {
+      this.#tracer?.recalled(traced)
+      throw error
+    }
+  }
+
+  /**
+   * Sends a message without an answer. Resolves when it was handed to a connection, which does not
+   * prove that it arrived.
+   */
+  async sendOneway(message: Message, options: SendOptions = {}): Promise<void> {
+    this.#checkStarted()
+    checkMessage(message)
+    checkOptions(options)
+    const prepared = this.#prepare(message, false)
+    const choose = this.#choice(message, options)
+    await this.#sender.sendOneway(this.#single(prepared), choose)
+  }
+
+  /** Registers a listener of an event. Returns a function that removes it. */
+  on<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): () => void {
+    return this.#instance.events.on(name, listener)
+  }
+
+  /** Waits for pending sends, then unregisters and closes. May be called twice. */
+  async close(): Promise<void> {
+    if (this.#state === 'closed') return
+    this.#state = 'closed'
+    for (const batcher of this.#batchers.values()) batcher.flush()
+    await this.#inFlight.idle()
+    this.#requests.close()
+    await this.#tracer?.close()
+    this.#sender.close()
+    await this.#instance.close()
+  }
+
+  /** Closes the producer at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /** For subclasses. */
+  protected get instance(): ClientInstance {
+    return this.#instance
+  }
+
+  /** Full name of the group. */
+  protected get group(): string {
+    return this.#options.group
+  }
+
+  protected get tracer(): Tracer | null {
+    return this.#tracer
+  }
+
+  /** Sends one message alone, with the marks of its kind of producer. */
+  protected async sendMarked(
+    message: Message,
+    options: SendOptions,
+    marks: MessageMarks
+  ): Promise<SendResult> {
+    this.#checkStarted()
+    checkMessage(message)
+    checkOptions(options)
+    checkSignal(options.signal)
+    return this.#traced([message], ([traced]) => {
+      const prepared = this.#prepare(traced!, false, marks)
+      return this.#track(1, prepared.body.length, options, () =>
+        this.#deliver(this.#single(prepared), message, options)
+      )
+    })
+  }
+
+  #prepare(
+    message: Message,
+    forBatch: boolean,
+    marks: MessageMarks | null = null
+  ): PreparedMessage {
+    const { compressFromBytes, compressor, messageBytesMax } = this.#options
+    const uniqueKey = this.#uniqueKeys.next(this.#instance.platform.clock.wallMs())
+    const limits = {
+      compressFromBytes: forBatch ? Number.POSITIVE_INFINITY : compressFromBytes,
+      compressor,
+      messageBytesMax
+    }
+    const topic = this.#instance.namespace.full(message.topic)
+    const full = topic === message.topic ? message : { ...message, topic }
+    return prepareMessage(full, uniqueKey, limits, marks)
+  }
+
+  #single(prepared: PreparedMessage): SendParts {
+    return singleParts(prepared, this.#instance.platform.clock.wallMs())
+  }
+
+  #batch(prepared: readonly PreparedMessage[]): SendParts {
+    return batchParts(prepared, this.#instance.platform.clock.wallMs())
+  }
+
+  #deliver(parts: SendParts, message: Message, options: SendOptions): Promise<SendResult> {
+    return this.#sender.send(parts, this.#choice(message, options), options)
+  }
+
+  #choice(message: Message, options: SendOptions): QueueChoice {
+    const { namespace } = this.#instance
+    if (options.queue !== undefined) return fixedQueue(namespace.fullQueue(options.queue))
+    const select = options.selectQueue
+    if (select === undefined) return this.#anyQueue
+    // Chosen once, so that a retry does not move the message to another queue.
+    let chosen: QueueChoice | null = null
+    const choose: QueueChoice = (queues, avoidBroker) => {
+      chosen ??= fixedQueue(
+        namespace.fullQueue(
+          select(
+            queues.map(queue => namespace.plainQueue(queue)),
+            message
+          )
+        )
+      )
+      return chosen(queues, avoidBroker)
+    }
+    return Object.assign(choose, { isFromAll: true })
+  }
+
+  #batching(options: SendOptions): boolean {
+    return (
+      this.#options.batching !== null &&
+      options.queue === undefined &&
+      options.selectQueue === undefined &&
+      options.withinMs === undefined
+    )
+  }
+
+  #batcher(topic: string): Batcher | null {
+    const batching = this.#options.batching
+    if (batching === null) return null
+    let batcher = this.#batchers.get(topic) ?? null
+    if (batcher === null && this.#batchers.size < BATCHED_TOPICS_MAX) {
+      batcher = new Batcher(this.#instance.platform.clock, batching, messages =>
+        messages.length === 1
+          ? this.#sender.send(this.#single(messages[0]!), this.#anyQueue)
+          : this.#sender.send(this.#batch(messages), this.#anyQueue)
+      )
+      this.#batchers.set(topic, batcher)
+    }
+    return batcher
+  }
+
+  #track(
+    count: number,
+    bytes: number,
+    { signal }: SendOptions,
+    run: () => Promise<SendResult>
+  ): Promise<SendResult> {
+    const sent = this.#inFlight.run(count, bytes, signal, run)
+    return signal === undefined ? sent : abortable(signal, sent)
+  }
+
+  #checkStarted(): void {
+    if (this.#state === 'started') return
+    throw this.#state === 'new'
+      ? new ClientError('NOT_STARTED', 'start() the producer before sending')
+      : new ClientError('CLOSED', 'the producer was closed')
+  }
+}

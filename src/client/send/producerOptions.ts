@@ -1,0 +1,117 @@
+import { type Compressor, compressorOf } from '../message/compression.ts'
+import type { ClientOptions } from '../options.ts'
+import { positive, resolveGroup, whole } from '../options.ts'
+
+const MIB = 1_048_576
+
+/** Limits for gathering concurrent sends into one request. */
+export interface BatchingOptions {
+  /** Most messages per request. Default 64. */
+  messagesMax?: number
+  /** Most bytes per request. Default 262144. */
+  bytesMax?: number
+  /**
+   * Time that the first message waits for others, ms; 0 waits until the end of the event loop's
+   * turn. Default 0.
+   */
+  lingerMs?: number
+}
+
+/** Options of a producer. Invalid values are refused with BAD_ARGUMENT. */
+export interface ProducerOptions extends ClientOptions {
+  /**
+   * Producer group. Brokers ask its members about unfinished transactions, and send them replies.
+   */
+  group: string
+  /** Time for one attempt, ms. Default 3000. */
+  sendTimeoutMs?: number
+  /**
+   * Time for all attempts of a send, ms. While a broker group has no leader, or the leader cannot
+   * be reached, the send is repeated with fresh routes. Default 10000.
+   */
+  retryWithinMs?: number
+  /**
+   * Further attempts after errors such as SYSTEM_ERROR that are unrelated to a leader change.
+   * Default 2.
+   */
+  retries?: number
+  /**
+   * Body size from which bodies are compressed. Infinity for never. Batches are never compressed.
+   * Default 4096.
+   */
+  compressFromBytes?: number
+  /**
+   * Compression of bodies. Every client reads zlib; zstd needs consumers of 5.x, and Node.js 22.15
+   * here. Default zlib.
+   */
+  compression?: 'zlib' | 'zstd'
+  /** 0 to 9 for zlib, 1 to 22 for zstd. Default 5. */
+  compressLevel?: number
+  /**
+   * Whether broker groups that were slow or failed are avoided for some seconds. Useful with
+   * several groups. Default false.
+   */
+  sendLatencyFaultEnable?: boolean
+  /** Largest body, bytes. Default 4 MiB, as for brokers. */
+  messageBytesMax?: number
+  /** Most messages without an answer; `whenFull` says what happens to others. Default 10000. */
+  inFlightMax?: number
+  /** Most body bytes without an answer. Default 256 MiB. */
+  inFlightBytesMax?: number
+  /**
+   * Whether a send above these limits waits until others were answered, or rejects with
+   * TOO_MANY_IN_FLIGHT. Default reject.
+   */
+  whenFull?: 'reject' | 'wait'
+  /** Gathers concurrent messages of one topic into one request. Default false. */
+  batching?: BatchingOptions | boolean
+  /** Number of queues of a topic that this producer's first message creates. Default 4. */
+  newTopicQueues?: number
+}
+
+export interface ResolvedProducerOptions {
+  readonly group: string
+  readonly sendTimeoutMs: number
+  readonly retryWithinMs: number
+  readonly retries: number
+  readonly compressFromBytes: number
+  readonly compressor: Compressor
+  readonly sendLatencyFaultEnable: boolean
+  readonly messageBytesMax: number
+  readonly inFlightMax: number
+  readonly inFlightBytesMax: number
+  readonly waitsForRoom: boolean
+  readonly batching: { messagesMax: number; bytesMax: number; lingerMs: number } | null
+  readonly newTopicQueues: number
+}
+
+export function resolveProducerOptions(options: ProducerOptions): ResolvedProducerOptions {
+  const group = resolveGroup(options)
+  const batching = options.batching === true ? {} : options.batching
+  const messageBytesMax = whole('messageBytesMax', options.messageBytesMax, 4 * MIB, 1)
+  return {
+    group,
+    sendTimeoutMs: positive('sendTimeoutMs', options.sendTimeoutMs, 3_000),
+    retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
+    retries: whole('retries', options.retries, 2, 0),
+    compressFromBytes: options.compressFromBytes ?? 4_096,
+    compressor: compressorOf(options.compression ?? 'zlib', options.compressLevel ?? 5),
+    sendLatencyFaultEnable: options.sendLatencyFaultEnable ?? false,
+    messageBytesMax,
+    inFlightMax: whole('inFlightMax', options.inFlightMax, 10_000, 1),
+    inFlightBytesMax: whole('inFlightBytesMax', options.inFlightBytesMax, 256 * MIB, 1),
+    waitsForRoom: options.whenFull === 'wait',
+    newTopicQueues: whole('newTopicQueues', options.newTopicQueues, 4, 1),
+    batching:
+      batching === undefined || batching === false
+        ? null
+        : {
+            messagesMax: whole('batching.messagesMax', batching.messagesMax, 64, 1),
+            bytesMax: Math.min(
+              messageBytesMax,
+              whole('batching.bytesMax', batching.bytesMax, 262_144, 1)
+            ),
+            lingerMs: whole('batching.lingerMs', batching.lingerMs, 0, 0)
+          }
+  }
+}

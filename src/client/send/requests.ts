@@ -1,0 +1,218 @@
+import type { Timer } from '../../platform/index.ts'
+import {
+  decodeProperties,
+  MessageProperty,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  replyTopic,
+  response
+} from '../../protocol/index.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { badArgument, ClientError, closedError, placed } from '../errors.ts'
+import { unpackBody } from '../message/compression.ts'
+import { jsonOf } from '../message/json.ts'
+import type { MessageMarks } from '../message/outgoing.ts'
+import { checkReceived, type ReceivedMessage } from '../message/received.ts'
+
+/** Most requests that wait for a reply. */
+const REQUESTS_MAX = 10_000
+
+/** Asked so many ms after its time was over, a question counts as given up: clocks differ. */
+const CLOCKS_DIFFER_MS = 1_000
+
+/** A request that is being sent. */
+export interface Asked {
+  readonly correlationId: string
+  /** Topic as the application names it. */
+  readonly topic: string
+  /** Time that the application gave, ms. */
+  readonly timeoutMs: number
+  /** Created in the call of the application. */
+  readonly place: Error
+}
+
+interface Waiting extends Asked {
+  readonly timer: Timer
+  resolve(reply: ReceivedMessage): void
+  reject(error: Error): void
+}
+
+/**
+ * Marks a request whose sender understands REPLY_ERROR. RocketMQ's clients do not: they would take
+ * the reason for the answer.
+ */
+const WANTS_ERRORS = 'REPLY_ERRORS_WANTED'
+/** Marks a reply that says why there is none; its body is the reason too. */
+const REPLY_ERROR = 'REPLY_ERROR'
+const REASON_CHARACTERS_MAX = 1_000
+
+/** Requests of one producer, and the replies that brokers push to it. */
+export class Requests {
+  readonly #instance: ClientInstance
+  readonly #waiting = new Map<string, Waiting>()
+
+  constructor(instance: ClientInstance) {
+    this.#instance = instance
+    instance.caller.remoting.onRequest(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, command =>
+      this.#pushed(command)
+    )
+  }
+
+  /** Returns the properties that a request adds to its message. */
+  marks(correlationId: string, timeoutMs: number): MessageMarks {
+    return {
+      sysFlag: 0,
+      properties: {
+        [MessageProperty.CORRELATION_ID]: correlationId,
+        [MessageProperty.REPLY_TO_CLIENT]: this.#instance.clientId,
+        [MessageProperty.TTL]: String(Math.round(timeoutMs)),
+        [WANTS_ERRORS]: 'true'
+      }
+    }
+  }
+
+  /** Rejects with TIMEOUT if no reply came in time, with CLOSED after `close`. */
+  wait(asked: Asked, withinMs: number): Promise<ReceivedMessage> {
+    const { correlationId, topic, timeoutMs, place } = asked
+    if (this.#waiting.size >= REQUESTS_MAX) {
+      const message = `${REQUESTS_MAX} requests wait for their replies already`
+      return Promise.reject(new ClientError('TOO_MANY_IN_FLIGHT', message))
+    }
+    return new Promise((resolve, reject) => {
+      const timer = this.#instance.platform.clock.after(withinMs, () => {
+        this.#waiting.delete(correlationId)
+        const text = `nobody replied to the request to ${topic} within ${Math.round(timeoutMs)} ms: see whether its consumer runs, or give it more time by timeoutMs`
+        reject(placed(new ClientError('TIMEOUT', text), place))
+      })
+      this.#waiting.set(correlationId, { ...asked, timer, resolve, reject })
+    })
+  }
+
+  /** Forgets a request that could not be sent. */
+  giveUp(correlationId: string): void {
+    this.#waiting.get(correlationId)?.timer.cancel()
+    this.#waiting.delete(correlationId)
+  }
+
+  close(): void {
+    for (const { timer, reject } of this.#waiting.values()) {
+      timer.cancel()
+      reject(closedError())
+    }
+    this.#waiting.clear()
+  }
+
+  /**
+   * PUSH_REPLY_MESSAGE_TO_CLIENT (326). Discards a reply that nobody waits for, as RocketMQ does.
+   */
+  #pushed(command: RemotingCommand): RemotingCommand {
+    const fields = command.extFields ?? {}
+    const properties = decodeProperties(Buffer.from(fields['properties'] ?? ''))
+    properties.set(
+      MessageProperty.ARRIVE_TIME,
+      String(Math.round(this.#instance.platform.clock.wallMs()))
+    )
+    const correlationId = properties.get(MessageProperty.CORRELATION_ID) ?? ''
+    const waiting = this.#waiting.get(correlationId)
+    if (waiting !== undefined) {
+      this.giveUp(correlationId)
+      const reply = replyMessage(fields, properties, command.body)
+      if (!properties.has(REPLY_ERROR)) waiting.resolve(reply)
+      else {
+        const text = `the consumer that was asked by ${waiting.topic} failed, its log says more: ${reply.body.toString('utf8')}`
+        waiting.reject(placed(new ClientError('ANSWER_FAILED', text), waiting.place))
+      }
+    }
+    return response(ResponseCode.SUCCESS, null)
+  }
+}
+
+/**
+ * Returns the topic and the properties of a reply. Throws BAD_ARGUMENT for a message that is no
+ * request.
+ */
+export function replyTo(request: ReceivedMessage): { topic: string; marks: MessageMarks } {
+  checkReceived(request)
+  const { properties } = request
+  const cluster = properties.get(MessageProperty.CLUSTER)
+  const asker = properties.get(MessageProperty.REPLY_TO_CLIENT)
+  const correlationId = properties.get(MessageProperty.CORRELATION_ID)
+  if (cluster === undefined || asker === undefined || correlationId === undefined) {
+    throw badArgument(`the message ${request.messageId} is no request: nobody waits for a reply`)
+  }
+  return {
+    topic: replyTopic(cluster),
+    marks: {
+      sysFlag: 0,
+      properties: {
+        [MessageProperty.MSG_TYPE]: 'reply',
+        [MessageProperty.CORRELATION_ID]: correlationId,
+        [MessageProperty.REPLY_TO_CLIENT]: asker,
+        [MessageProperty.TTL]: properties.get(MessageProperty.TTL) ?? ''
+      }
+    }
+  }
+}
+
+/** Whether somebody waits for a reply to the message. */
+export function isRequest({ properties }: ReceivedMessage): boolean {
+  return properties.has(MessageProperty.REPLY_TO_CLIENT)
+}
+
+/**
+ * Whether the sender of a request has stopped waiting (its TTL): `nowMs` is compared with the time at
+ * which the broker stored it.
+ */
+export function isGivenUp(request: ReceivedMessage, nowMs: number): boolean {
+  const ttlMs = Number(request.properties.get(MessageProperty.TTL) || Number.NaN)
+  return isRequest(request) && nowMs > request.storeTimestamp + ttlMs + CLOCKS_DIFFER_MS
+}
+
+/** Returns the body and the mark of a reply that says why there is none; null if nobody wants it. */
+export function failedReply(
+  request: ReceivedMessage,
+  reason: string
+): { body: string; properties: Readonly<Record<string, string>> } | null {
+  checkReceived(request)
+  if (!request.properties.has(WANTS_ERRORS)) return null
+  const body = reason.slice(0, REASON_CHARACTERS_MAX) || 'without a reason'
+  return { body, properties: { [REPLY_ERROR]: 'true' } }
+}
+
+function replyMessage(
+  fields: Readonly<Record<string, string>>,
+  properties: ReadonlyMap<string, string>,
+  pushed: Buffer | null
+): ReceivedMessage {
+  const number = (name: string): number => Number(fields[name] ?? 0) || 0
+  const sysFlag = number('sysFlag')
+  // The body is a view of the socket's buffer, so copy it.
+  const { body, undecoded } = unpackBody(Buffer.from(pushed ?? []), sysFlag)
+  const topic = fields['topic'] ?? ''
+  const keys = properties.get(MessageProperty.KEYS) ?? ''
+  return {
+    topic,
+    queue: { topic, brokerName: fields['bname'] ?? '', queueId: number('queueId') },
+    queueOffset: 0,
+    body,
+    undecoded,
+    json: jsonOf,
+    tag: properties.get(MessageProperty.TAGS) ?? null,
+    keys: keys.split(' ').filter(key => key !== ''),
+    properties,
+    messageId: properties.get(MessageProperty.UNIQ_KEY) ?? '',
+    offsetMessageId: '',
+    commitLogOffset: 0,
+    reconsumeTimes: number('reconsumeTimes'),
+    bornTimestamp: number('bornTimestamp'),
+    bornHost: fields['bornHost'] ?? '',
+    storeTimestamp: number('storeTimestamp'),
+    storeHost: fields['storeHost'] ?? '',
+    storeSizeBytes: 0,
+    bodyCrc: 0,
+    flag: number('flag'),
+    sysFlag,
+    preparedTransactionOffset: 0
+  }
+}

@@ -1,0 +1,137 @@
+import {
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  request,
+  SerializeType
+} from '../../protocol/index.ts'
+import { numberField } from '../cluster/caller.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import { refused } from '../errors.ts'
+import type { PreparedMessage } from '../message/outgoing.ts'
+
+/** RocketMQ's status of a stored message. */
+export type SendStatus =
+  | 'SEND_OK'
+  | 'FLUSH_DISK_TIMEOUT'
+  | 'FLUSH_SLAVE_TIMEOUT'
+  | 'SLAVE_NOT_AVAILABLE'
+
+/** Result of a send. */
+export interface SendResult {
+  /** All four mean that the message is stored; only SEND_OK that it is as safe as configured. */
+  readonly status: SendStatus
+  /** Unique key that this client assigned; joined by `,` for a batch. */
+  readonly messageId: string
+  /** The broker's id: address and position; joined by `,` for a batch. */
+  readonly offsetMessageId: string
+  readonly queue: MessageQueue
+  /** Queue offset; of a batch, that of its first message. */
+  readonly queueOffset: number
+  /**
+   * Handle for `recall`, if the message has a delivery time and the broker allows recalls; else
+   * null.
+   */
+  readonly recallHandle: string | null
+}
+
+const STATUS: ReadonlyMap<number, SendStatus> = new Map([
+  [ResponseCode.SUCCESS, 'SEND_OK'],
+  [ResponseCode.FLUSH_DISK_TIMEOUT, 'FLUSH_DISK_TIMEOUT'],
+  [ResponseCode.SLAVE_NOT_AVAILABLE, 'SLAVE_NOT_AVAILABLE'],
+  [ResponseCode.FLUSH_SLAVE_TIMEOUT, 'FLUSH_SLAVE_TIMEOUT']
+])
+
+/** Template for topics that their first message creates. */
+export const TEMPLATE_TOPIC = 'TBW102'
+
+/** Values that all attempts of a send share. */
+export interface SendParts {
+  readonly topic: string
+  readonly uniqueKeys: string
+  readonly body: Buffer
+  readonly sysFlag: number
+  readonly flag: number
+  readonly propertiesText: string
+  readonly batch: boolean
+  /** Whether the message is a reply, which the broker pushes to the requester. */
+  readonly reply: boolean
+  /** ms since 1970. */
+  readonly bornTimestamp: number
+  /** Number of earlier deliveries, if a consumer sends a message to its group's retry topic. */
+  readonly reconsumeTimes: number
+  readonly maxReconsumeTimes: number | null
+}
+
+export function singleParts(message: PreparedMessage, bornTimestamp: number): SendParts {
+  return {
+    topic: message.topic,
+    uniqueKeys: message.uniqueKey,
+    body: message.body,
+    sysFlag: message.sysFlag,
+    flag: message.flag,
+    propertiesText: message.propertiesText,
+    batch: false,
+    reply: false,
+    bornTimestamp,
+    reconsumeTimes: 0,
+    maxReconsumeTimes: null
+  }
+}
+
+/** Creates SEND_MESSAGE_V2 (310), SEND_BATCH_MESSAGE (320) or SEND_REPLY_MESSAGE_V2 (325). */
+export function sendCommand(
+  parts: SendParts,
+  sender: { group: string; newTopicQueues: number; binaryHeaders: boolean },
+  queue: MessageQueue
+): RemotingCommand {
+  const fields: Record<string, string> = {
+    a: sender.group,
+    b: parts.topic,
+    c: TEMPLATE_TOPIC,
+    d: String(sender.newTopicQueues),
+    e: String(queue.queueId),
+    f: String(parts.sysFlag),
+    g: String(parts.bornTimestamp),
+    h: String(parts.flag),
+    i: parts.propertiesText,
+    j: String(parts.reconsumeTimes),
+    k: 'false',
+    m: String(parts.batch),
+    n: queue.brokerName
+  }
+  if (parts.maxReconsumeTimes !== null) fields['l'] = String(parts.maxReconsumeTimes)
+  const single = parts.reply ? RequestCode.SEND_REPLY_MESSAGE_V2 : RequestCode.SEND_MESSAGE_V2
+  const code = parts.batch ? RequestCode.SEND_BATCH_MESSAGE : single
+  const command = request(code, fields, parts.body)
+  command.serializeType = sender.binaryHeaders ? SerializeType.ROCKETMQ : SerializeType.JSON
+  return command
+}
+
+/** Reads an answer. Throws REFUSED for a code that does not mean "stored". */
+export function readSendAnswer(
+  address: string,
+  answer: RemotingCommand,
+  parts: SendParts,
+  queue: MessageQueue
+): SendResult {
+  const status = STATUS.get(answer.code)
+  if (status === undefined) throw refused(address, answer.code, answer.remark)
+  return {
+    status,
+    messageId: parts.uniqueKeys,
+    offsetMessageId: answer.extFields?.['msgId'] ?? '',
+    queue: { ...queue, queueId: numberField(address, answer, 'queueId') },
+    queueOffset: numberField(address, answer, 'queueOffset'),
+    recallHandle: answer.extFields?.['recallHandle'] ?? null
+  }
+}
+
+/** Returns whether the broker wants sends traced, and the region for trace records. */
+export function answerRegion(answer: RemotingCommand): {
+  regionId: string | null
+  traceOn: boolean
+} {
+  const fields = answer.extFields ?? {}
+  return { regionId: fields['MSG_REGION'] ?? null, traceOn: fields['TRACE_ON'] !== 'false' }
+}

@@ -1,0 +1,344 @@
+import type { Timer } from '../../platform/index.ts'
+import { type RemotingCommand, ResponseCode } from '../../protocol/index.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { type MessageQueue, queueKey } from '../cluster/queue.ts'
+import { leaderAddress, publishQueues, type TopicRoute } from '../cluster/route.ts'
+import { badArgument, ClientError, closedError } from '../errors.ts'
+import { pause } from '../sleeper.ts'
+import type { LatencyFaults } from './latency.ts'
+import {
+  answerRegion,
+  readSendAnswer,
+  type SendParts,
+  type SendResult,
+  sendCommand,
+  TEMPLATE_TOPIC
+} from './sendRequest.ts'
+
+/**
+ * Pauses between attempts while a broker group has no leader, ms. An election takes about a second.
+ */
+const PAUSES_MS = [10, 20, 50, 100, 200] as const
+/** Time after which an unanswered send causes a route update, ms: the leader may hang. */
+const SLOW_MS = 700
+const WATCH_INTERVAL_MS = 250
+
+export interface SenderOptions {
+  readonly group: string
+  readonly sendTimeoutMs: number
+  readonly retryWithinMs: number
+  readonly retries: number
+  readonly newTopicQueues: number
+  readonly binaryHeaders: boolean
+  /** Notified of each successful attempt. */
+  readonly watcher?: SendWatcher | null
+  /** Notified of each attempt's duration. */
+  readonly faults?: LatencyFaults | null
+}
+
+/** Observes send attempts, for message traces. */
+export interface SendWatcher {
+  sent(
+    parts: SendParts,
+    result: SendResult,
+    attempt: {
+      /** `host:port` of the broker that answered. */
+      readonly address: string
+      /** ms since 1970. */
+      readonly startedMs: number
+      readonly costMs: number
+      /** Region for trace records; null if the broker does not want them. */
+      readonly regionId: string | null
+      readonly traceOn: boolean
+    }
+  ): void
+}
+
+/** Chooses the queue of an attempt from the topic's current queues. */
+export interface QueueChoice {
+  (queues: readonly MessageQueue[], avoidBroker: string | null): MessageQueue
+  /**
+   * Whether `queues` has those of broker groups that elect a leader too, so that a key keeps its
+   * queue. The send waits for the leader.
+   */
+  readonly isFromAll?: boolean
+}
+
+interface Flight {
+  readonly topic: string
+  readonly brokerName: string
+  readonly address: string
+  readonly sentMs: number
+  abandon(error: ClientError): void
+}
+
+/**
+ * Sends one prepared message across leader changes: repeats attempts until `retryWithinMs` is over,
+ * and refreshes the route after each failure. The unique key stays the same, so that the broker
+ * recognizes a repeated message.
+ */
+export class Sender {
+  readonly #instance: ClientInstance
+  readonly #options: SenderOptions
+  readonly #flights = new Set<Flight>()
+  /** Queues of groups with a leader, and of all groups. */
+  readonly #queuesByRoute = [
+    new WeakMap<TopicRoute, readonly MessageQueue[]>(),
+    new WeakMap<TopicRoute, readonly MessageQueue[]>()
+  ] as const
+  readonly #watch: Timer
+
+  constructor(instance: ClientInstance, options: SenderOptions) {
+    this.#instance = instance
+    this.#options = options
+    this.#watch = instance.platform.clock.every(WATCH_INTERVAL_MS, () => this.#watchSlow())
+    instance.routes.onChange(route => this.#leaveOldLeaders(route))
+  }
+
+  close(): void {
+    this.#watch.cancel()
+    const error = closedError()
+    for (const flight of [...this.#flights]) flight.abandon(error)
+  }
+
+  /**
+   * Sends a message. The result has the queue's plain name. Rejects with the last attempt's error.
+   * `withinMs` replaces `retryWithinMs`; there are no attempts after `signal` has fired.
+   */
+  async send(
+    parts: SendParts,
+    choose: QueueChoice,
+    { withinMs, signal }: { withinMs?: number; signal?: AbortSignal } = {}
+  ): Promise<SendResult> {
+    const { clock } = this.#instance.platform
+    const deadlineMs = clock.monotonicMs() + (withinMs ?? this.#options.retryWithinMs)
+    let refusals = 0
+    let avoidBroker: string | null = null
+    for (let attempt = 0; ; attempt++) {
+      const leftMs = deadlineMs - clock.monotonicMs()
+      try {
+        const queue: MessageQueue = choose(
+          await this.queues(parts.topic, choose.isFromAll),
+          avoidBroker
+        )
+        avoidBroker = queue.brokerName
+        return await this.#attempt(parts, queue, Math.min(this.#options.sendTimeoutMs, leftMs))
+      } catch (thrown) {
+        if (this.#instance.closed) throw closedError(thrown)
+        if (signal?.aborted === true) throw thrown
+        if (!(thrown instanceof ClientError) || !thrown.retryable) throw thrown
+        if (!isLeaderTrouble(thrown) && ++refusals > this.#options.retries) throw thrown
+        const pauseMs =
+          thrown.code === 'MOVED' ? 0 : PAUSES_MS[Math.min(attempt, PAUSES_MS.length - 1)]!
+        if (clock.monotonicMs() + pauseMs >= deadlineMs) throw thrown
+        if (pauseMs > 0) await pause(clock, pauseMs)
+        await this.#refresh(parts.topic)
+        // Another attempt would have no time for its answer.
+        if (clock.monotonicMs() >= deadlineMs) throw thrown
+      }
+    }
+  }
+
+  /** Hands the message to a connection, without an answer. */
+  async sendOneway(parts: SendParts, choose: QueueChoice): Promise<void> {
+    const queue = choose(await this.queues(parts.topic, choose.isFromAll), null)
+    const address = await this.#instance.leaderOf(queue)
+    const command = sendCommand(parts, this.#options, queue)
+    await this.#instance.caller.sendOneway(address, command)
+  }
+
+  /**
+   * Returns the queues to send to, with `all` also those of groups that elect a leader. A missing topic
+   * gets queues on the brokers of its template.
+   */
+  async queues(topic: string, all = false): Promise<readonly MessageQueue[]> {
+    const { routes } = this.#instance
+    routes.watch(topic)
+    let route = await routes.get(topic)
+    if (route !== null && this.queuesOf(route, all).length === 0)
+      route = await routes.refresh(topic)
+    if (route === null) route = await this.#templateRoute(topic)
+    if (route === null) {
+      throw new ClientError('NO_ROUTE', `no name server knows the topic ${topic}`, {
+        responseCode: ResponseCode.TOPIC_NOT_EXIST
+      })
+    }
+    const queues = this.queuesOf(route, all)
+    if (queues.length === 0) {
+      throw new ClientError('NO_LEADER', `no queue of ${topic} can be written to at present`)
+    }
+    return queues
+  }
+
+  /** Returns the queues of a route as `queues` does, computed once for each route. */
+  queuesOf(route: TopicRoute, all: boolean): readonly MessageQueue[] {
+    const byRoute = this.#queuesByRoute[all ? 1 : 0]
+    let queues = byRoute.get(route)
+    if (queues === undefined) {
+      queues = publishQueues(route, all)
+      byRoute.set(route, queues)
+    }
+    return queues
+  }
+
+  /** Refreshes the route. If no name server answers, the known one stays. */
+  async #refresh(topic: string): Promise<void> {
+    const { routes } = this.#instance
+    const route = await routes.refresh(topic).catch(() => routes.known(topic))
+    // A missing topic is created on the brokers of its template.
+    if (route === null) await routes.refresh(TEMPLATE_TOPIC).catch(() => null)
+  }
+
+  async #templateRoute(topic: string): Promise<TopicRoute | null> {
+    const template = await this.#instance.routes.get(TEMPLATE_TOPIC)
+    if (template === null) return null
+    return {
+      ...template,
+      topic,
+      queues: template.queues.map(data => {
+        const count = Math.min(this.#options.newTopicQueues, data.readQueueNums)
+        return { ...data, readQueueNums: count, writeQueueNums: count }
+      })
+    }
+  }
+
+  async #attempt(parts: SendParts, queue: MessageQueue, timeoutMs: number): Promise<SendResult> {
+    const { caller, namespace, platform } = this.#instance
+    const address = await this.#instance.leaderOf(queue)
+    const brokerName = this.#instance.routes.groupOf(queue)
+    const command = sendCommand(parts, this.#options, queue)
+    const { clock } = platform
+    const startedMs = clock.wallMs()
+    const sentMs = clock.monotonicMs()
+    const { faults, watcher } = this.#options
+    try {
+      const answer = await new Promise<RemotingCommand>((resolve, reject) => {
+        const flight: Flight = {
+          topic: parts.topic,
+          brokerName,
+          address,
+          sentMs,
+          abandon: reject
+        }
+        this.#flights.add(flight)
+        caller
+          .send(address, command, Math.max(1, timeoutMs))
+          .then(resolve, reject)
+          .finally(() => this.#flights.delete(flight))
+      })
+      const result = readSendAnswer(address, answer, parts, namespace.plainQueue(queue))
+      const costMs = clock.monotonicMs() - sentMs
+      faults?.ended(brokerName, costMs, 'answered')
+      watcher?.sent(parts, result, {
+        address,
+        startedMs: Math.round(startedMs),
+        costMs: Math.round(costMs),
+        ...answerRegion(answer)
+      })
+      return result
+    } catch (error) {
+      const reached = error instanceof ClientError && error.code === 'REFUSED'
+      const costMs = clock.monotonicMs() - sentMs
+      faults?.ended(brokerName, costMs, reached ? 'failed' : 'unreachable')
+      throw error
+    }
+  }
+
+  /** Moves sends that wait too long to the new leader if one is known, else refreshes the route. */
+  #watchSlow(): void {
+    const topics = new Set<string>()
+    for (const flight of this.#slowFlights()) {
+      const route = this.#instance.routes.known(flight.topic)
+      if (route === null || !this.#leave(flight, route)) topics.add(flight.topic)
+    }
+    for (const topic of topics) void this.#refresh(topic)
+  }
+
+  /**
+   * Moves unanswered sends away from former leaders. One that lives forwards sends and answers
+   * soon: repeating them at the new leader meanwhile would store them twice. One that has not
+   * answered for long may never do so.
+   */
+  #leaveOldLeaders(route: TopicRoute): void {
+    for (const flight of this.#slowFlights()) this.#leave(flight, route)
+  }
+
+  #slowFlights(): Flight[] {
+    const nowMs = this.#instance.platform.clock.monotonicMs()
+    return [...this.#flights].filter(flight => nowMs - flight.sentMs >= SLOW_MS)
+  }
+
+  /** Returns false if the route names no other leader. */
+  #leave(flight: Flight, route: TopicRoute): boolean {
+    const leader = leaderAddress(route.brokers.find(one => one.brokerName === flight.brokerName))
+    if (leader === null || leader === flight.address) return false
+    this.#flights.delete(flight)
+    flight.abandon(
+      new ClientError('MOVED', `${flight.brokerName} is led by ${leader} now`, {
+        address: flight.address
+      })
+    )
+    return true
+  }
+}
+
+/**
+ * Chooses queues in turn. After a failure another broker group is preferred. With `faults`, groups
+ * that were not slow recently come first, then reachable ones.
+ */
+export function roundRobin(start: number, faults: LatencyFaults | null = null): QueueChoice {
+  let next = start
+  const oneOf = (
+    queues: readonly MessageQueue[],
+    isGood: (brokerName: string) => boolean
+  ): MessageQueue | null => {
+    for (let tried = 0; tried < queues.length; tried++) {
+      const queue = queues[next++ % queues.length]!
+      if (isGood(queue.brokerName)) return queue
+    }
+    return null
+  }
+  return (queues, avoidBroker) => {
+    const isOther = (brokerName: string): boolean => brokerName !== avoidBroker
+    const best =
+      faults === null
+        ? oneOf(queues, isOther)
+        : (oneOf(queues, name => isOther(name) && faults.isAvailable(name)) ??
+          oneOf(queues, name => isOther(name) && faults.isReachable(name)))
+    return best ?? queues[next++ % queues.length]!
+  }
+}
+
+/** Always chooses this queue, wherever its leader is. Rejects while the topic has no such queue. */
+export function fixedQueue(wanted: MessageQueue): QueueChoice {
+  const key = queueKey(wanted)
+  return queues => {
+    const queue = queues.find(q => queueKey(q) === key)
+    if (queue === undefined && queues.some(q => q.brokerName === wanted.brokerName)) {
+      throw badArgument(
+        `${wanted.topic} has no queue ${wanted.queueId} at ${wanted.brokerName} that can be written to`
+      )
+    }
+    if (queue === undefined) {
+      throw new ClientError(
+        'NO_LEADER',
+        `the queue ${wanted.queueId} of ${wanted.topic} at ${wanted.brokerName} cannot be written to at present`
+      )
+    }
+    return queue
+  }
+}
+
+/**
+ * Whether a new leader or connection may cure the failure. All others concern the message or the
+ * broker.
+ */
+function isLeaderTrouble(error: ClientError): boolean {
+  if (error.code !== 'REFUSED')
+    return error.code !== 'NO_ROUTE' && error.code !== 'TOO_MANY_IN_FLIGHT'
+  return (
+    error.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE ||
+    error.responseCode === ResponseCode.SYSTEM_BUSY ||
+    error.responseCode === ResponseCode.GO_AWAY
+  )
+}
