@@ -29,6 +29,7 @@ import { Handover } from './handover.ts'
 import { FairLimits } from './limits/index.ts'
 import { LiteService } from './lite/index.ts'
 import { lockHandlers } from './locks/index.ts'
+import { isCopying, type Migration, type OpenMigration } from './migration.ts'
 import { CommitOrder, OffsetService, offsetHandlers, PendingResets } from './offsets/index.ts'
 import { outsideReason } from './outside.ts'
 import { PopService } from './pop/index.ts'
@@ -38,7 +39,6 @@ import { requestReplyHandlers } from './reply/index.ts'
 import { consumerSendBack } from './retry/index.ts'
 import { SendPath, sendHandlers } from './send/index.ts'
 import { ActingLocks, KeptOffsets, MasterLink } from './slaves/index.ts'
-import { isCopying, Source } from './source/index.ts'
 import { OtherGroups, overLogicalQueues } from './staticTopics/index.ts'
 import { BrokerStats, RuntimeRates } from './stats/index.ts'
 import { recallMessage, switchTimerEngine, TimerService } from './timer/index.ts'
@@ -103,8 +103,7 @@ export class Broker implements BrokerContext {
   readonly #conditions: ConditionLog
   /** null if this is a member of a group by its dLegerPeers. */
   readonly #keptOffsets: KeptOffsets | null
-  /** The RocketMQ master that the group copies; null if there is none. */
-  readonly source: Source | null
+  readonly migration: Migration | null
   /** Whether the group is still a slave of a RocketMQ master, which serves the clients. */
   #isCopying: boolean = false
   #membership: Membership | null = null
@@ -128,6 +127,7 @@ export class Broker implements BrokerContext {
     access: AccessControl | null
     address: string
     storeHost: Buffer
+    openMigration: OpenMigration | undefined
   }) {
     const { platform, logger, config, store } = parts
     this.platform = platform
@@ -217,7 +217,8 @@ export class Broker implements BrokerContext {
       runHere: (handler, request, caller) => this.#dispatcher.run(handler, request, caller),
       limits: this.limits
     })
-    this.source = Source.open(this, (...request) => this.#forwarder.submit(...request))
+    this.migration =
+      parts.openMigration?.(this, (...request) => this.#forwarder.submit(...request)) ?? null
     this.#delay = new DelayService(this)
     this.#timers = new TimerService(this)
     this.#transactions = new TransactionService(this)
@@ -312,7 +313,7 @@ export class Broker implements BrokerContext {
     this.server.onClose(connection => {
       this.producers.closed(connection)
       this.consumers.closed(connection)
-      this.source?.closed(connection)
+      this.migration?.closed(connection)
       sends.open.closed()
     })
   }
@@ -335,10 +336,10 @@ export class Broker implements BrokerContext {
    * Joins the group and starts to serve. Resolves when the node runs; the election may take longer.
    */
   async start(): Promise<void> {
-    this.#lookAtSource()
+    this.#checkMigration()
     this.store.onRole(status => this.#roleChanged(status))
     this.store.onApplied(({ tables, offsetsBack }) => {
-      if (tables.values && this.#isCopying) this.#lookAtSource()
+      if (tables.values && this.#isCopying) this.#checkMigration()
       if (tables.deletedTopics.length > 0) this.registration.tableChanged()
       // Pulls that wait behind the deleted queue's end would miss the start of a new topic of this
       // name.
@@ -400,8 +401,9 @@ export class Broker implements BrokerContext {
   #partChanged(status: RaftStatus): void {
     const { membership } = status
     const { detour } = this.#dispatcher
-    const { source } = this
-    this.#dispatcher.detour = this.#isCopying && source !== null ? source.take.bind(source) : null
+    const { migration } = this
+    this.#dispatcher.detour =
+      this.#isCopying && migration !== null ? migration.take.bind(migration) : null
     if ((detour === null) !== (this.#dispatcher.detour === null)) this.#takeFrames()
     const copies = this.#isCopying && this.#dispatcher.detour === null
     const outside = outsideReason(status, { isSlave: this.#isSlave, copies })
@@ -415,13 +417,13 @@ export class Broker implements BrokerContext {
   }
 
   /** Begins to serve clients when the group has taken the place of a RocketMQ master. */
-  #lookAtSource(): void {
+  #checkMigration(): void {
     const { store } = this
     const before = this.#isCopying
-    this.#isCopying = isCopying(store, this.source !== null)
+    this.#isCopying = isCopying(store, this.migration !== null)
     if (!before || this.#isCopying) return
     this.#partChanged(store.raft.status())
-    this.source?.close()
+    this.migration?.close()
     if (this.#servingTerm !== null) this.#lead(this.#servingTerm)
     this.registration.registerNow()
     this.#forwarder.roleChanged()
@@ -432,7 +434,7 @@ export class Broker implements BrokerContext {
   }
 
   #follow(): void {
-    this.source?.stop()
+    this.migration?.stop()
     this.#servingTerm = null
     for (const service of this.#leaderServices) service.stop()
     this.registration.registerNow()
@@ -441,7 +443,7 @@ export class Broker implements BrokerContext {
   /** Starts the leader's services, and registers when the topics of a first start exist. */
   #lead(term: number): void {
     this.#servingTerm = term
-    this.source?.lead()
+    this.migration?.lead()
     if (this.#isCopying) return
     this.offsets.order.led()
     for (const service of this.#leaderServices) service.start()
@@ -472,7 +474,7 @@ export class Broker implements BrokerContext {
   async #stop(leaves?: () => Promise<boolean>): Promise<void> {
     this.logger.info('Broker stopping', { broker: this.config.settings.brokerName })
     this.#masterLink.stop()
-    this.source?.stop()
+    this.migration?.stop()
     const handover = new Handover(this, this.#forwarder)
     this.#handover = handover
     const outcome = await handover.run()
@@ -495,7 +497,7 @@ export class Broker implements BrokerContext {
     this.#sends.copies?.stop()
     await this.#turn()
     await this.server.stop()
-    this.source?.close()
+    this.migration?.close()
     // Even after a second stop() the leadership is offered, but pending requests are not awaited.
     await this.#keptOffsets?.write()
     await this.store.stop({ transfer: outcome === 'hurried' })

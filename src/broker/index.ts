@@ -10,8 +10,16 @@ export {
   LiveConfig,
   type Settings
 } from './config/index.ts'
+export type {
+  BrokerContext,
+  Caller,
+  CopyStatus,
+  Handler,
+  TakeOverAnswer
+} from './dispatch/index.ts'
+export { leadershipOf } from './due/index.ts'
 export { memberKeyOf } from './forward/index.ts'
 export { collectMetrics } from './metrics/index.ts'
+export { type Migration, MigrationValue, type OpenMigration, type Submit } from './migration.ts'
 export { type BrokerOptions, openBroker } from './open.ts'
 export { answerProbe } from './probes.ts'
-export { RemoteBroker } from './source/index.ts'

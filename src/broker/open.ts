@@ -12,6 +12,7 @@ import { openStore, type Store, type StoreOptions, type StoreSettings } from '..
 import { AccessControl } from './acl/index.ts'
 import { Broker } from './broker.ts'
 import { type LiveConfig, reportKeys, type Settings } from './config/index.ts'
+import { type OpenMigration } from './migration.ts'
 import { mustHaveOwnName } from './registration/index.ts'
 import { noteAhead, openAsMaster, setAside } from './slaves/index.ts'
 
@@ -22,6 +23,8 @@ export interface BrokerOptions {
   fileReservedMs?: number
   /** Called with a reason when the broker stopped by itself for good. */
   onFatal?: (reason: string) => void
+  /** Required if the configuration has `rocketmqMaster`, else unused. */
+  openMigration?: OpenMigration | undefined
   /** Replaces LevelDB and the way to the log's node, for simulations. */
   doors?: Pick<StoreOptions, 'openState' | 'openNode'>
 }
@@ -43,6 +46,9 @@ export async function openBroker(
 ): Promise<Broker> {
   reportKeys(config, logger)
   const { settings, values } = config
+  const migrates = settings.rocketmqMasters.length > 0
+  if (migrates && options.openMigration === undefined)
+    throw new Error('rocketmqMaster needs a broker that bin/mqbroker starts')
   if (settings.memberTls !== null) await checkTls(memberTlsSettings(settings.memberTls))
   // As RocketMQ 5.3.3, which knows only users: files from 4.x may have both keys.
   const access =
@@ -85,6 +91,7 @@ export async function openBroker(
       client,
       access,
       address,
+      openMigration: migrates ? options.openMigration : undefined,
       storeHost: encodeHost(await storeAddress(config, platform, logger), port)
     })
     broker.install()

@@ -109,7 +109,9 @@ await main(async () => {
     )
     let started: Broker | null = null
     const probes = await startProbes(settings, logger, () => started)
+    const migrates = config.settings.rocketmqMasters.length > 0
     const broker = await openBroker(config, platform, logger, {
+      openMigration: migrates ? (await import('../migration/index.ts')).openMigration : undefined,
       onFatal: reason => fail(reason, ENDED_BY_ITSELF)
     })
     // Files of earlier versions, or copied ones.

@@ -8,6 +8,12 @@ export function loadStore(): Promise<typeof import('../store/index.ts')> {
   return import('../store/index.ts')
 }
 
+/** Loaded on demand, as the store is. */
+export function loadMigration(): Promise<typeof import('../migration/index.ts')> {
+  keepFilesPrivate()
+  return import('../migration/index.ts')
+}
+
 /** Returns a logger that prints only warnings and errors. */
 export function errorsTo({ io }: CommandContext): Logger {
   return { ...silentLogger, error: text => io.stderr(`${text}\n`) }

@@ -7,11 +7,12 @@ import {
   required,
   value
 } from '../admin/index.ts'
+import type { ImportPart } from '../migration/index.ts'
 import { keepingOwner, silentLogger } from '../platform/index.ts'
-import type { CheckPart, ImportPart } from '../store/index.ts'
+import type { CheckPart } from '../store/index.ts'
 import { BACKUP_COMMANDS } from './backupCommands.ts'
 import { readEnvironment } from './environment.ts'
-import { errorsTo, loadStore, mustBeConfirmed } from './storeAccess.ts'
+import { errorsTo, loadMigration, loadStore, mustBeConfirmed } from './storeAccess.ts'
 import { importPlanText, restorePlanText, storeReportText } from './storeReport.ts'
 
 const path = required(
@@ -149,7 +150,8 @@ const importStoreCommand: Command = {
       logDirectory: args.get('l') ?? undefined,
       progress: (part: ImportPart, percent: number) => context.progress(IMPORT_PARTS[part], percent)
     }
-    const { importStore, mustBeNew, planImport } = await loadStore()
+    const { mustBeNew } = await loadStore()
+    const { importStore, planImport } = await loadMigration()
     await mustBeNew(platform.disk, directory)
     const plan = await planImport(source)
     context.write(importPlanText(plan))
@@ -182,9 +184,8 @@ const exportStoreCommand: Command = {
     const { platform, args } = context
     const { clock, network } = platform
     const root = args.need('s')
-    const { RemoteBroker } = await import('../broker/index.ts')
+    const { exportStore, RemoteBroker } = await loadMigration()
     const { RemotingClient } = await import('../remoting/index.ts')
-    const { exportStore } = await loadStore()
     const client = new RemotingClient({ clock, network, logger: silentLogger })
     try {
       const group = new RemoteBroker(args.need('b'), client, null)

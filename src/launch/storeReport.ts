@@ -1,9 +1,10 @@
 /**
  * Report of checkStore: a line for each file, its problems, and what a start would do about them.
  */
+
+import type { ImportPlan } from '../migration/index.ts'
 import type {
   Fault,
-  ImportPlan,
   LogInspection,
   RestorePlan,
   SegmentReport,

@@ -23,21 +23,6 @@ export {
   StateDamagedError,
   StateOpenError
 } from './database/keyValueStore.ts'
-export { exportStore } from './import/exportStore.ts'
-export {
-  type ImportOptions,
-  type ImportPart,
-  type ImportPlan,
-  type ImportSource,
-  importStore,
-  planImport
-} from './import/importStore.ts'
-export { LogCopy } from './import/logCopy.ts'
-export { LEDGER_HEADER_BYTES, type LedgerEntry, ledgerBytes } from './import/records.ts'
-export type { SettingsFiles } from './import/sourceFiles.ts'
-export { SourceError } from './import/sourceLog.ts'
-export { HalfMessages, type QueueReader, readPopped } from './import/sourceQueues.ts'
-export { parseSettings, type SharedSettings } from './import/sourceSettings.ts'
 export type { LightArrival, TakenOver } from './light/lightChanges.ts'
 export type { LightClient, LightQueue } from './light/lightQueue.ts'
 export { hasClients } from './light/lightTable.ts'

@@ -11,6 +11,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   remoting: ['platform', 'protocol'],
   store: ['platform', 'protocol', 'raft'],
   broker: ['platform', 'protocol', 'access', 'raft', 'remoting', 'store'],
+  migration: ['platform', 'protocol', 'raft', 'remoting', 'store', 'broker'],
   namesrv: ['platform', 'protocol', 'access', 'remoting'],
   client: ['platform', 'protocol', 'access', 'remoting'],
   admin: ['platform', 'protocol', 'remoting', 'client'],
@@ -30,6 +31,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'remoting',
     'store',
     'broker',
+    'migration',
     'namesrv',
     'client',
     'admin',
@@ -42,6 +44,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 
 /** `index.ts` is what a package's user sees; servers on top of the client need what it is built from. */
 const SECOND_DOORS: Record<string, string | undefined> = {
+  migration: join('src', 'store', 'parts.ts'),
   gateway: join('src', 'client', 'parts.ts'),
   proxy: join('src', 'client', 'parts.ts'),
   mqtt: join('src', 'client', 'parts.ts'),

@@ -21,10 +21,11 @@ export function copyOf(t: Test, rocketmqMaster: string, more: Settings = {}): Pr
 
 /** Resolves when the copy has all messages of the master. */
 export async function caughtUp(broker: Broker): Promise<void> {
-  await until(() => broker.source?.isCopying === true && broker.isLeader())
+  await until(() => broker.migration?.isCopying === true && broker.isLeader())
   for (;;) {
-    const status = await broker.source!.status()
-    if (status !== null && broker.source!.trouble === null && status.position >= status.end) return
+    const status = await broker.migration!.status()
+    if (status !== null && broker.migration!.trouble === null && status.position >= status.end)
+      return
     await pause(platform.clock, 5)
   }
 }

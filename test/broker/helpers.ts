@@ -2,6 +2,7 @@ import { mkdirSync } from 'node:fs'
 import root, { type Test } from 'tap'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
+import { openMigration } from '../../src/migration/index.ts'
 import {
   createRealPlatform,
   type Logger,
@@ -85,7 +86,10 @@ export async function startBroker(
   const directory = settings['storePathRootDir'] ?? newDirectory()
   const entries = Object.entries({ ...small, storePathRootDir: directory, ...settings })
   const file = configPath === undefined ? {} : { brokerConfigPath: configPath }
-  const broker = await openBroker(new LiveConfig(entries, file, host), host, logger, rest)
+  const broker = await openBroker(new LiveConfig(entries, file, host), host, logger, {
+    openMigration,
+    ...rest
+  })
   if (mortal !== null) mortals.set(broker, mortal)
   t.teardown(() => (killed.has(broker) ? undefined : halt(broker)))
   await broker.start()

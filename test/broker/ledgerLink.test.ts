@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { LedgerLink } from '../../src/broker/source/ledgerLink.ts'
-import { LedgerMember } from '../../src/broker/source/ledgerMember.ts'
-import { RemoteBroker } from '../../src/broker/source/remoteBroker.ts'
+import { ledgerRecordAt } from '../../src/migration/files/records.ts'
+import { LedgerLink } from '../../src/migration/live/ledgerLink.ts'
+import { LedgerMember } from '../../src/migration/live/ledgerMember.ts'
+import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeStoredMessage, response } from '../../src/protocol/index.ts'
 import { RemotingClient, RemotingServer } from '../../src/remoting/index.ts'
-import { ledgerRecordAt } from '../../src/store/import/records.ts'
 import { platform } from './helpers.ts'
 
 /** Answers of a real member: METADATA, then GET for entries 0 to 6, of which the last does not exist. */

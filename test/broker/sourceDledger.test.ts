@@ -39,7 +39,7 @@ t.test('a group copies a running DLedger group and takes its place', async t => 
     // The second one begins a new file.
     for (const body of ['after the election', 'x'.repeat(30_000), 'y'.repeat(30_000)])
       await client.send('CapTopic', body, { queueId: 2 })
-    await until(() => broker.source?.master === group.leader.address)
+    await until(() => broker.migration?.master === group.leader.address)
     await caughtUp(broker)
     t.strictSame(differences(broker, group), [])
   })
@@ -110,7 +110,7 @@ t.test('a DLedger group whose leader dies in the middle keeps its place', async 
 t.test('all members must be known and run', async t => {
   const group = await DLedgerGroup.start(t)
   const broker = await copyOf(t, group.leader.address, { brokerClusterName: 'RaftCluster' })
-  await until(() => /one of the 3 members/.test(broker.source?.trouble ?? ''))
+  await until(() => /one of the 3 members/.test(broker.migration?.trouble ?? ''))
   t.pass()
   await halt(broker)
 
@@ -141,6 +141,6 @@ t.test('a log that is deleted before it is copied', async t => {
   for (const body of ['missed', 'kept']) await client.send('CapTopic', body)
   group.trim(group.log.records.length - 1)
   const late = await copyOfGroup(t, group, settings)
-  await until(() => /has deleted its log/.test(late.source?.trouble ?? ''))
+  await until(() => /has deleted its log/.test(late.migration?.trouble ?? ''))
   t.pass('a gap is refused')
 })

@@ -4,12 +4,12 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
-import { type Broker, RemoteBroker } from '../../src/broker/index.ts'
+import type { Broker } from '../../src/broker/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
+import { exportStore, planImport, RemoteBroker } from '../../src/migration/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { getInt64, RequestCode } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import { exportStore, planImport } from '../../src/store/index.ts'
 import {
   halt,
   platform,

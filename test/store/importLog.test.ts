@@ -11,7 +11,7 @@ import {
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
-import { planImport } from '../../src/store/index.ts'
+import { planImport } from '../../src/migration/index.ts'
 import { imported, platform, recorded, VECTORS } from './imports.ts'
 
 const progress = (): void => {}

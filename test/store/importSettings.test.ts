@@ -2,7 +2,7 @@
 import { readFileSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { planImport } from '../../src/store/index.ts'
+import { planImport } from '../../src/migration/index.ts'
 import { checkLightMaster, imported, lightMasters, platform, recorded } from './imports.ts'
 
 const progress = (): void => {}

@@ -1,8 +1,9 @@
 /** Stores of the running original, imported. */
 import { join } from 'node:path'
 import type { Test } from 'tap'
+import { importStore, planImport } from '../../src/migration/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
-import { importStore, openStore, planImport, type Store } from '../../src/store/index.ts'
+import { openStore, type Store } from '../../src/store/index.ts'
 import { unpack } from './archive.ts'
 import { bodies, compareText, pull, raftOptions } from './helpers.ts'
 

@@ -66,9 +66,9 @@ const raftStatus: Handler = {
         durableIndex: status.durableIndex,
         trouble:
           status.trouble ??
-          broker.source?.trouble ??
+          broker.migration?.trouble ??
           (broker.lacksSlave() ? 'SYNC_MASTER without a slave' : ''),
-        ...(broker.source?.isCopying === true ? { copiedMaster: broker.source.master } : {}),
+        ...(broker.migration?.isCopying === true ? { copiedMaster: broker.migration.master } : {}),
         members
       })
     )
@@ -190,11 +190,11 @@ const takeOver: Handler = {
   ofMember: true,
   needsLeader: false,
   outsideToo: true,
-  async handle(_request, _caller, { source, store }) {
+  async handle(_request, _caller, { migration, store }) {
     const { leaderId } = store.raft
-    if (source === null)
+    if (migration === null)
       return answer({ refusal: 'notCopying', text: 'this group copies no master', leaderId })
-    return answer({ ...(await source.takeOver()), leaderId })
+    return answer({ ...(await migration.takeOver()), leaderId })
   }
 }
 

@@ -42,8 +42,8 @@ const haStatus: Handler = {
   ofMember: true,
   needsLeader: false,
   outsideToo: true,
-  async handle(_request, _caller, { store, config, source }) {
-    const copy = await source?.status()
+  async handle(_request, _caller, { store, config, migration }) {
+    const copy = await migration?.status()
     if (copy) {
       const { master: masterAddr, position: maxOffset, end: masterFlushOffset, heardMs } = copy
       const times = { lastReadTimestamp: heardMs, lastWriteTimestamp: heardMs }

@@ -18,10 +18,10 @@ import type { PendingResets } from '../offsets/pendingResets.ts'
 import type { PullHolds } from '../pull/holds.ts'
 import type { Registration } from '../registration/index.ts'
 import type { ActingLocks } from '../slaves/actingLocks.ts'
-import type { CopiedMaster } from '../source/copiedMaster.ts'
 import type { OtherGroups } from '../staticTopics/otherGroups.ts'
 import type { BrokerStats, RuntimeRates } from '../stats/index.ts'
 import type { TopicService } from '../topics/index.ts'
+import type { CopiedMaster } from './copiedMaster.ts'
 import type { LargeAnswers } from './largeAnswers.ts'
 
 export interface LightUse {
@@ -67,7 +67,7 @@ export interface BrokerContext {
   readonly registration: Registration
   readonly largeAnswers: LargeAnswers
   /** The RocketMQ master that the group copies; null if there is none. */
-  readonly source: CopiedMaster | null
+  readonly migration: CopiedMaster | null
   /** Connections to the other broker groups of the cluster. */
   readonly otherGroups: OtherGroups
   /** Accounts of 4.x; null if `aclEnable` is off. */

@@ -6,10 +6,14 @@ import {
   putQueueOffset
 } from '../../protocol/index.ts'
 import { type DatedProposal, ENTRY_HEADER_BYTES, EntryKind } from '../../raft/index.ts'
-import { CommandBatch } from '../append/batch.ts'
-import { encodeCommand } from '../state/commandCodec.ts'
-import type { Command } from '../state/commands.ts'
-import { PAIR_END, placeCopies, type StoredMessageView } from '../storedMessageView.ts'
+import type { Command } from '../../store/index.ts'
+import {
+  CommandBatch,
+  encodeCommand,
+  PAIR_END,
+  placeCopies,
+  type StoredMessageView
+} from '../../store/parts.ts'
 import { SourceError } from './sourceLog.ts'
 
 export const NO_PAIR: Buffer = Buffer.alloc(0)

@@ -13,12 +13,9 @@ import {
   TopicStatsTable
 } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
-import {
-  parseSettings,
-  type QueueRef,
-  type SettingsFiles,
-  type SharedSettings
-} from '../../store/index.ts'
+import type { QueueRef } from '../../store/index.ts'
+import type { SettingsFiles } from '../files/sourceFiles.ts'
+import { parseSettings, type SharedSettings } from '../files/sourceSettings.ts'
 
 const TIMEOUT_MS = 10_000
 /** PullSysFlag: the request has a subscription. */

@@ -6,8 +6,7 @@ import {
   MessageSysFlag,
   SystemTopic
 } from '../../protocol/index.ts'
-import { HALF_TOPIC } from '../state/transactions.ts'
-import type { StoredMessageView } from '../storedMessageView.ts'
+import { HALF_TOPIC, type StoredMessageView } from '../../store/parts.ts'
 import { offsetOf, type SharedSettings } from './sourceSettings.ts'
 
 export const TRANSACTION_GROUP = 'CID_RMQ_SYS_TRANS'

@@ -1,4 +1,4 @@
-import type { BrokerContext } from '../dispatch/context.ts'
+import type { BrokerContext } from '../../broker/index.ts'
 import { LedgerMember, peersOf } from './ledgerMember.ts'
 import { RemoteBroker } from './remoteBroker.ts'
 import { changedSettings } from './state.ts'

@@ -1,12 +1,13 @@
+import type { BrokerContext } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { getPhysicalOffset } from '../../protocol/index.ts'
-import { HalfMessages, LogCopy } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
 import { HaLink } from './haLink.ts'
 import { LedgerLink } from './ledgerLink.ts'
 import { type LogLink, START_ANEW } from './logLink.ts'
+import { MasterLogCopy } from './masterLogCopy.ts'
 import type { Master, Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
+import { HalfMessages } from './sourceQueues.ts'
 import { copiedTerm, copiedTo, noteCopied, noteTerm } from './state.ts'
 
 /** Trouble that ends by itself. */
@@ -23,7 +24,7 @@ export class Follower {
   #isStopped: boolean = false
   #link: LogLink | null = null
   /** The latest copy; null before the first connection. */
-  copy: LogCopy | null = null
+  copy: MasterLogCopy | null = null
   /** Time of the last data from the master, ms since 1970. */
   heardMs = 0
   /** Why nothing is copied now; null if it is. */
@@ -48,7 +49,7 @@ export class Follower {
   }
 
   /** Resolves when everything before `position` is copied, and nothing follows. */
-  async until(position: number, deadlineMs: number): Promise<LogCopy> {
+  async until(position: number, deadlineMs: number): Promise<MasterLogCopy> {
     const { clock } = this.#broker.platform
     while (!(await this.#endsAt(position))) {
       if (clock.monotonicMs() > deadlineMs)
@@ -98,7 +99,7 @@ export class Follower {
     const oldest = await oldestTransaction(broker)
     const link = await this.#open(master, Math.min(copiedTo, oldest), copiedTo)
     this.#link = link
-    const copy = new LogCopy({
+    const copy = new MasterLogCopy({
       store,
       clock,
       term,

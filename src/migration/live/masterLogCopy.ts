@@ -1,24 +1,32 @@
 import { type Clock, pause } from '../../platform/index.ts'
 import { decodeStoredMessage, MessageProperty } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, entryBytesMax, NotLeaderError } from '../../raft/index.ts'
-import type { Copies } from '../append/append.ts'
-import { BATCH_BYTES_TARGET } from '../append/batch.ts'
-import { failureOf } from '../append/failures.ts'
-import { findTimers } from '../read/findTimers.ts'
-import type { Command, ConsumerOffset, QueueRef } from '../state/commands.ts'
-import { TIMER_TOPIC, type TimerRef } from '../state/timers.ts'
-import { HALF_TOPIC } from '../state/transactions.ts'
-import type { Store } from '../store.ts'
-import { propertyOf, StoredMessageView } from '../storedMessageView.ts'
-import { EntryFiller, ImportedMessages, NO_PAIR, propertyPair } from './entries.ts'
-import { type LightPlace, LightPlaces } from './lightPlaces.ts'
-import { firstOpenHalf, LoggedTransactions } from './loggedTransactions.ts'
-import { ledgerRecordAt, type RecordReader, recordAt } from './records.ts'
+import {
+  type Command,
+  type ConsumerOffset,
+  findTimers,
+  type QueueRef,
+  type Store,
+  type TimerRef
+} from '../../store/index.ts'
+import {
+  BATCH_BYTES_TARGET,
+  type Copies,
+  failureOf,
+  HALF_TOPIC,
+  propertyOf,
+  StoredMessageView,
+  TIMER_TOPIC
+} from '../../store/parts.ts'
+import { EntryFiller, ImportedMessages, NO_PAIR, propertyPair } from '../files/entries.ts'
+import { type LightPlace, LightPlaces } from '../files/lightPlaces.ts'
+import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
+import { ledgerRecordAt, type RecordReader, recordAt } from '../files/records.ts'
+import { SourceError } from '../files/sourceLog.ts'
+import type { SharedSettings } from '../files/sourceSettings.ts'
+import { readTimer, SLOT_MS_MAX } from '../files/sourceTimer.ts'
+import { isOwnTopic, isQueued, isRevival } from '../files/survey.ts'
 import { ownOffsets, settingsChanges } from './settingsChanges.ts'
-import { SourceError } from './sourceLog.ts'
-import type { SharedSettings } from './sourceSettings.ts'
-import { readTimer, SLOT_MS_MAX } from './sourceTimer.ts'
-import { isOwnTopic, isQueued, isRevival } from './survey.ts'
 
 /** Room for a property that a message gets, bytes. */
 const PAIR_BYTES = 64
@@ -39,7 +47,7 @@ const deliveredName = Buffer.from(MessageProperty.TIMER_DEQUEUE_MS)
  * Writes nothing after a leadership has ended, or after a write was refused: every member would stop
  * at a queue with a gap.
  */
-export class LogCopy {
+export class MasterLogCopy {
   readonly #store: Store
   readonly #clock: Clock
   readonly #term: number

@@ -1,5 +1,5 @@
 import { MessageProperty } from '../../protocol/index.ts'
-import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
+import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
 
 const realTopicName = Buffer.from(MessageProperty.REAL_TOPIC)
 const tombstoneName = Buffer.from(MessageProperty.TIMER_DEL_UNIQKEY)

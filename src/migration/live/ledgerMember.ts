@@ -1,6 +1,6 @@
 import { parseHostText, request } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
-import type { LedgerEntry } from '../../store/index.ts'
+import type { LedgerEntry } from '../files/records.ts'
 
 /** Codes of requests and answers between DLedger's members (`DLedgerRequestCode`, `DLedgerResponseCode`). */
 const METADATA = 50_000

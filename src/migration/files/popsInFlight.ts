@@ -1,5 +1,5 @@
 import { type JsonObject, type JsonValue, parseLenientJson } from '../../protocol/index.ts'
-import type { ConsumerOffset } from '../state/commands.ts'
+import type { ConsumerOffset } from '../../store/index.ts'
 
 /**
  * Revivals run some seconds late. A message revived just before the stop may be delivered again.

@@ -1,18 +1,18 @@
 /** State that a RocketMQ master keeps in queues of its own. */
 import { decodeStoredMessages, getQueueOffset } from '../../protocol/index.ts'
-import type { ConsumerOffset } from '../state/commands.ts'
-import { HALF_TOPIC } from '../state/transactions.ts'
-import { firstOpenHalf } from './loggedTransactions.ts'
-import { PopsInFlight } from './popsInFlight.ts'
-import { offsetOf, type SharedSettings } from './sourceSettings.ts'
-import { isRevival } from './survey.ts'
+import type { ConsumerOffset } from '../../store/index.ts'
+import { HALF_TOPIC } from '../../store/parts.ts'
+import { firstOpenHalf } from '../files/loggedTransactions.ts'
+import { PopsInFlight } from '../files/popsInFlight.ts'
+import { offsetOf, type SharedSettings } from '../files/sourceSettings.ts'
+import { isRevival } from '../files/survey.ts'
 
 const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP'
 
 /** Returns the messages of a queue from an offset on, as stored, several at a time. */
 export type QueueReader = (topic: string, queueId: number, offset: number) => AsyncIterable<Buffer>
 
-/** Half messages of a master, of which some are committed or rolled back (`LogCopy.inDoubt`). */
+/** Half messages of a master, of which some are committed or rolled back (`MasterLogCopy.inDoubt`). */
 export class HalfMessages {
   readonly #read: QueueReader
   #halves: Buffer[] = []

@@ -18,10 +18,13 @@ import {
   type TopicQueueMappingDetail,
   TopicQueueMappingSerializeWrapper
 } from '../../protocol/index.ts'
-import { UNIT_BYTES } from '../queues/consumeQueue.ts'
-import { QUEUE_FILE_NAME } from '../queues/queueFiles.ts'
-import type { ConsumerOffset, GroupSettings, TopicSettings } from '../state/commands.ts'
-import { requestModeText } from '../state/requestModes.ts'
+import {
+  type ConsumerOffset,
+  type GroupSettings,
+  requestModeText,
+  type TopicSettings
+} from '../../store/index.ts'
+import { QUEUE_FILE_NAME, UNIT_BYTES } from '../../store/parts.ts'
 import { NOTHING, readSettingsFiles, type SettingsFiles } from './sourceFiles.ts'
 import { SourceError } from './sourceLog.ts'
 

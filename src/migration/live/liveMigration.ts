@@ -1,12 +1,19 @@
+import {
+  type BrokerContext,
+  type Caller,
+  type CopyStatus,
+  type Handler,
+  type Migration,
+  type OpenMigration,
+  type Submit,
+  type TakeOverAnswer
+} from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
-import type { CopiedMaster, CopyStatus, TakeOverAnswer } from './copiedMaster.ts'
 import { Follower, NOT_CONNECTED } from './follower.ts'
+import { MasterRelay } from './masterRelay.ts'
 import { Masters } from './masters.ts'
-import { Relay, type Submit } from './relay.ts'
 import { changedSettings, isTaken, restoreText } from './state.ts'
 import { giveBack, retire, TakeOver } from './takeOver.ts'
 
@@ -24,26 +31,18 @@ interface Work {
  * Makes this group the slave of a running RocketMQ master, or of a DLedger group [rocketmqMaster], until
  * it takes that one's place (docs/migration.md). Meanwhile it passes clients' requests on to the master.
  */
-export class Source implements CopiedMaster {
+class LiveMigration implements Migration {
   readonly #broker: BrokerContext
   readonly #submit: Submit
   readonly #masters: Masters
   /** Null unless this node leads. */
   #work: Work | null = null
   /** Null before the first client. */
-  #relay: Relay | null = null
+  #relay: MasterRelay | null = null
   /** Why the last take-over failed. */
   #failure: string | null = null
 
-  /**
-   * Returns null if the configuration names no master. `submit`: holds a request until this group
-   * takes writes.
-   */
-  static open(broker: BrokerContext, submit: Submit): Source | null {
-    return broker.config.settings.rocketmqMasters.length === 0 ? null : new Source(broker, submit)
-  }
-
-  private constructor(broker: BrokerContext, submit: Submit) {
+  constructor(broker: BrokerContext, submit: Submit) {
     this.#broker = broker
     this.#submit = submit
     this.#masters = new Masters(broker)
@@ -57,7 +56,6 @@ export class Source implements CopiedMaster {
     return !isTaken(this.#broker.store)
   }
 
-  /** Called when this node begins to lead, and then when the group has taken the master's place. */
   lead(): void {
     this.stop()
     const masters = this.#masters
@@ -70,14 +68,12 @@ export class Source implements CopiedMaster {
     void this.#insist(() => giveBack(this.#broker, masters))
   }
 
-  /** Called when this node leads no more. */
   stop(): void {
     void this.#work?.follower.stop()
     this.#relay?.pass()
     this.#work = null
   }
 
-  /** Called when the group has taken the master's place, and when the broker stops. */
   close(): void {
     this.stop()
     this.#relay?.end()
@@ -92,15 +88,14 @@ export class Source implements CopiedMaster {
     return this.#openRelay().take(handler, request, caller)
   }
 
-  #openRelay(): Relay {
+  #openRelay(): MasterRelay {
     if (this.#relay !== null) return this.#relay
-    this.#relay = new Relay(this.#broker, this.#masters, this.#submit)
+    this.#relay = new MasterRelay(this.#broker, this.#masters, this.#submit)
     // A leader finds the master for its copy.
     if (this.#work === null) void this.#masters.find().catch(() => {})
     return this.#relay
   }
 
-  /** Called when a client's connection is closed. */
   closed(client: Connection): void {
     this.#relay?.closed(client)
   }
@@ -182,3 +177,5 @@ export class Source implements CopiedMaster {
     }
   }
 }
+
+export const openMigration: OpenMigration = (broker, submit) => new LiveMigration(broker, submit)

@@ -18,11 +18,11 @@ import {
   TopicConfigSerializeWrapper,
   TopicQueueMappingSerializeWrapper
 } from '../../protocol/index.ts'
-import { HALF_TOPIC } from '../state/transactions.ts'
+import { HALF_TOPIC } from '../../store/parts.ts'
+import type { QueueReader } from '../live/sourceQueues.ts'
 import { TRANSACTION_GROUP } from './loggedTransactions.ts'
 import { LIGHT_OFFSETS, type SettingsFiles } from './sourceFiles.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
-import type { QueueReader } from './sourceQueues.ts'
 import { parseSettings, readSettings } from './sourceSettings.ts'
 import { isOwnTopic } from './survey.ts'
 

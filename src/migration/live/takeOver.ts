@@ -1,14 +1,13 @@
+import { type BrokerContext, leadershipOf } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { parseHostText, REPLACED_SUFFIX } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
-import { HalfMessages, readPopped } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { leadershipOf } from '../due/index.ts'
 import { type Follower, hasTimers } from './follower.ts'
+import type { MasterRelay } from './masterRelay.ts'
 import type { Masters } from './masters.ts'
-import type { Relay } from './relay.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { rename } from './rename.ts'
+import { HalfMessages, readPopped } from './sourceQueues.ts'
 import { changedSettings, noteChanged, noteTaken } from './state.ts'
 
 /** Time for the master's answers to requests under way, ms. */
@@ -50,12 +49,15 @@ export class TakeOver {
   readonly #masters: Masters
   readonly #master: RemoteBroker
   readonly #follower: Follower
-  readonly #relay: Relay
+  readonly #relay: MasterRelay
   readonly #leads: () => boolean
   /** Current step, as a sentence. */
   step = 'the master is told'
 
-  constructor(broker: BrokerContext, o: { masters: Masters; follower: Follower; relay: Relay }) {
+  constructor(
+    broker: BrokerContext,
+    o: { masters: Masters; follower: Follower; relay: MasterRelay }
+  ) {
     this.#broker = broker
     this.#masters = o.masters
     this.#master = o.masters.current

@@ -1,47 +1,37 @@
+import { MigrationValue } from '../../broker/index.ts'
 import type { Command, Store } from '../../store/index.ts'
 
-/** Room of the log's values about the RocketMQ master that the group copies. */
-const ROOM = 'source'
-const POSITION = 'position'
+const { NAMESPACE, POSITION, TAKEN } = MigrationValue
 const TERM = 'term'
 const ANNOUNCED = 'announced'
-const TAKEN = 'taken'
 
 /** Returns the next byte of the master's log to copy; null before the first. */
 export function copiedTo({ tables }: Store): number | null {
-  const text = tables.values(ROOM).get(POSITION)
+  const text = tables.values(NAMESPACE).get(POSITION)
   return text === undefined ? null : Number(text)
 }
 
 export function noteCopied(position: number): Command {
-  return { type: 'putValue', room: ROOM, key: POSITION, value: String(position) }
+  return { type: 'putValue', room: NAMESPACE, key: POSITION, value: String(position) }
 }
 
 /** Returns the highest DLedger term in the log that is copied; 0 if it has none. */
 export function copiedTerm({ tables }: Store): number {
-  return Number(tables.values(ROOM).get(TERM) ?? 0)
+  return Number(tables.values(NAMESPACE).get(TERM) ?? 0)
 }
 
 export function noteTerm(term: number): Command {
-  return { type: 'putValue', room: ROOM, key: TERM, value: String(term) }
+  return { type: 'putValue', room: NAMESPACE, key: TERM, value: String(term) }
 }
 
 /** Whether the group has taken the master's place. */
 export function isTaken({ tables }: Store): boolean {
-  return tables.values(ROOM).has(TAKEN)
-}
-
-/**
- * Whether the group is still the slave of a RocketMQ master. `isNamed`: its configuration names one; if
- * that line is lost, a group that has begun to copy must not serve what it has.
- */
-export function isCopying(store: Store, isNamed: boolean): boolean {
-  return !isTaken(store) && (isNamed || copiedTo(store) !== null)
+  return tables.values(NAMESPACE).has(TAKEN)
 }
 
 /** Returns the mark that the group has taken the place of the master at this address. */
 export function noteTaken(master: string): Command {
-  return { type: 'putValue', room: ROOM, key: TAKEN, value: master }
+  return { type: 'putValue', room: NAMESPACE, key: TAKEN, value: master }
 }
 
 /** Settings of the copied brokers from before this group changed them to take their place. */
@@ -70,11 +60,11 @@ export function restoreText(store: Store): string {
 
 /** Returns null if no setting is changed. */
 export function changedSettings({ tables }: Store): ChangedSettings | null {
-  const text = tables.values(ROOM).get(ANNOUNCED)
+  const text = tables.values(NAMESPACE).get(ANNOUNCED)
   return text === undefined ? null : (JSON.parse(text) as ChangedSettings)
 }
 
 export function noteChanged(changed: ChangedSettings | null): Command {
   const value = changed === null ? null : JSON.stringify(changed)
-  return { type: 'putValue', room: ROOM, key: ANNOUNCED, value }
+  return { type: 'putValue', room: NAMESPACE, key: ANNOUNCED, value }
 }

@@ -1,6 +1,6 @@
+import type { BrokerContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { RequestCode, request, signed } from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
 const UNREGISTER_MS = 3_000

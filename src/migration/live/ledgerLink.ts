@@ -1,5 +1,5 @@
 import { type Clock, pause } from '../../platform/index.ts'
-import { LEDGER_HEADER_BYTES, type LedgerEntry, ledgerBytes } from '../../store/index.ts'
+import { LEDGER_HEADER_BYTES, type LedgerEntry, ledgerBytes } from '../files/records.ts'
 import { Arrivals } from './arrivals.ts'
 import type { LedgerMember } from './ledgerMember.ts'
 import { type LogLink, START_ANEW } from './logLink.ts'

@@ -6,18 +6,17 @@ import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
 import { MessageProperty } from '../../protocol/index.ts'
 import { type DatedProposal, entryBytesMax, makeNewGroup, writeNewLog } from '../../raft/index.ts'
-import { BATCH_BYTES_TARGET } from '../append/batch.ts'
-import { rebuildStore } from '../offline/rebuildStore.ts'
-import { percentOf } from '../repair/percent.ts'
-import type { Command } from '../state/commands.ts'
-import { REQUEST_MODES } from '../state/requestModes.ts'
-import { StoredMessageView } from '../storedMessageView.ts'
-import { lockStore } from '../storeLock.ts'
-import { mustBeNew } from '../storeOwner.ts'
-import { SCHEDULE_TOPIC } from '../tagsCode.ts'
+import { type Command, mustBeNew, REQUEST_MODES, rebuildStore } from '../../store/index.ts'
+import {
+  BATCH_BYTES_TARGET,
+  lockStore,
+  percentOf,
+  SCHEDULE_TOPIC,
+  StoredMessageView
+} from '../../store/parts.ts'
+import { offsetCommands, ownOffsets } from '../live/settingsChanges.ts'
 import { commandEntries, EntryFiller, NO_PAIR, propertyPair } from './entries.ts'
 import { LightPlaces } from './lightPlaces.ts'
-import { offsetCommands, ownOffsets } from './settingsChanges.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { readSettings, type SourceSettings } from './sourceSettings.ts'
 import { isOwnTopic, type Survey, surveyLog } from './survey.ts'

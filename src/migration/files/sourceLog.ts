@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import type { Disk, DiskFile } from '../../platform/index.ts'
 import { getInt32 } from '../../protocol/index.ts'
-import { QUEUE_FILE_NAME } from '../queues/queueFiles.ts'
+import { QUEUE_FILE_NAME } from '../../store/parts.ts'
 import { isLedgerMagic, ledgerRecordAt, type RecordStep, recordAt } from './records.ts'
 
 const WINDOW_BYTES = 8 * 1024 * 1024

@@ -1,10 +1,8 @@
 import { isLightQueue, SYSTEM_GROUP_PREFIX } from '../../protocol/index.ts'
-import type { Command, ConsumerOffset } from '../state/commands.ts'
-import { REQUEST_MODES } from '../state/requestModes.ts'
-import type { Store } from '../store.ts'
-import { SCHEDULE_TOPIC } from '../tagsCode.ts'
-import type { SharedSettings } from './sourceSettings.ts'
-import { isOwnTopic } from './survey.ts'
+import { type Command, type ConsumerOffset, REQUEST_MODES, type Store } from '../../store/index.ts'
+import { SCHEDULE_TOPIC } from '../../store/parts.ts'
+import type { SharedSettings } from '../files/sourceSettings.ts'
+import { isOwnTopic } from '../files/survey.ts'
 
 const OFFSETS_A_COMMAND = 5_000
 

@@ -4,8 +4,7 @@ import {
   MessageProperty,
   PROPERTIES_BYTES_MAX
 } from '../../protocol/index.ts'
-import { feedsLightQueues } from '../light/lightQueue.ts'
-import type { StoredMessageView } from '../storedMessageView.ts'
+import { feedsLightQueues, type StoredMessageView } from '../../store/parts.ts'
 import { NO_PAIR } from './entries.ts'
 
 /** Most places that a message takes in one light queue, in addition to its own. */

@@ -1,11 +1,14 @@
 /** The first of two passes over a RocketMQ log: determines which messages to import. */
 import { ByteRange, getBodyRange, MessageSysFlag, SystemTopic } from '../../protocol/index.ts'
-import { feedsLightQueues } from '../light/lightQueue.ts'
-import type { ConsumerOffset } from '../state/commands.ts'
-import { TIMER_TOPIC } from '../state/timers.ts'
-import { HALF_TOPIC } from '../state/transactions.ts'
-import { belongsToQueue, StoredMessageView } from '../storedMessageView.ts'
-import { SCHEDULE_TOPIC } from '../tagsCode.ts'
+import type { ConsumerOffset } from '../../store/index.ts'
+import {
+  belongsToQueue,
+  feedsLightQueues,
+  HALF_TOPIC,
+  SCHEDULE_TOPIC,
+  StoredMessageView,
+  TIMER_TOPIC
+} from '../../store/parts.ts'
 import { firstOpenHalf, LoggedTransactions } from './loggedTransactions.ts'
 import { PopsInFlight } from './popsInFlight.ts'
 import { SourceError, type SourceLog } from './sourceLog.ts'

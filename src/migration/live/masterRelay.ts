@@ -1,3 +1,4 @@
+import { type BrokerContext, type Caller, type Handler, type Submit } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
   HeartbeatData,
@@ -9,8 +10,6 @@ import {
   response
 } from '../../protocol/index.ts'
 import { type Connection, RemotingClient, type ResponseReceiver } from '../../remoting/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
 import type { Masters } from './masters.ts'
 
 /** Above the time for which clients let a request wait for messages, ms. */
@@ -35,14 +34,12 @@ const KNOWN_HERE: ReadonlySet<number> = new Set([
   RequestCode.UNLOCK_BATCH_MQ
 ])
 
-export type Submit = (handler: Handler, request: RemotingCommand, caller: Caller) => void
-
 /**
  * Passes clients' requests to the RocketMQ master that this group copies. So clients can learn the
  * new address while the old master still serves them: they ask for routes each 30 s only.
  * Each client has a connection of its own there, because RocketMQ knows clients by their connections.
  */
-export class Relay {
+export class MasterRelay {
   readonly #broker: BrokerContext
   readonly #masters: Masters
   readonly #submit: Submit

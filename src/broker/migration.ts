@@ -1,0 +1,35 @@
+import type { RemotingCommand } from '../protocol/index.ts'
+import type { Connection } from '../remoting/index.ts'
+import type { Store } from '../store/index.ts'
+import type { BrokerContext, Caller, CopiedMaster, Handler } from './dispatch/index.ts'
+
+/** Serves the clients while this group copies a RocketMQ master. `src/migration` implements it. */
+export interface Migration extends CopiedMaster {
+  /** Passes a client's request on to the master. */
+  take(handler: Handler, request: RemotingCommand, caller: Caller): null
+  /** Called when a client's connection is closed. */
+  closed(client: Connection): void
+  /** Called when this node begins to lead, and again when the group has replaced the master. */
+  lead(): void
+  /** Called when this node loses leadership. */
+  stop(): void
+  /** Called when the group has replaced the master, and when the broker stops. */
+  close(): void
+}
+
+/** Holds a request until this group accepts writes. */
+export type Submit = (handler: Handler, request: RemotingCommand, caller: Caller) => void
+
+export type OpenMigration = (broker: BrokerContext, submit: Submit) => Migration
+
+/** Names of the log's values that tell whether a migration has begun and ended. */
+export const MigrationValue = { NAMESPACE: 'source', POSITION: 'position', TAKEN: 'taken' } as const
+
+/**
+ * Returns whether the group is still the slave of a RocketMQ master. `isNamed`: its configuration
+ * names one. If that line is lost, a group that has begun to copy must not serve what it has.
+ */
+export function isCopying({ tables }: Store, isNamed: boolean): boolean {
+  const values = tables.values(MigrationValue.NAMESPACE)
+  return !values.has(MigrationValue.TAKEN) && (isNamed || values.has(MigrationValue.POSITION))
+}

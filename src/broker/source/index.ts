@@ -1,3 +1,0 @@
-export { RemoteBroker } from './remoteBroker.ts'
-export { Source } from './source.ts'
-export { isCopying } from './state.ts'
