@@ -70,11 +70,6 @@ export type {
   TransactionCheck
 } from './mq/transacting.ts'
 export { type ClientOptions, parseNameServers } from './options.ts'
-export { PopConsumer, type ReceiveOptions } from './popConsumer.ts'
-export type { PopConsumerOptions } from './popConsumerOptions.ts'
-export { PullConsumer, type PullRequest } from './pullConsumer.ts'
-export type { PullConsumerOptions } from './pullConsumerOptions.ts'
-export type { PoppedMessage } from './read/pop.ts'
 export type { PullResult } from './read/pull.ts'
 export { splitBatch } from './send/batch.ts'
 export { Producer, type RequestOptions, type SendOptions } from './send/producer.ts'

@@ -2,11 +2,11 @@ import {
   Admin,
   ClientError,
   type MessageQueue,
-  PullConsumer,
   PushConsumer,
   type ReceivedMessage
 } from '../../src/client/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import type { Recorder } from './bus.ts'
 import { placeOf } from './check.ts'
 import { type PlaceEvent, sharedNowMs } from './events.ts'
@@ -37,7 +37,7 @@ export class Consumers {
   delivered = 0
   readonly #recorder: Recorder
   readonly #consumers: PushConsumer[] = []
-  readonly #reader: PullConsumer
+  readonly #reader: QueueReader
   readonly #admin: Admin
   readonly #got = new Set<string>()
   /** First unread offset of each queue of a topic. */
@@ -47,7 +47,7 @@ export class Consumers {
 
   constructor(nameServers: string, recorder: Recorder) {
     this.#recorder = recorder
-    this.#reader = new PullConsumer({ nameServers, ...asApplication, group: 'chaos_reader' })
+    this.#reader = new QueueReader({ nameServers, ...asApplication, group: 'chaos_reader' })
     this.#admin = new Admin({ nameServers, ...asOperator, callTimeoutMs: CALL_TIMEOUT_MS })
     for (const [group, topics] of RULES.groups) {
       if (JAVA_CLIENTS.some(client => client.group === group)) continue

@@ -1,4 +1,5 @@
-import { ClientError, type MessageQueue, PullConsumer } from '../../src/client/index.ts'
+import { ClientError, type MessageQueue } from '../../src/client/index.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import type { Recorder } from './bus.ts'
 import { type OffsetEvent, sharedNowMs } from './events.ts'
 import { asApplication, ORDERED, pause, REGISTER_GROUP } from './topics.ts'
@@ -8,14 +9,14 @@ const ROUND_MS = 100
 /** A group whose offsets are written and read one after the other, as registers; what it reads must be what was written. */
 export class OffsetRegister {
   readonly #recorder: Recorder
-  readonly #consumer: PullConsumer
+  readonly #consumer: QueueReader
   readonly #next = new Map<MessageQueue, number>()
   #work: Promise<void> | null = null
   #working = true
 
   constructor(nameServers: string, recorder: Recorder) {
     this.#recorder = recorder
-    this.#consumer = new PullConsumer({ nameServers, ...asApplication, group: REGISTER_GROUP })
+    this.#consumer = new QueueReader({ nameServers, ...asApplication, group: REGISTER_GROUP })
   }
 
   async open(): Promise<void> {

@@ -1,9 +1,7 @@
 import t from 'tap'
 import {
   ClientError,
-  PopConsumer,
   Producer,
-  PullConsumer,
   PushConsumer,
   type TransactionListener,
   TransactionProducer
@@ -28,8 +26,6 @@ t.test('whatever a method is given, it fails with a ClientError or not at all', 
   const clients = [
     new Producer(options),
     new TransactionProducer({ ...options, listener: checks }),
-    new PullConsumer(options),
-    new PopConsumer({ ...options, waitMs: 0 }),
     consumer
   ]
   for (const client of clients) {
@@ -57,7 +53,7 @@ t.test('whatever a method is given, it fails with a ClientError or not at all', 
     }
     t.pass(client.constructor.name)
   }
-  for (const Client of [Producer, TransactionProducer, PullConsumer, PopConsumer, PushConsumer]) {
+  for (const Client of [Producer, TransactionProducer, PushConsumer]) {
     for (const mistake of [...MISTAKES, { group: 'G', nameServers: 5 }, { group: 5 }]) {
       t.throws(() => new (Client as new (given: unknown) => unknown)(mistake), {
         name: 'ClientError',

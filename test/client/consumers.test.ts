@@ -2,9 +2,8 @@ import { copyFileSync, renameSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import {
-  type MessageQueue,
+  averageAllocation,
   Producer,
-  PullConsumer,
   PushConsumer,
   type PushConsumerOptions,
   type ReceivedMessage
@@ -385,40 +384,27 @@ t.test('with one broker', async t => {
     )
   })
 
-  t.test('a pull consumer reads, seeks and commits at its own will', async t => {
-    await cluster.topic('Pull', 2)
-    const queue: MessageQueue = { topic: 'Pull', brokerName: 'b', queueId: 1 }
-    for (const body of ['p0', 'p1', 'p2', 'p3']) {
-      await producer.send({ topic: 'Pull', body }, { queue })
-    }
-    const consumer = new PullConsumer({ group: 'G_pull', nameServers: cluster.nameServer })
-    t.teardown(() => consumer.close())
-    await consumer.start()
-    const queues = await consumer.queues('Pull')
-    t.strictSame(
-      queues.map(each => each.queueId),
-      [0, 1]
-    )
-    t.equal(await consumer.minOffset(queue), 0)
-    t.equal(await consumer.maxOffset(queue), 4)
-    const fetched = await consumer.fetch(queue, 1, { maxMessages: 2 })
-    t.strictSame(texts(fetched.messages), ['p1', 'p2'])
-    t.equal(fetched.nextOffset, 3)
-    consumer.assign(queues)
-    t.strictSame(texts(await consumer.poll(5_000, 3)), ['p0', 'p1', 'p2'])
-    t.equal(consumer.position(queue), 3)
-    await consumer.commit()
-    t.equal(await consumer.committed(queue), 3)
-    consumer.seek(queue, 1)
-    t.strictSame(texts(await consumer.poll(5_000, 1)), ['p1'])
-    consumer.seek(queue, 4)
-    t.strictSame(await consumer.poll(50), [], 'nothing new within 50 ms')
-    const waiting = consumer.poll(5_000)
-    await producer.send({ topic: 'Pull', body: 'p4' }, { queue })
-    t.strictSame(texts(await waiting), ['p4'])
-    t.equal(await consumer.offsetByTime(queue, 0), 0)
-    await t.rejects(consumer.queues('NoSuchTopic'), { code: 'NO_ROUTE' })
-    t.throws(() => consumer.seek({ ...queue, queueId: 7 }, 0), { code: 'BAD_ARGUMENT' })
+  t.test('a consumer keeps its queues when its strategy fails', async t => {
+    await cluster.topic('Strategy', 2)
+    const failures = new Collector<true>()
+    let fails = false
+    const { consumer, got } = await consume(t, cluster, 'Strategy', {
+      group: 'G_strategy',
+      allocation: {
+        ...averageAllocation,
+        allocate: (...given) => {
+          if (!fails) return averageAllocation.allocate(...given)
+          failures.add(true)
+          throw new Error('no strategy')
+        }
+      }
+    })
+    fails = true
+    consumer.rebalance()
+    await failures.reach(1)
+    await producer.send({ topic: 'Strategy', body: 'x' })
+    t.strictSame(texts(await got.reach(1)), ['x'])
+    t.equal(consumer.assignment.filter(({ topic }) => topic === 'Strategy').length, 2)
   })
 
   t.test('a delayed message comes after its time', async t => {

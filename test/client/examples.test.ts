@@ -50,12 +50,10 @@ const IN_ORDER: readonly Expected[] = [
     /^(order \d+ costs \d+, delivery 1\n|waiting.*\n){11}$/,
     /(.*\n){11}/
   ],
-  ['pullSubscription', /^[48] queues came, 0 went\n(\{"id":\d+,"total":\d+\}\n){5}$/],
   [
     'batch',
     /^100 messages stored in queue \d from \d+ on\nthe same in [2-9] batches\n1000 messages stored\n$/
-  ],
-  ['pullConsumer', /of a batch 99\n/]
+  ]
 ]
 /** These have topics of their own. */
 const SIDE_BY_SIDE: readonly Expected[] = [
@@ -68,7 +66,6 @@ const SIDE_BY_SIDE: readonly Expected[] = [
   ['filter', /^([345], blue\n|9, red\n){4}$/, /(.*\n){4}/],
   ['delay', /^"tea is ready" came after [2-9]\.\d s\n$/, /after/],
   ['timer', /^taken back\n$/],
-  ['popConsumer', /^(good, attempt 1\n|late, attempt 1\n|bad, attempt [12]\n){4}$/],
   ['request', /^tea costs 5\nClientError: .*there is no gold\n$/],
   ['broadcast', /^(member [12] got news\n){2}$/, /(.*\n){2}/],
   ['trace', /^watch me\n(Pub |SubBefore |SubAfter |.*ExampleTraced.*\n|.*example_traced.*\n)+$/],

@@ -1,11 +1,7 @@
 import t from 'tap'
-import {
-  Producer,
-  PullConsumer,
-  PushConsumer,
-  type ReceivedMessage
-} from '../../src/client/index.ts'
+import { Producer, PushConsumer, type ReceivedMessage } from '../../src/client/index.ts'
 import { hostText, parseOffsetMessageId } from '../../src/protocol/index.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import { Collector, PATIENCE_MS, startCluster } from './cluster.ts'
 
 t.test('a failover passes unnoticed (3 brokers)', async t => {
@@ -98,15 +94,19 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', async t
   t.teardown(() => consumer.close())
   consumer.subscribe('Asked')
   consumer.subscribe('Timed')
-  const reader = new PullConsumer({ ...options, group: 'Readers', pullSuspendMs: 1_000 })
+  const reader = new QueueReader({ ...options, group: 'Readers' })
   t.teardown(() => reader.close())
-  reader.subscribe('Pulled')
   await Promise.all([consumer.start(), reader.start()])
   const read = async (count: number): Promise<string[]> => {
     const found: string[] = []
     const untilMs = Date.now() + PATIENCE_MS
     while (found.length < count && Date.now() < untilMs) {
-      for (const message of await reader.poll(500)) found.push(message.body.toString())
+      for (const queue of await reader.queues('Pulled')) {
+        const from = (await reader.committed(queue)) ?? 0
+        const { messages, nextOffset } = await reader.fetch(queue, from)
+        found.push(...messages.map(message => message.body.toString()))
+        await reader.commitOffset(queue, nextOffset)
+      }
     }
     return found
   }
@@ -119,7 +119,6 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', async t
   const early = Array.from({ length: 10 }, (_, i) => `early ${i}`)
   for (const body of early) await producer.send({ topic: 'Pulled', body })
   t.strictSame(new Set(await read(10)), new Set(early))
-  await reader.commit()
 
   await cluster.kill(leader)
   t.equal(await ask('after'), 'after', 'the reply finds its way from the new leader')
@@ -128,8 +127,5 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', async t
   const late = Array.from({ length: 10 }, (_, i) => `late ${i}`)
   for (const body of late) await producer.send({ topic: 'Pulled', body })
   t.strictSame(new Set(await read(10)), new Set(late), 'and nothing of what was read before')
-  await reader.commit()
-  const [queue] = reader.assignment
-  t.equal(await reader.committed(queue!), await reader.maxOffset(queue!))
   t.strictSame(timed.items, ['soon'])
 })

@@ -1,11 +1,6 @@
 import { inflateSync } from 'node:zlib'
 import t from 'tap'
-import {
-  Producer,
-  type ProducerOptions,
-  PullConsumer,
-  PushConsumer
-} from '../../src/client/index.ts'
+import { Producer, type ProducerOptions, PushConsumer } from '../../src/client/index.ts'
 import {
   BatchReader,
   decodeProperties,
@@ -412,7 +407,6 @@ t.test('wrong arguments are refused before anything is sent', async t => {
     t.throws(() => new Producer({ ...options, group }), { code: 'BAD_ARGUMENT' })
   }
   t.throws(() => new Producer({ ...options, inFlightMax: 0 }), { code: 'BAD_ARGUMENT' })
-  t.throws(() => new PullConsumer({ ...options, messagesPerPull: 0.5 }), { code: 'BAD_ARGUMENT' })
   const listener = (): void => {}
   t.throws(() => new PushConsumer({ ...options, listener, messageModel: 'broadcasting' }), {
     code: 'BAD_ARGUMENT',

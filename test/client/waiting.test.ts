@@ -1,10 +1,11 @@
 /** Consumers that come before their topic, their name server or their leader. */
 import t from 'tap'
-import { connect, PopConsumer, PushConsumer } from '../../src/client/index.ts'
+import { connect, PushConsumer } from '../../src/client/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
 import { newDirectory, TestClient } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { PopReader } from '../helpers/readers.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 import { Collector, consume, PATIENCE_MS, producerOf, startCluster, until } from './cluster.ts'
@@ -38,15 +39,20 @@ t.test('a group that was there before its topic gets all messages', async t => {
     })
 
   t.test('by POP', async t => {
-    const start = async (): Promise<PopConsumer> => {
-      const made = new PopConsumer({ nameServers: cluster.nameServer, group: 'P', popFrom: 'last' })
-      made.subscribe('Popped')
+    const start = async (): Promise<PopReader> => {
+      const made = new PopReader({
+        nameServers: cluster.nameServer,
+        group: 'P',
+        topic: 'Popped',
+        popFrom: 'last'
+      })
       await made.start()
       return made
     }
     await (await start()).close()
     await fill('Popped')
-    await using consumer = await start()
+    const consumer = await start()
+    t.teardown(() => consumer.close())
     t.equal(bodies(await consumer.receive()), 'abcd')
   })
 

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { Admin, PopConsumer, Producer, PullConsumer, PushConsumer } from '../../src/client/index.ts'
+import { Admin, Producer, PushConsumer } from '../../src/client/index.ts'
+import { PopReader, QueueReader } from '../helpers/readers.ts'
 import { BrokerGroup, TOPIC } from './brokerGroup.ts'
 import { bin, runProgram } from './programs.ts'
 
@@ -77,9 +78,8 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
     await consumer.start()
     await group.until('the messages', async () => got.length === bodies.length)
     t.strictSame(got, bodies)
-    const popping = new PopConsumer({ nameServers, ...READER, group: 'D' })
+    const popping = new PopReader({ nameServers, ...READER, group: 'D', topic: TOPIC })
     t.teardown(() => popping.close())
-    popping.subscribe(TOPIC)
     await popping.start()
     const producer = new Producer({ nameServers, group: 'P', ...READER, retries: 0 })
     t.teardown(() => producer.close())
@@ -90,7 +90,7 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
     const popped = await popping.receive()
     t.equal(popped[0]?.body.toString(), bodies[0])
     await popping.ack(popped[0]!)
-    const other = new PullConsumer({ nameServers, ...READER, group: 'F' })
+    const other = new QueueReader({ nameServers, ...READER, group: 'F' })
     t.teardown(() => other.close())
     await other.start()
     const [queue] = await other.queues(TOPIC)

@@ -2,9 +2,10 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import type { Test } from 'tap'
-import { Admin, Producer, PullConsumer, type SendResult } from '../../src/client/index.ts'
+import { Admin, Producer, type SendResult } from '../../src/client/index.ts'
 import { brokerOf } from '../../src/launch/processList.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import { type Ended, mqadmin, Program, root } from './programs.ts'
 
 const GROUP = 'RaftNode00'
@@ -248,7 +249,7 @@ export class BrokerGroup {
 
   /** Bodies of the topic from an offset on, as far as they come at once. */
   async bodies(from: SendResult): Promise<string[]> {
-    const consumer = new PullConsumer({ nameServers: this.nameServer, group: 'C' })
+    const consumer = new QueueReader({ nameServers: this.nameServer, group: 'C' })
     await consumer.start()
     try {
       const { messages } = await consumer.fetch(from.queue, from.queueOffset, {

@@ -1,9 +1,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { Producer, PullConsumer, type SendResult } from '../../src/client/index.ts'
+import { Producer, type SendResult } from '../../src/client/index.ts'
 import { PATIENCE_MS } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import { bin, Program, mqadmin as runMqadmin } from './programs.ts'
 
 /** Growing and shrinking a group as an operator does it: processes of bin, and mqadmin. */
@@ -119,7 +120,7 @@ t.test('a group grows from three to five and shrinks to three under load', async
   await load
   t.same(failed, [], `of ${sent.length + failed.length} sends none failed`)
 
-  const consumer = new PullConsumer({ nameServers: nameServer, group: 'C' })
+  const consumer = new QueueReader({ nameServers: nameServer, group: 'C' })
   t.teardown(() => consumer.close())
   await consumer.start()
   for (const { queue, queueOffset } of [sent[0]!, sent.at(-1)!]) {

@@ -2,11 +2,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { Admin, Producer, PullConsumer } from '../../src/client/index.ts'
+import { Admin, Producer } from '../../src/client/index.ts'
 import { readTlsSettings } from '../../src/launch/tlsSettings.ts'
 import { makeCertificate } from '../../src/platform/certificate.ts'
 import { TLS_DEFAULTS } from '../../src/platform/index.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import { bin, Program, runProgram } from './programs.ts'
 
 /** A folder with these files whose path has no space, which would end an option. */
@@ -110,7 +111,7 @@ t.test('a cluster that takes nothing but TLS', { timeout: 480_000 }, async t => 
   t.after(() => producer.close())
   await producer.start()
   await producer.send({ topic: 'Secret', body: 'whispered' })
-  const consumer = new PullConsumer({ nameServers, group: 'C', tls: true })
+  const consumer = new QueueReader({ nameServers, group: 'C', tls: true })
   t.after(() => consumer.close())
   await consumer.start()
   const [queue] = await consumer.queues('Secret')

@@ -6,7 +6,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { PullConsumer } from '../../src/client/index.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import { buildDefaultClients, DefaultClients, topicsOf } from '../interop/defaultClients.ts'
 import { BrokerGroup, CLUSTER, TOPIC } from './brokerGroup.ts'
 import { root } from './programs.ts'
@@ -97,7 +97,7 @@ t.test(
     isOver = true
     await Promise.all(senders)
 
-    const consumer = new PullConsumer({ nameServers: group.nameServer, group: 'C' })
+    const consumer = new QueueReader({ nameServers: group.nameServer, group: 'C' })
     await consumer.start()
     t.teardown(() => consumer.close())
     const found: string[] = []

@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
-import { PullConsumer, type ReceivedMessage } from '../../src/client/index.ts'
+import type { ReceivedMessage } from '../../src/client/index.ts'
 import { jumpHash } from '../../src/proxy/send/queueChoice.ts'
 import {
   ClientType,
@@ -14,6 +14,7 @@ import {
   TransactionSource
 } from '../../src/proxy/wire/index.ts'
 import { type Cluster, startCluster } from '../client/cluster.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import { RpcClient, startProxy } from './rpcClient.ts'
 
 type MessageDraft = Draft<typeof Message>
@@ -31,7 +32,7 @@ function message(topic: string, given: MessageDraft = {}): MessageDraft {
 
 /** Everything that lies in a topic, by queue and offset. */
 async function contents(t: Test, cluster: Cluster, topic: string): Promise<ReceivedMessage[]> {
-  const consumer = new PullConsumer({ group: 'READER', nameServers: cluster.nameServer })
+  const consumer = new QueueReader({ group: 'READER', nameServers: cluster.nameServer })
   t.teardown(() => consumer.close())
   await consumer.start()
   const found: ReceivedMessage[] = []

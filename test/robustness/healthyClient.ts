@@ -1,4 +1,5 @@
-import { Producer, PullConsumer } from '../../src/client/index.ts'
+import { type MessageQueue, Producer } from '../../src/client/index.ts'
+import { QueueReader } from '../helpers/readers.ts'
 
 /** Pause between two messages, so that the client measures its neighbours and is no load itself. */
 const PAUSE_MS = 4
@@ -25,7 +26,7 @@ export interface Latencies {
  */
 export class HealthyClient {
   readonly #producer: Producer
-  readonly #consumer: PullConsumer
+  readonly #consumer: QueueReader
   readonly #topic: string
   readonly #complaints: string[] = []
   readonly #sendMs: number[] = []
@@ -39,8 +40,9 @@ export class HealthyClient {
   #receivedCount = 0
   #asked = 0
   #running = true
+  #hasSentAll = false
   #sending: Promise<void> = Promise.resolve()
-  #reading: Promise<void> = Promise.resolve()
+  #reading: Promise<unknown> = Promise.resolve()
 
   constructor(nameServer: string, name: string) {
     this.#topic = `${name}-topic`
@@ -50,10 +52,9 @@ export class HealthyClient {
       retries: 0,
       retryWithinMs: 3_000
     })
-    this.#consumer = new PullConsumer({
+    this.#consumer = new QueueReader({
       nameServers: nameServer,
-      group: `${name}-consumers`,
-      pullSuspendMs: 1_000
+      group: `${name}-consumers`
     })
   }
 
@@ -64,7 +65,7 @@ export class HealthyClient {
     // The first message makes the topic, and the broker tells the name server of it in its own time.
     await this.#producer.send({ topic: this.#topic, body: 'first' })
     const endMs = performance.now() + 20_000
-    let queues: Awaited<ReturnType<PullConsumer['queues']>> = []
+    let queues: readonly MessageQueue[] = []
     while (queues.length === 0) {
       queues = await this.#consumer.queues(this.#topic).catch(error => {
         if (performance.now() > endMs) throw error
@@ -72,10 +73,9 @@ export class HealthyClient {
       })
       await pause(50)
     }
-    this.#consumer.assign(queues)
-    for (const queue of queues) this.#consumer.seek(queue, await this.#consumer.maxOffset(queue))
+    const ends = await Promise.all(queues.map(queue => this.#consumer.maxOffset(queue)))
     this.#sending = this.#send()
-    this.#reading = this.#read()
+    this.#reading = Promise.all(queues.map((queue, at) => this.#read(queue, ends[at]!)))
   }
 
   async #send(): Promise<void> {
@@ -95,17 +95,20 @@ export class HealthyClient {
     }
   }
 
-  async #read(): Promise<void> {
-    for (;;) {
+  async #read(queue: MessageQueue, from: number): Promise<void> {
+    for (let offset = from; ; ) {
       try {
-        const messages = await this.#consumer.poll(this.#running ? 500 : 1_500)
-        for (const { queue, queueOffset, body } of messages)
+        const isLast = this.#hasSentAll
+        const { messages, nextOffset } = await this.#consumer.fetch(queue, offset, { waitMs: 500 })
+        offset = nextOffset
+        for (const { queueOffset, body } of messages)
           put(this.#received, queue.queueId, `${queueOffset} ${body}`)
         this.#receivedCount += messages.length
-        if (messages.length === 0 && !this.#running) return
-        await this.#consumer.commit()
+        if (messages.length > 0) await this.#consumer.commitOffset(queue, offset)
+        else if (isLast) return
       } catch (error) {
-        this.#complain(`poll: ${error}`)
+        this.#complain(`pull: ${error}`)
+        if (this.#hasSentAll) return
         await pause(100)
       }
     }
@@ -115,6 +118,7 @@ export class HealthyClient {
   async stop(): Promise<HealthReport> {
     this.#running = false
     await this.#sending
+    this.#hasSentAll = true
     await this.#reading
     await Promise.all([this.#producer.close(), this.#consumer.close()])
     const places = new Map<string, string>()

@@ -1,10 +1,5 @@
-import {
-  Admin,
-  ClientError,
-  PopConsumer,
-  type PoppedMessage,
-  Producer
-} from '../../src/client/index.ts'
+import { Admin, ClientError, Producer } from '../../src/client/index.ts'
+import { type PoppedMessage, PopReader } from '../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import type { SimProcess } from './machine.ts'
@@ -41,7 +36,7 @@ export class PopClients {
   readonly #delivered = new Set<string>()
   /** By message: acknowledged while it was hidden for sure. */
   readonly #done = new Set<string>()
-  #consumer: PopConsumer | null = null
+  #consumer: PopReader | null = null
   #working = true
   /** Deliveries of messages that had come before. */
   #again = 0
@@ -71,15 +66,14 @@ export class PopClients {
       retries: 0,
       retryWithinMs: 1
     })
-    const consumer = new PopConsumer({
+    const consumer = new PopReader({
       ...options,
       group: POP_GROUP,
-      waitMs: WAIT_MS,
+      topic: POP_TOPIC,
       retryWithinMs: 1,
-      messagesPerReceive: 1 + this.#dice.below(8),
+      maxMessages: 1 + this.#dice.below(8),
       routePollIntervalMs: 3_000
     })
-    consumer.subscribe(POP_TOPIC)
     for (const client of [producer, consumer]) {
       await this.#patiently(() => client.start())
       this.#closers.push(client)
@@ -146,7 +140,7 @@ export class PopClients {
     }
   }
 
-  async #popLane(consumer: PopConsumer, dice: Dice): Promise<void> {
+  async #popLane(consumer: PopReader, dice: Dice): Promise<void> {
     while (this.#working) {
       const invisibleMs = Math.round(dice.between(...INVISIBLE_MS))
       const calledMs = this.#nowMs
@@ -168,7 +162,7 @@ export class PopClients {
   }
 
   async #acknowledge(
-    consumer: PopConsumer,
+    consumer: PopReader,
     message: PoppedMessage,
     hiddenUntilMs: number
   ): Promise<void> {
@@ -180,7 +174,7 @@ export class PopClients {
     }
   }
 
-  async #change(consumer: PopConsumer, message: PoppedMessage, invisibleMs: number): Promise<void> {
+  async #change(consumer: PopReader, message: PoppedMessage, invisibleMs: number): Promise<void> {
     try {
       await consumer.changeInvisible(message, invisibleMs)
     } catch (error) {
@@ -189,11 +183,11 @@ export class PopClients {
   }
 
   /** None also when the pop failed: what it took comes back. */
-  async #receive(consumer: PopConsumer, invisibleMs: number): Promise<PoppedMessage[]> {
+  async #receive(consumer: PopReader, invisibleMs: number): Promise<PoppedMessage[]> {
     const calledMs = this.#nowMs
     let messages: PoppedMessage[]
     try {
-      messages = await consumer.receive({ invisibleMs })
+      messages = await consumer.receive({ invisibleMs, waitMs: WAIT_MS })
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
       await this.#pause(RETRY_MS)

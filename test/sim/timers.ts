@@ -1,10 +1,5 @@
-import {
-  Admin,
-  ClientError,
-  Producer,
-  PullConsumer,
-  type ReceivedMessage
-} from '../../src/client/index.ts'
+import { Admin, ClientError, Producer, type ReceivedMessage } from '../../src/client/index.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import type { SimProcess } from './machine.ts'
@@ -38,7 +33,7 @@ export class TimedClient {
   readonly #messages = new Map<string, Timed>()
   readonly #closers: { close(): Promise<void> }[] = []
   readonly #lanes: Promise<void>[] = []
-  #reader: PullConsumer | null = null
+  #reader: QueueReader | null = null
   #producer: Producer | null = null
   /** When they are to come, by clocks that are right. */
   readonly #promises = new Map<string, number>()
@@ -68,7 +63,7 @@ export class TimedClient {
       retries: 0,
       retryWithinMs: 1
     })
-    const reader = new PullConsumer({ ...options, group: 'sim_timed_reader' })
+    const reader = new QueueReader({ ...options, group: 'sim_timed_reader' })
     for (const client of [producer, reader]) {
       await this.#patiently(() => client.start())
       this.#closers.push(client)

@@ -3,13 +3,13 @@ import {
   ClientError,
   type MessageQueue,
   Producer,
-  PullConsumer,
   PushConsumer,
   type ReceivedMessage,
   TransactionProducer,
   type TransactionVerdict
 } from '../../src/client/index.ts'
 import type { Acknowledged, CommittedSample, Seen } from '../chaos/history.ts'
+import { QueueReader } from '../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import type { Operation, QueueCall, RegisterCall } from './linear.ts'
@@ -73,7 +73,7 @@ export class Workload {
   readonly #closers: { close(): Promise<void> }[] = []
   #members: readonly PushConsumer[] = []
   #working = true
-  #reader: PullConsumer | null = null
+  #reader: QueueReader | null = null
   #queues: readonly MessageQueue[] = []
 
   /** `only`: names of the lanes that work; null: all. */
@@ -109,7 +109,7 @@ export class Workload {
     await this.#patiently(() => admin.createTopic(CLUSTER, TOPIC, { queues: QUEUES }))
     await this.#patiently(() => admin.createTopic(CLUSTER, DELAYED_TOPIC, { queues: 1 }))
     await this.#patiently(() => admin.createTopic(CLUSTER, TRANSACTION_TOPIC, { queues: 1 }))
-    const reader = new PullConsumer({ ...this.#options, group: 'sim_reader' })
+    const reader = new QueueReader({ ...this.#options, group: 'sim_reader' })
     await this.#patiently(() => reader.start())
     this.#reader = reader
     this.#queues = await this.#patiently(() => producer.queues(TOPIC))
@@ -123,7 +123,7 @@ export class Workload {
     await Promise.all(members.map(member => this.#patiently(() => member.start())))
     const registers = [this.#process, this.consumerProcess].map(
       ({ platform }) =>
-        new PullConsumer({ ...this.#options, platform, group: REGISTER_GROUP, retryWithinMs: 1 })
+        new QueueReader({ ...this.#options, platform, group: REGISTER_GROUP, retryWithinMs: 1 })
     )
     const transactions = new TransactionProducer({
       ...this.#options,
@@ -396,7 +396,7 @@ export class Workload {
 
   /** Two clients write and read one stored offset; what they saw is checked at the end. */
   async #registerLane(
-    consumer: PullConsumer,
+    consumer: QueueReader,
     queue: MessageQueue,
     lane: number,
     dice: Dice
@@ -430,7 +430,7 @@ export class Workload {
     }
   }
 
-  async #endLane(consumer: PullConsumer, dice: Dice): Promise<void> {
+  async #endLane(consumer: QueueReader, dice: Dice): Promise<void> {
     while (this.#working) {
       const queue = dice.pick(this.#queues)
       let callMs = 0

@@ -1,7 +1,8 @@
 import t from 'tap'
-import { connect, PopConsumer, Producer, TransactionProducer } from '../../src/client/index.ts'
+import { connect, Producer, TransactionProducer } from '../../src/client/index.ts'
 import { startCluster } from '../../src/testing/index.ts'
 import { Collector } from '../client/cluster.ts'
+import { PopReader } from '../helpers/readers.ts'
 
 const DAY_MS = 86_400_000
 
@@ -63,9 +64,8 @@ t.test('a popped message comes back, and an open transaction is checked', async 
   await using producer = new Producer({ nameServers, group: 'p' })
   await producer.start()
   await producer.send({ topic: 'Popped', body: 'x' })
-  const consumer = new PopConsumer({ nameServers, group: 'g' })
+  const consumer = new PopReader({ nameServers, group: 'g', topic: 'Popped' })
   await consumer.start()
-  consumer.subscribe('Popped')
   const [first] = await consumer.receive({ invisibleMs: 3_600_000 })
   t.equal(first?.body.toString(), 'x')
   cluster.advance(3_601_000)

@@ -13,12 +13,6 @@ export function checkQueue(queue: MessageQueue): void {
   )
 }
 
-/** Throws BAD_ARGUMENT for anything but a list of queues. */
-export function checkQueues(queues: readonly MessageQueue[]): void {
-  if (!Array.isArray(queues)) throw badArgument('a list of queues is needed')
-  queues.forEach(checkQueue)
-}
-
 /** Returns a key for maps; equal for equal queues. */
 export function queueKey(queue: MessageQueue): string {
   return `${queue.topic}\u0000${queue.brokerName}\u0000${queue.queueId}`

@@ -113,23 +113,3 @@ function queueInfo(
     tryUnlockTimes: 0
   }
 }
-
-/** Returns the state of a queue of which only the offset is known. */
-export function idleQueueInfo(commitOffset: number | null): ProcessQueueInfo {
-  return {
-    cachedMsgCount: 0,
-    cachedMsgMaxOffset: 0,
-    cachedMsgMinOffset: 0,
-    cachedMsgSizeInMiB: 0,
-    commitOffset: commitOffset ?? 0,
-    droped: false,
-    lastConsumeTimestamp: 0,
-    lastLockTimestamp: 0,
-    lastPullTimestamp: 0,
-    locked: false,
-    transactionMsgCount: 0,
-    transactionMsgMaxOffset: 0,
-    transactionMsgMinOffset: 0,
-    tryUnlockTimes: 0
-  }
-}

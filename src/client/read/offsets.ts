@@ -138,29 +138,17 @@ export class LocalOffsetStore implements OffsetStore {
   }
 
   async persist(): Promise<void> {
+    // Writes run one after the other; each stores the offsets known when it begins.
+    const turn = this.#writing.then(() => this.#writeChanged())
+    this.#writing = turn.catch(() => {})
     try {
-      await this.#write()
+      await turn
     } catch (error) {
       this.#instance.logger.warn('The offsets file could not be written', {
         path: this.#path,
         error: asError(error).message
       })
     }
-  }
-
-  /** As `persist`, but rejects with the disk's error. */
-  async #write(): Promise<void> {
-    // Writes run one after the other; each stores the offsets known when it begins.
-    const turn = this.#writing.then(() => this.#writeChanged())
-    this.#writing = turn.catch(() => {})
-    await turn
-  }
-
-  /** Updates and writes one queue's offset; the others stay unchanged in the file. */
-  async store(queue: MessageQueue, offset: number): Promise<void> {
-    await this.read(queue)
-    this.update(queue, offset)
-    await this.#write()
   }
 
   async #writeChanged(): Promise<void> {
@@ -281,7 +269,7 @@ async function askProgress(
 }
 
 /** Throws BAD_ARGUMENT for an invalid offset. */
-export function checkOffset(offset: number): void {
+function checkOffset(offset: number): void {
   if (Number.isSafeInteger(offset) && offset >= 0) return
   throw badArgument(`an offset must be a whole number from 0 on, not ${offset}`)
 }

@@ -19,7 +19,6 @@ import { field, numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { malformedAnswer, refused } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
-import type { ResolvedPopOptions } from '../popConsumerOptions.ts'
 import type { Subscription } from './subscription.ts'
 
 /** Time that a call may take beyond the broker's wait, ms. */
@@ -27,10 +26,18 @@ const ANSWER_MARGIN_MS = 15_000
 
 /** A popped message. */
 export interface PoppedMessage extends ReceivedMessage {
-  /** Identifies this delivery for `ack` and `changeInvisible`. */
+  /** Identifies this delivery in acknowledgements and changes of its invisible time. */
   readonly handle: string
   /** Number of this delivery, from 1. */
   readonly deliveryAttempt: number
+}
+
+export interface PopGroup {
+  readonly group: string
+  /** Start position without offsets. `last` is the end, except in a queue that starts at 0. */
+  readonly popFrom: 'first' | 'last'
+  /** Whether a queue delivers its next messages only when the previous ones are done. */
+  readonly orderly: boolean
 }
 
 /** A topic on one broker group. */
@@ -58,7 +65,7 @@ export interface PopCall {
  */
 export async function pop(
   instance: ClientInstance,
-  options: Pick<ResolvedPopOptions, 'group' | 'popFrom' | 'orderly'>,
+  options: PopGroup,
   target: PopTarget,
   call: PopCall
 ): Promise<PoppedMessage[]> {
@@ -196,7 +203,7 @@ function queueOf<Q extends PopQueueInfo>(message: ReceivedMessage, queues: reado
  */
 export async function popNotification(
   instance: ClientInstance,
-  options: Pick<ResolvedPopOptions, 'group' | 'orderly'>,
+  options: Omit<PopGroup, 'popFrom'>,
   target: PopTarget,
   waitMs: number
 ): Promise<boolean> {

@@ -1,4 +1,4 @@
-import { ClientError, Producer, PullConsumer } from '../../client/index.ts'
+import { Admin, ClientError, Producer } from '../../client/index.ts'
 import type { Session } from './session.ts'
 
 const TOPIC = 'FastTry'
@@ -11,15 +11,14 @@ export async function exchangeMessages(session: Session): Promise<void> {
   const { layout, platform, credentials, print } = session
   const options = { nameServers: layout.namesrvAddress, platform, group: GROUP, ...credentials }
   const producer = new Producer(options)
-  const consumer = new PullConsumer(options)
+  const admin = new Admin(options)
   try {
     await producer.start()
-    await consumer.start()
     for (let i = 0; i < MESSAGES; i += 1) {
       const body = `Hello from message ${i}`
       const sent = await producer.send({ topic: TOPIC, tag: 'Try', body })
       const { queue, queueOffset } = sent
-      const { messages } = await consumer.fetch(queue, queueOffset, {
+      const { messages } = await admin.messages.pull(queue, queueOffset, {
         maxMessages: 1,
         waitMs: READ_TIMEOUT_MS
       })
@@ -35,6 +34,6 @@ export async function exchangeMessages(session: Session): Promise<void> {
     }
     throw error
   } finally {
-    await Promise.all([producer.close(), consumer.close()])
+    await Promise.all([producer.close(), admin.close()])
   }
 }
