@@ -6,7 +6,7 @@ import { readCluster } from '../src/launch/fastTry/cluster.ts'
 import { run } from '../src/launch/fastTry/commands.ts'
 import { parsePortOffset, readLayout } from '../src/launch/fastTry/layout.ts'
 import { Processes } from '../src/launch/fastTry/processes.ts'
-import type { Session } from '../src/launch/fastTry/session.ts'
+import type { FastTrySession } from '../src/launch/fastTry/session.ts'
 import { createRealPlatform, writeMemberCertificates } from '../src/platform/index.ts'
 import { LOADS, type Load, type Space, type Timing } from './options.ts'
 import { rested } from './processes.ts'
@@ -69,7 +69,7 @@ export class LedgerMq implements System {
   readonly #place: number
   /** Lines that the brokers' configuration has besides. */
   readonly #settings: readonly string[]
-  #session: Session | null = null
+  #session: FastTrySession | null = null
 
   /** `settings`: `key=value` each, for the configuration of all three brokers. */
   constructor(

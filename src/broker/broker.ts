@@ -31,9 +31,9 @@ import { LiteService } from './lite/index.ts'
 import { lockHandlers } from './locks/index.ts'
 import { isCopying, type Migration, type OpenMigration } from './migration.ts'
 import { CommitOrder, OffsetService, offsetHandlers, PendingResets } from './offsets/index.ts'
-import { outsideReason } from './outside.ts'
 import { PopService } from './pop/index.ts'
 import { PullHolds, PullPath } from './pull/index.ts'
+import { refusalReasonOf } from './refusalReason.ts'
 import { Registration } from './registration/index.ts'
 import { requestReplyHandlers } from './reply/index.ts'
 import { consumerSendBack } from './retry/index.ts'
@@ -284,8 +284,8 @@ export class Broker implements BrokerContext {
   }
 
   /** Why this node serves no new clients, as a sentence; null if it does. */
-  get outside(): string | null {
-    return this.#stopping === null ? this.#dispatcher.outside : 'this broker is stopping'
+  get refusalReason(): string | null {
+    return this.#stopping === null ? this.#dispatcher.refusalReason : 'this broker is stopping'
   }
 
   /** Installs the handlers. Before it the server answers no broker requests. */
@@ -320,9 +320,9 @@ export class Broker implements BrokerContext {
 
   /** Routes sends and pulls past the dispatcher, unless it has to refuse or pass on all requests. */
   #takeFrames(): void {
-    const { outside, detour } = this.#dispatcher
+    const { refusalReason, forwardToMaster } = this.#dispatcher
     // Only the dispatcher reads the fields by which a proxy demands checks.
-    const taken = outside === null && detour === null && !this.gate.hasDemands
+    const taken = refusalReason === null && forwardToMaster === null && !this.gate.hasDemands
     const sends = taken ? this.#sends.takeFrame : notTaken
     const pulls = taken ? this.#pulls.takeFrame : notTaken
     this.server.handleFrame(RequestCode.SEND_MESSAGE, sends)
@@ -400,17 +400,18 @@ export class Broker implements BrokerContext {
    */
   #partChanged(status: RaftStatus): void {
     const { membership } = status
-    const { detour } = this.#dispatcher
+    const { forwardToMaster } = this.#dispatcher
     const { migration } = this
-    this.#dispatcher.detour =
+    this.#dispatcher.forwardToMaster =
       this.#isCopying && migration !== null ? migration.take.bind(migration) : null
-    if ((detour === null) !== (this.#dispatcher.detour === null)) this.#takeFrames()
-    const copies = this.#isCopying && this.#dispatcher.detour === null
-    const outside = outsideReason(status, { isSlave: this.#isSlave, copies })
-    if (membership === this.#membership && outside === this.#dispatcher.outside) return
+    if ((forwardToMaster === null) !== (this.#dispatcher.forwardToMaster === null))
+      this.#takeFrames()
+    const copies = this.#isCopying && this.#dispatcher.forwardToMaster === null
+    const refusalReason = refusalReasonOf(status, { isSlave: this.#isSlave, copies })
+    if (membership === this.#membership && refusalReason === this.#dispatcher.refusalReason) return
     this.#membership = membership
-    if (outside !== this.#dispatcher.outside) {
-      this.#dispatcher.outside = outside
+    if (refusalReason !== this.#dispatcher.refusalReason) {
+      this.#dispatcher.refusalReason = refusalReason
       this.#takeFrames()
     }
     this.registration.registerNow()

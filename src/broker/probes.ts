@@ -42,7 +42,7 @@ export async function answerProbe(broker: Broker | null, path: string): Promise<
 function ready(broker: Broker | null): TextAnswer {
   if (broker === null) return failed('starting')
   const { leaderId, leaderless, behind } = broker.store.raft.status()
-  if (broker.outside !== null) return failed(broker.outside)
+  if (broker.refusalReason !== null) return failed(broker.refusalReason)
   if (leaderId !== null && (!broker.isMember() || behind > BEHIND_MAX))
     return failed('copying the log of its group')
   return leaderId === null ? failed(leaderless ?? 'no leader is known') : passed('serving')

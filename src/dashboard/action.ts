@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import type { Question } from './page.ts'
-import type { Source } from './source.ts'
+import type { ClusterSource } from './source.ts'
 import type { Say, Text } from './texts/texts.ts'
 
 /** A word of a command line that is neither shown nor written to the audit log. */
@@ -30,7 +30,7 @@ export type CommandWords = readonly (string | Secret | FileWord)[]
 
 /** The cluster that an action changes, and the language in which it describes itself. */
 export interface Scope {
-  readonly source: Source
+  readonly source: ClusterSource
   readonly say: Say
 }
 
@@ -51,20 +51,23 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
   /** Whether something is lost for good. */
   readonly isDangerous?: boolean
   /** Returns values to choose from, by field. */
-  readonly choices?: (source: Source) => Promise<Readonly<Record<string, readonly string[]>>>
+  readonly choices?: (source: ClusterSource) => Promise<Readonly<Record<string, readonly string[]>>>
   /**
    * Returns the present settings that the form starts with, empty for something new. If they change
    * before the viewer confirms, the action is refused.
    */
-  readonly present?: (source: Source, question: Question) => Promise<Present<z.output<F>>>
+  readonly present?: (source: ClusterSource, question: Question) => Promise<Present<z.output<F>>>
   /**
    * Returns sentences that name the effect: on what, on how many messages, clients or groups.
    * Rejects if the action makes no sense, such as with NotFoundError.
    */
   readonly effect: (given: z.output<F>, scope: Scope) => Promise<readonly string[]>
-  readonly commands?: (given: z.output<F>, source: Source) => Promise<readonly CommandWords[]>
+  readonly commands?: (
+    given: z.output<F>,
+    source: ClusterSource
+  ) => Promise<readonly CommandWords[]>
   /** Changes what the console itself keeps. */
-  readonly change?: (given: z.output<F>, source: Source) => Promise<void>
+  readonly change?: (given: z.output<F>, source: ClusterSource) => Promise<void>
   /** Returns what the output says to have failed although the commands worked; null for nothing. */
   readonly problem?: (output: string) => Text | null
   /** Returns the path of the page that shows the result. */
@@ -101,7 +104,7 @@ export const placeField = labelled(
 )
 
 /** Returns the values of `placeField`: clusters first, so that they are the default. */
-export async function places(source: Source): Promise<readonly string[]> {
+export async function places(source: ClusterSource): Promise<readonly string[]> {
   const { clusters } = await source.clusters()
   const names = [...clusters.keys()].sort()
   const single = names.flatMap(cluster =>
@@ -111,7 +114,7 @@ export async function places(source: Source): Promise<readonly string[]> {
 }
 
 /** Returns the option that names a place: `-c cluster`, or `-b host:port` of a broker's leader. */
-export async function placeWords(source: Source, place: string): Promise<CommandWords> {
+export async function placeWords(source: ClusterSource, place: string): Promise<CommandWords> {
   const [cluster = '', broker] = place.split('/')
   if (broker === undefined) return ['-c', cluster]
   return ['-b', await source.leaderOf(broker)]

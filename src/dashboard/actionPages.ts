@@ -5,7 +5,7 @@ import type { Viewer } from './access/viewers.ts'
 import type { Action } from './action.ts'
 import type { Question, Shown, View } from './page.ts'
 import { CommandFailedError, type Runner } from './runner.ts'
-import type { Source } from './source.ts'
+import type { ClusterSource } from './source.ts'
 import {
   actionForm,
   commandLines,
@@ -23,10 +23,10 @@ const BEFORE = 'before'
 /** The form, the confirmation and the result of one action, and its JSON endpoint. */
 export class ActionPages {
   readonly #action: Action
-  readonly #source: Source
+  readonly #source: ClusterSource
   readonly #runner: Runner
 
-  constructor(action: Action, source: Source, runner: Runner) {
+  constructor(action: Action, source: ClusterSource, runner: Runner) {
     this.#action = action
     this.#source = source
     this.#runner = runner

@@ -18,7 +18,7 @@ import { ACTIONS, DOWNLOADS, MENU, MORE_DATA, PAGES } from './pages.ts'
 import { failure, NO_PERMISSION, serveChanges, serveReads } from './rocketmq/routes.ts'
 import type { Runner } from './runner.ts'
 import { sendFile } from './sendFile.ts'
-import type { Source, Sources } from './source.ts'
+import type { ClusterSource, Sources } from './source.ts'
 import { LANGUAGES, speaker } from './texts/texts.ts'
 import { contentOf, fileOf } from './transfer/transfer.ts'
 import { document } from './views/frame.ts'
@@ -307,7 +307,7 @@ interface Sending {
 }
 
 /** Says what is missing on every page, or cannot work. */
-async function noticesOf(source: Source, { say }: View): Promise<string[]> {
+async function noticesOf(source: ClusterSource, { say }: View): Promise<string[]> {
   try {
     const { silent, leaderless } = await source.ailing()
     const { brokers } = await source.clusters()

@@ -1,6 +1,6 @@
 import type { HtmlEscapedString } from 'hono/utils/html'
 import { z } from 'zod'
-import type { Source } from './source.ts'
+import type { ClusterSource } from './source.ts'
 import type { Say } from './texts/texts.ts'
 
 export type Html = HtmlEscapedString | Promise<HtmlEscapedString>
@@ -40,14 +40,14 @@ export interface Data {
   readonly fields: Readonly<Record<string, string>>
   /** Shape of the data. */
   readonly answer: z.ZodType
-  readonly load: (source: Source, question: Question) => Promise<object>
+  readonly load: (source: ClusterSource, question: Question) => Promise<object>
 }
 
 /** A file that `/api` returns. */
 export interface Download {
   /** Path with parameters as `:name`. */
   readonly path: string
-  readonly load: (source: Source, question: Question) => FileContent
+  readonly load: (source: ClusterSource, question: Question) => FileContent
 }
 
 export interface FileContent {
@@ -68,7 +68,7 @@ export function page<M extends object>(given: {
   summary: string
   fields?: Readonly<Record<string, string>>
   answer: z.ZodType<M>
-  load: (source: Source, question: Question) => Promise<M>
+  load: (source: ClusterSource, question: Question) => Promise<M>
   show: (model: M, view: View) => Shown
 }): Page {
   // `show` receives the result of `load`.

@@ -7,7 +7,7 @@ import {
   TLS_DEFAULTS,
   type TlsSettings
 } from '../platform/index.ts'
-import { Accounts } from './access/accounts.ts'
+import { ConsoleAccounts } from './access/accounts.ts'
 import { Viewers } from './access/viewers.ts'
 import { appOf, LOOPBACK } from './app.ts'
 import { loadAssets } from './assets.ts'
@@ -70,7 +70,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
       'A header with the user needs server.address=127.0.0.1, because others could send it too, and loginRequired=true, because the accounts have the roles.'
     )
   const accounts = options.hasLogin
-    ? new Accounts(clock, disk, `${directory}/users.properties`)
+    ? new ConsoleAccounts(clock, disk, `${directory}/users.properties`)
     : null
   await accounts?.check()
   const basePath = basePathOf(options.basePath)

@@ -2,7 +2,7 @@ import type { z } from 'zod'
 import { type Action, type CommandWords, isIn, places, placeWords, type Scope } from './action.ts'
 import { NotFoundError, TextError } from './errors.ts'
 import type { Question } from './page.ts'
-import type { Source } from './source.ts'
+import type { ClusterSource } from './source.ts'
 import type { Say, Text } from './texts/texts.ts'
 
 /**
@@ -19,7 +19,7 @@ export interface Kind<S extends object, P extends { cluster: string; broker: str
   readonly texts: { readonly known: Text; readonly unknown: Text }
   readonly labels: Readonly<Record<keyof S, Text>>
   /** Returns the broker groups that have the object. */
-  readonly find: (source: Source, name: string) => Promise<readonly P[]>
+  readonly find: (source: ClusterSource, name: string) => Promise<readonly P[]>
   readonly settingsOf: (placed: P) => S
   /** Returns a sentence with the effect of a creation. */
   readonly created: (name: string, place: string, settings: S, say: Say) => string
@@ -39,14 +39,14 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   type Given = S & { readonly place: string }
   const { field, fields, texts } = kind
   const nameIn = (given: object): string => String((given as Record<string, unknown>)[field])
-  const placed = async (source: Source, name: string, place: string): Promise<P[]> =>
+  const placed = async (source: ClusterSource, name: string, place: string): Promise<P[]> =>
     (await kind.find(source, name)).filter(
       ({ cluster, broker }) => place === '' || isIn(place, cluster, broker)
     )
   const shared = {
     fields,
-    choices: async (source: Source) => ({ place: await places(source) }),
-    commands: async (given: Given, source: Source): Promise<CommandWords[]> => {
+    choices: async (source: ClusterSource) => ({ place: await places(source) }),
+    commands: async (given: Given, source: ClusterSource): Promise<CommandWords[]> => {
       const name = nameIn(given)
       const [before] = await placed(source, name, given.place)
       const at = await placeWords(source, given.place)
@@ -67,7 +67,7 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   const change = {
     ...shared,
     ...kind.change,
-    present: async (source: Source, question: Question) => {
+    present: async (source: ClusterSource, question: Question) => {
       const name = question.of(field)
       const [first] = await placed(source, name, question.of('place'))
       if (first === undefined) throw new NotFoundError(texts.unknown, [name])

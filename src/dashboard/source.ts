@@ -41,8 +41,8 @@ export interface Place {
 export interface Sources {
   readonly names: readonly string[]
   /** Entry that viewers see who have chosen none. */
-  readonly default: Source
-  find(name: string): Source | null
+  readonly default: ClusterSource
+  find(name: string): ClusterSource | null
   /** Rejects with TextError if there are too many. */
   add(nameServers: string): Promise<void>
   /** Rejects with TextError for an entry of the configuration. */
@@ -58,7 +58,7 @@ export interface Sources {
 }
 
 /** Data from name servers and brokers, cached for a moment. */
-export class Source {
+export class ClusterSource {
   readonly clock: Clock
   readonly audit: Audit
   readonly history: Past
@@ -73,7 +73,7 @@ export class Source {
 
   constructor(
     options: ClientOptions,
-    given: Pick<Source, 'clock' | 'audit' | 'history' | 'schemas' | 'sources' | 'proxies'>
+    given: Pick<ClusterSource, 'clock' | 'audit' | 'history' | 'schemas' | 'sources' | 'proxies'>
   ) {
     const { clock, audit, history, schemas, sources, proxies } = given
     this.#options = options

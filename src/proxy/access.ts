@@ -27,7 +27,7 @@ export interface AccessOptions {
 }
 
 /** Authorizes gRPC clients, which sign the time of their call. */
-export class Access {
+export class ProxyAccess {
   readonly #o: AccessOptions
 
   constructor(options: AccessOptions) {

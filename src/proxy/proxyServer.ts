@@ -2,7 +2,7 @@ import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
 import { AccessCheck } from '../gateway/index.ts'
 import { type Logger, type Platform, reasonOf, type TlsSettings } from '../platform/index.ts'
 import { serverLimitsOn } from '../remoting/index.ts'
-import { Access } from './access.ts'
+import { ProxyAccess } from './access.ts'
 import { Clients, type ClientsListener } from './clients/clients.ts'
 import type { ProxyContext } from './context.ts'
 import { GrpcServer } from './grpc/grpcServer.ts'
@@ -12,7 +12,7 @@ import { Receiving } from './receive/receiving.ts'
 import { RemotingProxy } from './remoting/remotingProxy.ts'
 import { Routes } from './routes/routes.ts'
 import { Sending } from './send/sending.ts'
-import { Transactions } from './send/transactions.ts'
+import { ProxyTransactions } from './send/transactions.ts'
 import { implementation } from './service.ts'
 import { demandsOf, type ProxySettings } from './settings.ts'
 import { OK } from './status.ts'
@@ -67,7 +67,7 @@ export class ProxyServer {
     this.#remoting = new RemotingProxy(backend, settings, this.#check, isGuarded)
     const access = !isGuarded
       ? null
-      : new Access({
+      : new ProxyAccess({
           brokers: this.#check,
           clock: platform.clock,
           isUtcOnly: settings.signedDatesInUtc,
@@ -96,7 +96,7 @@ export class ProxyServer {
     this.#receiving = receiving
     const lite = new LiteSubscriptions(this.#context)
     const routes = new Routes(this.#context)
-    const transactions = new Transactions(this.#context)
+    const transactions = new ProxyTransactions(this.#context)
     this.#sending = new Sending(this.#context)
     this.#server = new GrpcServer(
       platform.clock,

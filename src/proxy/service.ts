@@ -1,6 +1,6 @@
 import type { AccessPass } from '../gateway/index.ts'
 import type { Logger } from '../platform/index.ts'
-import type { Access } from './access.ts'
+import type { ProxyAccess } from './access.ts'
 import { type Call, callOf } from './call.ts'
 import type { GrpcCall } from './grpc/grpcCall.ts'
 import type { GrpcHandler } from './grpc/grpcServer.ts'
@@ -28,7 +28,7 @@ export const SERVICE = '/apache.rocketmq.v2.MessagingService/'
  */
 export function implementation(
   handlers: Handlers,
-  access: Access | null,
+  access: ProxyAccess | null,
   logger: Logger
 ): ReadonlyMap<string, GrpcHandler> {
   const failure = (name: string, error: unknown): StatusDraft => {

@@ -142,7 +142,7 @@ export class OpenedStore implements StateMachine {
       noteChanged: queue => machine.noteChanged(queue)
     })
     this.#scrubber = new Scrubber(shared, parts.scrub, restored.scrub)
-    const mustTrim = (): boolean => this.retention.room.mustTrim
+    const mustTrim = (): boolean => this.retention.diskUsage.mustTrim
     this.#trimmer = new Trimmer({ ...shared, lookups, checkpoints, mustTrim })
     const losses = new Losses({
       logger,
@@ -220,8 +220,8 @@ export class OpenedStore implements StateMachine {
   runtime(): StoreRuntime {
     const { queues, index } = this.#parts
     return {
-      diskRatio: this.retention.room.usedPercent / 100,
-      diskFull: this.retention.room.isFull || !this.node.diskRoom,
+      diskRatio: this.retention.diskUsage.usedPercent / 100,
+      diskFull: this.retention.diskUsage.isFull || !this.node.diskRoom,
       logStartPosition: this.node.log.startPosition,
       logEndPosition: this.node.log.committedPosition,
       appliedIndex: this.#machine.appliedIndex,
@@ -292,7 +292,7 @@ export class OpenedStore implements StateMachine {
   }
 
   #intakeRefusal(makesRoom: boolean): AppendRefusal | null {
-    if (!makesRoom && (this.retention.room.isFull || !this.node.diskRoom)) return 'diskFull'
+    if (!makesRoom && (this.retention.diskUsage.isFull || !this.node.diskRoom)) return 'diskFull'
     const { tables, index } = this.#parts
     if (this.#checkpoints.isBehind || index?.isBehind || tables.timers.isBehind) return 'busy'
     return null

@@ -22,8 +22,8 @@ import type { StoreSettings } from './options.ts'
 import type { Lookups } from './read/lookups.ts'
 import type { ReadableQueues } from './read/readableQueues.ts'
 import type { Reader } from './read/reader.ts'
+import type { DiskUsageView } from './retention/diskUsage.ts'
 import type { Loss, Losses } from './retention/losses.ts'
-import type { RoomView } from './retention/room.ts'
 import type { Command, CommandResult } from './state/commands.ts'
 import type { StoreTables } from './state/tables.ts'
 
@@ -225,8 +225,8 @@ export class Store {
   }
 
   /** How full this member's disk is, and why. */
-  get room(): RoomView {
-    return this.#current.retention.room
+  get diskUsage(): DiskUsageView {
+    return this.#current.retention.diskUsage
   }
 
   /** Whoever deletes or drops acknowledged messages goes through this. */

@@ -14,7 +14,7 @@ import {
   parseExpression,
   TERMS_MAX
 } from '../../src/broker/filter/parser.ts'
-import { PropertyScan } from '../../src/broker/filter/propertyScan.ts'
+import { PropertyLookup } from '../../src/broker/filter/propertyLookup.ts'
 import { Searcher } from '../../src/broker/filter/searcher.ts'
 import type { Node, OrderOperator } from '../../src/broker/filter/syntax.ts'
 import { parseDouble, parseInteger, parseLong } from '../../src/broker/filter/values.ts'
@@ -32,7 +32,7 @@ function matches(expression: string, properties: Properties = {}): boolean {
 const outcomeNames = ['false', 'true', 'null', 'failed'] as const
 
 function outcomeOf(expression: string, properties: Properties): string {
-  const scan = new PropertyScan()
+  const scan = new PropertyLookup()
   const test = compileCondition(parseExpression(expression), scan)
   const bytes = encodeProperties(Object.entries(properties))
   scan.read(bytes, 0, bytes.length)
@@ -371,7 +371,7 @@ t.test('limits of one expression', async t => {
 
 t.test('properties are found as they lie in the store', async t => {
   const read = (bytes: Buffer, name: string): string | null => {
-    const scan = new PropertyScan()
+    const scan = new PropertyLookup()
     const slot = scan.slotOf(name)
     scan.read(bytes, 0, bytes.length)
     return scan.text(slot)
@@ -384,7 +384,7 @@ t.test('properties are found as they lie in the store', async t => {
   t.equal(read(pairs('a=1=2;'), 'a'), '1\x012')
   t.equal(read(pairs('=x;;;ä=ö;'), 'ä'), 'ö')
   const surrounded = Buffer.concat([pairs('a=9;'), pairs('a=1'), pairs(';b=2')])
-  const scan = new PropertyScan()
+  const scan = new PropertyLookup()
   const slot = scan.slotOf('a')
   scan.read(surrounded, 4, 7)
   t.equal(scan.text(slot), '1', 'nothing behind the end is looked at')
@@ -495,7 +495,7 @@ t.test('the short ways give what the general way gives', async t => {
     ])()
   const seen = new Set<number>()
   for (let i = 0; i < 20_000; i++) {
-    const scan = new PropertyScan()
+    const scan = new PropertyLookup()
     const within = compiling(scan)
     const equalNodes = [anything(), anything()] as const
     const orderNodes = [dice.pick([number, property])(), dice.pick([number, property])()] as const

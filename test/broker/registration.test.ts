@@ -1,6 +1,6 @@
 import { createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { NameServer } from '../../src/broker/registration/nameServer.ts'
+import { NameServerLink } from '../../src/broker/registration/nameServerLink.ts'
 import { RegistrationRequests } from '../../src/broker/registration/requests.ts'
 import { newTopic } from '../../src/broker/topics/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
@@ -168,7 +168,7 @@ t.test('a new topic is registered without the others', async t => {
       commands.push(command)
       return { ...response(ResponseCode.SUCCESS), version }
     }
-    const nameServer = new NameServer('n:9876', {
+    const nameServer = new NameServerLink('n:9876', {
       clock: platform.clock,
       logger: silentLogger,
       client: { invoke } as unknown as RemotingClient,

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { hash } from 'bcryptjs'
 import t from 'tap'
-import { Accounts } from '../../src/dashboard/access/accounts.ts'
+import { ConsoleAccounts } from '../../src/dashboard/access/accounts.ts'
 import { ACTIONS } from '../../src/dashboard/pages.ts'
 import { type Clock, createRealPlatform } from '../../src/platform/index.ts'
 import { startCluster } from '../client/cluster.ts'
@@ -61,7 +61,7 @@ t.test('accounts and changes', async t => {
   })
 
   t.test('whoever guesses passwords blocks nobody else', async t => {
-    const accounts = new Accounts(
+    const accounts = new ConsoleAccounts(
       stoppedClock,
       platform.disk,
       `${t.testdir({ users: USERS })}/users`

@@ -1,6 +1,6 @@
 import net from 'node:net'
 import t, { type Test } from 'tap'
-import { Relay } from '../../src/launch/supervisor/relay.ts'
+import { SupervisorRelay } from '../../src/launch/supervisor/relay.ts'
 import {
   createRealPlatform,
   silentLogger,
@@ -60,7 +60,7 @@ async function startMember(
 
 /** A client with a connection to a broker that is gone. */
 class Client {
-  readonly relay: Relay
+  readonly relay: SupervisorRelay
   readonly socket: net.Socket
   /** The broker's end of the connection. */
   readonly accepted: net.Socket
@@ -92,7 +92,7 @@ class Client {
     this.ended = new Promise(resolve => {
       end = resolve
     })
-    this.relay = new Relay(
+    this.relay = new SupervisorRelay(
       accepted,
       () => ({ members, key: KEY, tls }),
       () => end()

@@ -180,7 +180,7 @@ t.test('files of other programs cost no message, also after a restart', async t 
   await passes(opened)
   use.others += 1_500
   await passes(opened)
-  t.match(opened.store.room, { usedPercent: 95, isFull: true, foreignBytes: 1_500, trimTo: 0 })
+  t.match(opened.store.diskUsage, { usedPercent: 95, isFull: true, foreignBytes: 1_500, trimTo: 0 })
   await opened.store.stop()
   const clock = new FakeClock()
   const { log, state } = opened
@@ -191,11 +191,11 @@ t.test('files of other programs cost no message, also after a restart', async t 
   use.others -= 1_300
   use.own += 499
   await passes({ ...again, clock })
-  t.match(again.store.room, { foreignBytes: 200, trimTo: 0 })
+  t.match(again.store.diskUsage, { foreignBytes: 200, trimTo: 0 })
   t.strictSame([...opened.node.trims, ...again.node.trims], [])
   await rm(join(directory, 'otherFiles'))
   while (again.node.trims.length === 0) await passes({ ...again, clock })
-  t.equal(again.store.room.foreignBytes, 0, 'the operator has accepted them')
+  t.equal(again.store.diskUsage.foreignBytes, 0, 'the operator has accepted them')
   await again.store.stop()
 })
 

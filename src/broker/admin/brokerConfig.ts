@@ -20,7 +20,7 @@ import { invalidParameter, success } from './refusals.ts'
 /** GET_BROKER_CONFIG (26): settings of this node, with its current role and id. */
 const showConfig: Handler = {
   code: RequestCode.GET_BROKER_CONFIG,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   handle(_request, _caller, broker) {
     const { counter, timestampMs } = broker.config.version
@@ -42,7 +42,7 @@ const BODY_BYTES_MAX = 65_536
  */
 const updateConfig: Handler = {
   code: RequestCode.UPDATE_BROKER_CONFIG,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   async handle(request, caller, broker) {
     const body = request.body

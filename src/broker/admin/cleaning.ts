@@ -8,7 +8,7 @@ import { success } from './refusals.ts'
  */
 const cleanExpiredQueues: Handler = {
   code: RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   handle() {
     return success()
@@ -18,7 +18,7 @@ const cleanExpiredQueues: Handler = {
 /** CLEAN_UNUSED_TOPIC (316): removes queues and offsets of topics that have no settings. */
 const cleanUnusedTopics: Handler = {
   code: RequestCode.CLEAN_UNUSED_TOPIC,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: true,
   async handle(_request, caller, broker) {
     for (const topic of broker.store.queues.topics()) {
@@ -34,7 +34,7 @@ const cleanUnusedTopics: Handler = {
 /** DELETE_EXPIRED_COMMITLOG (329): deletes the expired part of the log now, at any hour. */
 const deleteExpiredLog: Handler = {
   code: RequestCode.DELETE_EXPIRED_COMMITLOG,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: true,
   async handle(_request, caller, broker) {
     const deleted = await broker.store.cleanExpired()

@@ -36,9 +36,9 @@ function answer({ refusal, text, leaderId }: RaftAnswer): RemotingCommand {
 
 const raftStatus: Handler = {
   code: RaftRequestCode.RAFT_STATUS,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
-  outsideToo: true,
+  servedAfterRemoval: true,
   handle(_request, _caller, broker) {
     const status = broker.store.raft.status()
     const members = status.members.map(({ raftAddress, brokerAddress, clockAheadMs, ...rest }) => ({
@@ -97,7 +97,7 @@ function parseChange(fields: Record<string, string>): MembershipChange | string 
 
 const changeMember: Handler = {
   code: RaftRequestCode.RAFT_CHANGE_MEMBER,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: true,
   async handle(request, caller, broker) {
     const change = parseChange(request.extFields ?? {})
@@ -109,7 +109,7 @@ const changeMember: Handler = {
 
 const transferLeader: Handler = {
   code: RaftRequestCode.RAFT_TRANSFER_LEADER,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: true,
   async handle(request, caller, broker) {
     const id = request.extFields?.['id'] ?? ''
@@ -130,7 +130,7 @@ const transferLeader: Handler = {
 
 const forceRecover: Handler = {
   code: RaftRequestCode.RAFT_FORCE_RECOVER,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   handle(request, caller, broker) {
     const ids = (request.extFields?.['ids'] ?? '').split(',').map(id => id.trim())
@@ -146,7 +146,7 @@ const forceRecover: Handler = {
 
 const makeBackup: Handler = {
   code: RaftRequestCode.RAFT_MAKE_BACKUP,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   async handle(_request, caller, broker) {
     broker.logger.info('Backup requested', { by: caller.address })
@@ -158,7 +158,7 @@ const makeBackup: Handler = {
 
 const readBackup: Handler = {
   code: RaftRequestCode.RAFT_READ_BACKUP,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   async handle(request, _caller, broker) {
     const { snapshotId = '', name = '', offset = '', length = '' } = request.extFields ?? {}
@@ -187,9 +187,9 @@ const backupDone: Handler = {
 
 const takeOver: Handler = {
   code: RaftRequestCode.RAFT_TAKE_OVER,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
-  outsideToo: true,
+  servedAfterRemoval: true,
   async handle(_request, _caller, { migration, store }) {
     const { leaderId } = store.raft
     if (migration === null)

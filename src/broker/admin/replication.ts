@@ -39,9 +39,9 @@ function connectionOf(
 
 const haStatus: Handler = {
   code: RequestCode.GET_BROKER_HA_STATUS,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
-  outsideToo: true,
+  servedAfterRemoval: true,
   async handle(_request, _caller, { store, config, migration }) {
     const copy = await migration?.status()
     if (copy) {
@@ -87,7 +87,7 @@ const haStatus: Handler = {
 
 const epochCache: Handler = {
   code: RequestCode.GET_BROKER_EPOCH_CACHE,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   async handle(_request, _caller, broker) {
     const { raft } = broker.store

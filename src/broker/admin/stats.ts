@@ -24,7 +24,7 @@ const NO_BUFFER_POOL = 2_147_483_647
  */
 const runtimeInfo: Handler = {
   code: RequestCode.GET_BROKER_RUNTIME_INFO,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   async handle(_request, _caller, broker) {
     const values: Record<string, string | number> = {
@@ -215,7 +215,7 @@ async function capacity(broker: BrokerContext): Promise<string> {
 /** VIEW_BROKER_STATS_DATA (315): this node's counts of the last minute, hour and day. */
 const statsData: Handler = {
   code: RequestCode.VIEW_BROKER_STATS_DATA,
-  ofMember: true,
+  aboutThisMember: true,
   needsLeader: false,
   handle(request, _caller, broker) {
     const name = requiredText(request.extFields, 'statsName')

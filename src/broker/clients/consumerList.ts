@@ -15,8 +15,8 @@ import { consumerIds, heardConsumerIds, OWN_CONSUMERS_ONLY } from './consumerIds
 export const consumerList: Handler = {
   code: RequestCode.GET_CONSUMER_LIST_BY_GROUP,
   needsLeader: false,
-  needsConsumers: true,
-  withoutMaster: true,
+  needsKnownConsumers: true,
+  servedWithoutMaster: true,
   async handle(request, caller, broker) {
     const name = requiredText(request.extFields, 'consumerGroup')
     const isMembers = caller.forwarded && request.extFields?.[OWN_CONSUMERS_ONLY] !== undefined

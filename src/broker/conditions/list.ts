@@ -44,14 +44,14 @@ export const conditions: readonly Condition[] = [
     name: 'diskFull',
     severity: 'critical',
     says: 'The disk is full',
-    find: ({ store }) => (isFull(store) ? `${store.room.usedPercent} %` : null)
+    find: ({ store }) => (isFull(store) ? `${store.diskUsage.usedPercent} %` : null)
   },
   {
     name: 'diskFillsUp',
     severity: 'warning',
     says: 'The disk is nearly full',
     find({ store, config }) {
-      const { usedPercent } = store.room
+      const { usedPercent } = store.diskUsage
       const holds = usedPercent >= config.settings.diskForcePercent && !isFull(store)
       return holds ? `${usedPercent} %` : null
     }
@@ -61,7 +61,7 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'Files of other programs fill the disk, and no message is deleted for them',
     find({ store }) {
-      const { foreignBytes } = store.room
+      const { foreignBytes } = store.diskUsage
       return foreignBytes > 0 ? `${Math.ceil(foreignBytes / MIB)} MiB` : null
     }
   },
@@ -69,7 +69,7 @@ export const conditions: readonly Condition[] = [
     name: 'diskTooSmall',
     severity: 'warning',
     says: "The disk is smaller than the others', and too small for the group's log",
-    find: ({ store }) => (store.room.trimTo > 0 ? store.room.smaller : null)
+    find: ({ store }) => (store.diskUsage.trimTo > 0 ? store.diskUsage.smaller : null)
   },
   {
     name: 'retentionCutShort',
@@ -231,7 +231,7 @@ function ownPart({ raft }: BrokerContext['store']): MemberStatus | null {
 }
 
 function isFull(store: BrokerContext['store']): boolean {
-  return store.room.isFull || ownPart(store)?.diskFull === true
+  return store.diskUsage.isFull || ownPart(store)?.diskFull === true
 }
 
 /** Describes the group's losses if the last one is younger than `lossWarningHours`; else null. */

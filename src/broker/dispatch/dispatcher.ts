@@ -45,9 +45,10 @@ export class Dispatcher {
   #forwarder: Forwarder | null = null
   readonly #introductions: Introductions
   /** Reason why this node serves no clients, as a sentence; null if it does. */
-  outside: string | null = null
-  /** Takes clients' requests instead of their handlers; null if it is this node that serves them. */
-  detour: ((handler: Handler, request: RemotingCommand, caller: Caller) => null) | null = null
+  refusalReason: string | null = null
+  /** Forwards requests to the RocketMQ master while this group copies it; else null. */
+  forwardToMaster: ((handler: Handler, request: RemotingCommand, caller: Caller) => null) | null =
+    null
 
   /** `acceptsWrites` returns whether this node leads and is not handing over. */
   constructor(broker: BrokerContext, acceptsWrites: () => boolean) {
@@ -86,7 +87,8 @@ export class Dispatcher {
     if (client === null)
       return response(ResponseCode.NO_PERMISSION, 'this is for members of the group only')
     if (client === 'member') return response(ResponseCode.SUCCESS)
-    if (this.outside !== null) return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.outside)
+    if (this.refusalReason !== null)
+      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.refusalReason)
     connection.actFor(client.host, client.port)
     return response(ResponseCode.SUCCESS)
   }
@@ -154,17 +156,17 @@ export class Dispatcher {
     request: RemotingCommand,
     caller: Caller
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
-    if (this.detour !== null && handler.ofMember !== true)
-      return this.detour(handler, request, caller)
-    if (this.outside !== null && handler.outsideToo !== true)
-      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.outside)
-    if (handler.ofMember === true && caller.connection.isRelayed)
+    if (this.forwardToMaster !== null && handler.aboutThisMember !== true)
+      return this.forwardToMaster(handler, request, caller)
+    if (this.refusalReason !== null && handler.servedAfterRemoval !== true)
+      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.refusalReason)
+    if (handler.aboutThisMember === true && caller.connection.isRelayed)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker is starting again')
     const needsLeader =
       handler.needsLeader ||
-      (handler.needsConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
+      (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
     if (needsLeader && !this.#acceptsWrites()) {
-      const isHere = handler.withoutMaster === true && this.#broker.lacksMaster()
+      const isHere = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
       if (!isHere) return this.#elsewhere(handler, request, caller)
     }
     const answer = this.#call(handler, request, caller)

@@ -19,18 +19,18 @@ export interface Handler {
    */
   readonly needsLeader: boolean
   /** Whether the leader does it as long as this member does not know the group's consumers. */
-  readonly needsConsumers?: true
+  readonly needsKnownConsumers?: true
   /**
    * Answer if no leader is elected in time: `refuse` (default) sends SERVICE_NOT_AVAILABLE (14),
    * `silence` nothing, for requests for which clients take any error as "no offset".
    */
   readonly withoutLeader?: 'refuse' | 'silence'
   /** Whether a slave answers it itself while its master is gone. */
-  readonly withoutMaster?: true
+  readonly servedWithoutMaster?: true
   /** Whether it is about this member alone: no other one answers for it while it restarts. */
-  readonly ofMember?: true
+  readonly aboutThisMember?: true
   /** Whether a node that was removed from its group answers it too. */
-  readonly outsideToo?: true
+  readonly servedAfterRemoval?: true
   /** Whether it can safely run twice: if its leader fails, the request is sent to the next one. */
   readonly repeatable?: true
   /**

@@ -1,5 +1,5 @@
 import { Outcome, outcomeOf, type Test } from './outcome.ts'
-import type { PropertyScan } from './propertyScan.ts'
+import type { PropertyLookup } from './propertyLookup.ts'
 import {
   type ConditionNode,
   isCondition,
@@ -23,7 +23,7 @@ import {
 
 /** Compiles the operands of a comparison. */
 export interface Compiling {
-  readonly scan: PropertyScan
+  readonly scan: PropertyLookup
   /** Compiles an operand that is a condition itself. */
   condition(node: ConditionNode): Test
 }
@@ -49,7 +49,7 @@ export function generalEqual(left: Node, right: Node, within: Compiling): Test {
   }
 }
 
-function fastEqual(left: Node, right: Node, scan: PropertyScan): Test | null {
+function fastEqual(left: Node, right: Node, scan: PropertyLookup): Test | null {
   if (left.kind === 'property') {
     const slot = scan.slotOf(left.name)
     const same = sameAs(right, slot)
@@ -86,7 +86,7 @@ function sameAs(node: Node, slot: number): Test | null {
  * Returns the sign of (property - number), NaN if the property does not convert to the number's
  * type.
  */
-function comparedWith(node: NumberNode, slot: number): (at: PropertyScan) => number {
+function comparedWith(node: NumberNode, slot: number): (at: PropertyLookup) => number {
   const { value } = node
   if (node.kind === 'double') {
     const double = Number(value)
@@ -153,7 +153,7 @@ export function generalOrder(
 }
 
 /** Returns the value of an operand, null if it has none. */
-function operand(node: Node, within: Compiling): (at: PropertyScan) => Value | null | Failed {
+function operand(node: Node, within: Compiling): (at: PropertyLookup) => Value | null | Failed {
   if (isNumber(node)) return () => node
   switch (node.kind) {
     case 'property': {

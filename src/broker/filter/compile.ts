@@ -1,18 +1,18 @@
 import { type Compiling, compileEqual, compileOrder } from './comparisons.ts'
 import { Outcome, outcomeOf, type Test } from './outcome.ts'
-import { type PropertyScan, startsWith } from './propertyScan.ts'
+import { type PropertyLookup, startsWith } from './propertyLookup.ts'
 import { Searcher } from './searcher.ts'
 import { type ConditionNode, isCondition, type Node } from './syntax.ts'
 
 /** Longest list of IN that is compared byte by byte; longer ones are looked up. */
 const SHORT_LIST_MAX = 8
 
-export function compiling(scan: PropertyScan): Compiling {
+export function compiling(scan: PropertyLookup): Compiling {
   return { scan, condition: node => compileCondition(node, scan) }
 }
 
 /** Makes one closure for each part of the expression. Named properties get slots in `scan`. */
-export function compileCondition(node: ConditionNode, scan: PropertyScan): Test {
+export function compileCondition(node: ConditionNode, scan: PropertyLookup): Test {
   switch (node.kind) {
     case 'boolean': {
       const outcome = node.value === null ? Outcome.null : outcomeOf(node.value)
@@ -54,7 +54,7 @@ export function compileCondition(node: ConditionNode, scan: PropertyScan): Test 
  */
 function compileLogic(
   nodes: readonly ConditionNode[],
-  scan: PropertyScan,
+  scan: PropertyLookup,
   decisive: Outcome,
   otherwise: Outcome
 ): Test {
@@ -70,7 +70,7 @@ function compileLogic(
   }
 }
 
-function compileIsNull(node: Node, scan: PropertyScan): Test {
+function compileIsNull(node: Node, scan: PropertyLookup): Test {
   if (node.kind === 'property') {
     const slot = scan.slotOf(node.name)
     return at => outcomeOf(!at.has(slot))
@@ -97,7 +97,7 @@ function conditionIn(node: Node): ConditionNode | null {
   return isCondition(node) ? node : null
 }
 
-function compileIn(node: ConditionNode & { kind: 'in' }, scan: PropertyScan): Test {
+function compileIn(node: ConditionNode & { kind: 'in' }, scan: PropertyLookup): Test {
   const slot = scan.slotOf(node.name)
   const listed = outcomeOf(!node.negated)
   const unlisted = outcomeOf(node.negated)
@@ -121,7 +121,7 @@ function compileIn(node: ConditionNode & { kind: 'in' }, scan: PropertyScan): Te
  * Compiles a search in a text. An operand that is no text, and a search for an empty text, give
  * FALSE for the negated forms too.
  */
-function compileText(node: ConditionNode & { kind: 'text' }, scan: PropertyScan): Test {
+function compileText(node: ConditionNode & { kind: 'text' }, scan: PropertyLookup): Test {
   const search = Buffer.from(node.search)
   if (search.length === 0) return () => Outcome.false
   const found = outcomeOf(!node.negated)

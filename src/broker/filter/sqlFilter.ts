@@ -3,7 +3,7 @@ import type { MessageFilter } from '../../store/index.ts'
 import { compileCondition } from './compile.ts'
 import { Outcome, type Test } from './outcome.ts'
 import { parseExpression } from './parser.ts'
-import { PropertyScan } from './propertyScan.ts'
+import { PropertyLookup } from './propertyLookup.ts'
 import type { Node } from './syntax.ts'
 
 /** Bytes that are read in about the time of one comparison. */
@@ -14,7 +14,7 @@ export class SqlFilter implements MessageFilter {
   readonly expression: string
   work = 0
   readonly #test: Test
-  readonly #scan = new PropertyScan()
+  readonly #scan = new PropertyLookup()
   readonly #range = new ByteRange()
   readonly #terms: number
   /** Most passes over the bytes of the properties in one evaluation. */

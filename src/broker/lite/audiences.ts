@@ -30,7 +30,7 @@ export class Audience {
   readonly #news = new Map<number, LightQueue>()
   /** The rest of a search through all lite topics; null if none is needed. */
   #search: Iterator<LightQueue> | null
-  /** Something came up behind the search's place. */
+  /** New messages arrived in topics that the running search has passed. */
   #searchesAgain = false
   /** A pop whose answer may be lost, and what it took. */
   last: { attemptId: string | null; queues: readonly LightQueue[] } = {

@@ -56,7 +56,7 @@ function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: BrokerConte
 export const lockQueues: Handler = {
   code: RequestCode.LOCK_BATCH_MQ,
   needsLeader: true,
-  withoutMaster: true,
+  servedWithoutMaster: true,
   async handle(request, caller, broker) {
     const body = LockBatchRequestBody.decode(request.body)
     const refusal = idRefusal(body.clientId, clientOf(request, caller), broker)
@@ -122,7 +122,7 @@ async function lock(
 export const unlockQueues: Handler = {
   code: RequestCode.UNLOCK_BATCH_MQ,
   needsLeader: true,
-  withoutMaster: true,
+  servedWithoutMaster: true,
   async handle(request, caller, broker) {
     const body = LockBatchRequestBody.decode(request.body)
     const refusal = idRefusal(body.clientId, clientOf(request, caller), broker)

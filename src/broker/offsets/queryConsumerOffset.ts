@@ -22,7 +22,7 @@ import { isAwaited } from '../groups/index.ts'
 export const queryConsumerOffset: Handler = {
   code: RequestCode.QUERY_CONSUMER_OFFSET,
   needsLeader: true,
-  withoutMaster: true,
+  servedWithoutMaster: true,
   withoutLeader: 'silence',
   async handle(request, _caller, broker) {
     const group = requiredText(request.extFields, 'consumerGroup')

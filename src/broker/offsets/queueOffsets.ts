@@ -16,7 +16,7 @@ import type { Handler } from '../dispatch/handler.ts'
 export const getMaxOffset: Handler = {
   code: RequestCode.GET_MAX_OFFSET,
   needsLeader: true,
-  withoutMaster: true,
+  servedWithoutMaster: true,
   async handle(request, _caller, broker) {
     const topic = requiredText(request.extFields, 'topic')
     const queueId = requiredInt(request.extFields, 'queueId')
@@ -47,7 +47,7 @@ export const getMinOffset: Handler = {
 export const searchOffset: Handler = {
   code: RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
   needsLeader: true,
-  withoutMaster: true,
+  servedWithoutMaster: true,
   async handle(request, _caller, broker) {
     const topic = requiredText(request.extFields, 'topic')
     const queueId = requiredInt(request.extFields, 'queueId')

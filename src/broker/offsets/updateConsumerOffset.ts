@@ -17,7 +17,7 @@ import { queueCount } from '../topics/index.ts'
 export const updateConsumerOffset: Handler = {
   code: RequestCode.UPDATE_CONSUMER_OFFSET,
   needsLeader: true,
-  withoutMaster: true,
+  servedWithoutMaster: true,
   async handle(request, caller, broker) {
     const group = requiredText(request.extFields, 'consumerGroup')
     const topic = requiredText(request.extFields, 'topic')

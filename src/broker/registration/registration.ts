@@ -3,7 +3,7 @@ import { KVTable } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
-import { NameServer, type NameServerHost } from './nameServer.ts'
+import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
 import { nameIsHeld } from './ownName.ts'
 import { RegistrationRequests } from './requests.ts'
 
@@ -38,7 +38,7 @@ export class Registration {
   readonly #isMember: () => boolean
   readonly #requests: RegistrationRequests
   readonly #host: NameServerHost
-  #nameServers: NameServer[]
+  #nameServers: NameServerLink[]
   #timer: Timer | null = null
   #looking: Timer | null = null
   #gather: Timer | null = null
@@ -77,7 +77,7 @@ export class Registration {
       answered: body => this.#orderTopics(body)
     }
     this.#nameServers = o.config.settings.nameServers.map(
-      address => new NameServer(address, this.#host)
+      address => new NameServerLink(address, this.#host)
     )
     o.client.onDisconnect(({ remoteAddress }) => {
       if (!this.#running) return
@@ -149,7 +149,7 @@ export class Registration {
     const before = this.#nameServers
     this.#nameServers = this.#config.settings.nameServers.map(
       address =>
-        before.find(known => known.address === address) ?? new NameServer(address, this.#host)
+        before.find(known => known.address === address) ?? new NameServerLink(address, this.#host)
     )
     for (const known of before) if (!this.#nameServers.includes(known)) known.close()
     this.registerNow()

@@ -15,7 +15,7 @@ import { Caller } from './caller.ts'
 import { NameServers } from './nameServers.ts'
 import type { MessageQueue } from './queue.ts'
 import { anyAddress, type BrokerData, LEADER_ID, leaderAddress, type TopicRoute } from './route.ts'
-import { RouteTable } from './routeTable.ts'
+import { RouteCache } from './routeCache.ts'
 
 /** Delay before a heartbeat to a broker that closed our connection, ms. */
 const GREET_AGAIN_MS = 1_000
@@ -48,7 +48,7 @@ export class ClientInstance {
   readonly caller: Caller
   readonly namespace: Namespace
   readonly nameServers: NameServers
-  readonly routes: RouteTable
+  readonly routes: RouteCache
   readonly events: Events
   /** Does not tell `onError`. */
   readonly #quietLogger: Logger
@@ -92,7 +92,7 @@ export class ClientInstance {
     this.nameServers = host?.nameServers ?? new NameServers(options, this.caller)
     this.routes =
       host?.routes ??
-      new RouteTable(this.nameServers, platform.clock, logger, options.routePollIntervalMs)
+      new RouteCache(this.nameServers, platform.clock, logger, options.routePollIntervalMs)
     this.#membership = membership
     this.#heartbeat = platform.clock.every(options.heartbeatIntervalMs, () => this.heartbeatAll())
     this.#host = host ?? null

@@ -40,8 +40,8 @@ import {
 import {
   type TransactionalOptions,
   type TransactionalSend,
-  type TransactionCheck,
-  Transactions
+  TransactionalSender,
+  type TransactionCheck
 } from './transacting.ts'
 
 /** A producer or consumer that the client started, and closes with itself. */
@@ -62,7 +62,7 @@ export class Client {
   readonly #events: Events
   /** Running consumers, with their topics. */
   readonly #consumers = new Map<PushConsumer, { readonly group: string; readonly topic: string }>()
-  readonly #transactions: Transactions<AnyTopic>[] = []
+  readonly #transactions: TransactionalSender<AnyTopic>[] = []
   #deadLetters: DeadLetters | null = null
   #closing: Promise<void> | null = null
 
@@ -201,7 +201,7 @@ export class Client {
       throw badArgument(
         `the group ${group} has a check already: call transactional() once for each topic when the program starts, with a group for each`
       )
-    const transactions = new Transactions(this.#options, topic, check, options)
+    const transactions = new TransactionalSender(this.#options, topic, check, options)
     this.#transactions.push(transactions)
     this.#hear(transactions.producer)
     return async (value, work, given = {}) => {

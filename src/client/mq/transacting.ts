@@ -63,7 +63,7 @@ interface Open {
 }
 
 /** A producer of transactions for one topic. */
-export class Transactions<T extends AnyTopic> {
+export class TransactionalSender<T extends AnyTopic> {
   readonly group: string
   readonly #topic: T
   /** Differs between programs with different checks, also in other processes. */

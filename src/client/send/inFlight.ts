@@ -18,7 +18,7 @@ interface Waiter {
 }
 
 /** Sent messages without an answer, and those that wait until there is room for them. */
-export class InFlight {
+export class SendsInFlight {
   readonly #limits: InFlightLimits
   readonly #running = new Set<Promise<unknown>>()
   /** Sends that wait, in their order from `#firstWaiting` on. */

@@ -19,7 +19,7 @@ import { sendsAreTraced, traceSend } from '../trace/telemetry.ts'
 import { Tracer } from '../trace/tracer.ts'
 import { batchParts, checkBatch } from './batch.ts'
 import { Batcher } from './batcher.ts'
-import { InFlight } from './inFlight.ts'
+import { SendsInFlight } from './inFlight.ts'
 import { LatencyFaults } from './latency.ts'
 import {
   type ProducerOptions,
@@ -73,12 +73,12 @@ export class Producer {
   readonly #anyQueue: QueueChoice
   readonly #requests: Requests
   readonly #tracer: Tracer | null
-  readonly #inFlight: InFlight
+  readonly #inFlight: SendsInFlight
   #state: 'new' | 'started' | 'closed' = 'new'
 
   constructor(options: ProducerOptions) {
     this.#options = resolveProducerOptions(options)
-    this.#inFlight = new InFlight(this.#options)
+    this.#inFlight = new SendsInFlight(this.#options)
     const resolved = resolveOptions(options)
     this.#instance = new ClientInstance(resolved, {
       producerGroups: [this.#options.group],

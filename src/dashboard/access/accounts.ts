@@ -33,7 +33,7 @@ const IS_HASH = /^\$2[aby]\$/
  * password of an administrator. Passwords may be bcrypt hashes, as `htpasswd -nB` prints them; with
  * `*`, only a proxy can log the user in. Changes take effect without a restart.
  */
-export class Accounts {
+export class ConsoleAccounts {
   readonly #clock: Clock
   readonly #path: string
   readonly #file: Recent<ReadonlyMap<string, Account>>
@@ -54,7 +54,7 @@ export class Accounts {
   async check(): Promise<void> {
     const example = 'a line such as "admin=<password>,1"'
     const accounts = await this.#file.get('').catch((error: unknown) => {
-      throw new Error(`Accounts are read from ${this.#path}: create it with ${example}`, {
+      throw new Error(`ConsoleAccounts are read from ${this.#path}: create it with ${example}`, {
         cause: error
       })
     })

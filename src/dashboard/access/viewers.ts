@@ -4,9 +4,9 @@ import { deleteCookie, getCookie, setCookie } from 'hono/cookie'
 import { decode, sign, verify } from 'hono/jwt'
 import { auth } from 'hono/utils/basic-auth'
 import type { Clock, Random } from '../../platform/index.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import type { Language } from '../texts/texts.ts'
-import type { Account, Accounts, Role } from './accounts.ts'
+import type { Account, ConsoleAccounts, Role } from './accounts.ts'
 
 const COOKIE = 'ledgermq'
 /** Time after which a login ends, s. */
@@ -23,14 +23,14 @@ export interface Viewer {
 export interface Env {
   /** IP address at the other end of the connection. */
   Bindings: { address: string }
-  Variables: { viewer: Viewer; language: Language; source: Source }
+  Variables: { viewer: Viewer; language: Language; source: ClusterSource }
 }
 
 export interface ViewersOptions {
   readonly clock: Clock
   readonly random: Random
   /** null if the console has no accounts. */
-  readonly accounts: Accounts | null
+  readonly accounts: ConsoleAccounts | null
   /** Role of everybody if it has none. */
   readonly role: Role
   /** Header in which a proxy names the user it has authenticated; null if there is none. */
@@ -97,7 +97,7 @@ export class Viewers {
     return named?.split(',').at(-1)?.trim() || env.address
   }
 
-  async #session(accounts: Accounts, token: string | undefined): Promise<Viewer | null> {
+  async #session(accounts: ConsoleAccounts, token: string | undefined): Promise<Viewer | null> {
     if (token === undefined) return null
     try {
       const account = await accounts.find(String(decode(token).payload['sub']))

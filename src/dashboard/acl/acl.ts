@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { type AuthAcl, type AuthUser, compareText } from '../../client/index.ts'
 import { isFound, type Question } from '../page.ts'
-import type { Place, Source } from '../source.ts'
+import type { ClusterSource, Place } from '../source.ts'
 
 export const USER_TYPES = ['Normal', 'Super'] as const
 export const USER_STATES = ['enable', 'disable'] as const
@@ -37,7 +37,7 @@ export const aclAnswer = z.object({
 export type Acl = z.output<typeof aclAnswer>
 
 /** Returns users and policies whose name, subject or resource contains the field `q`. */
-export async function loadAcl(source: Source, question: Question): Promise<Acl> {
+export async function loadAcl(source: ClusterSource, question: Question): Promise<Acl> {
   const users = new Map<string, User>()
   const policies = new Map<string, Policy>()
   let isOn = false

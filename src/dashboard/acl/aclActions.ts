@@ -12,7 +12,7 @@ import {
   Secret
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { type Acl, loadAcl, type Policy, USER_STATES, USER_TYPES, type User } from './acl.ts'
 
 const PASSWORD_MAX = 255
@@ -21,7 +21,7 @@ const user = nameField('User')
 const password = z.string().trim().min(1).max(PASSWORD_MAX)
 const type = labelled(z.enum(USER_TYPES), 'Type', 'Super users may do everything').default('Normal')
 
-const choices = async (source: Source): Promise<{ place: readonly string[] }> => ({
+const choices = async (source: ClusterSource): Promise<{ place: readonly string[] }> => ({
   place: await places(source)
 })
 const next = (): string => '/acl'
@@ -213,7 +213,7 @@ export const ACL_ACTIONS: readonly Action[] = [
   deletePolicy
 ]
 
-function aclOf(source: Source): Promise<Acl> {
+function aclOf(source: ClusterSource): Promise<Acl> {
   return loadAcl(source, { of: () => '' })
 }
 
@@ -225,18 +225,22 @@ function isOf(place: string, user: string): (policy: Policy) => boolean {
   return policy => policy.subject === `User:${user}` && isAt(place, policy)
 }
 
-async function usersIn(source: Source, place: string, name: string): Promise<User[]> {
+async function usersIn(source: ClusterSource, place: string, name: string): Promise<User[]> {
   return (await aclOf(source)).users.filter(user => user.name === name && isAt(place, user))
 }
 
-async function knownUser(source: Source, place: string, name: string): Promise<[User, ...User[]]> {
+async function knownUser(
+  source: ClusterSource,
+  place: string,
+  name: string
+): Promise<[User, ...User[]]> {
   const [first, ...rest] = await usersIn(source, place, name)
   if (first === undefined) throw new NotFoundError('No user {0}', [name])
   return [first, ...rest]
 }
 
 async function knownPolicy(
-  source: Source,
+  source: ClusterSource,
   place: string,
   user: string,
   resource: string
@@ -250,7 +254,7 @@ async function knownPolicy(
 async function policyWords(
   command: string,
   { user, place, resource, permissions, decision, from }: PolicyFields,
-  source: Source
+  source: ClusterSource
 ): Promise<CommandWords[]> {
   return [
     [

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { compareText, type ProducerInfo } from '../../client/index.ts'
 import { languageName, versionName } from '../../protocol/index.ts'
 import { isFound, type Part, partOf, partSchema, type Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 
 const producerRow = z.object({
   group: z.string(),
@@ -20,7 +20,7 @@ export const producersAnswer = partSchema(producerRow)
  * connected to the brokers that it sends to, including followers.
  */
 export async function loadProducers(
-  source: Source,
+  source: ClusterSource,
   question: Question
 ): Promise<Part<ProducerRow>> {
   const { brokers } = await source.clusters()

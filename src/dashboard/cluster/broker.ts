@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { compareText } from '../../client/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { isFound, type Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 
 const pairs = z.array(z.tuple([z.string(), z.string()]))
 
@@ -22,7 +22,10 @@ const IS_SECRET = /secret|password|credential|accessKey|AuthenticationUser/i
  * Returns settings and figures whose names contain the field `q`. Rejects with NotFoundError unless
  * a name server knows the address, so that nobody makes the console connect to other servers.
  */
-export async function loadBroker(source: Source, question: Question): Promise<BrokerDetails> {
+export async function loadBroker(
+  source: ClusterSource,
+  question: Question
+): Promise<BrokerDetails> {
   const { address, cluster, broker } = await memberAt(source, question.of('address'))
   const [config, figures] = await Promise.all([
     source.admin.brokers.config(address),
@@ -42,7 +45,7 @@ export function shownValue(name: string, value: string): string {
 
 /** Finds a registered member by address. Rejects with NotFoundError if there is none. */
 export async function memberAt(
-  source: Source,
+  source: ClusterSource,
   address: string
 ): Promise<{ address: string; cluster: string; broker: string }> {
   const { brokers } = await source.clusters()

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { loadProxies, proxyRow } from './proxies.ts'
 
 const figures = z.object({
@@ -50,7 +50,7 @@ export const clusterAnswer = z.object({
 })
 export type Cluster = z.output<typeof clusterAnswer>
 
-export async function loadCluster(source: Source): Promise<Cluster> {
+export async function loadCluster(source: ClusterSource): Promise<Cluster> {
   const { brokers } = await source.clusters()
   const groups = [...brokers.values()].map(broker => groupOf(source, broker))
   return { groups: await Promise.all(groups), proxies: await loadProxies(source) }
@@ -60,7 +60,7 @@ interface Heard extends Member {
   readonly raft: RaftStatus | null
 }
 
-async function groupOf(source: Source, broker: BrokerData): Promise<BrokerGroup> {
+async function groupOf(source: ClusterSource, broker: BrokerData): Promise<BrokerGroup> {
   const heard = await Promise.all(
     [...broker.addresses].map(([brokerId, address]) => ask(source, brokerId, address))
   )
@@ -110,7 +110,7 @@ function missing(heard: readonly Heard[], known: RaftStatus | null): Member[] {
     )
 }
 
-async function ask(source: Source, brokerId: number, address: string): Promise<Heard> {
+async function ask(source: ClusterSource, brokerId: number, address: string): Promise<Heard> {
   const unknown = { address, brokerId, behind: null }
   try {
     // RocketMQ's own brokers have no Raft status.

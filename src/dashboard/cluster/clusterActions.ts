@@ -10,7 +10,7 @@ import {
   Secret
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { memberAt, shownValue } from './broker.ts'
 
 const address = nameField('Address')
@@ -37,7 +37,7 @@ export const changeSetting = action({
   next: ({ address }) => `/brokers/${encodeURIComponent(address)}`
 })
 
-async function settingOf(source: Source, address: string, name: string): Promise<string> {
+async function settingOf(source: ClusterSource, address: string, name: string): Promise<string> {
   await memberAt(source, address)
   const value = (await source.admin.brokers.config(address)).get(name)
   if (value === undefined) throw new NotFoundError('No setting {0}', [name])
@@ -144,7 +144,7 @@ interface Group {
 }
 
 /** Asks the members of a Raft group for its state until one answers: the leader may have died. */
-async function groupOf(source: Source, broker: string): Promise<Group> {
+async function groupOf(source: ClusterSource, broker: string): Promise<Group> {
   const data = (await source.clusters()).brokers.get(broker)
   if (data === undefined) throw new NotFoundError('No broker {0}', [broker])
   const asked = Array.from(data.addresses.values(), async address => ({
@@ -155,7 +155,7 @@ async function groupOf(source: Source, broker: string): Promise<Group> {
   return Promise.any(asked).catch(() => asked[0]!)
 }
 
-async function raftOf(source: Source, broker: string): Promise<RaftStatus> {
+async function raftOf(source: ClusterSource, broker: string): Promise<RaftStatus> {
   return (await groupOf(source, broker)).status
 }
 
@@ -163,7 +163,7 @@ async function raftOf(source: Source, broker: string): Promise<RaftStatus> {
  * Returns the option that names a Raft group: its cluster, because the command then goes on with
  * the next leader if one dies, or a member if there are other groups in the cluster.
  */
-async function groupWords(source: Source, broker: string): Promise<CommandWords> {
+async function groupWords(source: ClusterSource, broker: string): Promise<CommandWords> {
   const { cluster, address } = await groupOf(source, broker)
   const groups = (await source.clusters()).clusters.get(cluster) ?? []
   return groups.length === 1 ? ['-c', cluster] : ['-b', address]

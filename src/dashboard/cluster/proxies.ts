@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { ClientError } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { RequestCode } from '../../protocol/index.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 
 export const proxyRow = z.object({
   address: z.string().describe("host:port of the proxy's port for remoting clients"),
@@ -12,11 +12,11 @@ export const proxyRow = z.object({
 export type ProxyRow = z.output<typeof proxyRow>
 
 /** Asks the proxies of the configuration, which no name server knows. */
-export function loadProxies(source: Source): Promise<ProxyRow[]> {
+export function loadProxies(source: ClusterSource): Promise<ProxyRow[]> {
   return Promise.all(source.proxies.map(address => askProxy(source, address)))
 }
 
-async function askProxy({ admin, clock }: Source, address: string): Promise<ProxyRow> {
+async function askProxy({ admin, clock }: ClusterSource, address: string): Promise<ProxyRow> {
   const startMs = clock.monotonicMs()
   try {
     await admin.ask(address, RequestCode.GET_BROKER_CLUSTER_INFO)

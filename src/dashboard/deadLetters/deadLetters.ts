@@ -4,7 +4,7 @@ import { DLQ_PREFIX, dlqTopic } from '../../protocol/index.ts'
 import { messagesOf } from '../messages/messages.ts'
 import { messageRow } from '../messages/search.ts'
 import { isFound, type Part, partOf, partSchema, type Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
 
 const counts = {
@@ -21,7 +21,7 @@ export type DeadLetterGroup = z.output<typeof groupRow>
 
 /** Returns the groups with dead letters whose names contain the field `q`. */
 export async function loadGroups(
-  source: Source,
+  source: ClusterSource,
   question: Question
 ): Promise<Part<DeadLetterGroup>> {
   const groups = new Set<string>()
@@ -36,7 +36,7 @@ export async function loadGroups(
 
 /** Counts the dead letters of a group. Only a leader tells up to which they were resent. */
 export async function countLetters(
-  source: Source,
+  source: ClusterSource,
   group: string
 ): Promise<{ letters: number; waiting: number | null }> {
   let letters = 0
@@ -67,7 +67,7 @@ export const lettersAnswer = z.object({
 export type Letters = z.output<typeof lettersAnswer>
 
 /** Returns dead letters of a group that the fields select; empty if the group has none. */
-export async function loadLetters(source: Source, question: Question): Promise<Letters> {
+export async function loadLetters(source: ClusterSource, question: Question): Promise<Letters> {
   const group = question.of('group')
   const found = await messagesOf(source, dlqTopic(group), question)
   return { ...(await countLetters(source, group)), ...(found ?? { rows: [], olderMs: null }) }

@@ -9,7 +9,7 @@ import { withKey } from '../messages/messages.ts'
 import { partsBack } from '../messages/search.ts'
 import type { FileContent, Question } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { CELL_MAX, SHEET_TYPE, sheetFile } from './sheet.ts'
 
 type Cell = (letter: ReceivedMessage, reader: BodyReader) => string
@@ -32,7 +32,7 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
  * Exports the dead letters with the field `ids` to an Excel file, by default all that the other
  * fields select, however long decoding takes.
  */
-export function exportLetters(source: Source, question: Question): FileContent {
+export function exportLetters(source: ClusterSource, question: Question): FileContent {
   const group = question.of('group')
   const ids = question.of('ids')
   const rows = ids === '' ? found(source, group, question) : named(source, group, ids.split(','))
@@ -59,7 +59,7 @@ export function missingRow(msgId: string, exception: string): string[] {
 }
 
 async function* found(
-  source: Source,
+  source: ClusterSource,
   group: string,
   question: Question
 ): AsyncGenerator<readonly string[]> {
@@ -74,7 +74,7 @@ async function* found(
 }
 
 async function* named(
-  source: Source,
+  source: ClusterSource,
   group: string,
   ids: readonly string[]
 ): AsyncGenerator<readonly string[]> {

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { compareQueues } from '../../client/index.ts'
 import { NotFoundError } from '../errors.ts'
 import type { Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { runningInfo } from './owners.ts'
 
 export const clientAnswer = z.object({
@@ -39,7 +39,7 @@ export type Client = z.output<typeof clientAnswer>
  * Returns what a member of a group says about itself. Rejects with NotFoundError if it says
  * nothing.
  */
-export async function loadClient(source: Source, question: Question): Promise<Client> {
+export async function loadClient(source: ClusterSource, question: Question): Promise<Client> {
   const [group, clientId] = [question.of('group'), question.of('client')]
   const hasThreads = question.of('threads') !== ''
   const info = await runningInfo(source, await source.brokers(), { group, clientId, hasThreads })

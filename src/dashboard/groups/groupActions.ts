@@ -13,7 +13,7 @@ import {
 import { NotFoundError } from '../errors.ts'
 import { timeOf } from '../page.ts'
 import { settingsActions } from '../settings.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import type { Say } from '../texts/texts.ts'
 import { routeOf } from '../topics/topics.ts'
 import { connections, groupConfigs, type PlacedGroup } from './groups.ts'
@@ -182,7 +182,7 @@ async function movement(
   ]
 }
 
-export async function membersText(source: Source, group: string, say: Say): Promise<string> {
+export async function membersText(source: ClusterSource, group: string, say: Say): Promise<string> {
   const [connection] = await connections(source, await source.brokers(), group)
   return say('Connected members: {0}.', connection?.connectionSet.length ?? 0)
 }

@@ -17,7 +17,7 @@ import {
 import { NotFoundError } from '../errors.ts'
 import { timeToCatchUp } from '../history/catchUp.ts'
 import { isFound, type Part, partOf, type Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { lagOf } from '../topics/topics.ts'
 import { ownersOf } from './owners.ts'
 
@@ -50,7 +50,10 @@ export type Progress = Pick<GroupRow, 'name' | 'kind' | 'topics' | 'lag' | 'getT
  * Returns groups whose names contain the field `q`, those with the largest lag first. The field
  * `kind` selects one kind, or `all`.
  */
-export async function loadGroups(source: Source, question: Question): Promise<Part<GroupRow>> {
+export async function loadGroups(
+  source: ClusterSource,
+  question: Question
+): Promise<Part<GroupRow>> {
   const part = partOf(await progressOf(source, question), question)
   const rows = part.rows.map(async row => {
     const [members, offsets] = await Promise.all([
@@ -64,7 +67,7 @@ export async function loadGroups(source: Source, question: Question): Promise<Pa
 }
 
 /** Returns all groups that `loadGroups` would return on its pages. */
-export async function progressOf(source: Source, question: Question): Promise<Progress[]> {
+export async function progressOf(source: ClusterSource, question: Question): Promise<Progress[]> {
   const brokers = await source.brokers()
   const found = new Map<string, Progress>()
   const chosen = question.of('kind')
@@ -98,7 +101,7 @@ export async function progressOf(source: Source, question: Question): Promise<Pr
 
 /** Asks the brokers for a group's members. */
 export async function membersOf(
-  source: Source,
+  source: ClusterSource,
   group: string
 ): Promise<Pick<GroupRow, 'members' | 'type' | 'model' | 'version'>> {
   const [connection] = await connections(source, await source.brokers(), group)
@@ -112,7 +115,10 @@ export async function membersOf(
 }
 
 /** Asks the brokers for a group's progress in each queue. */
-async function offsetsOf(source: Source, group: string): Promise<ConsumeStats['offsetTable']> {
+async function offsetsOf(
+  source: ClusterSource,
+  group: string
+): Promise<ConsumeStats['offsetTable']> {
   const stats = (await source.brokers()).map(address =>
     source.admin.offsets.consumeStats(address, group)
   )
@@ -129,7 +135,7 @@ export function kindOf(name: string, config: SubscriptionGroupConfig | undefined
  * Empty if no member is connected.
  */
 export async function connections(
-  source: Source,
+  source: ClusterSource,
   brokers: readonly string[],
   group: string
 ): Promise<ConsumerConnection[]> {
@@ -197,7 +203,7 @@ export const groupAnswer = z.object({
 export type Group = z.output<typeof groupAnswer>
 
 /** Rejects with NotFoundError if no broker knows the group. */
-export async function loadGroup(source: Source, question: Question): Promise<Group> {
+export async function loadGroup(source: ClusterSource, question: Question): Promise<Group> {
   const name = question.of('group')
   const brokers = await source.brokers()
   const offsets = await offsetsOf(source, name)
@@ -263,7 +269,7 @@ export interface PlacedGroup {
 }
 
 /** Returns a group's settings at each broker group that has it. */
-export async function groupConfigs(source: Source, group: string): Promise<PlacedGroup[]> {
+export async function groupConfigs(source: ClusterSource, group: string): Promise<PlacedGroup[]> {
   const found: PlacedGroup[] = []
   for (const place of await source.places()) {
     const config = (await source.groups(place.address)).get(group)

@@ -1,7 +1,7 @@
 import { type ClientConnection, type MessageQueue, queueKey } from '../../client/index.ts'
 import { pause } from '../../platform/index.ts'
 import { ConsumerRunningInfo } from '../../protocol/index.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 
 /** Most members that are asked for their queues. */
 const MEMBERS_MAX = 100
@@ -30,7 +30,7 @@ export class Owners {
 
 /** Asks the members of a group for their queues. Those that do not answer in time are left out. */
 export async function ownersOf(
-  source: Source,
+  source: ClusterSource,
   brokers: readonly string[],
   group: string,
   members: readonly ClientConnection[]
@@ -47,7 +47,7 @@ export async function ownersOf(
 
 /** Returns what a member says about itself; null if it says nothing, as clients of gRPC do. */
 export async function runningInfo(
-  { admin }: Source,
+  { admin }: ClusterSource,
   brokers: readonly string[],
   member: { group: string; clientId: string; hasThreads: boolean }
 ): Promise<ConsumerRunningInfo | null> {

@@ -1,4 +1,4 @@
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import type { Values } from './history.ts'
 import { seriesOf } from './series.ts'
 
@@ -10,7 +10,7 @@ const PACE_MS = 300_000
  * null if the lag does not shrink.
  */
 export async function timeToCatchUp(
-  { history, clock }: Source,
+  { history, clock }: ClusterSource,
   group: string,
   lag: number
 ): Promise<number | null> {

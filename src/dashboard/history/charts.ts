@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import type { Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
@@ -40,7 +40,10 @@ export const historyAnswer = z.object({
 export type HistoryAnswer = z.output<typeof historyAnswer>
 
 /** Returns the series that the field `series` names, one in a line. */
-export async function loadHistory(source: Source, question: Question): Promise<HistoryAnswer> {
+export async function loadHistory(
+  source: ClusterSource,
+  question: Question
+): Promise<HistoryAnswer> {
   const nowMs = source.clock.wallMs()
   const { fromMs, toMs } = spanOf(question, nowMs)
   const names = question.of('series').split('\n').filter(Boolean).slice(0, SERIES_MAX)
@@ -59,7 +62,7 @@ export const chartsAnswer = z.object({
 })
 export type Charts = z.output<typeof chartsAnswer>
 
-export async function loadCharts(source: Source, question: Question): Promise<Charts> {
+export async function loadCharts(source: ClusterSource, question: Question): Promise<Charts> {
   const { toMs } = spanOf(question, source.clock.wallMs())
   const { brokers } = await source.clusters()
   return {

@@ -1,6 +1,6 @@
 import type { Clock, Logger, Timer } from '../../platform/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { isUserTopic, ownTopics } from '../topics/kinds.ts'
 import { lagOf } from '../topics/topics.ts'
 import type { History } from './history.ts'
@@ -18,7 +18,7 @@ const TOPICS_PER_ROUND = 200
 
 /** Samples the figures of brokers, topics and groups for the charts. */
 export class Sampler {
-  readonly #source: Source
+  readonly #source: ClusterSource
   readonly #history: History
   readonly #clock: Clock
   readonly #logger: Logger
@@ -28,7 +28,7 @@ export class Sampler {
   #round: Promise<void> = Promise.resolve()
   #isClosed = false
 
-  constructor(source: Source, history: History, logger: Logger) {
+  constructor(source: ClusterSource, history: History, logger: Logger) {
     this.#source = source
     this.#history = history
     this.#clock = source.clock

@@ -1,5 +1,5 @@
 import type { MessageQueue, TopicOffset } from '../../client/index.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
 
 /** First offset of a queue, and the one behind its last message. */
@@ -12,7 +12,7 @@ export interface Edges {
  * Returns the ends of a topic's queues as brokers tell them for statistics: also without a leader,
  * when they do not answer GET_MAX_OFFSET. Nobody is asked before the first call.
  */
-export function edgesOf(source: Source, topic: string): Edges {
+export function edgesOf(source: ClusterSource, topic: string): Edges {
   const { messages } = source.admin
   let asked: Promise<ReadonlyMap<string, TopicOffset>> | null = null
   const known = async (queue: MessageQueue): Promise<TopicOffset | undefined> => {
@@ -26,7 +26,10 @@ export function edgesOf(source: Source, topic: string): Edges {
   }
 }
 
-async function offsetsOf(source: Source, topic: string): Promise<ReadonlyMap<string, TopicOffset>> {
+async function offsetsOf(
+  source: ClusterSource,
+  topic: string
+): Promise<ReadonlyMap<string, TopicOffset>> {
   const offsets = new Map<string, TopicOffset>()
   for (const { address } of await topicConfigs(source, topic))
     for (const [queue, each] of (await source.admin.topics.stats(address, topic)).offsetTable)

@@ -4,7 +4,7 @@ import { reasonOf } from '../../platform/index.ts'
 import { hostText, isGroupTopic, parseOffsetMessageId, SystemTopic } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import type { Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { traceRow, tracesOf } from '../traces/traces.ts'
 import { BODY_FORMS, shownBody } from './bodies.ts'
 
@@ -35,7 +35,7 @@ export const messageAnswer = z.object({
 export type Message = z.output<typeof messageAnswer>
 
 /** Finds a message by the broker's id. Rejects with NotFoundError if there is none. */
-export async function loadMessage(source: Source, question: Question): Promise<Message> {
+export async function loadMessage(source: ClusterSource, question: Question): Promise<Message> {
   const message = await messageById(source, question.of('id'))
   const { topic } = message.queue
   const traced = await tracesOf(source, SystemTopic.TRACE, message.messageId).then(
@@ -67,7 +67,7 @@ export async function loadMessage(source: Source, question: Question): Promise<M
 }
 
 /** Asks registered brokers only: an id could name any server of the network. */
-export async function messageById(source: Source, id: string): Promise<ReceivedMessage> {
+export async function messageById(source: ClusterSource, id: string): Promise<ReceivedMessage> {
   const { messages } = source.admin
   const host = parseOffsetMessageId(id)?.host
   const { brokers } = await source.clusters()
@@ -90,7 +90,7 @@ export async function messageById(source: Source, id: string): Promise<ReceivedM
  * Returns the groups of the topic. A retry or dead letter belongs to the group in its topic's name.
  */
 export async function groupsOf(
-  { admin }: Source,
+  { admin }: ClusterSource,
   { queue, queueOffset }: ReceivedMessage,
   address: string | null
 ): Promise<Message['groups']> {

@@ -3,7 +3,7 @@ import { compareText } from '../../client/index.ts'
 import { type Action, action, nameField } from '../action.ts'
 import { TextError } from '../errors.ts'
 import { connections } from '../groups/groups.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { messageById } from './message.ts'
 
 export const consumeMessage = action({
@@ -38,7 +38,7 @@ export const consumeMessage = action({
 export const MESSAGE_ACTIONS: readonly Action[] = [consumeMessage]
 
 /** Returns the wanted member of a group, else its first one. Rejects if it is not connected. */
-async function memberOf(source: Source, group: string, wanted?: string): Promise<string> {
+async function memberOf(source: ClusterSource, group: string, wanted?: string): Promise<string> {
   const [connection] = await connections(source, await source.brokers(), group)
   const members = (connection?.connectionSet ?? [])
     .map(({ clientId }) => clientId)

@@ -3,7 +3,7 @@ import { isRefusal, type ReceivedMessage } from '../../client/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import type { Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { userTopics } from '../topics/topics.ts'
 import { messageById } from './message.ts'
 import { FILTER_FIELDS, messageRow, rowOf, searchBack, TIME_FIELDS } from './search.ts'
@@ -33,7 +33,7 @@ export type Messages = z.output<typeof messagesAnswer>
  * Returns messages of a topic: those with the field `key`, else the newest ones that the other
  * fields select. A broker's id needs no topic.
  */
-export async function loadMessages(source: Source, question: Question): Promise<Messages> {
+export async function loadMessages(source: ClusterSource, question: Question): Promise<Messages> {
   const topic = question.of('topic').trim()
   const found = await messagesOf(source, topic, question)
   if (found !== null) return { isTopicKnown: true, ...found, topics: [] }
@@ -43,7 +43,7 @@ export async function loadMessages(source: Source, question: Question): Promise<
 
 /** Returns null if there is no such topic. */
 export async function messagesOf(
-  source: Source,
+  source: ClusterSource,
   topic: string,
   question: Question
 ): Promise<Pick<Messages, 'rows' | 'olderMs'> | null> {
@@ -63,7 +63,7 @@ export async function messagesOf(
  * Returns null if there is no such topic.
  */
 export async function withKey(
-  source: Source,
+  source: ClusterSource,
   topic: string,
   key: string
 ): Promise<ReceivedMessage[] | null> {
@@ -77,7 +77,7 @@ export async function withKey(
 }
 
 async function keyed(
-  { admin }: Source,
+  { admin }: ClusterSource,
   topic: string,
   key: string
 ): Promise<ReceivedMessage[] | null> {

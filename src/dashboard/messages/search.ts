@@ -10,7 +10,7 @@ import { DEAD_LETTER_REASON } from '../../client/parts.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { type Question, timeOf } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { preview } from './bodies.ts'
 import { type Edges, edgesOf } from './edges.ts'
 
@@ -146,7 +146,7 @@ export interface Found<T> {
  * such topic.
  */
 export async function searchBack<T>(
-  source: Source,
+  source: ClusterSource,
   topic: string,
   question: Question,
   take: TakeValue<T>,
@@ -174,7 +174,7 @@ export type TakeValue<T> = (message: ReceivedMessage, reader: BodyReader) => T
  * found, and null if there is no such topic.
  */
 export async function* partsBack<T>(
-  source: Source,
+  source: ClusterSource,
   topic: string,
   question: Question,
   { take, reader }: { readonly take: TakeValue<T>; readonly reader: BodyReader }
@@ -197,7 +197,10 @@ export async function* partsBack<T>(
 }
 
 /** Returns the queues with a topic's messages; null if there is no such topic. */
-export async function queuesOf({ admin }: Source, topic: string): Promise<MessageQueue[] | null> {
+export async function queuesOf(
+  { admin }: ClusterSource,
+  topic: string
+): Promise<MessageQueue[] | null> {
   try {
     return subscribeQueues(await admin.route(topic))
   } catch (error) {
@@ -230,7 +233,7 @@ type Take<T> = (message: ReceivedMessage) => Promise<Read<T>['kept']>
  * Returns the newest messages of a time, and all that were stored in the same ms as the last one.
  */
 async function newest<T>(
-  source: Source,
+  source: ClusterSource,
   queues: readonly MessageQueue[],
   span: Span,
   take: Take<T>
@@ -255,7 +258,7 @@ async function newest<T>(
  * all of that time.
  */
 async function lastOf<T>(
-  source: Source,
+  source: ClusterSource,
   queue: MessageQueue,
   edges: Edges,
   { sinceMs, beforeMs }: Span,
@@ -277,7 +280,7 @@ async function lastOf<T>(
 }
 
 async function between<T>(
-  source: Source,
+  source: ClusterSource,
   queue: MessageQueue,
   from: number,
   end: number,
@@ -295,7 +298,7 @@ async function between<T>(
 
 /** Yields the messages of a queue from one offset to another, which is not included. */
 export async function* messagesIn(
-  { admin }: Source,
+  { admin }: ClusterSource,
   queue: MessageQueue,
   from: number,
   end: number

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { reasonOf } from '../../platform/index.ts'
 import { type Action, action, labelled, nameField } from '../action.ts'
 import { page, type View } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { actionLink, facts, table } from '../views/html.ts'
 import { nameOf } from './sources.ts'
 
@@ -58,7 +58,7 @@ ${facts([
 ])}`
 }
 
-async function rowOf(source: Source, nameServers: string): Promise<Row> {
+async function rowOf(source: ClusterSource, nameServers: string): Promise<Row> {
   const { sources } = source
   const its = sources.find(nameServers) ?? source
   const known = await its.clusters().then(

@@ -8,7 +8,7 @@ import { Prometheus } from '../history/prometheus.ts'
 import { Sampler } from '../history/sampler.ts'
 import { KeptFile } from '../keptFile.ts'
 import type { Schemas } from '../schemas/schemas.ts'
-import { Source, type Sources } from '../source.ts'
+import { ClusterSource, type Sources } from '../source.ts'
 import type { TlsSwitch } from './tlsSwitch.ts'
 
 /** Most entries: each costs a client, and samples for the charts. */
@@ -33,7 +33,7 @@ export interface SourcesOptions {
 }
 
 interface Entry {
-  readonly source: Source
+  readonly source: ClusterSource
   /** Directory of its charts; null if Prometheus has them. */
   readonly history: string | null
   close(): Promise<void>
@@ -75,11 +75,11 @@ export class KnownSources implements Sources {
     return [...this.#entries.keys()]
   }
 
-  find(name: string): Source | null {
+  find(name: string): ClusterSource | null {
     return this.#entries.get(name)?.source ?? null
   }
 
-  get default(): Source {
+  get default(): ClusterSource {
     return this.#entries.get(this.#first)!.source
   }
 
@@ -147,7 +147,7 @@ export class KnownSources implements Sources {
     if (prometheus !== null) {
       const clusters = async (): Promise<Iterable<string>> =>
         (await source.clusters()).clusters.keys()
-      const source: Source = new Source(client, {
+      const source: ClusterSource = new ClusterSource(client, {
         ...given,
         history: new Prometheus(prometheus, clusters)
       })
@@ -156,7 +156,7 @@ export class KnownSources implements Sources {
     const folder = isFirst ? 'history' : `history-${encodeURIComponent(name)}`
     const path = `${directory}/${folder}`
     const history = await History.open(path, logger)
-    const source = new Source(client, { ...given, history })
+    const source = new ClusterSource(client, { ...given, history })
     const sampler = new Sampler(source, history, logger)
     sampler.start()
     return {

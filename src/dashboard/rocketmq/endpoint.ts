@@ -1,9 +1,9 @@
 import type { Action } from '../action.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 
 /** A request to an address of RocketMQ's dashboard. */
 export interface ReadCall {
-  readonly source: Source
+  readonly source: ClusterSource
   /** Returns a field of the query, the form or the JSON body as text; empty if missing. */
   readonly of: (name: string) => string
   /** Returns a list of texts in the JSON body. */

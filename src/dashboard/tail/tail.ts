@@ -5,7 +5,7 @@ import { positionsOf, positionText } from '../messages/positions.ts'
 import { FILTER_FIELDS, filterOf, type MessageRow, messageRow, rowOf } from '../messages/search.ts'
 import type { Question } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { routeOf } from '../topics/topics.ts'
 
 /** Messages of each queue that the first answer looks at, and those after a jump to the end. */
@@ -32,7 +32,7 @@ export type Tail = z.output<typeof tailAnswer>
  * Returns the messages of a topic since the last answer. The position is with the viewer, so that
  * open pages cost the console no memory. Rejects with NotFoundError if there is no such topic.
  */
-export async function loadTail(source: Source, question: Question): Promise<Tail> {
+export async function loadTail(source: ClusterSource, question: Question): Promise<Tail> {
   const topic = question.of('topic').trim()
   if (topic === '') return { rows: [], skipped: 0, next: '' }
   const queues = subscribeQueues(await routeOf(source, topic))
@@ -64,7 +64,7 @@ interface Reading {
 
 /** Reads a queue up to its end, or as far as the time allows, and jumps to the end then. */
 async function readOn(
-  { admin, clock }: Source,
+  { admin, clock }: ClusterSource,
   queue: MessageQueue,
   start: number,
   { reader, isWanted, untilMs }: Reading

@@ -4,7 +4,7 @@ import { DLQ_PREFIX, ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { isFound, type Part, partOf, type Question } from '../page.ts'
 import { schema } from '../schemas/schemas.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { isChosen, isUserTopic, kindOf, ownTopics, TOPIC_KINDS } from './kinds.ts'
 
 export const topicRow = z.object({
@@ -17,7 +17,10 @@ export const topicRow = z.object({
 export type TopicRow = z.output<typeof topicRow>
 
 /** Returns topics whose names contain the field `q`, of the field `kind`. */
-export async function loadTopics(source: Source, question: Question): Promise<Part<TopicRow>> {
+export async function loadTopics(
+  source: ClusterSource,
+  question: Question
+): Promise<Part<TopicRow>> {
   const brokers = await source.brokers()
   const own = ownTopics(await source.clusters())
   const topics = new Map<string, TopicConfig[]>()
@@ -39,7 +42,11 @@ export async function loadTopics(source: Source, question: Question): Promise<Pa
   return { ...part, rows: await Promise.all(rows) }
 }
 
-async function putRate(source: Source, brokers: readonly string[], topic: string): Promise<number> {
+async function putRate(
+  source: ClusterSource,
+  brokers: readonly string[],
+  topic: string
+): Promise<number> {
   const rates = await Promise.all(brokers.map(address => source.putRate(address, topic)))
   return rates.reduce((sum, rate) => sum + rate, 0)
 }
@@ -72,7 +79,7 @@ export const topicAnswer = z.object({
 export type Topic = z.output<typeof topicAnswer>
 
 /** Rejects with NotFoundError if no name server knows the topic. */
-export async function loadTopic(source: Source, question: Question): Promise<Topic> {
+export async function loadTopic(source: ClusterSource, question: Question): Promise<Topic> {
   const name = question.of('topic')
   const { admin } = source
   const route = await routeOf(source, name)
@@ -106,7 +113,7 @@ export function topicPath({ topic }: { readonly topic: string }): string {
 }
 
 /** Rejects with NotFoundError if no name server knows the topic. */
-export async function routeOf({ admin }: Source, topic: string): Promise<TopicRoute> {
+export async function routeOf({ admin }: ClusterSource, topic: string): Promise<TopicRoute> {
   const route = await admin.route(topic).catch((error: unknown) => {
     if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return null
     throw error
@@ -138,7 +145,7 @@ export interface PlacedTopic {
 }
 
 /** Returns a topic's settings at each broker group that has it. */
-export async function topicConfigs(source: Source, topic: string): Promise<PlacedTopic[]> {
+export async function topicConfigs(source: ClusterSource, topic: string): Promise<PlacedTopic[]> {
   const found: PlacedTopic[] = []
   for (const { cluster, broker, address } of await source.places()) {
     const config = (await source.topics(address)).get(topic)
@@ -163,7 +170,7 @@ export function lagOf(
 }
 
 /** Returns the names of all topics of users. */
-export async function userTopics(source: Source): Promise<string[]> {
+export async function userTopics(source: ClusterSource): Promise<string[]> {
   const own = ownTopics(await source.clusters())
   const names = new Set<string>()
   for (const address of await source.brokers())

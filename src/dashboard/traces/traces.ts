@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { SystemTopic } from '../../protocol/index.ts'
 import type { Question } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { routeOf } from '../topics/topics.ts'
 
 export const traceRow = z.object({
@@ -21,7 +21,7 @@ export type Traces = z.output<typeof tracesAnswer>
  * Returns the trace of the message with the field `id`; empty without one. Rejects with
  * NotFoundError if there is no such trace topic.
  */
-export async function loadTraces(source: Source, question: Question): Promise<Traces> {
+export async function loadTraces(source: ClusterSource, question: Question): Promise<Traces> {
   const id = question.of('id').trim()
   const topic = question.of('topic').trim() || SystemTopic.TRACE
   if (id === '') return { traces: [] }
@@ -30,7 +30,11 @@ export async function loadTraces(source: Source, question: Question): Promise<Tr
 }
 
 /** Returns what clients wrote to a trace topic about a message; `id` is the producer's. */
-export async function tracesOf(source: Source, topic: string, id: string): Promise<TraceRow[]> {
+export async function tracesOf(
+  source: ClusterSource,
+  topic: string,
+  id: string
+): Promise<TraceRow[]> {
   const traces = await source.admin.messages.traces({ topic, key: id })
   return traces
     .map(({ timeMs, ...trace }) => ({

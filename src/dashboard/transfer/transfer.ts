@@ -8,7 +8,7 @@ import {
   UserInfo
 } from '../../protocol/index.ts'
 import { isIn } from '../action.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import { isUserTopic, ownTopics } from '../topics/kinds.ts'
 
 /** Topics, consumer groups, users and policies of a cluster. */
@@ -23,7 +23,7 @@ export interface Content {
  * Reads the content of a cluster, or of one of its broker groups as `cluster/broker`. Numbers of
  * queues are those of one broker group.
  */
-export async function contentOf(source: Source, place: string): Promise<Content> {
+export async function contentOf(source: ClusterSource, place: string): Promise<Content> {
   const topics = new Map<string, TopicConfig>()
   const groups = new Map<string, SubscriptionGroupConfig>()
   const users = new Map<string, AuthUser>()

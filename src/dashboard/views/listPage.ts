@@ -9,7 +9,7 @@ import {
   type Question,
   type View
 } from '../page.ts'
-import type { Source } from '../source.ts'
+import type { ClusterSource } from '../source.ts'
 import type { Text } from '../texts/texts.ts'
 import { actionLink, type Column, pager, search, table } from './html.ts'
 
@@ -29,7 +29,7 @@ export interface List<R> {
   /** Action that creates an object. */
   readonly create: { readonly name: string; readonly title: Text }
   readonly row: z.ZodType<R>
-  readonly load: (source: Source, question: Question) => Promise<Part<R>>
+  readonly load: (source: ClusterSource, question: Question) => Promise<Part<R>>
   readonly columns: (view: View) => readonly Column<R>[]
 }
 

@@ -1,6 +1,6 @@
 import { Admin, ClientError } from '../../client/index.ts'
 import type { Member } from './layout.ts'
-import type { Session } from './session.ts'
+import type { FastTrySession } from './session.ts'
 
 const LEADER_BROKER_ID = 0
 const CALL_TIMEOUT_MS = 2000
@@ -18,7 +18,7 @@ export interface ClusterView {
  * Whether a running node is in no group and must be added by its operator. False if it does not
  * answer.
  */
-export async function waitsToBeAdded(session: Session, member: Member): Promise<boolean> {
+export async function waitsToBeAdded(session: FastTrySession, member: Member): Promise<boolean> {
   const { layout, platform, credentials } = session
   const admin = new Admin({
     nameServers: layout.namesrvAddress,
@@ -38,7 +38,7 @@ export async function waitsToBeAdded(session: Session, member: Member): Promise<
 }
 
 /** Reads the cluster's state from the name server. */
-export async function readCluster(session: Session): Promise<ClusterView> {
+export async function readCluster(session: FastTrySession): Promise<ClusterView> {
   const { layout, platform, processes } = session
   const admin = new Admin({
     nameServers: layout.namesrvAddress,

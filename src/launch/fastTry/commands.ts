@@ -3,7 +3,7 @@ import process from 'node:process'
 import { pause } from '../../platform/index.ts'
 import { type ClusterView, readCluster, waitsToBeAdded } from './cluster.ts'
 import { confFile, GROUPS_CONF, type Layout, type Member, RAFT_CONF } from './layout.ts'
-import type { Session } from './session.ts'
+import type { FastTrySession } from './session.ts'
 import { exchangeMessages } from './trial.ts'
 
 const POLL_MS = 100
@@ -25,7 +25,11 @@ export const VERBS = [
 export type Verb = (typeof VERBS)[number]
 
 /** Runs a command line; a null `target` means the whole cluster. */
-export async function run(session: Session, verb: Verb, target: string | null): Promise<void> {
+export async function run(
+  session: FastTrySession,
+  verb: Verb,
+  target: string | null
+): Promise<void> {
   switch (verb) {
     case 'start':
       return target === null ? startAll(session) : startMember(session, await pick(session, target))
@@ -55,7 +59,7 @@ function startedByName(layout: Layout): Member[] {
 }
 
 /** Returns the founders, and those other members that were started before. */
-async function usualMembers({ layout, platform }: Session): Promise<Member[]> {
+async function usualMembers({ layout, platform }: FastTrySession): Promise<Member[]> {
   const usual = [layout.namesrv, ...layout.brokers]
   for (const member of startedByName(layout)) {
     if (await platform.disk.exists(member.config.file)) usual.push(member)
@@ -64,7 +68,7 @@ async function usualMembers({ layout, platform }: Session): Promise<Member[]> {
 }
 
 /** Returns the member for a name, `leader`, or a broker's `host:port`. */
-async function pick(session: Session, target: string): Promise<Member> {
+async function pick(session: FastTrySession, target: string): Promise<Member> {
   const { layout } = session
   if (target === 'leader') {
     const { leader } = await readCluster(session)
@@ -82,7 +86,7 @@ async function pick(session: Session, target: string): Promise<Member> {
   return found
 }
 
-async function startAll(session: Session): Promise<void> {
+async function startAll(session: FastTrySession): Promise<void> {
   const { layout, platform, print } = session
   const { clock } = platform
   await rememberConf(session)
@@ -101,7 +105,7 @@ async function startAll(session: Session): Promise<void> {
 }
 
 /** Writes which files the cluster was made from, for later commands. */
-async function rememberConf({ layout, platform }: Session): Promise<void> {
+async function rememberConf({ layout, platform }: FastTrySession): Promise<void> {
   const { conf, stateDirectory } = layout
   try {
     await platform.disk.makeDirectory(join(stateDirectory, 'conf'))
@@ -111,7 +115,7 @@ async function rememberConf({ layout, platform }: Session): Promise<void> {
   }
 }
 
-async function startMember(session: Session, member: Member): Promise<void> {
+async function startMember(session: FastTrySession, member: Member): Promise<void> {
   const { processes, print } = session
   const pid = await processes.pid(member)
   if (pid !== null) {
@@ -142,7 +146,7 @@ function permissionSentence(error: unknown, directory: string): unknown {
   )
 }
 
-async function untilLeader(session: Session): Promise<{ leader: Member }> {
+async function untilLeader(session: FastTrySession): Promise<{ leader: Member }> {
   const { clock } = session.platform
   const deadlineMs = clock.monotonicMs() + LEADER_TIMEOUT_MS
   for (;;) {
@@ -164,7 +168,7 @@ async function untilLeader(session: Session): Promise<{ leader: Member }> {
   }
 }
 
-async function stopOne({ processes, print }: Session, member: Member): Promise<void> {
+async function stopOne({ processes, print }: FastTrySession, member: Member): Promise<void> {
   print((await processes.stop(member)) ? `${member.name} has stopped.` : notRunning(member))
 }
 
@@ -173,7 +177,7 @@ function notRunning(member: Member): string {
 }
 
 /** Stops the leader last: it then finds no peer to hand over to and need not wait for one. */
-async function stopAll(session: Session): Promise<void> {
+async function stopAll(session: FastTrySession): Promise<void> {
   const { layout } = session
   const leader = (await readCluster(session)).leader
   const usual = await usualMembers(session)
@@ -183,22 +187,22 @@ async function stopAll(session: Session): Promise<void> {
   await stopOne(session, layout.namesrv)
 }
 
-async function restartOne(session: Session, member: Member): Promise<void> {
+async function restartOne(session: FastTrySession, member: Member): Promise<void> {
   await stopOne(session, member)
   await startMember(session, member)
 }
 
-async function restartAll(session: Session): Promise<void> {
+async function restartAll(session: FastTrySession): Promise<void> {
   await stopAll(session)
   await startAll(session)
 }
 
-async function killOne({ processes, print }: Session, member: Member): Promise<void> {
+async function killOne({ processes, print }: FastTrySession, member: Member): Promise<void> {
   print((await processes.kill(member)) ? `${member.name} was killed.` : notRunning(member))
 }
 
 /** Kills a broker as a crash would, so that its supervisor restarts it; other programs for good. */
-async function killProcess(session: Session, member: Member): Promise<void> {
+async function killProcess(session: FastTrySession, member: Member): Promise<void> {
   const { layout, processes, print } = session
   const isBroker = layout.brokers.includes(member) || layout.further.includes(member)
   const pid = isBroker ? await processes.brokerPid(member) : null
@@ -211,12 +215,12 @@ async function killProcess(session: Session, member: Member): Promise<void> {
   print('clients to another broker until then.')
 }
 
-async function killAll(session: Session): Promise<void> {
+async function killAll(session: FastTrySession): Promise<void> {
   const usual = await usualMembers(session)
   await Promise.all(usual.map(member => killOne(session, member)))
 }
 
-async function status(session: Session): Promise<void> {
+async function status(session: FastTrySession): Promise<void> {
   const { layout, processes, print } = session
   const view: ClusterView = await readCluster(session)
   for (const member of await usualMembers(session)) {
@@ -234,7 +238,7 @@ async function status(session: Session): Promise<void> {
 }
 
 /** Throws if the directory belongs to RocketMQ's own fast-try, which uses the same path. */
-async function mustBeOwn({ layout, platform }: Session): Promise<void> {
+async function mustBeOwn({ layout, platform }: FastTrySession): Promise<void> {
   const { mustNotBeForeign } = await import('../../store/index.ts')
   for (const { name, isDirectory } of await platform.disk.list(layout.stateDirectory)) {
     const directory = join(layout.stateDirectory, name)
@@ -247,7 +251,7 @@ async function mustBeOwn({ layout, platform }: Session): Promise<void> {
   }
 }
 
-async function clean(session: Session): Promise<void> {
+async function clean(session: FastTrySession): Promise<void> {
   const { layout, platform, processes, print } = session
   await mustBeOwn(session)
   for (const member of members(layout)) {
@@ -261,7 +265,7 @@ async function clean(session: Session): Promise<void> {
   print(`Removed ${layout.stateDirectory}.`)
 }
 
-function hints({ layout, print }: Session): void {
+function hints({ layout, print }: FastTrySession): void {
   const { proxy, mqtt, amqp, dashboard } = layout
   const self =
     layout.namesrv.port === 9876

@@ -4,7 +4,7 @@ import type { Layout } from './layout.ts'
 import type { Processes } from './processes.ts'
 
 /** State that the commands share. */
-export interface Session {
+export interface FastTrySession {
   platform: Platform
   layout: Layout
   processes: Processes

@@ -1,5 +1,5 @@
 import { Admin, ClientError, Producer } from '../../client/index.ts'
-import type { Session } from './session.ts'
+import type { FastTrySession } from './session.ts'
 
 const TOPIC = 'FastTry'
 const GROUP = 'fast_try'
@@ -7,7 +7,7 @@ const MESSAGES = 5
 const READ_TIMEOUT_MS = 10_000
 
 /** Sends a few messages, reads them back from their queues, and prints them. */
-export async function exchangeMessages(session: Session): Promise<void> {
+export async function exchangeMessages(session: FastTrySession): Promise<void> {
   const { layout, platform, credentials, print } = session
   const options = { nameServers: layout.namesrvAddress, platform, group: GROUP, ...credentials }
   const producer = new Producer(options)

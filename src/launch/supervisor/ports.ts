@@ -1,6 +1,6 @@
 import net from 'node:net'
 import type { FromBroker, FromSupervisor, StandIns } from '../../platform/supervision.ts'
-import { Relay } from './relay.ts'
+import { SupervisorRelay } from './relay.ts'
 
 const BACKLOG = 4096
 const NOTHING = Buffer.alloc(0)
@@ -27,7 +27,7 @@ interface Given {
 export class Ports {
   /** By `host:port` as asked for. */
   readonly #ports = new Map<string, HeldPort>()
-  readonly #relays = new Map<Relay, HeldPort>()
+  readonly #relays = new Map<SupervisorRelay, HeldPort>()
   /** Connections that the broker has not taken yet, by number. */
   readonly #given = new Map<number, Given>()
   readonly #tell: Tell
@@ -121,7 +121,7 @@ export class Ports {
   }
 
   #relay(client: net.Socket, port: HeldPort): void {
-    const relay = new Relay(
+    const relay = new SupervisorRelay(
       client,
       () => this.#standIns,
       () => this.#relays.delete(relay)

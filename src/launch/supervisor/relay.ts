@@ -41,7 +41,7 @@ export type Give = (client: net.Socket, received: Buffer) => void
  * Once the broker is back, no further request is read. The broker takes the connection over when
  * those under way are answered, so that the client notices nothing.
  */
-export class Relay {
+export class SupervisorRelay {
   readonly #client: net.Socket
   readonly #standIns: () => StandIns
   readonly #ended: () => void

@@ -91,7 +91,7 @@ export class MasterLogCopy {
     /** Term in which this node leads, and in which everything proposed before is applied. */
     term: number
     segmentBytes: number
-    /** Byte of the first record that `copy` gets: not behind `copiedTo`, nor the oldest open half message. */
+    /** Start position: the smaller one of `copiedTo` and the oldest open half message. */
     position: number
     /** First byte that no earlier copy has. */
     copiedTo: number

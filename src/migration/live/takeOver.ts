@@ -138,7 +138,9 @@ export class TakeOver {
 
   async #masterMustLead(): Promise<void> {
     if (this.#masters.current !== this.#master || !(await this.#masters.leads(this.#master)))
-      throw new Error(`${this.#master.address} leads its DLedger group no more: try again`)
+      throw new Error(
+        `${this.#master.address} is no longer the leader of its DLedger group: try again`
+      )
   }
 
   /** Returns the names of the other members of the master's DLedger group, by address. */
@@ -212,7 +214,7 @@ export async function giveBack(broker: BrokerContext, masters: Masters): Promise
   const restoreMaster = async (): Promise<void> => {
     const master = masters.at(changed.master)
     const { brokerRole, brokerId, ...others } = changed.settings
-    // A member that leads its DLedger group no more has another role and id by now.
+    // A member that is no longer the leader of its DLedger group has another role and id by now.
     const isMaster = await masters.leads(master)
     await master.configure(isMaster ? changed.settings : others)
   }

@@ -1,7 +1,7 @@
 import type { ClientInstance, ResolvedOptions } from '../../client/parts.ts'
 import type { AccessPass } from '../../gateway/index.ts'
 import type { Timer } from '../../platform/index.ts'
-import { type Access, checkProfile } from '../access.ts'
+import { checkProfile, type ProxyAccess } from '../access.ts'
 import type { Call } from '../call.ts'
 import type { TelemetryStream } from '../handlers.ts'
 import { checkLiteMode } from '../lite/liteGroups.ts'
@@ -37,7 +37,7 @@ export class Clients {
   readonly #metadata: Metadata
   readonly #settings: ProxySettings
   readonly #listener: ClientsListener
-  readonly #access: Access | null
+  readonly #access: ProxyAccess | null
   readonly #clients = new Map<string, ProxyClient>()
   readonly #clientsMax: number
   readonly #sweep: Timer
@@ -57,7 +57,7 @@ export class Clients {
       clientsMax?: number
     },
     listener: ClientsListener,
-    access: Access | null
+    access: ProxyAccess | null
   ) {
     this.#options = options
     this.#backend = backend

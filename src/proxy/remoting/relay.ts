@@ -33,7 +33,7 @@ interface Upstream {
  * connections, because brokers identify clients by connection and send them requests on it. Frames
  * are passed on unchanged, with their signatures.
  */
-export class Relay {
+export class BrokerRelay {
   readonly #client: Connection
   readonly #brokers: Brokers
   /** By broker name. */

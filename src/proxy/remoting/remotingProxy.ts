@@ -19,7 +19,7 @@ import {
 } from '../../remoting/index.ts'
 import type { ProxySettings } from '../settings.ts'
 import { Brokers } from './brokers.ts'
-import { Relay } from './relay.ts'
+import { BrokerRelay } from './relay.ts'
 
 /**
  * Share of the affordable connections. Each client needs another connection to the brokers, and
@@ -72,7 +72,7 @@ export class RemotingProxy {
     })
     const brokers = new Brokers(backend, this.#client, settings.rocketMQClusterName)
     this.#server.onConnection(connection => {
-      connection.attachment = new Relay(connection, brokers, settings)
+      connection.attachment = new BrokerRelay(connection, brokers, settings)
     })
     this.#server.handleDefault((request, connection) =>
       proxyRules.has(request.code)
@@ -150,6 +150,6 @@ export class RemotingProxy {
 }
 
 /** Returns the relay of a connection, which each one has from its start. */
-function relayOf(connection: Connection): Relay {
-  return connection.attachment as Relay
+function relayOf(connection: Connection): BrokerRelay {
+  return connection.attachment as BrokerRelay
 }

@@ -16,7 +16,7 @@ import { decodeTransactionId, encodeTransactionId } from './transactionId.ts'
 const END_WITHIN_MS = 2_500
 
 /** Ends transactions, and passes on the brokers' questions about unfinished ones. */
-export class Transactions {
+export class ProxyTransactions {
   readonly #context: ProxyContext
 
   constructor(context: ProxyContext) {

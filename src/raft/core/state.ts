@@ -28,8 +28,7 @@ export interface FollowerRole {
   /** The leader's process is known to be gone. Reset by the next append. */
   leaderGone: boolean
   /**
-   * Highest entry without a header that the stream passed over and that is not known to match the
-   * leader's.
+   * Last damaged entry that replication skipped and has not verified yet.
    */
   passedIndex: number
   /** The leader's commit index, as far as the log was proven to match. */

@@ -56,7 +56,7 @@ interface Loading {
 }
 
 /** The log as the reader needs it. */
-export interface ReaderHost {
+export interface LogReaderHost {
   readonly segmentFiles: Segments
   readonly units: IndexFile
   readonly tail: TailCache
@@ -77,14 +77,14 @@ export interface ReaderHost {
  * Verifies every CRC.
  */
 export class EntryReader {
-  readonly #host: ReaderHost
+  readonly #host: LogReaderHost
   readonly #cacheBytes: number
   /** Least recently used first. */
   #blocks: Block[] = []
   #bytes = 0
   readonly #loading = new Set<Loading>()
 
-  constructor(host: ReaderHost, cacheBytes: number) {
+  constructor(host: LogReaderHost, cacheBytes: number) {
     this.#host = host
     this.#cacheBytes = cacheBytes
   }

@@ -5,9 +5,9 @@ import type { RaftOptions } from '../types.ts'
 import {
   decodeMessage,
   type Frame,
+  type HandshakeRefusal,
   type Hello,
   type HelloReply,
-  type Refusal,
   WireRefuseCode
 } from '../wire/index.ts'
 import { Applier } from './applier.ts'
@@ -276,18 +276,18 @@ export class Driver {
     return this.handshakes.hello()
   }
 
-  judgeHello(hello: Hello): Refusal | null {
+  judgeHello(hello: Hello): HandshakeRefusal | null {
     const refusal = this.#judgeOrigin(hello) ?? this.handshakes.judgeHello(hello)
     if (refusal === null) this.transport.hurry(hello.nodeId)
     return refusal
   }
 
-  streamUp(peerId: string, reply: HelloReply): Refusal | null {
+  streamUp(peerId: string, reply: HelloReply): HandshakeRefusal | null {
     return this.#judgeOrigin(reply) ?? this.handshakes.judgeReply(peerId, reply)
   }
 
   /** Another group may have a member of the same id, which is no copy of this group's. */
-  #judgeOrigin(hello: Hello): Refusal | null {
+  #judgeOrigin(hello: Hello): HandshakeRefusal | null {
     return this.handshakes.judgeGroup(hello) ?? this.transport.judgeProcess(hello)
   }
 
@@ -304,7 +304,7 @@ export class Driver {
     this.transport.hurry(peer)
   }
 
-  refusedBy(peer: string, { code, remark }: Refusal): void {
+  refusedBy(peer: string, { code, remark }: HandshakeRefusal): void {
     if (code < WireRefuseCode.group) this.deliver({ kind: 'helloRefused', peer, code, remark })
   }
 
@@ -329,7 +329,7 @@ export class Driver {
   }
 
   /** Passes a Hello to the core and returns its refusal; null if it is accepted. */
-  #ask(event: Event): Refusal | null {
+  #ask(event: Event): HandshakeRefusal | null {
     if (this.#ended) return { code: WireRefuseCode.protocol, remark: 'the node is stopping' }
     this.#effects.refusal = null
     this.deliver(event)

@@ -2,7 +2,7 @@ import type { Logger } from '../../platform/index.ts'
 import type { Effect, Event, RaftCore } from '../core/index.ts'
 import type { Entry, RaftLog } from '../log/index.ts'
 import type { RaftOptions } from '../types.ts'
-import type { Refusal } from '../wire/index.ts'
+import type { HandshakeRefusal } from '../wire/index.ts'
 import type { Applier } from './applier.ts'
 import type { CatchUp } from './catchUp.ts'
 import type { CommitWatch } from './commitWatch.ts'
@@ -51,7 +51,7 @@ export class Effects {
   /** Log lines since the term changed or a leader was known. */
   readonly #told = new Set<string>()
   /** The core's answer to the Hello that it is judging. */
-  refusal: Refusal | null = null
+  refusal: HandshakeRefusal | null = null
   readonly #parts: EffectParts
   readonly #logger: Logger
   /** Numbers of the appends and cuts on their way to the disk, rising. */

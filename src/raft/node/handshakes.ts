@@ -1,10 +1,10 @@
 import type { Event, HelloFacts, RaftCore } from '../core/index.ts'
 import type { RaftOptions } from '../types.ts'
 import {
+  type HandshakeRefusal,
   type Hello,
   type HelloReply,
   OWN_FEATURES,
-  type Refusal,
   STRING_CHARS_MAX,
   WIRE_PROTOCOL,
   WireRefuseCode
@@ -18,7 +18,7 @@ export class Handshakes {
   diskBytes = 0
   readonly #options: RaftOptions
   readonly #core: RaftCore
-  readonly #ask: (event: Event) => Refusal | null
+  readonly #ask: (event: Event) => HandshakeRefusal | null
   readonly #addressChanged: (peerId: string) => void
   readonly #brokerAddresses = new Map<string, string>()
   readonly #features = new Map<string, number>()
@@ -33,7 +33,7 @@ export class Handshakes {
   constructor(
     options: RaftOptions,
     core: RaftCore,
-    ask: (event: Event) => Refusal | null,
+    ask: (event: Event) => HandshakeRefusal | null,
     addressChanged: (peerId: string) => void
   ) {
     this.#options = options
@@ -84,7 +84,7 @@ export class Handshakes {
     }
   }
 
-  judgeHello(hello: Hello): Refusal | null {
+  judgeHello(hello: Hello): HandshakeRefusal | null {
     const refusal =
       this.#ask({ kind: 'hello', peer: hello.nodeId, hello: factsOf(hello) }) ??
       // Checked after the core, which counts it among the founders: the others can found the group
@@ -94,7 +94,7 @@ export class Handshakes {
     return refusal
   }
 
-  judgeReply(peer: string, reply: HelloReply): Refusal | null {
+  judgeReply(peer: string, reply: HelloReply): HandshakeRefusal | null {
     const refusal =
       this.#judgeSegments(reply) ?? this.#ask({ kind: 'linkUp', peer, hello: factsOf(reply) })
     if (refusal === null) this.#remember(reply)
@@ -102,7 +102,7 @@ export class Handshakes {
   }
 
   /** Refuses members of other groups and other protocols. Comes before all other checks. */
-  judgeGroup(hello: Hello): Refusal | null {
+  judgeGroup(hello: Hello): HandshakeRefusal | null {
     if (hello.protocol !== WIRE_PROTOCOL) {
       const remark = `${hello.nodeId} speaks protocol ${hello.protocol}, known is ${WIRE_PROTOCOL}`
       return { code: WireRefuseCode.protocol, remark }
@@ -116,7 +116,7 @@ export class Handshakes {
    * Refuses other segment sizes. Entries never straddle two segments, so the logs would diverge at
    * the end of the first one.
    */
-  #judgeSegments({ nodeId, segmentBytes }: Hello): Refusal | null {
+  #judgeSegments({ nodeId, segmentBytes }: Hello): HandshakeRefusal | null {
     const own = this.#options.segmentBytes
     if (segmentBytes === 0 || segmentBytes === own) return null
     const remark = `mappedFileSizeCommitLog is ${segmentBytes} at ${nodeId} and ${own} at ${this.#options.selfId}, and must be the same at all members: start the one that differs with the others' value and an empty store`

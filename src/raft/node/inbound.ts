@@ -3,15 +3,15 @@ import {
   encodeFrameHead,
   FRAME_BYTES_MAX,
   type Frame,
-  FrameReader,
   FrameType,
   HANDSHAKE_FRAME_BYTES_MAX,
+  type HandshakeRefusal,
   type Hello,
   type HelloReply,
   helloCodec,
   helloReplyCodec,
+  PeerFrameReader,
   pongCodec,
-  type Refusal,
   WireError,
   WireRefuseCode
 } from '../wire/index.ts'
@@ -38,7 +38,7 @@ const REFUSAL_LOG_PERIOD_MS = 30_000
 export interface InboundEvents {
   hello(): Hello
   /** Returns null if the peer is accepted; its messages follow. */
-  judgeHello(hello: Hello): Refusal | null
+  judgeHello(hello: Hello): HandshakeRefusal | null
   /** The peer's connection was lost. */
   inboundDown(peerId: string): void
   /** Throws WireError if the frame cannot be decoded. */
@@ -144,7 +144,7 @@ export class Inbound {
     const { clock } = this.#platform
     // A closed socket has none.
     const address = socket.remoteAddress
-    const reader = new FrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
+    const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
     const traffic = new Traffic()
     let session: Session | null = null
     let nonces: Nonces | null = null
@@ -233,7 +233,7 @@ export class Inbound {
   }
 
   /** Returns why the peer's proof does not suffice; null if it does or none is needed. */
-  #judgeProof(hello: Hello, nonces: Nonces | null): Refusal | null {
+  #judgeProof(hello: Hello, nonces: Nonces | null): HandshakeRefusal | null {
     const secret = this.#secret
     if (secret === null) return null
     if (nonces !== null ? secret.isOpener(hello, nonces) : !secret.isRequired) return null

@@ -10,15 +10,15 @@ import {
   encodeFrameHead,
   FRAME_BYTES_MAX,
   type Frame,
-  FrameReader,
   FrameType,
   HANDSHAKE_FRAME_BYTES_MAX,
+  type HandshakeRefusal,
   type Hello,
   type HelloReply,
   helloCodec,
   helloReplyCodec,
+  PeerFrameReader,
   pongCodec,
-  type Refusal,
   WireError,
   WireRefuseCode
 } from '../wire/index.ts'
@@ -66,7 +66,7 @@ export interface PeerStreamEvents {
    * The connection is established and messages may be sent. A returned refusal closes it, if this
    * is not the expected peer.
    */
-  streamUp(peerId: string, reply: HelloReply): Refusal | null
+  streamUp(peerId: string, reply: HelloReply): HandshakeRefusal | null
   /** An established connection was lost. */
   streamDown(peerId: string): void
   /**
@@ -79,7 +79,7 @@ export interface PeerStreamEvents {
   /** All complete frames of one read were delivered. */
   chunkDone(): void
   /** The peer refused this node. */
-  refusedBy(peerId: string, refusal: Refusal): void
+  refusedBy(peerId: string, refusal: HandshakeRefusal): void
 }
 
 interface Opening {
@@ -277,7 +277,7 @@ export class PeerStream {
     const nonce = this.#secret?.nonce() ?? ''
     const opening: Opening = { kind: 'opening', socket, deadline: null, nonce, challenge: '' }
     this.#state = opening
-    const reader = new FrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
+    const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
     let broken = false
     socket.onConnect(() => {
       if (this.#state !== opening) return

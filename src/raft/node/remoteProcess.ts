@@ -1,5 +1,5 @@
 import type { Socket } from '../../platform/index.ts'
-import { type Hello, type Refusal, WireRefuseCode } from '../wire/index.ts'
+import { type HandshakeRefusal, type Hello, WireRefuseCode } from '../wire/index.ts'
 
 /**
  * Pings come every second. A process that missed two may be gone, and the new one its next start.
@@ -42,7 +42,7 @@ export function isOlder(a: RemoteProcess, b: RemoteProcess): boolean {
   return Math.abs(byMs) < SAME_AGE_MS ? a.processId < b.processId : byMs > 0
 }
 
-export function refusalOfCopy(id: string, { socket }: RemoteProcess): Refusal {
+export function refusalOfCopy(id: string, { socket }: RemoteProcess): HandshakeRefusal {
   const remark = `an older process runs as ${id} already, at ${socket?.remoteAddress}: two machines have one dLegerSelfId and its data, as after a copy. Stop this one, and start it with an id and an empty store of its own`
   return { code: WireRefuseCode.copy, remark }
 }

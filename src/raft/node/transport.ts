@@ -1,7 +1,7 @@
 import type { Logger, Platform } from '../../platform/index.ts'
 import type { Message } from '../core/index.ts'
 import type { RaftTimings } from '../types.ts'
-import { encodeFrameHead, encodeMessage, type Hello, type Refusal } from '../wire/index.ts'
+import { encodeFrameHead, encodeMessage, type HandshakeRefusal, type Hello } from '../wire/index.ts'
 import type { ClockReading } from './groupClock.ts'
 import { Inbound, type InboundEvents } from './inbound.ts'
 import { type Bytes, type PeerAddresses, PeerStream, type PeerStreamEvents } from './peerStream.ts'
@@ -96,7 +96,7 @@ export class Transport {
    * one is the older, closes the other's connections. Returns null if there is no other running
    * process.
    */
-  judgeProcess(hello: Hello): Refusal | null {
+  judgeProcess(hello: Hello): HandshakeRefusal | null {
     const { clock } = this.#options.platform
     const nowMs = clock.monotonicMs()
     const newcomer = remoteProcessOf(hello, null, nowMs)

@@ -55,7 +55,7 @@ const UNKNOWN = -1
  *
  * The next block begins with a copy of the current frame; the reader then no longer uses this one.
  */
-export class FrameReader implements Reception {
+export class PeerFrameReader implements Reception {
   #frameBytesMax: number
   readonly #blocks: Blocks
   #block: Buffer = EMPTY

@@ -29,7 +29,7 @@ export const WireRefuseCode = {
  * Reason to refuse a Hello: a code of the core or of `WireRefuseCode`, and a sentence for the other
  * side's log.
  */
-export interface Refusal {
+export interface HandshakeRefusal {
   readonly code: number
   readonly remark: string
 }

@@ -11,20 +11,20 @@ export {
   FRAME_BYTES_MAX,
   FRAME_PREFIX_BYTES,
   type Frame,
-  FrameReader,
   HANDSHAKE_FRAME_BYTES_MAX,
+  PeerFrameReader,
   WireError
 } from './frame.ts'
 export { FrameType } from './frameType.ts'
 export {
   Feature,
+  type HandshakeRefusal,
   type Hello,
   type HelloReply,
   helloCodec,
   helloReplyCodec,
   OWN_FEATURES,
   pongCodec,
-  type Refusal,
   WIRE_PROTOCOL,
   WireRefuseCode
 } from './handshake.ts'

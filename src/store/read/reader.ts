@@ -22,7 +22,7 @@ import {
 } from './pull.ts'
 import { edgeResult, edgeStatus, emptyResult } from './pullResults.ts'
 import type { ReadableQueue } from './readableQueues.ts'
-import type { ReaderHost } from './readerHost.ts'
+import type { StoreReaderHost } from './readerHost.ts'
 import { Selection } from './selection.ts'
 
 export const DEFAULT_PULL_LIMITS: PullLimits = {
@@ -43,11 +43,11 @@ const FILTER_WORK_MAX = 500_000
 const FILTER_READS_MAX = 8
 
 export class Reader {
-  readonly #host: ReaderHost
+  readonly #host: StoreReaderHost
   readonly #limits: PullLimits
   readonly #span = new UnitSpan()
 
-  constructor(host: ReaderHost, limits: PullLimits) {
+  constructor(host: StoreReaderHost, limits: PullLimits) {
     this.#host = host
     this.#limits = limits
   }

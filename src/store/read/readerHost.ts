@@ -5,7 +5,7 @@ import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { ReadableQueues } from './readableQueues.ts'
 
 /** Access of pulls to the rest of the store. */
-export interface ReaderHost {
+export interface StoreReaderHost {
   readonly blocks: Blocks
   readonly queues: ReadableQueues
   readonly counters: StoreCounters

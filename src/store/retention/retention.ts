@@ -1,7 +1,7 @@
 /**
  * Decides when old messages are deleted. Every 10 s the leader checks the age of whole segments,
  * and how full the disks are. Its decision is a command in the log, which every replica carries out
- * (trimmer.ts). Each member judges its own disk (room.ts) and tells the leader. Messages are deleted
+ * (trimmer.ts). Each member judges its own disk (diskUsage.ts) and tells the leader. Messages are deleted
  * before their time only if the log does not fit on a majority of the voters. Each deletion goes
  * through losses.ts, which tells the operator what it costs.
  */
@@ -11,8 +11,8 @@ import type { QueueTable } from '../queues/queueTable.ts'
 import type { Tables } from '../state/tables.ts'
 import { TIMER_REGION_BYTES } from '../state/timers.ts'
 import { SCHEDULE_TOPIC } from '../tagsCode.ts'
+import { DiskUsage, type DiskUsageHost, type DiskUsageSettings, ofMajority } from './diskUsage.ts'
 import type { Losses } from './losses.ts'
-import { ofMajority, Room, type RoomHost, type RoomSettings } from './room.ts'
 import type { Trimmer } from './trimmer.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 
@@ -31,14 +31,14 @@ const STEP_MS = 1_000
  */
 const PINNED_BYTES = 16 * 1024 * 1024
 
-export interface RetentionSettings extends RoomSettings {
+export interface RetentionSettings extends DiskUsageSettings {
   fileReservedMs: number
   deleteWhenHours: readonly number[]
   diskMaxUsedPercent: number
   cleanIntervalMs: number
 }
 
-export interface RetentionHost extends RoomHost, CountingHost {
+export interface RetentionHost extends DiskUsageHost, CountingHost {
   readonly tables: Tables
   readonly queues: QueueTable
   readonly trimmer: Trimmer
@@ -57,19 +57,19 @@ export class Retention {
   #cleanDueMs: number
   /** Time of day minus log time, and the monotonic time since when it has been the same, ms. */
   #distance = { ms: 0, sinceMs: 0 }
-  readonly room: Room
+  readonly diskUsage: DiskUsage
 
   constructor(host: RetentionHost, settings: RetentionSettings) {
     this.#host = host
     this.#settings = settings
-    this.room = new Room(host, settings)
+    this.diskUsage = new DiskUsage(host, settings)
     const nowMs = host.clock.monotonicMs()
     this.#cleanDueMs = nowMs + settings.cleanIntervalMs
     this.#distance.sinceMs = nowMs
   }
 
   async start(): Promise<void> {
-    await this.room.look(false)
+    await this.diskUsage.look(false)
     this.#timer = this.#host.clock.every(SPACE_INTERVAL_MS, () => this.#tick())
   }
 
@@ -123,11 +123,11 @@ export class Retention {
   }
 
   async #pass(): Promise<void> {
-    this.#looking = this.room.look(true)
+    this.#looking = this.diskUsage.look(true)
     await this.#looking
     const nowMs = this.#host.clock.monotonicMs()
     const isAsked = this.#roomFrom() > this.#host.node().log.startPosition
-    const urgent = isAsked || this.room.usedPercent > this.#settings.diskForcePercent
+    const urgent = isAsked || this.diskUsage.usedPercent > this.#settings.diskForcePercent
     if (nowMs < this.#cleanDueMs && !urgent) return
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
     this.#host.trimmer.look()
@@ -141,7 +141,7 @@ export class Retention {
   #roomFrom(): number {
     const node = this.#host.node()
     // While trimmed segments still occupy space, it is unknown whether more must be deleted.
-    const own = node.isFreeing ? 0 : this.room.trimTo
+    const own = node.isFreeing ? 0 : this.diskUsage.trimTo
     return ofMajority(node.status(), own, ({ active, trimTo }) => (active ? trimTo : 0))
   }
 
@@ -165,7 +165,7 @@ export class Retention {
       index,
       position,
       forced: early < position,
-      percent: this.room.usedPercent
+      percent: this.diskUsage.usedPercent
     })
     try {
       await losses.execute({ type: 'trimPrefix', index, position }, lost)
@@ -186,7 +186,7 @@ export class Retention {
     const settings = this.#settings
     const byTime =
       manual ||
-      this.room.usedPercent > settings.diskMaxUsedPercent ||
+      this.diskUsage.usedPercent > settings.diskMaxUsedPercent ||
       node().status().peers.some(isShortOfRoom) ||
       settings.deleteWhenHours.includes(new Date(this.#host.node().wallMs()).getHours())
     const isUrgent = roomFrom > (segments[0]?.firstPosition ?? 0)

@@ -13,12 +13,12 @@ import { PeerStream } from '../../../src/raft/node/peerStream.ts'
 import {
   encodeFrameHead,
   encodeMessage,
-  FrameReader,
   FrameType,
   type Hello,
   type HelloReply,
   helloCodec,
   helloReplyCodec,
+  PeerFrameReader,
   WireRefuseCode
 } from '../../../src/raft/wire/index.ts'
 import { freePort } from '../../helpers/freePorts.ts'
@@ -59,7 +59,7 @@ class Stranger {
   closed = false
 
   constructor(port: number) {
-    const reader = new FrameReader(1 << 20, collectedBlocks)
+    const reader = new PeerFrameReader(1 << 20, collectedBlocks)
     this.#socket = net.connect({ port, host: '127.0.0.1' })
     this.#socket.on('data', chunk => {
       fill(reader, chunk)

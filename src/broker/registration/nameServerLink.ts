@@ -32,7 +32,7 @@ export interface NameServerHost {
  * Registers this broker with one name server. Requests are sent one after the other, so that the
  * name server, which has several threads, applies them in order.
  */
-export class NameServer {
+export class NameServerLink {
   readonly address: string
   readonly #host: NameServerHost
   #isOpen: boolean = true

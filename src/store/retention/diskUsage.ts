@@ -20,13 +20,13 @@ const NOISE_SHARE = 0.002
 const SMALLER_SHARE = 0.8
 const MIB = 1024 * 1024
 
-export interface RoomSettings {
+export interface DiskUsageSettings {
   diskForcePercent: number
   diskFullPercent: number
   cleanFileForcibly: boolean
 }
 
-export interface RoomHost {
+export interface DiskUsageHost {
   readonly clock: Clock
   readonly disk: Disk
   readonly logger: Logger
@@ -36,7 +36,7 @@ export interface RoomHost {
 }
 
 /** State of this member's disk, at most a few seconds old. */
-export interface RoomView {
+export interface DiskUsageView {
   /** Used share in percent, rounded up as in RocketMQ. */
   readonly usedPercent: number
   /** Whether this node takes no sends. */
@@ -49,20 +49,20 @@ export interface RoomView {
   readonly smaller: string | null
 }
 
-export class Room implements RoomView {
+export class DiskUsage implements DiskUsageView {
   usedPercent = 0
   isFull = false
   foreignBytes = 0
   trimTo = 0
   smaller: string | null = null
-  readonly #host: RoomHost
-  readonly #settings: RoomSettings
+  readonly #host: DiskUsageHost
+  readonly #settings: DiskUsageSettings
   /** Monotonic times from which on the files may, and must, be added up again, ms. */
   #measureMs = { may: 0, must: 0 }
   /** Content of OTHER_FILES while it cannot be written. */
   #unsavedBytes: number | null = null
 
-  constructor(host: RoomHost, settings: RoomSettings) {
+  constructor(host: DiskUsageHost, settings: DiskUsageSettings) {
     this.#host = host
     this.#settings = settings
   }

@@ -6,7 +6,7 @@ const PAIR_END = 0x02
  * decoding. Reused for each message. As in `findProperty` of src/protocol a later value wins, and
  * an empty one counts as missing.
  */
-export class PropertyScan {
+export class PropertyLookup {
   bytes: Uint8Array = new Uint8Array(0)
   readonly #names: Buffer[] = []
   readonly #slots = new Map<string, number>()

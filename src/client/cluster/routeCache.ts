@@ -27,7 +27,7 @@ interface Known {
  * Routes of the topics in use, updated regularly and after failures. A name server that does not
  * answer, or no longer knows a topic, removes no known route.
  */
-export class RouteTable {
+export class RouteCache {
   readonly #nameServers: NameServers
   readonly #clock: Clock
   readonly #logger: Logger
