@@ -130,6 +130,17 @@ export {
   type UniqueKeyOptions
 } from './messageIds.ts'
 export {
+  MESSAGE_TYPE_NAMES,
+  MESSAGE_TYPES,
+  type MessageType,
+  messageTypeOf,
+  queueOfPriority,
+  TOPIC_TYPES,
+  type TopicType,
+  TYPE_ATTRIBUTE,
+  topicTypeOf
+} from './messageTypes.ts'
+export {
   BUILT_IN_GROUPS,
   DLQ_PREFIX,
   dlqTopic,

@@ -1,8 +1,7 @@
 import { LEADER_WITHIN_MS } from '../client/parts.ts'
 import type { Clock } from '../platform/index.ts'
-import { hostText } from '../protocol/index.ts'
+import { hostText, type TopicType } from '../protocol/index.ts'
 import type { GrpcCall } from './grpc/grpcCall.ts'
-import type { TopicType } from './metadata.ts'
 import { Refusal } from './status.ts'
 import { Code } from './wire/index.ts'
 

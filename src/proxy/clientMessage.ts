@@ -1,8 +1,14 @@
 import { hash } from 'node:crypto'
 import type { ReceivedMessage } from '../client/parts.ts'
-import { DLQ_PREFIX, MessageProperty } from '../protocol/index.ts'
+import {
+  DLQ_PREFIX,
+  MESSAGE_TYPES,
+  MessageProperty,
+  type MessageType,
+  messageTypeOf
+} from '../protocol/index.ts'
 import { timeOf } from './times.ts'
-import { DigestType, type Draft, Encoding, type Message, MessageType } from './wire/index.ts'
+import { DigestType, type Draft, Encoding, type Message } from './wire/index.ts'
 
 /** Properties that clients of 5.x write and read through fields, or that belong to the servers. */
 export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
@@ -52,7 +58,7 @@ export function clientMessage(message: ReceivedMessage, delivery: Delivery): Mes
       // Clients write a CRC-32 in four ways.
       bodyDigest: { type: DigestType.MD5, checksum: hash('md5', body, 'hex').toUpperCase() },
       bodyEncoding: message.undecoded === null ? Encoding.IDENTITY : Encoding.GZIP,
-      messageType: typeOf(properties),
+      messageType: MESSAGE_TYPES[typeOfStored(properties)].grpc,
       bornTimestamp: timeOf(message.bornTimestamp),
       bornHost: properties.get('__BORNHOST') ?? message.bornHost,
       storeTimestamp: timeOf(message.storeTimestamp),
@@ -74,17 +80,15 @@ export function clientMessage(message: ReceivedMessage, delivery: Delivery): Mes
   }
 }
 
-function typeOf(properties: ReadonlyMap<string, string>): number {
-  if (properties.get(MessageProperty.TRAN_MSG) === 'true') return MessageType.TRANSACTION
-  const isDelayed = [
-    MessageProperty.DELAY,
-    MessageProperty.TIMER_DELIVER_MS,
-    MessageProperty.TIMER_DELAY_SEC
-  ].some(name => properties.has(name))
-  if (isDelayed) return MessageType.DELAY
-  if (properties.has(MessageProperty.SHARDING_KEY)) return MessageType.FIFO
-  if (priorityOf(properties) !== undefined) return MessageType.PRIORITY
-  return properties.has(MessageProperty.LITE_TOPIC) ? MessageType.LITE : MessageType.NORMAL
+function typeOfStored(properties: ReadonlyMap<string, string>): MessageType {
+  const { DELAY, TIMER_DELIVER_MS, TIMER_DELAY_SEC } = MessageProperty
+  return messageTypeOf({
+    TRANSACTION: properties.get(MessageProperty.TRAN_MSG) === 'true',
+    DELAY: [DELAY, TIMER_DELIVER_MS, TIMER_DELAY_SEC].some(name => properties.has(name)),
+    FIFO: properties.has(MessageProperty.SHARDING_KEY),
+    PRIORITY: priorityOf(properties) !== undefined,
+    LITE: properties.has(MessageProperty.LITE_TOPIC)
+  })
 }
 
 function priorityOf(properties: ReadonlyMap<string, string>): number | undefined {

@@ -10,34 +10,16 @@ import {
   RequestCode,
   SubscriptionGroupConfig,
   SystemTopic,
-  TopicConfigAndQueueMapping
+  TOPIC_TYPES,
+  TopicConfigAndQueueMapping,
+  type TopicType,
+  TYPE_ATTRIBUTE
 } from '../protocol/index.ts'
 import { Refusal } from './status.ts'
 import { Code } from './wire/index.ts'
 
 /** Time for which answers of brokers are cached, ms. */
 const LIFE_MS = 20_000
-const TYPE_ATTRIBUTE = 'message.type'
-
-/** Message type of a topic; MIXED accepts all. Topics without a type accept NORMAL. */
-export type TopicType =
-  | 'UNSPECIFIED'
-  | 'NORMAL'
-  | 'FIFO'
-  | 'DELAY'
-  | 'TRANSACTION'
-  | 'LITE'
-  | 'PRIORITY'
-  | 'MIXED'
-const TYPES: readonly string[] = [
-  'NORMAL',
-  'FIFO',
-  'DELAY',
-  'TRANSACTION',
-  'LITE',
-  'PRIORITY',
-  'MIXED'
-]
 
 /** Settings of topics and groups, as brokers know them. */
 export class Metadata {
@@ -79,7 +61,7 @@ export class Metadata {
     const answer = await caller.ask(address, RequestCode.GET_TOPIC_CONFIG, { topic })
     const { attributes } = readBody(TopicConfigAndQueueMapping, answer.body, address)
     const type = attributes.get(TYPE_ATTRIBUTE) ?? 'NORMAL'
-    return TYPES.includes(type) ? (type as TopicType) : 'UNSPECIFIED'
+    return TOPIC_TYPES.find(known => known === type) ?? 'UNSPECIFIED'
   }
 
   async #askGroup(group: string): Promise<SubscriptionGroupConfig> {

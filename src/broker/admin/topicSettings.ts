@@ -11,7 +11,9 @@ import {
   requiredInt,
   requiredText,
   response,
+  TOPIC_TYPES,
   TopicConfig,
+  TYPE_ATTRIBUTE,
   topicProblem,
   topicProblemText
 } from '../../protocol/index.ts'
@@ -34,16 +36,6 @@ const RANGES: Ranges<TopicConfig> = [
   ['topicSysFlag', 0, 3, 'the sum of 1 (unit) and 2 (unit subscription)']
 ]
 const OFFSETS_PER_COMMAND = 1_000
-const MESSAGE_TYPES = [
-  'NORMAL',
-  'FIFO',
-  'DELAY',
-  'TRANSACTION',
-  'LITE',
-  'PRIORITY',
-  'UNSPECIFIED',
-  'MIXED'
-]
 
 /**
  * Attributes of topics (RocketMQ `TopicAttributes`). Unsupported kinds of queues and cleanup are
@@ -52,7 +44,7 @@ const MESSAGE_TYPES = [
 const attributeRules: AttributeRules = {
   'queue.type': oneOf(['SimpleCQ'], false),
   'cleanup.policy': oneOf(['DELETE'], false),
-  'message.type': oneOf(MESSAGE_TYPES, true),
+  [TYPE_ATTRIBUTE]: oneOf(TOPIC_TYPES, true),
   'reserve.time': wholeNumber(-1, Number.MAX_SAFE_INTEGER),
   'lite.topic.expiration': wholeNumber(-1, 43_200)
 }
@@ -105,7 +97,7 @@ export function topicRefusal(
       `topic[${name}] is static and needs at least ${used} queues here to read and to write`
     )
   if (
-    wanted.attributes.get('+message.type') === 'MIXED' &&
+    wanted.attributes.get(`+${TYPE_ATTRIBUTE}`) === 'MIXED' &&
     !broker.config.values.enableMixedMessageType
   )
     return invalidParameter(request, 'MIXED message type is not supported.')

@@ -13,11 +13,13 @@ import {
   type GatewayMessage,
   GatewayStored,
   MessageProperty,
+  queueOfPriority,
   type RemotingCommand,
   ResponseCode,
   response,
   SystemTopic,
   TopicPerm,
+  topicTypeOf,
   Version
 } from '../../protocol/index.ts'
 import {
@@ -331,11 +333,9 @@ class GatewayRequest {
     if (!intake.scan(properties, 0, properties.length, length)) return ILLEGAL
     const { priority } = intake.properties
     const isByPriority =
-      topic.attributes?.['message.type'] === 'PRIORITY' &&
-      topic.mapping === undefined &&
-      priority >= 0
+      topicTypeOf(topic) === 'PRIORITY' && topic.mapping === undefined && priority >= 0
     const queueId = isByPriority
-      ? Math.max(0, Math.min(priority, topic.writeQueueNums - 1))
+      ? queueOfPriority(priority, topic.writeQueueNums)
       : this.#broker.topics.queueFor(topic, message.spread)
     if (queueId === null) return MOVED
     return (

@@ -4,6 +4,7 @@ import {
   isLightQueue,
   MessageProperty,
   MessageSysFlag,
+  queueOfPriority,
   ResponseCode,
   SystemTopic,
   TopicPerm,
@@ -376,7 +377,7 @@ export class Intake {
     const { properties } = this
     const isFree = delays && topic.mapping === undefined
     if (typeOf(properties) === 'PRIORITY' && isFree)
-      return Math.max(0, Math.min(properties.priority, topic.writeQueueNums - 1))
+      return queueOfPriority(properties.priority, topic.writeQueueNums)
     properties.dropPriority()
     return this.queueOf(topic, wantedQueue)
   }

@@ -1,4 +1,11 @@
-import { ByteRange, findProperty, MessageProperty } from '../../protocol/index.ts'
+import {
+  ByteRange,
+  findProperty,
+  MessageProperty,
+  type MessageType,
+  messageTypeOf,
+  topicTypeOf
+} from '../../protocol/index.ts'
 import type { TopicSettings } from '../../store/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 
@@ -6,13 +13,15 @@ const SHARDING_KEY = Buffer.from(MessageProperty.SHARDING_KEY)
 const range = new ByteRange()
 
 /** Returns the message type of the scanned properties, as `TopicMessageType` of 5.5 determines it. */
-export function typeOf(properties: PropertyScan): string {
-  if (properties.isTransaction) return 'TRANSACTION'
-  if (properties.delayLevel > 0 || properties.isTimer) return 'DELAY'
+export function typeOf(properties: PropertyScan): MessageType {
   const { stored } = properties
-  if (findProperty(stored, 0, stored.length, SHARDING_KEY, range)) return 'FIFO'
-  if (properties.priority >= 0) return 'PRIORITY'
-  return properties.isLite ? 'LITE' : 'NORMAL'
+  return messageTypeOf({
+    TRANSACTION: properties.isTransaction,
+    DELAY: properties.delayLevel > 0 || properties.isTimer,
+    FIFO: findProperty(stored, 0, stored.length, SHARDING_KEY, range),
+    PRIORITY: properties.priority >= 0,
+    LITE: properties.isLite
+  })
 }
 
 /**
@@ -26,7 +35,7 @@ export function typeProblem(
   topic: TopicSettings,
   hasMeaning: boolean
 ): string | null {
-  const expected = topic.attributes?.['message.type']
+  const expected = topicTypeOf(topic)
   if (expected === undefined || expected === 'MIXED' || expected === 'UNSPECIFIED') return null
   const actual = typeOf(properties)
   if (actual === expected) return null

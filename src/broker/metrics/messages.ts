@@ -4,7 +4,8 @@ import {
   isSystemTopic,
   RETRY_PREFIX,
   retryTopic,
-  SystemTopic
+  SystemTopic,
+  topicTypeOf
 } from '../../protocol/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { type Histogram, StatName } from '../stats/index.ts'
@@ -48,17 +49,17 @@ export function messageMetrics(broker: BrokerContext, families: Families): void 
 function incoming(topic: string, broker: BrokerContext): Labels {
   return {
     topic,
-    message_type: typeOf(topic, broker),
+    message_type: typeLabel(topic, broker),
     is_system: String(isSystemTopic(topic))
   }
 }
 
 /** Returns the message type of the topic. 5.3 checks each message. */
-function typeOf(topic: string, broker: BrokerContext): string {
+function typeLabel(topic: string, broker: BrokerContext): string {
   if (topic === SystemTopic.TRANS_HALF) return 'transaction'
   if (topic === SystemTopic.SCHEDULE || topic === SystemTopic.TIMER) return 'delay'
   if (topic.startsWith(RETRY_PREFIX)) return 'delay'
-  const type = broker.topics.find(topic)?.attributes?.['message.type']
+  const type = topicTypeOf(broker.topics.find(topic))
   return (type ?? 'NORMAL').toLowerCase()
 }
 

@@ -5,7 +5,8 @@ import {
   isLightQueue,
   POP_ORDER_REVIVE_QUEUE,
   RETRY_PREFIX,
-  retryMarkOf
+  retryMarkOf,
+  topicTypeOf
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import {
@@ -142,7 +143,7 @@ export class Taker {
 
   /** Returns whether the pop takes its queues by their number, which is a priority (5.5). */
   #goesByPriority({ group, order }: PopRequest, topic: TopicSettings, chance: number): boolean {
-    if (order || topic.attributes?.['message.type'] !== 'PRIORITY') return false
+    if (order || topicTypeOf(topic) !== 'PRIORITY') return false
     const attributes = this.#broker.groups.find(group)?.['attributes'] as
       | Record<string, string>
       | undefined

@@ -9,7 +9,8 @@ import {
   SystemTopic,
   TopicPerm,
   TopicSysFlag,
-  topicProblem
+  topicProblem,
+  topicTypeOf
 } from '../../protocol/index.ts'
 import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
@@ -65,7 +66,7 @@ function openQueues(topic: TopicSettings): number {
 
 /** Returns whether the topic has lite topics (5.5). */
 export function isLiteParent(topic: TopicSettings | undefined): boolean {
-  return topic?.attributes?.['message.type'] === 'LITE'
+  return topicTypeOf(topic) === 'LITE'
 }
 
 /** The topics of this broker: read from the replicated table, created through the log. */

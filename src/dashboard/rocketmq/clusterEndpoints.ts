@@ -1,4 +1,5 @@
 import type { Clusters } from '../../client/index.ts'
+import { MESSAGE_TYPE_NAMES } from '../../protocol/index.ts'
 import { loadAcl } from '../acl/acl.ts'
 import {
   changePolicy,
@@ -26,15 +27,9 @@ export const CLUSTER_READS: Reads = {
     return {
       clusterInfo: clusterInfo(known),
       brokerServer: servers,
-      messageTypes: {
-        NORMAL: 'NORMAL',
-        FIFO: 'FIFO',
-        DELAY: 'DELAY',
-        TRANSACTION: 'TRANSACTION',
-        PRIORITY: 'PRIORITY',
-        LITE: 'LITE',
-        UNSPECIFIED: 'UNSPECIFIED'
-      }
+      messageTypes: Object.fromEntries(
+        [...MESSAGE_TYPE_NAMES, 'UNSPECIFIED'].map(type => [type, type])
+      )
     }
   },
   'cluster/brokerConfig.query': async ({ source, of }) => {

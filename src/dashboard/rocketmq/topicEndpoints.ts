@@ -1,4 +1,4 @@
-import { RequestCode, TopicRouteData } from '../../protocol/index.ts'
+import { RequestCode, TopicRouteData, TYPE_ATTRIBUTE } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { kindOf, ownTopics, type TopicKind } from '../topics/kinds.ts'
 import {
@@ -13,18 +13,8 @@ import { topicConfigs } from '../topics/topics.ts'
 import { type Changes, placesOf, plain, type ReadCall, type Reads } from './endpoint.ts'
 import { topicProgress } from './groupEndpoints.ts'
 
-const TYPE_OF: Readonly<Record<TopicKind, string>> = {
-  normal: 'NORMAL',
-  FIFO: 'FIFO',
-  delay: 'DELAY',
-  transaction: 'TRANSACTION',
-  priority: 'PRIORITY',
-  lite: 'LITE',
-  mixed: 'MIXED',
-  retry: 'RETRY',
-  'dead letters': 'DLQ',
-  system: 'SYSTEM'
-}
+/** Returns the name that RocketMQ's dashboard has for a kind. */
+const nameOf = (kind: TopicKind): string => (kind === 'dead letters' ? 'DLQ' : kind.toUpperCase())
 
 export const TOPIC_READS: Reads = {
   'topic/list.query': async call => {
@@ -41,7 +31,7 @@ export const TOPIC_READS: Reads = {
     const topics = await kinds(call)
     return {
       topicNameList: [...topics.keys()],
-      messageTypeList: [...topics.values()].map(kind => TYPE_OF[kind])
+      messageTypeList: [...topics.values()].map(nameOf)
     }
   },
   'topic/stats.query': async ({ source, of }) => {
@@ -80,7 +70,7 @@ export const TOPIC_READS: Reads = {
         readQueueNums: config.readQueueNums,
         perm: config.perm,
         order: config.order,
-        messageType: config.attributes.get('message.type') ?? 'NORMAL'
+        messageType: config.attributes.get(TYPE_ATTRIBUTE) ?? 'NORMAL'
       }))
   }
 }

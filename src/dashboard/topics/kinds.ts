@@ -1,14 +1,17 @@
 import type { Clusters, TopicConfig } from '../../client/index.ts'
-import { DLQ_PREFIX, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
+import {
+  DLQ_PREFIX,
+  isSystemTopic,
+  MESSAGE_TYPE_NAMES,
+  RETRY_PREFIX,
+  TYPE_ATTRIBUTE
+} from '../../protocol/index.ts'
 
 /** Kinds of topics. Those of users come from the attribute `message.type`. */
 export const TOPIC_KINDS = [
-  'normal',
-  'FIFO',
-  'delay',
-  'transaction',
-  'priority',
-  'lite',
+  ...MESSAGE_TYPE_NAMES.map(type =>
+    type === 'FIFO' ? type : (type.toLowerCase() as Lowercase<typeof type>)
+  ),
   'mixed',
   'retry',
   'dead letters',
@@ -29,7 +32,7 @@ export function kindOf(config: TopicConfig, own: ReadonlySet<string>): TopicKind
   if (name.startsWith(RETRY_PREFIX)) return 'retry'
   if (name.startsWith(DLQ_PREFIX)) return 'dead letters'
   if (isSystemTopic(name) || own.has(name) || name.startsWith('%')) return 'system'
-  const type = attributes.get('message.type')?.toLowerCase()
+  const type = attributes.get(TYPE_ATTRIBUTE)?.toLowerCase()
   return TOPIC_KINDS.find(kind => kind.toLowerCase() === type) ?? 'normal'
 }
 

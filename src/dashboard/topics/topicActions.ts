@@ -1,6 +1,11 @@
 import { z } from 'zod'
 import { compareText } from '../../client/index.ts'
-import { TopicPerm, TopicSysFlag } from '../../protocol/index.ts'
+import {
+  MESSAGE_TYPE_NAMES,
+  TopicPerm,
+  TopicSysFlag,
+  TYPE_ATTRIBUTE
+} from '../../protocol/index.ts'
 import { type Action, action, countField, labelled, nameField, placeField } from '../action.ts'
 import { settingsActions } from '../settings.ts'
 import type { Say } from '../texts/texts.ts'
@@ -18,15 +23,7 @@ export function accessOf(perm: number): Access {
 }
 
 /** Values of `message.type` for topics of users. */
-export const TYPES = [
-  'NORMAL',
-  'FIFO',
-  'DELAY',
-  'TRANSACTION',
-  'PRIORITY',
-  'LITE',
-  'MIXED'
-] as const
+export const TYPES = [...MESSAGE_TYPE_NAMES, 'MIXED'] as const
 
 const topic = nameField('Topic')
 
@@ -63,7 +60,7 @@ export const [createTopic, changeTopic] = settingsActions<Settings, PlacedTopic>
     readQueues: config.readQueueNums,
     writeQueues: config.writeQueueNums,
     access: accessOf(config.perm),
-    type: TYPES.find(type => type === config.attributes.get('message.type')) ?? 'NORMAL',
+    type: TYPES.find(type => type === config.attributes.get(TYPE_ATTRIBUTE)) ?? 'NORMAL',
     ordered: config.order
   }),
   created: (topic, place, { writeQueues }, say) =>
@@ -78,7 +75,7 @@ export const [createTopic, changeTopic] = settingsActions<Settings, PlacedTopic>
     const flags = before?.config.topicSysFlag ?? 0
     return [
       ...['-r', String(readQueues), '-w', String(writeQueues)],
-      ...['-p', String(ACCESS[access]), '-a', `+message.type=${type}`],
+      ...['-p', String(ACCESS[access]), '-a', `+${TYPE_ATTRIBUTE}=${type}`],
       ...(ordered ? ['-o', 'true'] : []),
       ...((flags & TopicSysFlag.unit) === 0 ? [] : ['-u', 'true']),
       ...((flags & TopicSysFlag.unitSub) === 0 ? [] : ['-s', 'true'])

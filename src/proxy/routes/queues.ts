@@ -1,12 +1,10 @@
 import { leaderAddress, type QueueData, type TopicRoute } from '../../client/index.ts'
-import { TopicPerm } from '../../protocol/index.ts'
-import type { TopicType } from '../metadata.ts'
+import { MESSAGE_TYPES, type MessageType, TopicPerm, type TopicType } from '../../protocol/index.ts'
 import {
   AddressScheme,
   type Draft,
   type Endpoints,
   type MessageQueue,
-  MessageType,
   Permission,
   type Resource
 } from '../wire/index.ts'
@@ -17,15 +15,13 @@ type EndpointsDraft = Draft<typeof Endpoints>
 /** Maps a leader's `host:port` to the endpoints of the proxy that clients should use. */
 export type EndpointsOf = (leader: string) => EndpointsDraft
 
-const ACCEPTED: Readonly<Record<TopicType, readonly number[]>> = {
-  UNSPECIFIED: [MessageType.UNSPECIFIED],
-  NORMAL: [MessageType.NORMAL],
-  FIFO: [MessageType.FIFO],
-  DELAY: [MessageType.DELAY],
-  TRANSACTION: [MessageType.TRANSACTION],
-  LITE: [MessageType.LITE],
-  PRIORITY: [MessageType.PRIORITY],
-  MIXED: [MessageType.NORMAL, MessageType.FIFO, MessageType.DELAY, MessageType.TRANSACTION]
+/** RocketMQ's proxy announces only these types for a MIXED topic. */
+const MIXED: readonly MessageType[] = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION']
+
+/** Returns the numbers of the message types that a topic accepts. */
+function acceptedBy(type: TopicType): number[] {
+  if (type === 'UNSPECIFIED') return [0]
+  return (type === 'MIXED' ? MIXED : [type]).map(name => MESSAGE_TYPES[name].grpc)
 }
 
 /**
@@ -44,7 +40,7 @@ export function queuesOf(
     if (leader === null) continue
     const broker = { name: data.brokerName, id: 0, endpoints: endpointsOf(leader) }
     permissionsOf(data).forEach((permission, id) => {
-      queues.push({ topic, id, permission, broker, acceptMessageTypes: ACCEPTED[type] })
+      queues.push({ topic, id, permission, broker, acceptMessageTypes: acceptedBy(type) })
     })
   }
   return queues

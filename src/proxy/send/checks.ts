@@ -1,12 +1,17 @@
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
+import {
+  MESSAGE_TYPES,
+  type MessageType,
+  messageTypeOf,
+  type TopicType
+} from '../../protocol/index.ts'
 import { RESERVED_PROPERTIES } from '../clientMessage.ts'
 import { checkLiteTopic } from '../lite/liteGroups.ts'
-import type { TopicType } from '../metadata.ts'
 import type { ProxySettings } from '../settings.ts'
 import { Refusal } from '../status.ts'
 import { msOf } from '../times.ts'
-import { Code, DigestType, type Message, MessageType } from '../wire/index.ts'
+import { Code, DigestType, type Message } from '../wire/index.ts'
 
 const RECOVERY_MS_MAX = 3_600_000
 const GROUP_BYTES_MAX = 63
@@ -112,12 +117,14 @@ function checkDigest({ body, systemProperties }: Message): void {
 }
 
 /** Returns the message's type by its fields, whatever type it declares. */
-export function typeOf({ systemProperties: system }: Message): Exclude<TopicType, 'MIXED'> {
-  if (system?.messageType === MessageType.TRANSACTION) return 'TRANSACTION'
-  if (system?.deliveryTimestamp !== undefined) return 'DELAY'
-  if ((system?.messageGroup ?? '') !== '') return 'FIFO'
-  if (system?.priority !== undefined) return 'PRIORITY'
-  return (system?.liteTopic ?? '') === '' ? 'NORMAL' : 'LITE'
+export function typeOfSent({ systemProperties: system }: Message): MessageType {
+  return messageTypeOf({
+    TRANSACTION: system?.messageType === MESSAGE_TYPES.TRANSACTION.grpc,
+    DELAY: system?.deliveryTimestamp !== undefined,
+    FIFO: (system?.messageGroup ?? '') !== '',
+    PRIORITY: system?.priority !== undefined,
+    LITE: (system?.liteTopic ?? '') !== ''
+  })
 }
 
 /** Throws a Refusal if the topic does not accept this type. */

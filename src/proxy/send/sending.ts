@@ -12,7 +12,7 @@ import type { UnaryHandler } from '../handlers.ts'
 import { topicOf } from '../names.ts'
 import { commonStatus, failureStatus, OK, Refusal, statusOf } from '../status.ts'
 import { Code, type Draft, type Message, type SendMessageResponse } from '../wire/index.ts'
-import { checkMessage, checkType, typeOf } from './checks.ts'
+import { checkMessage, checkType, typeOfSent } from './checks.ts'
 import { queueOfGroup } from './queueChoice.ts'
 import { storedParts } from './stored.ts'
 import { transactionId } from './transactionId.ts'
@@ -74,9 +74,9 @@ export class Sending {
     if (route === null || this.#sender.queuesOf(route, true).length === 0)
       throw new Refusal(Code.FORBIDDEN, 'no writable queue')
     if (settings.enableTopicMessageTypeCheck)
-      for (const message of messages) checkType(topic, takes, typeOf(message))
+      for (const message of messages) checkType(topic, takes, typeOfSent(message))
     const entries: Entry[] = []
-    if (typeOf(first) === 'FIFO')
+    if (typeOfSent(first) === 'FIFO')
       for (const message of messages) entries.push(await this.#send(message, topic, call, nowMs))
     else
       entries.push(
@@ -110,7 +110,7 @@ export class Sending {
         status: statusOf(STATUS[result.status]),
         messageId,
         transactionId:
-          typeOf(message) === 'TRANSACTION'
+          typeOfSent(message) === 'TRANSACTION'
             ? transactionId(result, this.#context.backend.routes.groupOf(result.queue))
             : '',
         offset: result.queueOffset,

@@ -1,17 +1,12 @@
 /** Enumerations of `apache.rocketmq.v2` (definition.proto); 0 is always "unspecified". */
+import { MESSAGE_TYPE_NAMES, MESSAGE_TYPES } from '../../protocol/index.ts'
 
 export const Permission = { NONE: 1, READ: 2, WRITE: 3, READ_WRITE: 4 } as const
 export const FilterType = { TAG: 1, SQL: 2 } as const
 export const AddressScheme = { IPv4: 1, IPv6: 2, DOMAIN_NAME: 3 } as const
-export const MessageType = {
-  UNSPECIFIED: 0,
-  NORMAL: 1,
-  FIFO: 2,
-  DELAY: 3,
-  TRANSACTION: 4,
-  LITE: 5,
-  PRIORITY: 6
-} as const
+export const MessageType = Object.fromEntries(
+  MESSAGE_TYPE_NAMES.map(type => [type, MESSAGE_TYPES[type].grpc])
+) as Readonly<Record<keyof typeof MESSAGE_TYPES, number>>
 export const DigestType = { CRC32: 1, MD5: 2, SHA1: 3 } as const
 export const Encoding = { IDENTITY: 1, GZIP: 2 } as const
 export const ClientType = {

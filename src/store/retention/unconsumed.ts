@@ -1,6 +1,6 @@
 /** Counts the messages that a deletion takes, and those of them that groups have not consumed. */
 import type { Clock } from '../../platform/index.ts'
-import { isSystemTopic, liteTopicOf, RETRY_PREFIX } from '../../protocol/index.ts'
+import { isSystemTopic, liteTopicOf, RETRY_PREFIX, topicTypeOf } from '../../protocol/index.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
 import type { StoreTables } from '../state/tables.ts'
@@ -123,8 +123,7 @@ function* queuesOf(
     groupsOf.set(key.slice(0, at), groups)
     groups.push(key.slice(at + 1))
   }
-  const isLiteParent = (topic: string): boolean =>
-    tables.topics.get(topic)?.attributes?.['message.type'] === 'LITE'
+  const isLiteParent = (topic: string): boolean => topicTypeOf(tables.topics.get(topic)) === 'LITE'
   for (const topic of only === null ? readable.topics() : [only]) {
     if (isSystemTopic(topic)) continue
     const owners = topic.startsWith(RETRY_PREFIX) ? [topic.slice(RETRY_PREFIX.length)] : []

@@ -4,7 +4,7 @@
  * (tablesCodec.ts).
  */
 
-import { isGroupTopic } from '../../protocol/index.ts'
+import { isGroupTopic, topicTypeOf } from '../../protocol/index.ts'
 import type { StoredAt } from '../dates.ts'
 import type { LightDrop, LightSubscribe } from '../light/lightChanges.ts'
 import { LightTable, type LightView } from '../light/lightTable.ts'
@@ -352,7 +352,7 @@ export class Tables implements StoreTables {
   }
 
   #deleteTopic(topic: string, timeMs: number): CommandResult {
-    if (this.topics.get(topic)?.attributes?.['message.type'] === 'LITE') {
+    if (topicTypeOf(this.topics.get(topic)) === 'LITE') {
       this.light.forgetParent(topic)
       this.orders.removeLite(topic)
     }
