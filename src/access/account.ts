@@ -13,7 +13,7 @@ const NAME_CHARACTERS_MAX = 512
 /** No action: every account may do it. */
 const NOTHING: readonly Action[] = []
 
-/** What an account may do with one thing. */
+/** An account's permissions for one resource. */
 export interface Decision {
   readonly account: Account
   readonly need: Need

@@ -60,9 +60,9 @@ function lockNeeds({ body }: RemotingCommand): Need[] {
 }
 
 /**
- * What the brokers' requests need: as by the annotations RocketMQAction and RocketMQResource of
- * 5.5.1, and its `DefaultAuthorizationContextBuilder`. Where those leave a request open to every
- * account, it needs here what it reads or changes.
+ * Permissions that the brokers' requests need, as by the annotations RocketMQAction and
+ * RocketMQResource of 5.5.1, and its `DefaultAuthorizationContextBuilder`. Where those leave a
+ * request open to every account, it needs here what it reads or changes.
  */
 export const brokerRules: Rules = new Map<number, Rule>([
   // Messages.

@@ -216,9 +216,9 @@ export class AccessGate {
   }
 
   /**
-   * Returns the answer to a sender that lacks one of these permissions; null if it has all. Handlers
-   * call it for things that they look up: the sender was authenticated when its request arrived.
-   * With `isSecret` the answer does not name the thing.
+   * Returns the answer to a sender that lacks one of these permissions; null if it has all.
+   * Handlers call it for things that they look up: the sender was authenticated when its request
+   * arrived. With `isSecret` the answer does not name the thing.
    */
   lack(sender: Sender, needs: readonly Need[], isSecret: boolean = false): RemotingCommand | null {
     const { words } = this.#o

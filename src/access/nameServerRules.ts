@@ -16,7 +16,7 @@ const ROUTE_CODES: readonly number[] = [
   RequestCode.GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
 ]
 
-/** What a name server's requests need if it has accounts; without them, everybody may send all. */
+/** Permissions that a name server's requests need. Without accounts it checks none. */
 export const nameServerRules: Rules = new Map<number, Rule>([
   ...ROUTE_CODES.map((code): [number, Rule] => [code, anybody]),
   [RequestCode.REGISTER_BROKER, operators],
@@ -34,8 +34,8 @@ export const nameServerRules: Rules = new Map<number, Rule>([
 ])
 
 /**
- * What a proxy's remoting port asks for before it passes a request on to a name server. All other
- * requests go to brokers, which check them.
+ * Permissions that a proxy's remoting port checks before it passes a request on to a name server.
+ * All other requests go to brokers, which check them.
  */
 export const proxyRules: Rules = new Map<number, Rule>([
   [RequestCode.GET_ROUTEINFO_BY_TOPIC, { actions: ['Pub', 'Sub', 'Get'], topic: 'topic' }],

@@ -2,7 +2,7 @@ import type { RemotingCommand } from '../protocol/index.ts'
 import type { Action, Need, ResourceType } from './model.ts'
 
 /**
- * What a request needs. A request whose rule names nothing needs an account only.
+ * Permissions that a request needs. A request whose rule names nothing needs an account only.
  *
  * Names in the request are checked before its handler runs. What the handler looks up, such as the
  * topic of a message that is named by its position, it has checked by `AccessGate.lack`.
@@ -18,7 +18,7 @@ export interface Rule {
   readonly all?: Exclude<ResourceType, 'Namespace'>
   /** Reads further names from fields or body. Throws ProtocolError for an unreadable body. */
   readonly more?: (request: RemotingCommand) => readonly Need[]
-  /** What `more` reads, or what the handler looks up and has checked; for docs/security.md. */
+  /** Describes the checks of `more` or of the handler, for docs/security.md. */
   readonly text?: string
   /** Whether the cluster's reply topic is open to the clients of all topics. */
   readonly replies?: true

@@ -30,9 +30,9 @@ export function consumerNeeds(
 }
 
 /**
- * Returns what a request about messages that the group has, by their handles, needs. Clients may name
- * the topic from which POP delivers a message again: `%RETRY%group_topic` or `%RETRY%group+topic`.
- * Elsewhere the first form may mean the retry topic of another group.
+ * Returns what a request about messages that the group has, by their handles, needs. Clients may
+ * name the topic from which POP delivers a message again: `%RETRY%group_topic` or
+ * `%RETRY%group+topic`. Elsewhere the first form may mean the retry topic of another group.
  */
 export function handleNeeds(group: string, topic: string): Need[] {
   const retry = retryTopic(group)

@@ -318,7 +318,9 @@ export class Broker implements BrokerContext {
     })
   }
 
-  /** Routes sends and pulls past the dispatcher, unless it has to refuse or pass on all requests. */
+  /**
+   * Routes sends and pulls past the dispatcher, unless it has to refuse or pass on all requests.
+   */
   #takeFrames(): void {
     const { refusalReason, forwardToMaster } = this.#dispatcher
     // Only the dispatcher reads the fields by which a proxy demands checks.

@@ -8,8 +8,8 @@ const RETRY_MAX_MS = 60_000
 
 /**
  * Creates the topics, groups and users that a broker group has from its first leader on. Repeats it
- * until it succeeds or `isLeading` returns false: without its system topics, a group makes no topics
- * for senders. Registers after each attempt, as existing topics must not wait for it.
+ * until it succeeds or `isLeading` returns false: without its system topics, a group makes no
+ * topics for senders. Registers after each attempt, as existing topics must not wait for it.
  */
 export async function makeFirstState(
   broker: BrokerContext,

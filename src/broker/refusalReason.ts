@@ -1,8 +1,8 @@
 import type { RaftStatus } from '../raft/index.ts'
 
 /**
- * Returns why a node serves no clients, as a sentence; null if it does. `copies`: its group copies a
- * RocketMQ master, and this node does not pass clients' requests on to that one.
+ * Returns why a node serves no clients, as a sentence; null if it does. `copies`: its group copies
+ * a RocketMQ master, and this node does not pass clients' requests on to that one.
  */
 export function refusalReasonOf(
   { membership, lacksState }: RaftStatus,

@@ -60,8 +60,8 @@ const RETRYABLE: ReadonlySet<ClientErrorCode> = new Set([
 const RETRYABLE_RESPONSES: ReadonlySet<number> = new Set([1, 2, 14, 16, 17, 204, 205, 215, 1500])
 
 /**
- * The error of every rejected call, except for what functions of the application throw. `message` is
- * one sentence.
+ * The error of every rejected call, except for what functions of the application throw. `message`
+ * is one sentence.
  */
 export class ClientError extends Error {
   override readonly name = 'ClientError'

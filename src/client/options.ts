@@ -151,8 +151,8 @@ function resolveTrace(trace: ClientOptions['trace']): ResolvedOptions['trace'] {
 }
 
 /**
- * Parses `a:9876;b:9876`, or a list of such texts. The port defaults to 9876. Throws BAD_ARGUMENT if
- * it contains no address.
+ * Parses `a:9876;b:9876`, or a list of such texts. The port defaults to 9876. Throws BAD_ARGUMENT
+ * if it contains no address.
  */
 export function parseNameServers(given: string | readonly string[]): readonly string[] {
   const texts: readonly unknown[] = typeof given === 'string' ? [given] : given

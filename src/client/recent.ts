@@ -4,8 +4,8 @@ import type { Clock } from '../platform/index.ts'
 const ENTRIES_MAX = 10_000
 
 /**
- * Caches results for `lifeMs`, which may depend on the time that the request took. Concurrent callers
- * share one request. Failures are not cached.
+ * Caches results for `lifeMs`, which may depend on the time that the request took. Concurrent
+ * callers share one request. Failures are not cached.
  */
 export class Recent<T> {
   readonly #clock: Clock

@@ -15,7 +15,9 @@ import { TextError } from './errors.ts'
 import type { Past } from './history/history.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
-/** Time for which answers are cached, ms, so that many viewers cost the brokers no more than one. */
+/**
+ * Time for which answers are cached, ms, so that many viewers cost the brokers no more than one.
+ */
 const LIFE_MS = 2_000
 /** The same for whole tables, which are cached longer if they take long. */
 const LIFE_MS_MAX = 10_000

@@ -6,7 +6,9 @@ import { type Logger, reasonOf, type Timer } from '../platform/index.ts'
 
 /** Files of the pod's service account. */
 const ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount'
-/** Label of the leader's pod, with the name of its StatefulSet. A Service selects the leader by it. */
+/**
+ * Label of the leader's pod, with the name of its StatefulSet. A Service selects the leader by it.
+ */
 const LEADER_LABEL = 'ledgermq/leader-of'
 /** Period of checks whether this broker leads, ms. */
 const LOOK_MS = 250

@@ -19,8 +19,8 @@ export interface Host {
 }
 
 /**
- * Runs `mqshutdown broker|brokerContainer|namesrv|proxy|mqtt|amqp`: stops all such processes of this host and prints
- * RocketMQ's messages. Returns the exit status.
+ * Runs `mqshutdown broker|brokerContainer|namesrv|proxy|mqtt|amqp`: stops all such processes of
+ * this host and prints RocketMQ's messages. Returns the exit status.
  */
 export function shutdown(argv: readonly string[], host: Host): number {
   const [what = '', ...more] = argv

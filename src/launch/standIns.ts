@@ -32,8 +32,8 @@ export function reportStandIns(broker: Broker, clock: Clock, supervisor: Supervi
 }
 
 /**
- * Returns the leader first, then the other voters to which this member is connected; none if clients
- * use TLS, because only this broker can continue their handshakes.
+ * Returns the leader first, then the other voters to which this member is connected; none if
+ * clients use TLS, because only this broker can continue their handshakes.
  */
 function standInsOf({ store }: Broker, tls: TlsSettings): StandIns {
   if (tls.mode === 'enforcing') return { members: [], key: '', tls: null }

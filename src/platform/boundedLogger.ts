@@ -43,7 +43,7 @@ export class BoundedLogger implements Logger {
   #passes(message: string): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#windowStartMs >= WINDOW_MS) this.#nextWindow(nowMs)
-    // There are never more messages than lines, so the map is bounded too.
+    // The limit of lines bounds the map too.
     if (this.#linesOfAll >= LINES_MAX) {
       this.#suppressed += 1
       return false

@@ -1,8 +1,9 @@
 import { dirname, resolve } from 'node:path'
 
 /**
- * Returns an error of the file system in words, without a period; null for other errors. `otherwise`
- * returns what to do instead of using this path, such as `: set another storePathRootDir`.
+ * Returns an error of the file system in words, without a period; null for other errors.
+ * `otherwise` returns what to do instead of using this path, such as `: set another
+ * storePathRootDir`.
  */
 export function fileProblem(
   error: unknown,

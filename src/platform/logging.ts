@@ -132,8 +132,9 @@ export class Logging {
 type LineOf = (name: string, level: LogLevel, message: string, fields?: LogFields) => string
 
 /**
- * Formats an event as `{"time":"2026-11-21T09:00:00.123Z","level":"info","logger":"broker","message":…}`
- * with its fields behind.
+ * Formats an event as
+ * `{"time":"2026-11-21T09:00:00.123Z","level":"info","logger":"broker","message":…}` with its
+ * fields behind.
  */
 function jsonLineOf(name: string, level: LogLevel, message: string, fields?: LogFields): string {
   const event = { time: new Date().toISOString(), level, logger: name, message: cut(message) }

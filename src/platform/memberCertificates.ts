@@ -1,4 +1,6 @@
-/** Certificates by which the members of a group know each other, signed by an authority of its own. */
+/**
+ * Certificates by which the members of a group know each other, signed by an authority of its own.
+ */
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import type { Disk } from './disk.ts'
@@ -6,7 +8,9 @@ import type { Disk } from './disk.ts'
 const AUTHORITY_DAYS = 3650
 const MEMBER_DAYS = 825
 const DAY_MS = 86_400_000
-/** Authorities that are trusted at a time: the present one, and the one before while it is replaced. */
+/**
+ * Authorities that are trusted at a time: the present one, and the one before while it is replaced.
+ */
 const AUTHORITIES_MAX = 2
 const SECRET_MODE = 0o600
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g

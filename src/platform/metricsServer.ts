@@ -35,8 +35,8 @@ export interface MetricsServerOptions {
 }
 
 /**
- * Serves `/metrics` in Prometheus' text format 0.0.4: the collected families, and the metrics of the
- * process. Rejects with the system error (EADDRINUSE, EACCES …).
+ * Serves `/metrics` in Prometheus' text format 0.0.4: the collected families, and the metrics of
+ * the process. Rejects with the system error (EADDRINUSE, EACCES …).
  */
 export async function serveMetrics(options: MetricsServerOptions): Promise<Listener> {
   const { AggregatorRegistry, collectDefaultMetrics, Registry } = await import('prom-client')

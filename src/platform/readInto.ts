@@ -26,7 +26,9 @@ function slotsOf(socket: net.Socket): Slots | null {
   return { buffer, callback, nextBuffer }
 }
 
-/** Reception of the last data. Node.js asks it for the next buffer before any other socket reads. */
+/**
+ * Reception of the last data. Node.js asks it for the next buffer before any other socket reads.
+ */
 let last: Reception
 
 // Shared by all sockets: closures for each would take memory with every idle connection.
@@ -61,8 +63,8 @@ export function readInto(socket: net.Socket, reception: Reception): void {
 }
 
 /**
- * Replaces a reception from within its `received`. It has to pass data on nevertheless, if a version
- * of Node.js does not allow this.
+ * Replaces a reception from within its `received`. It has to pass data on nevertheless, if a
+ * version of Node.js does not allow this.
  */
 export function replaceReception(socket: net.Socket, reception: Reception): void {
   const internals = socket as unknown as Internals

@@ -74,7 +74,9 @@ export class Supervisor {
     void dieWithParent()
   }
 
-  /** Opens a port there, or takes it over. Resolves to its number; rejects with the system error. */
+  /**
+   * Opens a port there, or takes it over. Resolves to its number; rejects with the system error.
+   */
   listen(port: number, host: string | undefined, take: TakeSocket): Promise<Listening> {
     const id = ++this.#lastId
     this.#listeners.set(id, take)

@@ -20,8 +20,8 @@ export interface WebSocketListenOptions extends Omit<StreamListenOptions, 'proto
 }
 
 /**
- * Accepts WebSockets with binary messages, whose bytes are one stream. Rejects with the system error
- * (EADDRINUSE, EACCES …).
+ * Accepts WebSockets with binary messages, whose bytes are one stream. Rejects with the system
+ * error (EADDRINUSE, EACCES …).
  */
 export async function listenForWebSockets(
   options: WebSocketListenOptions,

@@ -31,7 +31,10 @@ export function isLogicalBrokerName(brokerName: string): boolean {
   return brokerName.startsWith(MOCK_BROKER_PREFIX)
 }
 
-/** Returns whether the segment's place in the logical queue is known. While a queue moves, it is not. */
+/**
+ * Returns whether the segment's place in the logical queue is known. While a queue moves, it is
+ * not.
+ */
 export function isPlaced({ logicOffset }: Segment): boolean {
   return logicOffset >= 0
 }
@@ -46,8 +49,8 @@ export function segmentOffset({ logicOffset, startOffset }: Segment, offset: num
 }
 
 /**
- * Returns the segment that holds a logical offset, the first one for offsets before it; undefined if
- * none is placed.
+ * Returns the segment that holds a logical offset, the first one for offsets before it; undefined
+ * if none is placed.
  */
 export function segmentAt(segments: readonly Segment[], offset: number): Segment | undefined {
   const placed = segments.filter(isPlaced)
@@ -55,8 +58,9 @@ export function segmentAt(segments: readonly Segment[], offset: number): Segment
 }
 
 /**
- * Returns the broker group that takes the writes of each logical queue, by queue id, null for a queue
- * without one (`topicRouteData2EndpointsForStaticTopic`). Returns null if the topic is not static.
+ * Returns the broker group that takes the writes of each logical queue, by queue id, null for a
+ * queue without one (`topicRouteData2EndpointsForStaticTopic`). Returns null if the topic is not
+ * static.
  */
 export function logicalQueuesOf({
   topicQueueMappingByBroker: registered = new Map()

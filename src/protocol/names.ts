@@ -11,8 +11,8 @@ export const DLQ_PREFIX = '%DLQ%'
 const LIGHT_PREFIX = '%LMQ%'
 const HANDOVER_PREFIX = '%HANDOVER%'
 /**
- * Ends the names of RocketMQ's brokers whose place a group has taken (`mqadmin raftPromote`), so that
- * no client finds them.
+ * Ends the names of RocketMQ's brokers whose place a group has taken (`mqadmin raftPromote`), so
+ * that no client finds them.
  */
 export const REPLACED_SUFFIX = '-replaced'
 const REPLY_TOPIC_POSTFIX = 'REPLY_TOPIC'
@@ -146,9 +146,9 @@ export function retryTopic(group: string): string {
 }
 
 /**
- * Returns the name under which a concurrent consumer of LedgerMQ's client locks its queues. Under the
- * group's own name, RocketMQ's brokers would take the group for an orderly one and make copies of
- * failed messages dead letters (`SendMessageProcessor.handleRetryAndDLQ`).
+ * Returns the name under which a concurrent consumer of LedgerMQ's client locks its queues. Under
+ * the group's own name, RocketMQ's brokers would take the group for an orderly one and make copies
+ * of failed messages dead letters (`SendMessageProcessor.handleRetryAndDLQ`).
  */
 export function handoverName(group: string): string {
   return HANDOVER_PREFIX + group

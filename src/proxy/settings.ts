@@ -107,7 +107,10 @@ export function parseProxySettings(text: string): {
 const spelled = (key: string): string => key.replace(/[_-]/g, '').toLowerCase()
 const names = new Map(Object.keys(form.shape).map(name => [spelled(name), name]))
 
-/** The original finds its keys in whatever case they are written, with or without `_` and `-` (fastjson); the right spelling wins. */
+/**
+ * The original finds its keys in whatever case they are written, with or without `_` and `-`
+ * (fastjson); the right spelling wins.
+ */
 function byOurNames(given: unknown): { known: unknown; ignored: readonly string[] } {
   if (typeof given !== 'object' || given === null || Array.isArray(given))
     return { known: given, ignored: [] }

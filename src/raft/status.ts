@@ -53,15 +53,15 @@ export interface MemberStatus {
   /** Whether it gets no entries because it cannot write them. Known to the leader only. */
   readonly paused: boolean
   /**
-   * Whether no name server lists it, so that clients do not find it. Known to the leader, and to each
-   * node about itself.
+   * Whether no name server lists it, so that clients do not find it. Known to the leader, and to
+   * each node about itself.
    */
   readonly unlisted: boolean
   /** How far its wall clock is ahead of the group's time of day, ms; null if unknown. */
   readonly clockAheadMs: number | null
   /**
-   * Why one of both does not want the connection, such as a wrong certificate; null if there is one, or
-   * if the member cannot be reached.
+   * Why one of both does not want the connection, such as a wrong certificate; null if there is
+   * one, or if the member cannot be reached.
    */
   readonly problem: string | null
 }

@@ -123,7 +123,9 @@ export interface RaftOptions {
    * members connect.
    */
   settings?: Readonly<Record<string, string>>
-  /** `raftSecret`: members prove to each other that they know it. Without it anybody may connect. */
+  /**
+   * `raftSecret`: members prove to each other that they know it. Without it anybody may connect.
+   */
   secret?: { readonly text: string; readonly isRequired: boolean }
   /** `raftTls…`: TLS between members, with certificates on both sides. Default: none. */
   tls?: TlsSettings
@@ -214,8 +216,8 @@ export interface StopOptions {
 /** Operations for an operator. */
 export interface GroupAffairs {
   /**
-   * Returns the last durable entry of each connected member without a vote, the greatest first; null
-   * if there are other voters, which are counted before an entry is committed. Leader only.
+   * Returns the last durable entry of each connected member without a vote, the greatest first;
+   * null if there are other voters, which are counted before an entry is committed. Leader only.
    */
   copies(): readonly number[] | null
   /** Adds a peer to connect to, or changes its address. Without effect on the configuration. */
@@ -236,8 +238,8 @@ export interface GroupAffairs {
    */
   followersAreAsked(): void
   /**
-   * Tells whether a name server lists this node, so that clients find it. One that is not listed does
-   * not lead while another can (R-E12). null: not known yet.
+   * Tells whether a name server lists this node, so that clients find it. One that is not listed
+   * does not lead while another can (R-E12). null: not known yet.
    */
   listed(isListed: boolean | null): void
   /** Whether this node follows a leader that no name server lists. */

@@ -360,8 +360,8 @@ export class SocketConnection implements OwnedConnection {
 
   /**
    * Closes the connection if nothing has arrived during a whole request (RocketMQ
-   * `clientCloseSocketIfTimeout`): its machine may be dead, while the address leads new connections to
-   * another one.
+   * `clientCloseSocketIfTimeout`): its machine may be dead, while the address leads new connections
+   * to another one.
    */
   #closeIfSilent(sinceTick: number, timeoutMs: number): void {
     if (timeoutMs < SILENCE_MIN_MS || this.#held || this.#receivedTick > sinceTick) return

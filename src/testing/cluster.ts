@@ -61,8 +61,9 @@ export class TestCluster {
   }
 
   /**
-   * Lets `ms` pass at once for the cluster: delayed messages and retries that fall due are delivered,
-   * open transactions are checked, popped messages come back. The clients' own timers do not move.
+   * Lets `ms` pass at once for the cluster: delayed messages and retries that fall due are
+   * delivered, open transactions are checked, popped messages come back. The clients' own timers do
+   * not move.
    */
   advance(ms: number): void {
     if (!(ms >= 0)) throw new RangeError(`advance(${ms}): pass a number of ms that is not negative`)
@@ -70,8 +71,9 @@ export class TestCluster {
   }
 
   /**
-   * Lets `stepMs` pass again and again until `event` is settled, and resolves to its value: each retry
-   * of a message falls due only after the delivery before it has failed. Rejects after 3000 steps.
+   * Lets `stepMs` pass again and again until `event` is settled, and resolves to its value: each
+   * retry of a message falls due only after the delivery before it has failed. Rejects after 3000
+   * steps.
    */
   async advanceUntil<T>(event: Promise<T>, stepMs = 60_000): Promise<T> {
     let isSettled: boolean = false

@@ -159,8 +159,8 @@ export class CommandContext {
   }
 
   /**
-   * Name servers from `-n`, else from a named cluster or NAMESRV_ADDR. A command that names its broker can do without:
-   * in a disaster there may be none.
+   * Name servers from `-n`, else from a named cluster or NAMESRV_ADDR. A command that names its
+   * broker can do without: in a disaster there may be none.
    */
   get nameServers(): readonly string[] {
     const given =

@@ -4,7 +4,9 @@ import { ResponseCode } from '../../protocol/index.ts'
 import { type Command, type CommandContext, value } from '../cli/command.ts'
 import { memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
 
-/** Disk usage in per cent. RocketMQ deletes old messages from 85 on and refuses sends from 90 on. */
+/**
+ * Disk usage in per cent. RocketMQ deletes old messages from 85 on and refuses sends from 90 on.
+ */
 const DISK_WARNING = 85
 const DISK_CRITICAL = 90
 /** Time in which a new leader has registered, ms. */
@@ -40,7 +42,7 @@ export const check: Command = {
   }
 }
 
-/** What each name server that answers lists: by its address, the groups by name. */
+/** Broker groups by name, for the address of each name server that answers. */
 type Listings = ReadonlyMap<string, ReadonlyMap<string, BrokerData>>
 
 async function findingsOf(context: CommandContext): Promise<Finding[]> {

@@ -308,8 +308,8 @@ export const raftPromote: Command = {
 }
 
 /**
- * Puts the group in the place of the RocketMQ master that it copies. If the leader changes meanwhile, the
- * next one begins anew.
+ * Puts the group in the place of the RocketMQ master that it copies. If the leader changes
+ * meanwhile, the next one begins anew.
  */
 async function takeOver(context: CommandContext): Promise<void> {
   const { brokers } = context.admin

@@ -133,8 +133,8 @@ export async function configsOf(
 }
 
 /**
- * Adds the other broker groups of the clusters. They get the mapping without queues, so that a group
- * that is away is noticed.
+ * Adds the other broker groups of the clusters. They get the mapping without queues, so that a
+ * group that is away is noticed.
  */
 async function addOthers({ admin }: CommandContext, { topic, configs }: Plan): Promise<void> {
   const groups = await admin.nameServers.clusterBrokers(null)

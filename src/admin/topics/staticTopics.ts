@@ -81,7 +81,7 @@ export function planMoves(
   checkConsistent(topic, configs)
   const led = leadingSegments(configs)
   const load = loadOf([...targets], led)
-  // Those that have most now keep one more if the number is uneven.
+  // If the queues do not divide evenly, the brokers that have the most keep the extra ones.
   const names = [...targets].sort((a, b) => load.get(b)! - load.get(a)! || compareText(a, b))
   const wanted = new Map(
     names.map((name, i) => [name, Math.floor((led.size + names.length - 1 - i) / names.length)])

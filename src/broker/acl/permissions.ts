@@ -15,7 +15,7 @@ const PUB = ['Pub']
 /** Whoever reads a topic may look at its messages, and choose where its group reads on. */
 const SUB = ['Sub', 'Get', 'List', 'Update']
 const BOTH = [...PUB, ...SUB]
-/** What an admin with lists may do besides. */
+/** Further actions of an admin account that has lists of topics or groups. */
 const ADMIN = ['Create', 'Delete', 'Get', 'List', 'Update']
 
 const actionsByWord: Readonly<Record<string, readonly string[]>> = {

@@ -135,7 +135,8 @@ export const accessAdminHandlers: readonly Handler[] = [
 
 /**
  * CHECK_ACCESS: applies this broker's users and policies to a client of a proxy or gateway, and
- * tells which users have changed. With the field `client`, the connection is that client's from now on.
+ * tells which users have changed. With the field `client`, the connection is that client's from now
+ * on.
  */
 export const checkAccess: Handler = {
   code: CHECK_ACCESS,

@@ -120,8 +120,9 @@ async function queueProgress(
 const ALL_QUEUES = -1
 
 /**
- * GET_BROKER_CONSUME_STATS (317): progress of every group on every topic for which it has offsets. With
- * `sums`, which RocketMQ does not know, a topic has one entry: that costs a tenth for large clusters.
+ * GET_BROKER_CONSUME_STATS (317): progress of every group on every topic for which it has offsets.
+ * With `sums`, which RocketMQ does not know, a topic has one entry: that costs a tenth for large
+ * clusters.
  */
 const brokerConsumeStats: Handler = {
   code: RequestCode.GET_BROKER_CONSUME_STATS,
@@ -160,8 +161,8 @@ const brokerConsumeStats: Handler = {
 }
 
 /**
- * Adds one entry for all queues of a topic, without what is in flight. An offset beyond the end of its
- * queue does not hide the lag of the others.
+ * Adds one entry for all queues of a topic, without what is in flight. An offset beyond the end of
+ * its queue does not hide the lag of the others.
  */
 function addSum(
   stats: ConsumeStats,

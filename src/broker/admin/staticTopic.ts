@@ -12,8 +12,8 @@ import { changeFailed, invalidParameter } from './refusals.ts'
 import { putTopic, topicRefusal, topicSettingsOf, wantedTopic } from './topicSettings.ts'
 
 /**
- * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.0): creates a topic with logical queues, or moves them. The
- * mapping is part of the topic in the log.
+ * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.0): creates a topic with logical queues, or moves them.
+ * The mapping is part of the topic in the log.
  *
  * `endsAreFinal` in the answer says that the ends of queues that have left this group will not
  * change: all sends that it accepted before are stored. RocketMQ cannot promise that.

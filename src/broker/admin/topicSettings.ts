@@ -138,7 +138,8 @@ export async function putTopic(
         `topic[${settings.topicName}] was not made: maxTopics is ${broker.config.values.maxTopics}`
       )
   } else if (sameTopic(present, settings)) return
-  // A new queue of a static topic continues a logical one: its offsets are those of the segment before.
+  // A new queue of a static topic continues a logical one: its offsets are those of the segment
+  // before.
   else if (!isStatic(settings)) await beginNewQueues(present, settings, broker)
   if (isLiteParent(settings)) await broker.lite.begin()
   await broker.store.execute({ type: 'putTopic', topic: settings })

@@ -186,8 +186,8 @@ function detailOf(
 }
 
 /**
- * GET_TOPIC_CONFIG (351, 5.x): one topic, with `lo` its logical queues too. Tools of 5.x accept only
- * code 17 for an unknown one.
+ * GET_TOPIC_CONFIG (351, 5.x): one topic, with `lo` its logical queues too. Tools of 5.x accept
+ * only code 17 for an unknown one.
  */
 const topicConfig: Handler = {
   code: RequestCode.GET_TOPIC_CONFIG,

@@ -8,9 +8,9 @@ const LOOK_MS = 300
 const USED_MAX = 10_000
 
 /**
- * Permissions that connections have used. One that loses any of them is closed, and with it its held
- * requests, its registrations as consumer or producer, and all that the broker would send it. Its
- * client connects again, and finds out what it may still do.
+ * Permissions that connections have used. One that loses any of them is closed, and with it its
+ * held requests, its registrations as consumer or producer, and all that the broker would send it.
+ * Its client connects again, and finds out what it may still do.
  */
 export class UsedAccess {
   readonly #clock: Clock

@@ -46,10 +46,10 @@ export class ChangeNotices {
 
   /**
    * Makes consumers notice that another member leads at `leaderAddress`. Their connection to the
-   * dead leader is half open, and a consumer that waits for the answer to a pull sends nothing on it.
-   * A notice makes it send one request there. When the address has moved, its new owner answers with
-   * RST, and the consumer pulls again. Every member sends notices: the new leader may have been
-   * away, and not know all consumers.
+   * dead leader is half open, and a consumer that waits for the answer to a pull sends nothing on
+   * it. A notice makes it send one request there. When the address has moved, its new owner answers
+   * with RST, and the consumer pulls again. Every member sends notices: the new leader may have
+   * been away, and not know all consumers.
    *
    * The request has to be under way before the address moves. If the first data that reach the new
    * owner are the offsets that RocketMQ's client writes every 5 s, one request for each queue, RST

@@ -32,8 +32,9 @@ export function idRefusal(
 }
 
 /**
- * Returns null if this member alone can decide on a heartbeat with the id. Else resolves to the user
- * that is connected to another member with it, if any: producers send heartbeats to the leader only.
+ * Returns null if this member alone can decide on a heartbeat with the id. Else resolves to the
+ * user that is connected to another member with it, if any: producers send heartbeats to the leader
+ * only.
  */
 export function ownerElsewhere(
   clientId: string,

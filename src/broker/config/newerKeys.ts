@@ -1,8 +1,8 @@
 import { type Keys, keysWithoutEffect } from '../../protocol/index.ts'
 
 /**
- * Keys that RocketMQ 5.5 added and that have no effect here, with its defaults. Those of RocksDB and
- * of the timer wheel stand in `storageKeys.ts`.
+ * Keys that RocketMQ 5.5 added and that have no effect here, with its defaults. Those of RocksDB
+ * and of the timer wheel stand in `storageKeys.ts`.
  */
 export const newerKeys = {
   ...keysWithoutEffect(

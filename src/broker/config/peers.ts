@@ -41,7 +41,9 @@ export function followerBrokerId(selfId: string): number {
   return match === null ? 1 : Number(match[0]) + 1
 }
 
-/** Returns the smallest id that no other member has, for a master that follows one of its slaves. */
+/**
+ * Returns the smallest id that no other member has, for a master that follows one of its slaves.
+ */
 export function freeBrokerId(group: {
   readonly selfId: string
   readonly members: readonly { readonly id: string }[]

@@ -6,8 +6,8 @@ import { followerBrokerId, type PeerAddress, parsePeers } from './peers.ts'
 import type { ConfigValues } from './table.ts'
 
 /**
- * `member` of a group by its dLegerPeers; `master` or `slave` by its brokerRole. A master is a group
- * of one that slaves may join.
+ * `member` of a group by its dLegerPeers; `master` or `slave` by its brokerRole. A master is a
+ * group of one that slaves may join.
  */
 export type BrokerPart = 'member' | 'master' | 'slave'
 
@@ -159,8 +159,8 @@ function checkName(key: string, value: string, problems: string[]): void {
 }
 
 /**
- * Returns the default broker name, as in RocketMQ: two unnamed brokers must not replace each other at
- * the name servers.
+ * Returns the default broker name, as in RocketMQ: two unnamed brokers must not replace each other
+ * at the name servers.
  */
 function hostName({ host }: Platform): string {
   return (

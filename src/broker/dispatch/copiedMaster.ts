@@ -21,7 +21,9 @@ export interface CopyStatus {
   readonly heardMs: number
 }
 
-/** `refusal`: null when the group has the master's place; `running`: ask again for the next step. */
+/**
+ * `refusal`: null when the group has the master's place; `running`: ask again for the next step.
+ */
 export interface TakeOverAnswer {
   readonly refusal: 'running' | 'failed' | 'notLeader' | 'notReady' | null
   readonly text: string

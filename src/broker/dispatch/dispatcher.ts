@@ -117,8 +117,8 @@ export class Dispatcher {
   }
 
   /**
-   * Checks the client's own signature again: a member proves that it is one, not that it may do what
-   * its clients may.
+   * Checks the client's own signature again: a member proves that it is one, not that it may do
+   * what its clients may.
    */
   #refusalOfForwarded(request: RemotingCommand, caller: Caller): RemotingCommand | null {
     const isSigned = request.extFields?.[AccessField.ACCESS_KEY] !== undefined

@@ -44,8 +44,8 @@ export class Introductions {
   }
 
   /**
-   * Takes an INTRODUCTION. Returns the client for which the connection stands, `member` for a member's
-   * own, or null if the proof is wrong.
+   * Takes an INTRODUCTION. Returns the client for which the connection stands, `member` for a
+   * member's own, or null if the proof is wrong.
    */
   take(request: RemotingCommand, connection: Connection): RelayedClient | 'member' | null {
     const number = this.#numbers.get(connection)

@@ -5,8 +5,8 @@ import type { Store } from '../../store/index.ts'
 const ROOM = 'broker'
 const KEY = 'memberKey'
 /**
- * Version 0.1.0 sends this one with each request. It counts while a member of that version is in the
- * group.
+ * Version 0.1.0 sends this one with each request. It counts while a member of that version is in
+ * the group.
  */
 const OLD_KEY = 'forwardKey'
 const KEY_BYTES = 24

@@ -47,8 +47,8 @@ export function directCaller(connection: Connection): Caller {
 }
 
 /**
- * Returns the client's request and address, and the key that members of old versions add; null if the
- * fields are invalid.
+ * Returns the client's request and address, and the key that members of old versions add; null if
+ * the fields are invalid.
  */
 export function unwrapForwarded(
   request: RemotingCommand,

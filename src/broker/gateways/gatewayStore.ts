@@ -78,7 +78,7 @@ const REFUSED_BEFORE: Refusal = {
   remark: 'the message was refused'
 }
 
-/** What gateways say about each message. */
+/** Returns the refusal of one message, as gateways get it. */
 function told(at: number, { code, remark, setting }: Refusal): GatewayStored['refused'][number] {
   const hint = setting === undefined ? '' : `. The brokers' ${setting} sets the limit`
   return { at, code, reason: `${remark}${hint}` }
@@ -91,7 +91,10 @@ function told(at: number, { code, remark, setting }: Refusal): GatewayStored['re
 export function gatewayStore(path: SendPath, pops: PopService, rooms: Rooms): Handler {
   /** Requests with messages, by gateway: a repeated one waits for the first. */
   const sending = new Turns()
-  /** Two gateways may have the same message, so that the second one must see what the first one stored. */
+  /**
+   * Two gateways may have the same message, so that the second one must see what the first one
+   * stored.
+   */
   const repeating = new InTurn()
   const changing = new InTurn()
   return {
@@ -328,7 +331,7 @@ class GatewayRequest {
     const { properties, bornHost, body } = message
     // Clients look at the permission themselves.
     if ((topic.perm & TopicPerm.write) === 0) return forbidden(topic.topicName)
-    // Those of MQTT may be empty.
+    // MQTT bodies may be empty.
     const length = Math.max(1, body.length)
     if (!intake.scan(properties, 0, properties.length, length)) return ILLEGAL
     const { priority } = intake.properties

@@ -5,8 +5,9 @@ import type { BrokerContext } from '../dispatch/context.ts'
 const LOOK_MS = 1
 
 /**
- * Resolves when the state has everything that this leader's log had at the call. The end of it may come
- * from a gateway that has died, and the caller is the one that continues its work. Rejects with NotLeaderError.
+ * Resolves when the state has everything that this leader's log had at the call. The end of it may
+ * come from a gateway that has died, and the caller is the one that continues its work. Rejects
+ * with NotLeaderError.
  */
 export async function wholeLog({ store, platform }: BrokerContext): Promise<void> {
   const { lastIndex } = store.raft.status()

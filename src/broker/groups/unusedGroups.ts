@@ -6,8 +6,8 @@ const CANDIDATES_MAX = 32
 /** The same with their offsets, which each of them makes slower. */
 const CANDIDATES_WITH_OFFSETS_MAX = 4
 /**
- * Most pairs of topic and group with offsets, per group of `maxGroups`. Above it, offsets are no longer
- * kept for removed groups.
+ * Most pairs of topic and group with offsets, per group of `maxGroups`. Above it, offsets are no
+ * longer kept for removed groups.
  */
 const OFFSETS_PER_GROUP = 10
 
@@ -44,8 +44,8 @@ export class UnusedGroups {
   }
 
   /**
-   * Returns up to 32 groups to remove: those without offsets, or else some with offsets. Those remain,
-   * unless `cleanOffsets` is true: then their messages are gone from the log.
+   * Returns up to 32 groups to remove: those without offsets, or else some with offsets. Those
+   * remain, unless `cleanOffsets` is true: then their messages are gone from the log.
    */
   find(groupsMax: number): { groups: readonly string[]; cleanOffsets: boolean } {
     const { groups, offsets } = this.#store.tables
@@ -67,8 +67,8 @@ export class UnusedGroups {
   }
 
   /**
-   * Returns unused groups whose offsets are all at or before the first message that is left, as after
-   * the retention time (`ConsumerOffsetManager.scanUnsubscribedTopic`).
+   * Returns unused groups whose offsets are all at or before the first message that is left, as
+   * after the retention time (`ConsumerOffsetManager.scanUnsubscribedTopic`).
    */
   #outdated(): readonly string[] {
     const { queues, tables } = this.#store

@@ -27,7 +27,7 @@ const IPV6_HOST_BYTES = 20
 const PERCENT = 0x25
 const EMPTY = Buffer.alloc(0)
 
-/** What a new topic is like, as the sender of its first message wishes. */
+/** Settings that the sender of the first message asks for a new topic. */
 export interface NewTopic {
   /** Topic whose settings it gets. */
   readonly template: string
@@ -50,7 +50,9 @@ export const SENT: Rules = { delays: true, priority: 'chooses' }
 export const AT_ONCE: Rules = { delays: false, priority: 'chooses' }
 /** Part of a batch, which has one queue. */
 export const IN_BATCH: Rules = { delays: false, priority: 'kept' }
-/** Stays in the queue that the broker chose, such as a retry. Of JMS, every message has a priority. */
+/**
+ * Stays in the queue that the broker chose, such as a retry. Of JMS, every message has a priority.
+ */
 export const IN_PLACE: Rules = { delays: true, priority: 'kept' }
 
 /** Header of a message to store. */

@@ -12,7 +12,9 @@ import type { PropertyScan } from './propertyScan.ts'
 const SHARDING_KEY = Buffer.from(MessageProperty.SHARDING_KEY)
 const range = new ByteRange()
 
-/** Returns the message type of the scanned properties, as `TopicMessageType` of 5.5 determines it. */
+/**
+ * Returns the message type of the scanned properties, as `TopicMessageType` of 5.5 determines it.
+ */
 export function typeOf(properties: PropertyScan): MessageType {
   const { stored } = properties
   return messageTypeOf({
@@ -27,8 +29,8 @@ export function typeOf(properties: PropertyScan): MessageType {
 /**
  * Returns why the topic's attribute `message.type` forbids the scanned message
  * (enableTopicMessageTypeCheck); null if it does not. A topic without the attribute accepts all
- * types. In RocketMQ only proxies check it. `hasMeaning`: the priority is the client's wish, not just
- * there as with every message of JMS.
+ * types. In RocketMQ only proxies check it. `hasMeaning`: the priority is the client's wish, not
+ * just there as with every message of JMS.
  */
 export function typeProblem(
   properties: PropertyScan,

@@ -3,7 +3,8 @@ import { ResponseCode } from '../../protocol/index.ts'
 /** Why a message is not stored. */
 export interface Refusal {
   /**
-   * A ResponseCode. Clients below 5.0 get SYSTEM_ERROR instead of INVALID_PARAMETER and SYSTEM_BUSY.
+   * A ResponseCode. Clients below 5.0 get SYSTEM_ERROR instead of INVALID_PARAMETER and
+   * SYSTEM_BUSY.
    */
   readonly code: number
   /** A sentence for the client. */

@@ -11,8 +11,8 @@ const LOOK_MS = 100
 import type { Caller } from '../dispatch/caller.ts'
 
 /**
- * Time for which a client of another member holds its id, ms. The leader does not see its connection
- * end. Clients repeat their subscription every 30 s.
+ * Time for which a client of another member holds its id, ms. The leader does not see its
+ * connection end. Clients repeat their subscription every 30 s.
  */
 const FORWARDED_OWNER_MS = 60_000
 /** Lite topics with news that are remembered. With more, all that are subscribed are searched. */

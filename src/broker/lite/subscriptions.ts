@@ -36,8 +36,9 @@ export class LiteSubscriptions {
   }
 
   /**
-   * LITE_SUBSCRIPTION_CTL (200071), `LiteSubscriptionCtlProcessor` of 5.5: answered when the log has
-   * the change. Clients repeat their whole subscription every 30 s, which costs the log nothing.
+   * LITE_SUBSCRIPTION_CTL (200071), `LiteSubscriptionCtlProcessor` of 5.5: answered when the log
+   * has the change. Clients repeat their whole subscription every 30 s, which costs the log
+   * nothing.
    */
   get handler(): Handler {
     return {
@@ -163,8 +164,8 @@ export class LiteSubscriptions {
   }
 
   /**
-   * Returns the offset that an option means; null to go on. In RocketMQ 5.5.0 TAIL_N counts from the
-   * group's offset, and TIMESTAMP has no effect.
+   * Returns the offset that an option means; null to go on. In RocketMQ 5.5.0 TAIL_N counts from
+   * the group's offset, and TIMESTAMP has no effect.
    */
   async #offsetOf(
     name: string,

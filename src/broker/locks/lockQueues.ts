@@ -27,8 +27,8 @@ interface Wanted {
 }
 
 /**
- * Returns the requested queues that this group leads. Consumers find the leader of a moved queue with
- * their next look at the route.
+ * Returns the requested queues that this group leads. Consumers find the leader of a moved queue
+ * with their next look at the route.
  */
 function wantedOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: BrokerContext): Wanted[] {
   const wanted: Wanted[] = []

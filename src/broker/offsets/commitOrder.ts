@@ -22,8 +22,8 @@ const LEADERSHIP = ''
  * (Not covered: a connection whose last handshake packet the network delays; the client considers
  * it open.)
  *
- * An operator's reset may move an offset back by whatever way it comes: consumers that are told of it
- * commit it themselves, over connections that may be older than this leadership.
+ * An operator's reset may move an offset back by whatever way it comes: consumers that are told of
+ * it commit it themselves, over connections that may be older than this leadership.
  */
 export class CommitOrder {
   readonly #clock: Clock

@@ -5,8 +5,8 @@ import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
 
 /**
- * Consumer offsets. All of them are in the log (R-A2), but those that a slave takes while its master
- * is gone.
+ * Consumer offsets. All of them are in the log (R-A2), but those that a slave takes while its
+ * master is gone.
  */
 export class OffsetService {
   readonly order: CommitOrder

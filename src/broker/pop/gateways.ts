@@ -22,8 +22,9 @@ interface Report {
 }
 
 /**
- * Gives out again at once what a dead gateway had popped for its clients. Otherwise, it would wait for the
- * end of its invisible time, which gateways make long: they renew it for as long as clients need.
+ * Gives out again at once what a dead gateway had popped for its clients. Otherwise, it would wait
+ * for the end of its invisible time, which gateways make long: they renew it for as long as clients
+ * need.
  */
 export class Gateways {
   readonly #broker: BrokerContext

@@ -21,8 +21,8 @@ export class PopHolds {
   /** By topic, then by group, then by queue. */
   readonly #topics = new Map<string, Map<string, Map<number, Waiting>>>()
   /**
-   * Topic and group of the pops that a message in a retry topic wakes. Two pairs of topic and group may
-   * share a name: then the latest is woken, the other looks later.
+   * Topic and group of the pops that a message in a retry topic wakes. Two pairs of topic and group
+   * may share a name: then the latest is woken, the other looks later.
    */
   readonly #retryTopics = new Map<string, { topic: string; group: string }>()
   #accepts: boolean = false

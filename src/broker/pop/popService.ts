@@ -22,7 +22,7 @@ export class PopService {
   readonly #inFlight: InFlight
   readonly #acks: Acks
   readonly #revival: Revival
-  /** Those that have messages in flight. */
+  /** Gateways that have messages in flight. */
   readonly gateways: Gateways
 
   constructor(broker: BrokerContext) {

@@ -15,9 +15,9 @@ import { isLiteParent } from '../topics/index.ts'
 const POSITION_FIELD = 8
 
 /**
- * Returns the queue of the message in flight that a request names: that of its lite topic, if it has
- * one. Clients before 5.2 and proxies that renew a message leave out `liteTopic` (RocketMQ 5.5.0 then
- * changes nothing); the message itself tells it.
+ * Returns the queue of the message in flight that a request names: that of its lite topic, if it
+ * has one. Clients before 5.2 and proxies that renew a message leave out `liteTopic` (RocketMQ
+ * 5.5.0 then changes nothing); the message itself tells it.
  */
 export async function queueInFlight(
   { extFields }: RemotingCommand,

@@ -400,7 +400,9 @@ export class Taker {
   }
 }
 
-/** Returns messages of one queue as a pop gives them out: retried ones under their original topic. */
+/**
+ * Returns messages of one queue as a pop gives them out: retried ones under their original topic.
+ */
 export function givenOut(
   { config }: BrokerContext,
   pop: PopRequest,

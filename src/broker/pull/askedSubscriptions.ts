@@ -20,8 +20,8 @@ const EXPRESSION_CHARACTERS_MAX = 4_096
 
 /**
  * Subscriptions of consumers whose last heartbeat this member lacks, by their own account
- * (GET_CONSUMER_RUNNING_INFO, 307). RocketMQ's Java client drops a heartbeat while another one is on
- * its way (`lockHeartbeat` in `MQClientInstance`), and sends the next one 30 s later.
+ * (GET_CONSUMER_RUNNING_INFO, 307). RocketMQ's Java client drops a heartbeat while another one is
+ * on its way (`lockHeartbeat` in `MQClientInstance`), and sends the next one 30 s later.
  */
 export class AskedSubscriptions {
   /** By connection, group and topic, the oldest first. */

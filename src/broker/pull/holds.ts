@@ -26,7 +26,7 @@ export class PullHolds {
   readonly #polls: LongPolls<Pull>
   /** By topic and queue. */
   readonly #topics = new Map<string, Map<number, Set<Pull>>>()
-  /** Those in `#topics` that are light queues. */
+  /** Number of light queues in `#topics`. */
   #lightQueues = 0
   #again: PullAgain = () => {}
   #accepts: boolean = false
@@ -37,7 +37,8 @@ export class PullHolds {
     const room = new PollRoom(
       limits,
       'pullThreadPoolQueueCapacity',
-      // In RocketMQ this key has nothing to do with held pulls: files that lower it must not limit them.
+      // In RocketMQ this key has nothing to do with held pulls: files that lower it must not limit
+      // them.
       () => Math.max(HOLDS, config.values.pullThreadPoolQueueCapacity)
     )
     this.#polls = new LongPolls(clock, store, room, {
@@ -68,7 +69,9 @@ export class PullHolds {
     this.#polls.wakeAll()
   }
 
-  /** Returns 'full' if a limit is reached, and 'ended' after `stop`: the pull must be answered now. */
+  /**
+   * Returns 'full' if a limit is reached, and 'ended' after `stop`: the pull must be answered now.
+   */
   hold(pull: Pull): 'held' | 'full' | 'ended' {
     if (!this.#accepts) return 'ended'
     if (!this.#polls.add(pull)) return 'full'

@@ -47,13 +47,18 @@ export class NameServerLink {
   #tableTerm: number | null = null
   /** The name server's version, as in its answers. */
   #version: number = 0
-  /** Why the last request failed; null if it did not. Only the first failure and the recovery are logged. */
+  /**
+   * Why the last request failed; null if it did not. Only the first failure and the recovery are
+   * logged.
+   */
   #failure: string | null = null
   /** Monotonic time of the last answer, ms. */
   #answeredMs: number = Number.NEGATIVE_INFINITY
   /** Whether a caller waited in vain. Others do not wait until the next answer. */
   #isLate: boolean = false
-  /** Address of the broker that the name server takes for the leader instead of this one, else null. */
+  /**
+   * Address of the broker that the name server takes for the leader instead of this one, else null.
+   */
   #rival: string | null = null
   #retry: Timer | null = null
   /** Called when the next request that is sent was answered or has failed. */

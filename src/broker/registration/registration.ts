@@ -17,8 +17,8 @@ const TABLE_BYTES_PER_MS = 20_000
 /** Interval at which the group learns whether clients find this broker, ms. */
 const LOOK_MS = 1_000
 /**
- * Ages of a name server's last answer, ms. When the leader has lost all name servers, the others ask
- * theirs again after the first, and count as lost after the second.
+ * Ages of a name server's last answer, ms. When the leader has lost all name servers, the others
+ * ask theirs again after the first, and count as lost after the second.
  */
 const ASK_AGAIN_MS = 2_000
 const LOST_MS = 5_000
@@ -126,9 +126,9 @@ export class Registration {
   }
 
   /**
-   * Tells the group whether a name server lists this broker (R-E12). Members notice a dead name server
-   * at different times. If the leader has lost all, the others make sure of theirs, so that it does not
-   * hand over for nothing.
+   * Tells the group whether a name server lists this broker (R-E12). Members notice a dead name
+   * server at different times. If the leader has lost all, the others make sure of theirs, so that
+   * it does not hand over for nothing.
    */
   #look(): void {
     const { raft } = this.#store

@@ -85,7 +85,9 @@ export class RegistrationRequests {
     return { command: this.#register(brokerId, body, compressed), brokerId, term, topics }
   }
 
-  /** Returns whether `topics` cannot register these: only a table has the mappings of static topics. */
+  /**
+   * Returns whether `topics` cannot register these: only a table has the mappings of static topics.
+   */
   needTable(names: Iterable<string>): boolean {
     const { topics } = this.#store.tables
     for (const name of names) if (topics.get(name)?.mapping !== undefined) return true

@@ -21,8 +21,8 @@ import type { BrokerContext } from '../dispatch/context.ts'
 const LOOK_MS = 1_000
 const CALL_TIMEOUT_MS = 3_000
 /**
- * Time without a master after which a slave acts as one, ms. A master that its supervisor restarts is
- * back sooner.
+ * Time without a master after which a slave acts as one, ms. A master that its supervisor restarts
+ * is back sooner.
  */
 const ACT_AFTER_MS = 3_000
 /** Period for which the master is asked again while it has not heard of this slave yet, ms. */
@@ -40,10 +40,10 @@ interface Place {
 }
 
 /**
- * Connects a slave to its master: finds the master (RocketMQ `BrokerController`, `haMasterAddress`),
- * asks it to be added to its group as a learner that never votes, and follows it to a new address.
- * Does the same for a member with `raftJoin`, which becomes a voter. Also keeps the address of this
- * broker in the group's configuration up to date.
+ * Connects a slave to its master: finds the master (RocketMQ `BrokerController`,
+ * `haMasterAddress`), asks it to be added to its group as a learner that never votes, and follows
+ * it to a new address. Does the same for a member with `raftJoin`, which becomes a voter. Also
+ * keeps the address of this broker in the group's configuration up to date.
  */
 export class MasterLink {
   readonly #broker: BrokerContext
@@ -90,7 +90,9 @@ export class MasterLink {
     this.#act()
   }
 
-  /** Whether this slave is the master for clients, who may only read (`enableSlaveActingMaster`). */
+  /**
+   * Whether this slave is the master for clients, who may only read (`enableSlaveActingMaster`).
+   */
   get isActing(): boolean {
     return this.#isActing && this.#broker.lacksMaster()
   }
@@ -154,8 +156,8 @@ export class MasterLink {
   }
 
   /**
-   * Asks the leader to remove this member, which is about to end for good. It must still be running:
-   * the last but one voter is needed for its own removal. Gives up after 5 s.
+   * Asks the leader to remove this member, which is about to end for good. It must still be
+   * running: the last but one voter is needed for its own removal. Gives up after 5 s.
    */
   async leave(): Promise<void> {
     const { logger } = this.#broker

@@ -20,8 +20,8 @@ export async function noteAhead(
 }
 
 /**
- * Puts the store of such a slave aside before it is opened, so that the slave copies its master anew.
- * RocketMQ's slaves append to what they have.
+ * Puts the store of such a slave aside before it is opened, so that the slave copies its master
+ * anew. RocketMQ's slaves append to what they have.
  */
 export async function setAside(
   { rootDirectory, part, brokerName }: Settings,

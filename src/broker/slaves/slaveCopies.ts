@@ -24,8 +24,8 @@ interface Waiting<T> {
 /**
  * Holds the answers of a SYNC_MASTER until slaves have the messages, as RocketMQ 4.9
  * (`CommitLog.submitReplicaRequest`): without a slave in reach they say SLAVE_NOT_AVAILABLE, after
- * `slaveTimeout` FLUSH_SLAVE_TIMEOUT. `inSyncReplicas` above 0 makes it count as 5.x does: that many
- * logs, the master's included.
+ * `slaveTimeout` FLUSH_SLAVE_TIMEOUT. `inSyncReplicas` above 0 makes it count as 5.x does: that
+ * many logs, the master's included.
  */
 export class SlaveCopies<T extends Copied> {
   readonly #platform: Platform

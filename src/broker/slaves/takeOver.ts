@@ -4,8 +4,9 @@ import { promoteSlave, type Store } from '../../store/index.ts'
 import type { Settings } from '../config/index.ts'
 
 /**
- * Opens the store with `open`. If this master was a slave at its last start, as after RocketMQ's way
- * to replace a master (another `brokerRole` and a restart), the store becomes the master's first.
+ * Opens the store with `open`. If this master was a slave at its last start, as after RocketMQ's
+ * way to replace a master (another `brokerRole` and a restart), the store becomes the master's
+ * first.
  */
 export async function openAsMaster(
   { settings, platform, logger }: { settings: Settings; platform: Platform; logger: Logger },

@@ -13,8 +13,8 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import type { Answer } from '../dispatch/handler.ts'
 
 /**
- * Property of a message that another group has sent on (`storedElsewhere`): that group, and the position
- * in its log at which the message waited.
+ * Property of a message that another group has sent on (`storedElsewhere`): that group, and the
+ * position in its log at which the message waited.
  */
 export const SENT_ON = 'LMQ_SENT_ON'
 /** Producer group of messages that another group sends on. */
@@ -45,8 +45,9 @@ export function lateArrivalOf(header: SendHeader): LateArrival | null {
 }
 
 /**
- * Stores messages that other groups send on, each once: a group whose leader died before it noted that
- * the message is done sends it again, at any later time. The stored message itself is the mark.
+ * Stores messages that other groups send on, each once: a group whose leader died before it noted
+ * that the message is done sends it again, at any later time. The stored message itself is the
+ * mark.
  */
 export class LateArrivals {
   readonly #turns = new Turns()

@@ -138,8 +138,8 @@ export function mappingDetailOf(
 }
 
 /**
- * Returns the mapping of a request. Queues that it does not name stay as they are, and so do offsets
- * that it does not know: an interrupted change is repeated from its beginning.
+ * Returns the mapping of a request. Queues that it does not name stay as they are, and so do
+ * offsets that it does not know: an interrupted change is repeated from its beginning.
  */
 export function mergedMapping(
   { scope, epoch, totalQueues, hostedQueues }: TopicQueueMappingDetail,
@@ -156,8 +156,8 @@ export function mergedMapping(
 }
 
 /**
- * Returns what is wrong with a new mapping; null if it is valid (`checkLogicQueueMappingItemOffset`,
- * `makeSureLogicQueueMappingItemImmutable`).
+ * Returns what is wrong with a new mapping; null if it is valid
+ * (`checkLogicQueueMappingItemOffset`, `makeSureLogicQueueMappingItemImmutable`).
  */
 export function mappingProblem(
   detail: TopicQueueMappingDetail,

@@ -28,7 +28,9 @@ interface Asked {
   readonly broker: BrokerContext
   readonly topic: StaticTopic
   readonly segments: readonly Segment[]
-  /** Asks the same about the physical queue of a segment. Resolves to null if there is no answer. */
+  /**
+   * Asks the same about the physical queue of a segment. Resolves to null if there is no answer.
+   */
   ask(segment: Segment, fields?: AskedFields): Promise<RemotingCommand | null>
 }
 

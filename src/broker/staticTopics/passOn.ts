@@ -46,8 +46,8 @@ export async function passOn(
 }
 
 /**
- * Sends a client's request, changed by `fields`, to the group of a segment, about its physical queue.
- * Rejects if that cannot be reached. The request must be safe to repeat.
+ * Sends a client's request, changed by `fields`, to the group of a segment, about its physical
+ * queue. Rejects if that cannot be reached. The request must be safe to repeat.
  */
 export async function askSegment(
   command: RemotingCommand,

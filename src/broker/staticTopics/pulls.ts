@@ -16,7 +16,9 @@ import { type StaticTopic, segmentsOf } from './mapping.ts'
 import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
 import { logicalAnswer, type QueuePart } from './queuePart.ts'
 
-/** Longest wait for a new message at another group, ms. It is not told when the queue goes on here. */
+/**
+ * Longest wait for a new message at another group, ms. It is not told when the queue goes on here.
+ */
 const HOLD_MS_MAX = 1_000
 
 /** Reads a part that is in this group, as if the client had named the physical queue. */
@@ -55,7 +57,8 @@ export class StaticPulls {
     if (part === null) return unknownQueue(topic, header.queueId, brokerName)
     const { segment, nextOffset } = part
     const offset = segmentOffset(segment, header.queueOffset)
-    // A group's first offset in a segment also closes those before, which UPDATE_CONSUMER_OFFSET does.
+    // A group's first offset in a segment also closes those before, which UPDATE_CONSUMER_OFFSET
+    // does.
     const isCommitHere =
       segmentAt(segments, header.commitOffset) === segment &&
       this.#broker.offsets.known(header.consumerGroup, header.topic, segment.queueId) >= 0

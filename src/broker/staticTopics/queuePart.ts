@@ -26,8 +26,8 @@ interface Positions {
 
 /**
  * Translates the answer to a pull at `offset` of a segment into that for the logical queue
- * (`PullMessageProcessor.rewriteResponseForStaticTopic`). At the end of a closed segment, clients go
- * on with the next one.
+ * (`PullMessageProcessor.rewriteResponseForStaticTopic`). At the end of a closed segment, clients
+ * go on with the next one.
  */
 export function logicalAnswer(
   { code, nextBeginOffset, minOffset, maxOffset }: Positions,

@@ -21,7 +21,9 @@ export interface SendPlace {
   readonly logical: SentTo | null
 }
 
-/** Returns the logical queue of a stored message; null if clients of this version see physical ones. */
+/**
+ * Returns the logical queue of a stored message; null if clients of this version see physical ones.
+ */
 export function logicalQueueOf(
   broker: BrokerContext,
   { topic, queueId, version }: { topic: string; queueId: number; version: number }
@@ -37,8 +39,8 @@ export function offsetSentTo({ segment }: SentTo, queueOffset: number): number {
 }
 
 /**
- * Returns where a message for a static topic is stored; the answer if another group leads its queue.
- * `queueId` is below 0 if the broker chooses.
+ * Returns where a message for a static topic is stored; the answer if another group leads its
+ * queue. `queueId` is below 0 if the broker chooses.
  */
 export function placeOfSend(
   topic: StaticTopic,
@@ -58,8 +60,8 @@ export function placeOfSend(
 }
 
 /**
- * Returns the logical queue for a physical one. Some have none: tools can give the topic more queues
- * than it needs here, and nobody would read them.
+ * Returns the logical queue for a physical one. Some have none: tools can give the topic more
+ * queues than it needs here, and nobody would read them.
  */
 function logicalId(topic: StaticTopic, queueId: number, brokerName: string): number {
   return ownersOf(topic, brokerName).get(queueId)?.queueId ?? queueId % topic.mapping.totalQueues

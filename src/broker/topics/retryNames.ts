@@ -1,7 +1,8 @@
 /**
- * Keeps the retries of groups apart under access control. `%RETRY%a_b_c` can mean the group `a_b_c`,
- * POP's retries of the group `a_b` for the topic `c`, or those of `a` for `b_c`. The first to use the
- * name keeps it; POP gives the others the name with `+`, which clients before 5.2 do not understand.
+ * Keeps the retries of groups apart under access control. `%RETRY%a_b_c` can mean the group
+ * `a_b_c`, POP's retries of the group `a_b` for the topic `c`, or those of `a` for `b_c`. The first
+ * to use the name keeps it; POP gives the others the name with `+`, which clients before 5.2 do not
+ * understand.
  */
 import { popRetryTopics, retryTopic } from '../../protocol/index.ts'
 import type { Store } from '../../store/index.ts'

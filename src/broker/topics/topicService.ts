@@ -148,7 +148,9 @@ export class TopicService {
     return led[spread % led.length] ?? null
   }
 
-  /** Returns whether a static topic's queue here takes no more messages: its logical one has moved. */
+  /**
+   * Returns whether a static topic's queue here takes no more messages: its logical one has moved.
+   */
   isQueueOver(topic: string, queueId: number): boolean {
     const settings = this.find(topic)
     if (settings === undefined || !isStatic(settings)) return false

@@ -92,8 +92,8 @@ export class BrokerAdmin {
   }
 
   /**
-   * The same with one entry for each topic, which has the sums of its queues and no times. RocketMQ's
-   * brokers answer with all queues.
+   * The same with one entry for each topic, which has the sums of its queues and no times.
+   * RocketMQ's brokers answer with all queues.
    *
    * @internal
    */
@@ -176,8 +176,8 @@ export class BrokerAdmin {
   }
 
   /**
-   * RAFT_BACKUP_DONE: tells the group of a complete backup with the `timeMs` of `makeBackup`, so that
-   * it can warn when backups stop.
+   * RAFT_BACKUP_DONE: tells the group of a complete backup with the `timeMs` of `makeBackup`, so
+   * that it can warn when backups stop.
    */
   async backupDone(broker: string, timeMs: number): Promise<void> {
     const fields = { storeTime: Math.floor(timeMs) }

@@ -71,8 +71,8 @@ export class MessageAdmin {
   }
 
   /**
-   * Returns the broker group that has a message; undefined if no group is registered with the broker
-   * that stored it.
+   * Returns the broker group that has a message; undefined if no group is registered with the
+   * broker that stored it.
    */
   async keeper({ queue, storeHost }: ReceivedMessage): Promise<BrokerData | undefined> {
     const { brokers } = await new NameServerAdmin(this.#instance).clusters()

@@ -21,8 +21,8 @@ export interface Clusters {
 }
 
 /**
- * Returns only the broker groups of a cluster. Name servers may have several. If they do not know this
- * one, all groups remain: files of RocketMQ name a cluster that ours need not have.
+ * Returns only the broker groups of a cluster. Name servers may have several. If they do not know
+ * this one, all groups remain: files of RocketMQ name a cluster that ours need not have.
  */
 export function onlyCluster(found: Clusters, cluster: string | undefined): Clusters {
   const names = cluster === undefined ? undefined : found.clusters.get(cluster)
@@ -72,8 +72,8 @@ export class NameServerAdmin {
 
   /**
    * Returns the broker groups of a cluster by name, or of all if it is null, without brokers that a
-   * group has replaced, as this name server or any one lists them. Rejects with BAD_ARGUMENT if it does
-   * not know the cluster.
+   * group has replaced, as this name server or any one lists them. Rejects with BAD_ARGUMENT if it
+   * does not know the cluster.
    */
   async clusterBrokers(
     cluster: string | null,

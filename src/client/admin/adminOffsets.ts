@@ -47,8 +47,8 @@ export class OffsetAdmin {
 
   /**
    * INVOKE_BROKER_TO_RESET_OFFSET (222). Resolves to the group's new offsets. `timestamp` is ms
-   * since 1970, or -1 for the end; `queueId` and `offset` reset a single queue. Response code 206 means that no member is connected: then `set`
-   * the offsets one by one.
+   * since 1970, or -1 for the end; `queueId` and `offset` reset a single queue. Response code 206
+   * means that no member is connected: then `set` the offsets one by one.
    */
   async reset(
     broker: string,

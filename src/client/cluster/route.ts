@@ -48,8 +48,8 @@ export interface LogicalQueues {
 }
 
 /**
- * Returns the queues to send to: writable ones of broker groups with a leader, or of `all` groups, so
- * that a key keeps its queue during an election. Those of a static topic are always all.
+ * Returns the queues to send to: writable ones of broker groups with a leader, or of `all` groups,
+ * so that a key keeps its queue during an election. Those of a static topic are always all.
  */
 export function publishQueues(route: TopicRoute, all = false): MessageQueue[] {
   const { topic } = route
@@ -71,8 +71,8 @@ export function publishQueues(route: TopicRoute, all = false): MessageQueue[] {
 }
 
 /**
- * Returns the names of the broker groups that take messages, in alphabetical order, whether they have
- * a leader or not.
+ * Returns the names of the broker groups that take messages, in alphabetical order, whether they
+ * have a leader or not.
  */
 export function publishGroups({ queues, logical }: TopicRoute): string[] {
   const names = logical

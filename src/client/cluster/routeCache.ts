@@ -7,8 +7,8 @@ import type { MessageQueue } from './queue.ts'
 import { type BrokerData, leaderAddress, sameRoute, type TopicRoute } from './route.ts'
 
 /**
- * Most topics whose routes are cached. Beyond it, unused ones that nobody watches are forgotten, and if
- * there are none, further routes are fetched each time.
+ * Most topics whose routes are cached. Beyond it, unused ones that nobody watches are forgotten,
+ * and if there are none, further routes are fetched each time.
  */
 const TOPICS_MAX = 10_000
 /** Age below which a route is not fetched again, however many sends fail, ms. */

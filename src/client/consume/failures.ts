@@ -1,9 +1,9 @@
 import { ClientError } from '../errors.ts'
 
 /**
- * Thrown by a listener: deliver the message again, `afterMs` from now. Without a time the waits grow
- * from delivery to delivery: 10 s, 30 s, 1 min … Counts as a delivery, as every failure does. The
- * `cause` is logged, and is the reason of the dead letter if there is no further delivery.
+ * Thrown by a listener: deliver the message again, `afterMs` from now. Without a time the waits
+ * grow from delivery to delivery: 10 s, 30 s, 1 min … Counts as a delivery, as every failure does.
+ * The `cause` is logged, and is the reason of the dead letter if there is no further delivery.
  */
 export class RetryLater extends Error {
   override readonly name = 'RetryLater'
@@ -26,7 +26,9 @@ export class DeadLetter extends Error {
   }
 }
 
-/** The failure of a listener that needs no other delivery: whoever waited for the result knows it. */
+/**
+ * The failure of a listener that needs no other delivery: whoever waited for the result knows it.
+ */
 export class SettledFailure extends Error {
   override readonly name = 'SettledFailure'
 

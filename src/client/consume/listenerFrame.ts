@@ -6,8 +6,9 @@ const FRAMES_MAX = 200
 let consumers = 0
 
 /**
- * Calls a listener by a function whose name no other has, and finds it in the stack of whoever asks.
- * V8 keeps a chain of awaits there, which costs nothing until it is read. Other engines do not.
+ * Calls a listener by a function whose name no other has, and finds it in the stack of whoever
+ * asks. V8 keeps a chain of awaits there, which costs nothing until it is read. Other engines do
+ * not.
  */
 export class ListenerFrame {
   readonly #name = `ledgermqListener${++consumers}`

@@ -123,9 +123,9 @@ export class OrderlyService implements ConsumeService {
   }
 
   /**
-   * Counts the failed delivery, as nobody else does while the messages wait here. `gone`: those that
-   * failed too often, or for good, and were sent to the retry topic, from where they become dead
-   * letters.
+   * Counts the failed delivery, as nobody else does while the messages wait here. `gone`: those
+   * that failed too often, or for good, and were sent to the retry topic, from where they become
+   * dead letters.
    */
   async #giveUp(
     batch: readonly ReceivedMessage[],

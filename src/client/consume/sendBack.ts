@@ -57,8 +57,8 @@ export const RETRY_AS_USUAL: Retry = { delayLevel: 0, retryAfterMs: null, thrown
 
 /**
  * Sends a message back for later delivery. The broker copies it to the retry topic (36); if that
- * fails, the client sends the copy itself. So it does if the copy has to say more than the original:
- * a time, or the reason of a dead letter. Resolves to false if neither worked.
+ * fails, the client sends the copy itself. So it does if the copy has to say more than the
+ * original: a time, or the reason of a dead letter. Resolves to false if neither worked.
  */
 export async function sendBack(
   group: ConsumerGroup,

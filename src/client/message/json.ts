@@ -24,8 +24,8 @@ export function encodeBody(body: Body): Buffer {
 }
 
 /**
- * Returns a value as JSON, also a text. Throws BAD_ARGUMENT if JSON has no form for it or for a part
- * of it. `changed` is called with the text if its reader may get something else than `value`.
+ * Returns a value as JSON, also a text. Throws BAD_ARGUMENT if JSON has no form for it or for a
+ * part of it. `changed` is called with the text if its reader may get something else than `value`.
  */
 export function encodeJson(value: unknown, changed?: (text: string) => void): Buffer {
   let text: string | undefined

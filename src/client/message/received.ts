@@ -27,8 +27,8 @@ export interface ReceivedMessage {
    */
   readonly undecoded: Compression | null
   /**
-   * Parses the body. Throws INVALID_MESSAGE if it is no JSON; thrown on by a listener, that makes the
-   * message a dead letter at once.
+   * Parses the body. Throws INVALID_MESSAGE if it is no JSON; thrown on by a listener, that makes
+   * the message a dead letter at once.
    */
   json(): unknown
   readonly tag: string | null

@@ -52,8 +52,8 @@ const NO_GROUP =
   "transactional() needs a group, such as { group: 'shop-orders' }: after a crash, brokers ask its members whether the work was done"
 
 /**
- * A connection to a cluster, made by `connect`: sends and receives values as JSON. Closing it closes
- * all that it started.
+ * A connection to a cluster, made by `connect`: sends and receives values as JSON. Closing it
+ * closes all that it started.
  */
 export class Client {
   readonly #options: ProducerOptions
@@ -104,8 +104,8 @@ export class Client {
 
   /**
    * Starts a consumer: `handler` gets the values of a topic one by one, up to `concurrency` at a
-   * time. The members of a group share the messages, and must consume the same topic. A message that
-   * does not fit the topic's schema becomes a dead letter at once.
+   * time. The members of a group share the messages, and must consume the same topic. A message
+   * that does not fit the topic's schema becomes a dead letter at once.
    */
   async consume<T extends AnyTopic>(
     topic: T,
@@ -183,9 +183,9 @@ export class Client {
 
   /**
    * Returns a function that sends a value together with local work, both or neither: the message is
-   * delivered when the work is done. After a crash between the two, or if the work threw, the broker
-   * asks `check` whether it was done. Call it when the program starts, not for each message. Throws
-   * BAD_ARGUMENT if this client has another check for the group.
+   * delivered when the work is done. After a crash between the two, or if the work threw, the
+   * broker asks `check` whether it was done. Call it when the program starts, not for each message.
+   * Throws BAD_ARGUMENT if this client has another check for the group.
    */
   transactional<T extends AnyTopic>(
     topic: T,
@@ -316,7 +316,9 @@ export class Client {
   }
 }
 
-/** Adds the choice of a queue by `shardingKey`, as RocketMQ's `SelectMessageQueueByHash` does it. */
+/**
+ * Adds the choice of a queue by `shardingKey`, as RocketMQ's `SelectMessageQueueByHash` does it.
+ */
 function placed(options: ValueOptions): SendOptions {
   const { shardingKey, queue, selectQueue } = options
   if (shardingKey === undefined || queue !== undefined || selectQueue !== undefined) return options
@@ -324,7 +326,9 @@ function placed(options: ValueOptions): SendOptions {
   return { ...options, selectQueue: queues => queues[Math.abs(hash % queues.length)]! }
 }
 
-/** Calls `close` later, when no handler stands above it in the stack for which it would not wait. */
+/**
+ * Calls `close` later, when no handler stands above it in the stack for which it would not wait.
+ */
 async function apart(close: () => Promise<void>): Promise<void> {
   await null
   return close()

@@ -44,8 +44,8 @@ export class Delivery<Value = unknown> {
   }
 
   /**
-   * Fires when the result no longer counts: the queue moved to another member, or `close` waited for
-   * longer than `closeTimeoutMs`. The message is delivered again then.
+   * Fires when the result no longer counts: the queue moved to another member, or `close` waited
+   * for longer than `closeTimeoutMs`. The message is delivered again then.
    */
   get signal(): AbortSignal {
     return this.#context.signal

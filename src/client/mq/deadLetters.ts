@@ -32,8 +32,8 @@ const KEPT = [
 /** Options of `deadLetters`. */
 export interface DeadLetterOptions {
   /**
-   * Whether to yield every dead letter there is, also those that were sent again or discarded. Default
-   * false.
+   * Whether to yield every dead letter there is, also those that were sent again or discarded.
+   * Default false.
    */
   readonly all?: boolean
 }
@@ -45,8 +45,8 @@ export interface BuriedMessage {
   readonly reason: string | null
   /**
    * Delivers the message to the group again, with all its retries, and to no other group of the
-   * topic. `deadLetters` leaves it out from now on. Another program does so once all letters before it
-   * were sent again or discarded, because brokers store one offset for each queue.
+   * topic. `deadLetters` leaves it out from now on. Another program does so once all letters before
+   * it were sent again or discarded, because brokers store one offset for each queue.
    */
   sendAgain(): Promise<void>
   /** Leaves the letter out from now on, as `sendAgain` does, without sending it. */
@@ -134,7 +134,9 @@ export class DeadLetters {
     }
   }
 
-  /** Throws BAD_ARGUMENT for a group without a retry topic, which brokers make for its first member. */
+  /**
+   * Throws BAD_ARGUMENT for a group without a retry topic, which brokers make for its first member.
+   */
   async #checkExists(group: string): Promise<void> {
     const { routes, platform, namespace } = this.#instance
     const { clock } = platform

@@ -9,8 +9,8 @@ interface Waiting<Value> {
 }
 
 /**
- * Yields what a consumer receives. A message is done when the loop asks for the next one; those that
- * the end of the loop leaves are delivered again. Ends when the consumer is closed.
+ * Yields what a consumer receives. A message is done when the loop asks for the next one; those
+ * that the end of the loop leaves are delivered again. Ends when the consumer is closed.
  */
 export async function* deliveriesOf<Value>(
   start: (handler: Handler<Value>) => Promise<PushConsumer>

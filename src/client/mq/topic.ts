@@ -113,8 +113,8 @@ export async function answerOf<Output>(
 }
 
 /**
- * Returns a message's value; a promise only if the schema is asynchronous. Throws INVALID_MESSAGE if
- * it is no JSON or does not fit.
+ * Returns a message's value; a promise only if the schema is asynchronous. Throws INVALID_MESSAGE
+ * if it is no JSON or does not fit.
  */
 export function decodeFrom<Output>(
   schema: StandardSchema<unknown, Output> | null,

@@ -25,8 +25,8 @@ const DISCARDED =
 /** Options of `transactional`. */
 export interface TransactionalOptions {
   /**
-   * Producer group of this program and topic: after a crash, brokers ask any of its members. Programs
-   * that do not share the database of `check` need groups of their own.
+   * Producer group of this program and topic: after a crash, brokers ask any of its members.
+   * Programs that do not share the database of `check` need groups of their own.
    */
   readonly group: string
 }

@@ -178,8 +178,8 @@ export class LocalOffsetStore implements OffsetStore {
   }
 
   /**
-   * Reads the file or, if a client was killed while writing it, the copy that RocketMQ's clients keep.
-   * Without either, the queues are read as if for the first time.
+   * Reads the file or, if a client was killed while writing it, the copy that RocketMQ's clients
+   * keep. Without either, the queues are read as if for the first time.
    */
   async #stored(): Promise<QueueTable<number>> {
     const { disk } = this.#instance.platform
@@ -214,8 +214,8 @@ export function placeOf({ topic, brokerName, queueId }: MessageQueue): Fields {
 }
 
 /**
- * QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue. For a queue
- * that still begins at 0 brokers say 0 then, unless `zeroIfNone` is false.
+ * QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue. For a
+ * queue that still begins at 0 brokers say 0 then, unless `zeroIfNone` is false.
  */
 export async function queryOffset(
   instance: ClientInstance,

@@ -109,8 +109,8 @@ function readPullAnswer(address: string, queue: MessageQueue, answer: RemotingCo
 }
 
 /**
- * Returns the messages of a pull. Those of a logical queue are stored with the number and offsets of
- * a physical one.
+ * Returns the messages of a pull. Those of a logical queue are stored with the number and offsets
+ * of a physical one.
  */
 function messagesOf(queue: MessageQueue, { body, extFields }: RemotingCommand): ReceivedMessage[] {
   const messages = readMessages(body, queue.brokerName)

@@ -161,15 +161,17 @@ export function isRequest({ properties }: ReceivedMessage): boolean {
 }
 
 /**
- * Whether the sender of a request has stopped waiting (its TTL): `nowMs` is compared with the time at
- * which the broker stored it.
+ * Whether the sender of a request has stopped waiting (its TTL): `nowMs` is compared with the time
+ * at which the broker stored it.
  */
 export function isGivenUp(request: ReceivedMessage, nowMs: number): boolean {
   const ttlMs = Number(request.properties.get(MessageProperty.TTL) || Number.NaN)
   return isRequest(request) && nowMs > request.storeTimestamp + ttlMs + CLOCKS_DIFFER_MS
 }
 
-/** Returns the body and the mark of a reply that says why there is none; null if nobody wants it. */
+/**
+ * Returns the body and the mark of a reply that says why there is none; null if nobody wants it.
+ */
 export function failedReply(
   request: ReceivedMessage,
   reason: string

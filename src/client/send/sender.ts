@@ -148,8 +148,8 @@ export class Sender {
   }
 
   /**
-   * Returns the queues to send to, with `all` also those of groups that elect a leader. A missing topic
-   * gets queues on the brokers of its template.
+   * Returns the queues to send to, with `all` also those of groups that elect a leader. A missing
+   * topic gets queues on the brokers of its template.
    */
   async queues(topic: string, all = false): Promise<readonly MessageQueue[]> {
     const { routes } = this.#instance

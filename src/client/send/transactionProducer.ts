@@ -274,8 +274,8 @@ export class TransactionProducer extends Producer {
   }
 
   /**
-   * Sends the end and waits for its answer. Resolves to whether a commit came too late. A broker that
-   * does not answer may have done it, and asks if not.
+   * Sends the end and waits for its answer. Resolves to whether a commit came too late. A broker
+   * that does not answer may have done it, and asks if not.
    */
   async #confirmed(
     address: string,

@@ -1,6 +1,7 @@
 /**
- * OpenTelemetry as far as it is used here. Its API registers what the application set up in a global
- * object that all copies of version 1 share, so that no package has to be found or installed.
+ * OpenTelemetry as far as it is used here. Its API registers what the application set up in a
+ * global object that all copies of version 1 share, so that no package has to be found or
+ * installed.
  */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1')
 /** Key of the current span in a context; `createContextKey` of the API makes it the same way. */

@@ -17,7 +17,9 @@ export function apiPathOf(path: string): string {
   return `/api${path === '/' ? '/cluster' : path}`
 }
 
-/** Returns the role that a route behind the login needs. One without a rule is for administrators. */
+/**
+ * Returns the role that a route behind the login needs. One without a rule is for administrators.
+ */
 export function roleFor(route: string): Role {
   return OF_READERS.has(route) ? 'reader' : 'admin'
 }

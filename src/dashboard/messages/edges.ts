@@ -19,7 +19,7 @@ export function edgesOf(source: ClusterSource, topic: string): Edges {
     asked ??= offsetsOf(source, topic)
     return (await asked).get(nameOf(queue))
   }
-  // Those of static topics are unknown: they have other offsets at their brokers.
+  // Edges of static topics are unknown: their brokers use other offsets.
   return {
     min: async queue => (await known(queue))?.minOffset ?? (await messages.minOffset(queue)),
     max: async queue => (await known(queue))?.maxOffset ?? (await messages.maxOffset(queue))

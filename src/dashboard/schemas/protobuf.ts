@@ -6,7 +6,8 @@ import type { Compile, Work } from './decode.ts'
 /** Declared fields that cost as much as one value, even if a message lacks them. */
 const FIELDS_PER_STEP = 8
 
-// Schemas import it for options of their fields. The library has it, but not among the common files.
+// Schemas import it for options of their fields. The library has it, but not among the common
+// files.
 const { nested } = (descriptor as unknown as protobuf.Namespace).toJSON()
 if (nested !== undefined) protobuf.common('descriptor', nested as protobuf.INamespace)
 

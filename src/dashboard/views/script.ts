@@ -46,8 +46,8 @@ for (const place of document.querySelectorAll('.chart')) draw(place)
 `
 
 /**
- * Adds new messages to a page. The rows come from the server, which has escaped them. A page that is
- * paused or not visible asks for nothing.
+ * Adds new messages to a page. The rows come from the server, which has escaped them. A page that
+ * is paused or not visible asks for nothing.
  */
 export const TAIL_SCRIPT = `
 const rowsMax = 500

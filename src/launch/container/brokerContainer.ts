@@ -40,7 +40,9 @@ export class BrokerContainer {
     this.#options = options
   }
 
-  /** Starts a broker. Resolves to its identity when it serves; rejects with the reason if it ends. */
+  /**
+   * Starts a broker. Resolves to its identity when it serves; rejects with the reason if it ends.
+   */
   async add(file: string): Promise<string> {
     const config = await this.#options.readConfig(file)
     const identity = identityOf(config)

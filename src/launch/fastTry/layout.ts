@@ -19,7 +19,9 @@ export const CONFS: readonly string[] = [
   '2m-2s-sync',
   GROUPS_CONF
 ]
-/** Ports of masters and slaves, whose files name none. Each needs three: see `vipChannelEnabled`. */
+/**
+ * Ports of masters and slaves, whose files name none. Each needs three: see `vipChannelEnabled`.
+ */
 const FIRST_PORT = 10_911
 const PORT_DISTANCE = 20
 
@@ -67,7 +69,9 @@ export interface Layout {
   brokers: Member[]
   /** Brokers that are started by name only, and from then on with the others. */
   further: Member[]
-  /** Proxy for gRPC clients, gateways for MQTT and AMQP, and dashboard; all are started on request. */
+  /**
+   * Proxy for gRPC clients, gateways for MQTT and AMQP, and dashboard; all are started on request.
+   */
   proxy: Member
   mqtt: Member
   amqp: Member

@@ -26,7 +26,10 @@ import { SourceError, SourceLog } from './sourceLog.ts'
 import { parseSettings, readSettings } from './sourceSettings.ts'
 import { isOwnTopic } from './survey.ts'
 
-/** RocketMQ marks the unused end of a file with so many bytes at least (`END_FILE_MIN_BLANK_LENGTH`). */
+/**
+ * RocketMQ marks the unused end of a file with so many bytes at least
+ * (`END_FILE_MIN_BLANK_LENGTH`).
+ */
 const BLANK_BYTES_MIN = 8
 
 export interface ExportOptions {
@@ -116,8 +119,8 @@ export async function exportStore(options: ExportOptions): Promise<number> {
 }
 
 /**
- * Returns the messages of several queues as they lie in the log. RocketMQ leaves those out of a light queue
- * that come behind a later one.
+ * Returns the messages of several queues as they lie in the log. RocketMQ leaves those out of a
+ * light queue that come behind a later one.
  */
 async function* inLogOrder(queues: readonly AsyncIterable<Buffer>[]): AsyncGenerator<Buffer> {
   const readers = queues.map(queue => messagesOf(queue))
@@ -156,10 +159,11 @@ function offsetsFile(offsets: ReadonlyMap<string, Map<number, number>>, name: st
 }
 
 /**
- * Makes the broker put all messages since `firstMs` into their queues. After an orderly stop, RocketMQ 5
- * takes the log's last messages for queued (`CommitLog.recoverNormally`). With the file `abort` it begins at
- * the last file whose first message is 3 s older than the checkpoint's first two times. The third says up
- * to when the key index is whole: files that end later would be deleted.
+ * Makes the broker put all messages since `firstMs` into their queues. After an orderly stop,
+ * RocketMQ 5 takes the log's last messages for queued (`CommitLog.recoverNormally`). With the file
+ * `abort` it begins at the last file whose first message is 3 s older than the checkpoint's first
+ * two times. The third says up to when the key index is whole: files that end later would be
+ * deleted.
  */
 async function recoverFrom(
   { disk, clock }: Platform,

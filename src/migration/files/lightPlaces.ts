@@ -28,9 +28,9 @@ interface Named {
 }
 
 /**
- * Finds the places of copied messages in light queues, which must have no gaps, and keeps the offsets that
- * consumers know. RocketMQ before 5.1.4 also puts retried and delayed copies into the light queues of a
- * message. The next message takes the places of these copies.
+ * Finds the places of copied messages in light queues, which must have no gaps, and keeps the
+ * offsets that consumers know. RocketMQ before 5.1.4 also puts retried and delayed copies into the
+ * light queues of a message. The next message takes the places of these copies.
  */
 export class LightPlaces {
   readonly #endOf: (name: string) => number

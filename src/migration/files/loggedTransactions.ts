@@ -11,14 +11,16 @@ import { offsetOf, type SharedSettings } from './sourceSettings.ts'
 
 export const TRANSACTION_GROUP = 'CID_RMQ_SYS_TRANS'
 
-/** Returns the queue offset of the first half message that RocketMQ may still ask a producer about. */
+/**
+ * Returns the queue offset of the first half message that RocketMQ may still ask a producer about.
+ */
 export function firstOpenHalf(settings: SharedSettings): number {
   return offsetOf(settings, TRANSACTION_GROUP, HALF_TOPIC, 0)
 }
 
 /**
- * Time in which RocketMQ may store a half message again after its transaction has ended, ms: a round of
- * questions takes up to 60 s, and may know no end since its beginning.
+ * Time in which RocketMQ may store a half message again after its transaction has ended, ms: a
+ * round of questions takes up to 60 s, and may know no end since its beginning.
  */
 const ROUND_MS = 70_000
 
@@ -32,10 +34,11 @@ interface Half {
 }
 
 /**
- * Transactions in a RocketMQ log. RocketMQ notes ends in its op topic, 5.x up to 3 s later, and those of its
- * last moments never (`TransactionalOpBatchService`). Before it asks a producer, it stores the half message
- * once more, and counts the older one as done only at the end of a long round. So the committed message
- * itself ends a transaction here, and only the newest half message can be open.
+ * Transactions in a RocketMQ log. RocketMQ notes ends in its op topic, 5.x up to 3 s later, and
+ * those of its last moments never (`TransactionalOpBatchService`). Before it asks a producer, it
+ * stores the half message once more, and counts the older one as done only at the end of a long
+ * round. So the committed message itself ends a transaction here, and only the newest half message
+ * can be open.
  */
 export class LoggedTransactions {
   /** By transaction. */
@@ -86,7 +89,9 @@ export class LoggedTransactions {
     return found
   }
 
-  /** Forgets half messages before the queue offset `first`, unless the log may still repeat them. */
+  /**
+   * Forgets half messages before the queue offset `first`, unless the log may still repeat them.
+   */
   forget(first: number): void {
     const untilMs = this.#storedMs - ROUND_MS
     for (const [id, { queueOffset, storedMs }] of this.#newest)
@@ -96,9 +101,9 @@ export class LoggedTransactions {
 }
 
 /**
- * Returns a name that all half messages of a transaction share with the committed message. `place`: of the
- * half message, in case that an old client gives no UNIQ_KEY. The time of birth is that of the send: a
- * message object that is sent again keeps its UNIQ_KEY.
+ * Returns a name that all half messages of a transaction share with the committed message. `place`:
+ * of the half message, in case that an old client gives no UNIQ_KEY. The time of birth is that of
+ * the send: a message object that is sent again keeps its UNIQ_KEY.
  */
 function idOf(message: StoredMessageView, place: number): string {
   const { bytes, at, uniqueKeyStart, uniqueKeyEnd } = message
@@ -107,7 +112,9 @@ function idOf(message: StoredMessageView, place: number): string {
   return `${key} ${getBornTimestamp(bytes, at)}`
 }
 
-/** Returns the queue offsets in a record of the op topic. Its body has the form `12` or `12,13,`. */
+/**
+ * Returns the queue offsets in a record of the op topic. Its body has the form `12` or `12,13,`.
+ */
 function endedHalves(body: Buffer): number[] {
   const texts = body.toString('latin1').split(',')
   return texts.filter(text => text !== '').map(Number)

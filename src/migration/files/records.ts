@@ -20,8 +20,8 @@ const LEDGER_MESSAGE = 1
 const LEDGER_MAGIC_MAX = 3
 
 /**
- * `messageAt`: null if the record holds no message. `blankEnd`: the record is the unused end of a file.
- * `null`: more bytes are needed. `end`: no complete record is here.
+ * `messageAt`: null if the record holds no message. `blankEnd`: the record is the unused end of a
+ * file. `null`: more bytes are needed. `end`: no complete record is here.
  */
 export type RecordStep =
   | { messageAt: number | null; next: number }
@@ -74,7 +74,10 @@ export interface LedgerEntry {
   readonly body: Buffer
 }
 
-/** Returns entries as they lie in the log from `position` on, with the unused end of a file before them. */
+/**
+ * Returns entries as they lie in the log from `position` on, with the unused end of a file before
+ * them.
+ */
 export function ledgerBytes(entries: readonly LedgerEntry[], position: number): Buffer {
   const last = entries.at(-1)
   const bytes = Buffer.alloc(last === undefined ? 0 : last.pos + last.size - position)

@@ -8,7 +8,10 @@ import { SourceError } from './sourceLog.ts'
 export const NOTHING: Buffer = Buffer.from('{}')
 const BACKUP = '.bak'
 const OFFSETS = 'consumerOffset.json'
-/** A broker with enableLmq keeps the offsets of all groups here, and leaves the other file as it was. */
+/**
+ * A broker with enableLmq keeps the offsets of all groups here, and leaves the other file as it
+ * was.
+ */
 export const LIGHT_OFFSETS = 'lmqConsumerOffset.json'
 
 /** Settings of a RocketMQ broker, as it keeps them in `config/` and sends them to its slaves. */
@@ -27,8 +30,8 @@ export interface SettingsFiles {
 }
 
 /**
- * Reads a broker's files in `config`, and the name of the one that has its consumer offsets. Rejects with
- * SourceError if the topics are missing: no message would be imported without them.
+ * Reads a broker's files in `config`, and the name of the one that has its consumer offsets.
+ * Rejects with SourceError if the topics are missing: no message would be imported without them.
  */
 export async function readSettingsFiles(
   disk: Disk,
@@ -53,8 +56,8 @@ export async function readSettingsFiles(
 }
 
 /**
- * Reads a file, or the one before it if a kill or a power loss has left none, an empty one, or a part
- * (`ConfigManager.load`). Resolves to NOTHING if there is neither.
+ * Reads a file, or the one before it if a kill or a power loss has left none, an empty one, or a
+ * part (`ConfigManager.load`). Resolves to NOTHING if there is neither.
  */
 async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   let isDamaged = false

@@ -44,9 +44,9 @@ export class SourceLog {
   }
 
   /**
-   * Opens the log of the broker with its storePathRootDir in `root`. `paths`: [storePathCommitLog], or
-   * [storePathDLedgerCommitLog], or both, separated by commas; undefined for RocketMQ's defaults. Rejects
-   * with SourceError if there is no log, or a part of it is missing.
+   * Opens the log of the broker with its storePathRootDir in `root`. `paths`: [storePathCommitLog],
+   * or [storePathDLedgerCommitLog], or both, separated by commas; undefined for RocketMQ's
+   * defaults. Rejects with SourceError if there is no log, or a part of it is missing.
    */
   static async open(disk: Disk, root: string, paths?: string): Promise<SourceLog> {
     const directories = paths?.split(',').map(path => path.trim()) ?? [
@@ -211,7 +211,9 @@ class FileReader {
   }
 }
 
-/** Whether the file begins with an entry of DLedger. A CommitLog has the size of a message there. */
+/**
+ * Whether the file begins with an entry of DLedger. A CommitLog has the size of a message there.
+ */
 async function beginsWithEntry(disk: Disk, path: string): Promise<boolean> {
   const file = await disk.open(path)
   try {

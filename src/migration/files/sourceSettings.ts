@@ -60,7 +60,9 @@ export interface SourceSettings extends SharedSettings {
   readonly wasAborted: boolean
 }
 
-/** Reads the settings. Rejects with SourceError while the broker runs, and as `readSettingsFiles`. */
+/**
+ * Reads the settings. Rejects with SourceError while the broker runs, and as `readSettingsFiles`.
+ */
 export async function readSettings(disk: Disk, root: string): Promise<SourceSettings> {
   const config = join(root, 'config')
   if (await isLocked(disk, join(root, 'lock')))

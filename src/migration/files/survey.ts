@@ -33,8 +33,8 @@ export function isOwnTopic(topic: string): boolean {
 }
 
 /**
- * Whether the message belongs to a queue. Throws SourceError if that is of a kind that only RocketMQ
- * has.
+ * Whether the message belongs to a queue. Throws SourceError if that is of a kind that only
+ * RocketMQ has.
  */
 export function isQueued(topic: string, sysFlag: number): boolean {
   if ((sysFlag & MessageSysFlag.innerBatch) !== 0)

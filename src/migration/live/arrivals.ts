@@ -30,7 +30,9 @@ export class Arrivals {
     this.#resolve()
   }
 
-  /** Resolves to everything that has arrived. Rejects if the connection is lost. One call at a time. */
+  /**
+   * Resolves to everything that has arrived. Rejects if the connection is lost. One call at a time.
+   */
   read(): Promise<Buffer> {
     if (this.#failure !== null) return Promise.reject(this.#failure)
     return new Promise((resolve, reject) => {

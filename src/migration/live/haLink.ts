@@ -15,9 +15,9 @@ const REPORT_MS = 5_000
 const SILENCE_MS = 20_000
 
 /**
- * Follows the CommitLog of a RocketMQ master as its slave, at its haListenPort (`HAConnection` of 4.x,
- * `DefaultHAConnection` of 5.x). The slave reports the end of its log in 8 bytes, the first time to
- * say where to begin. The master sends frames, which cut messages anywhere.
+ * Follows the CommitLog of a RocketMQ master as its slave, at its haListenPort (`HAConnection` of
+ * 4.x, `DefaultHAConnection` of 5.x). The slave reports the end of its log in 8 bytes, the first
+ * time to say where to begin. The master sends frames, which cut messages anywhere.
  */
 export class HaLink implements LogLink {
   readonly start: number
@@ -43,8 +43,8 @@ export class HaLink implements LogLink {
     this.start = o.position
     this.#end = o.position
     if (o.position === 0) {
-      // A report of 0 asks for the last file only. The first byte of the log is the highest one of a
-      // message's length, which is 0.
+      // A report of 0 asks for the last file only. The first byte of the log is the highest one of
+      // a message's length, which is 0.
       this.#arrivals.add(Buffer.alloc(1))
       this.#end = 1
     }

@@ -7,7 +7,9 @@ import type { RemoteBroker } from './remoteBroker.ts'
 
 /** Interval of questions for new entries, ms. */
 const LOOK_MS = 50
-/** Requests that are under way at a time: 256 MiB if suddenly all messages are as large as possible. */
+/**
+ * Requests that are under way at a time: 256 MiB if suddenly all messages are as large as possible.
+ */
 const REQUESTS_MAX = 64
 /** Bytes that they ask for if the entries are no larger than the last ones. */
 const AHEAD_BYTES = 8 * 1024 * 1024
@@ -19,9 +21,9 @@ const BLANK_BYTES_MIN = 8
 type Answer = Awaited<ReturnType<LedgerMember['entry']>>
 
 /**
- * Follows the log of a DLedger group by asking its leader for one entry after the other: DLedger sends
- * its log to members only. The leader answers for entries that may still be cut off, so the link reads
- * up to the end that the broker shows to consumers, which is the last committed entry's.
+ * Follows the log of a DLedger group by asking its leader for one entry after the other: DLedger
+ * sends its log to members only. The leader answers for entries that may still be cut off, so the
+ * link reads up to the end that the broker shows to consumers, which is the last committed entry's.
  */
 export class LedgerLink implements LogLink {
   readonly start: number
@@ -150,7 +152,8 @@ export class LedgerLink implements LogLink {
       throw new Error(
         `the DLedger group has entry ${index} at ${pos}, not entry ${this.#index} at ${this.#position}`
       )
-    // DLedger can lose committed entries: it does not wait for its disks, and may cut off old terms.
+    // DLedger can lose committed entries: it does not wait for its disks, and may cut off old
+    // terms.
     if (this.#isOther(entry))
       throw new Error(`the DLedger group has lost messages that were copied: ${START_ANEW}`)
   }

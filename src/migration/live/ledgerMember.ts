@@ -2,7 +2,10 @@ import { parseHostText, request } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import type { LedgerEntry } from '../files/records.ts'
 
-/** Codes of requests and answers between DLedger's members (`DLedgerRequestCode`, `DLedgerResponseCode`). */
+/**
+ * Codes of requests and answers between DLedger's members (`DLedgerRequestCode`,
+ * `DLedgerResponseCode`).
+ */
 const METADATA = 50_000
 const GET = 50_002
 const SUCCESS = 200
@@ -42,8 +45,8 @@ export class LedgerMember {
   }
 
   /**
-   * Returns an entry of the log, committed or not. `before`: entries up to it were deleted; `behind`:
-   * the log ends before it. Rejects if the member does not lead.
+   * Returns an entry of the log, committed or not. `before`: entries up to it were deleted;
+   * `behind`: the log ends before it. Rejects if the member does not lead.
    */
   async entry(index: number): Promise<LedgerEntry | 'before' | 'behind'> {
     const { code, entries } = await this.#ask(GET, { beginIndex: index })

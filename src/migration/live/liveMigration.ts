@@ -28,16 +28,17 @@ interface Work {
 }
 
 /**
- * Makes this group the slave of a running RocketMQ master, or of a DLedger group [rocketmqMaster], until
- * it takes that one's place (docs/migration.md). Meanwhile it passes clients' requests on to the master.
+ * Makes this group the slave of a running RocketMQ master, or of a DLedger group [rocketmqMaster],
+ * until it takes that one's place (docs/migration.md). Meanwhile it passes clients' requests on to
+ * the master.
  */
 class LiveMigration implements Migration {
   readonly #broker: BrokerContext
   readonly #submit: Submit
   readonly #masters: Masters
-  /** Null unless this node leads. */
+  /** The leader's copy; null if this node does not lead. */
   #work: Work | null = null
-  /** Null before the first client. */
+  /** Opened for the first client. */
   #relay: MasterRelay | null = null
   /** Why the last take-over failed. */
   #failure: string | null = null
@@ -81,8 +82,8 @@ class LiveMigration implements Migration {
   }
 
   /**
-   * Passes a client's request on to the master. Each member does: clients that have moved to a leader
-   * come there for some time after another one leads.
+   * Passes a client's request on to the master. Each member does: clients that have moved to a
+   * leader come there for some time after another one leads.
    */
   take(handler: Handler, request: RemotingCommand, caller: Caller): null {
     return this.#openRelay().take(handler, request, caller)

@@ -6,8 +6,8 @@ export interface LogLink {
   /** Place in the log of the first byte that `read` returns. */
   readonly start: number
   /**
-   * Resolves to the next bytes of the log; to none now and then while there are none. Rejects if the
-   * connection is lost. One call at a time.
+   * Resolves to the next bytes of the log; to none now and then while there are none. Rejects if
+   * the connection is lost. One call at a time.
    */
   read(): Promise<Buffer>
   /** Tells the master that everything before `position` is stored here. */

@@ -40,12 +40,12 @@ const uniqueKeyName = Buffer.from(MessageProperty.UNIQ_KEY)
 const deliveredName = Buffer.from(MessageProperty.TIMER_DEQUEUE_MS)
 
 /**
- * Copies the log of a running RocketMQ master into the log of this leader, as `importStore` does with
- * a stopped one's. Each entry says how far the copy is, so that the next leader continues there.
- * Half messages and POP's records are left out: the master is asked for them at the end.
+ * Copies the log of a running RocketMQ master into the log of this leader, as `importStore` does
+ * with a stopped one's. Each entry says how far the copy is, so that the next leader continues
+ * there. Half messages and POP's records are left out: the master is asked for them at the end.
  *
- * Writes nothing after a leadership has ended, or after a write was refused: every member would stop
- * at a queue with a gap.
+ * Writes nothing after a leadership has ended, or after a write was refused: every member would
+ * stop at a queue with a gap.
  */
 export class MasterLogCopy {
   readonly #store: Store
@@ -119,8 +119,8 @@ export class MasterLogCopy {
   }
 
   /**
-   * Takes the next bytes of the log, and copies the messages that are complete. Rejects with SourceError
-   * if they cannot be copied, else as `Store.execute`.
+   * Takes the next bytes of the log, and copies the messages that are complete. Rejects with
+   * SourceError if they cannot be copied, else as `Store.execute`.
    */
   async copy(bytes: Buffer): Promise<void> {
     this.#rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes])
@@ -219,8 +219,8 @@ export class MasterLogCopy {
   }
 
   /**
-   * Makes queues end where the master's do: some have no message in its log any more, others are those
-   * of a deleted topic that was made anew.
+   * Makes queues end where the master's do: some have no message in its log any more, others are
+   * those of a deleted topic that was made anew.
    */
   async endQueues(ends: readonly (QueueRef & { offset: number })[]): Promise<void> {
     const { queues } = this.#store
@@ -358,8 +358,8 @@ export class MasterLogCopy {
   }
 
   /**
-   * Ends the wait of messages that the master has delivered. `untilMs`: its `lastReadTimeMs`, which is
-   * up to some seconds old.
+   * Ends the wait of messages that the master has delivered. `untilMs`: its `lastReadTimeMs`, which
+   * is up to some seconds old.
    */
   async timersRead(untilMs: number): Promise<void> {
     this.#timersReadMs = untilMs

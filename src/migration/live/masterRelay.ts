@@ -37,7 +37,8 @@ const KNOWN_HERE: ReadonlySet<number> = new Set([
 /**
  * Passes clients' requests to the RocketMQ master that this group copies. So clients can learn the
  * new address while the old master still serves them: they ask for routes each 30 s only.
- * Each client has a connection of its own there, because RocketMQ knows clients by their connections.
+ * Each client has a connection of its own there, because RocketMQ knows clients by their
+ * connections.
  */
 export class MasterRelay {
   readonly #broker: BrokerContext
@@ -67,7 +68,9 @@ export class MasterRelay {
     })
   }
 
-  /** Whether the master has not answered all requests yet, except for those that wait for messages. */
+  /**
+   * Whether the master has not answered all requests yet, except for those that wait for messages.
+   */
   get isBusy(): boolean {
     return this.#underWay > 0
   }
@@ -88,8 +91,8 @@ export class MasterRelay {
   }
 
   /**
-   * Passes a heartbeat on, unless the master still has the client's own connection. It would count the
-   * client twice then, and leave half of its queues to the second one.
+   * Passes a heartbeat on, unless the master still has the client's own connection. It would count
+   * the client twice then, and leave half of its queues to the second one.
    */
   async #takeHeartbeat(handler: Handler, request: RemotingCommand, caller: Caller): Promise<void> {
     const { connection } = caller

@@ -73,7 +73,10 @@ export class Masters {
   }
 }
 
-/** Throws if the master cannot be copied into this group. `named`: brokers that rocketmqMaster names. */
+/**
+ * Throws if the master cannot be copied into this group. `named`: brokers that rocketmqMaster
+ * names.
+ */
 function checkMaster(
   { settings, member }: Master,
   { config, store }: BrokerContext,

@@ -98,7 +98,9 @@ export class RemoteBroker {
     }))
   }
 
-  /** Returns the ids of a group's connected consumers; one that has two connections is named twice. */
+  /**
+   * Returns the ids of a group's connected consumers; one that has two connections is named twice.
+   */
   async members(consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
     const answer = await this.#call(code, { consumerGroup })

@@ -5,7 +5,9 @@ import type { RemoteBroker } from './remoteBroker.ts'
 
 const UNREGISTER_MS = 3_000
 
-/** Registers a RocketMQ broker under another name instead of its own, if it does not have it yet. */
+/**
+ * Registers a RocketMQ broker under another name instead of its own, if it does not have it yet.
+ */
 export async function rename(
   { client, config, logger }: BrokerContext,
   broker: RemoteBroker,

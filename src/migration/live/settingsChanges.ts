@@ -12,8 +12,8 @@ export function* offsetCommands(offsets: readonly ConsumerOffset[]): Iterable<Co
 }
 
 /**
- * Returns the offsets of clients' groups, set back to the first message that each had popped and not
- * acknowledged. System groups belong to RocketMQ's own services.
+ * Returns the offsets of clients' groups, set back to the first message that each had popped and
+ * not acknowledged. System groups belong to RocketMQ's own services.
  */
 export function ownOffsets(
   offsets: readonly ConsumerOffset[],

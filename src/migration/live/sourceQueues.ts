@@ -12,7 +12,9 @@ const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP'
 /** Returns the messages of a queue from an offset on, as stored, several at a time. */
 export type QueueReader = (topic: string, queueId: number, offset: number) => AsyncIterable<Buffer>
 
-/** Half messages of a master, of which some are committed or rolled back (`MasterLogCopy.inDoubt`). */
+/**
+ * Half messages of a master, of which some are committed or rolled back (`MasterLogCopy.inDoubt`).
+ */
 export class HalfMessages {
   readonly #read: QueueReader
   #halves: Buffer[] = []
@@ -22,7 +24,9 @@ export class HalfMessages {
     this.#read = read
   }
 
-  /** Reads what was added since the last call. Resolves to all that may be open, the oldest first. */
+  /**
+   * Reads what was added since the last call. Resolves to all that may be open, the oldest first.
+   */
   async look(settings: SharedSettings): Promise<readonly Buffer[]> {
     const first = firstOpenHalf(settings)
     this.#halves = this.#halves.filter(half => getQueueOffset(half, 0) >= first)

@@ -157,8 +157,8 @@ export class TakeOver {
   }
 
   /**
-   * Returns the topics whose queues end elsewhere than the master's: their messages are all gone from
-   * its log, or the topic was deleted and made anew, and has no message since.
+   * Returns the topics whose queues end elsewhere than the master's: their messages are all gone
+   * from its log, or the topic was deleted and made anew, and has no message since.
    */
   async #differentTopics(): Promise<string[]> {
     const { tables, queues } = this.#broker.store
@@ -190,8 +190,8 @@ export class TakeOver {
   }
 
   /**
-   * Returns the end of the master's log when nothing is written there any more, and all of it is in its
-   * queues: a queue that ends too early would be taken for that of a topic made anew.
+   * Returns the end of the master's log when nothing is written there any more, and all of it is in
+   * its queues: a queue that ends too early would be taken for that of a topic made anew.
    */
   async #endOfLog(): Promise<number> {
     const { clock } = this.#broker.platform
@@ -229,9 +229,9 @@ export async function giveBack(broker: BrokerContext, masters: Masters): Promise
 }
 
 /**
- * Takes the replaced brokers out of the clients' sight, so that they can be stopped at leisure. Routes
- * are by topic: under another name alone, clients would find one that is elected or, in RocketMQ 5,
- * stands in for its master.
+ * Takes the replaced brokers out of the clients' sight, so that they can be stopped at leisure.
+ * Routes are by topic: under another name alone, clients would find one that is elected or, in
+ * RocketMQ 5, stands in for its master.
  */
 export async function retire(broker: BrokerContext, masters: Masters): Promise<void> {
   const changed = changedSettings(broker.store)
@@ -262,7 +262,10 @@ async function change(
     await broker.configure(wanted)
 }
 
-/** Rejects when all have ended, if one has failed: a broker that is down must not hold up the others. */
+/**
+ * Rejects when all have ended, if one has failed: a broker that is down must not hold up the
+ * others.
+ */
 async function all(changes: readonly Promise<void>[]): Promise<void> {
   for (const result of await Promise.allSettled(changes))
     if (result.status === 'rejected') throw result.reason

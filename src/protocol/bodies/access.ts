@@ -10,8 +10,8 @@ import { boolean, integer, list, mapOf, type Of, optional, text } from '../json/
 export const CHECK_ACCESS = 710_005
 
 /**
- * Asks another member of the group which user is connected to it with the id in the field `clientId`.
- * The answer has the field `user` if there is one.
+ * Asks another member of the group which user is connected to it with the id in the field
+ * `clientId`. The answer has the field `user` if there is one.
  */
 export const CLIENT_OWNER = 710_030
 

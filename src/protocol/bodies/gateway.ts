@@ -22,7 +22,9 @@ export const GATEWAY_SPACE = 'gateway:'
 export const RETAINED_SPACES = `${GATEWAY_SPACE}retained:`
 /** Namespace with the time at which each shared subscription of MQTT began, by consumer group. */
 export const SHARES_SPACE = `${GATEWAY_SPACE}shares`
-/** Returns the namespace of the retained messages that MQTT clients published to a RocketMQ topic. */
+/**
+ * Returns the namespace of the retained messages that MQTT clients published to a RocketMQ topic.
+ */
 export function retainedSpace(rocketTopic: string): string {
   return `${RETAINED_SPACES}${rocketTopic}`
 }
@@ -62,8 +64,8 @@ export const GatewayHead = bean('GatewayHead', {
   /** Popped messages that are acknowledged in the same entry. */
   acks: list(BatchAck),
   /**
-   * Positions of messages that another gateway may have stored. Each has an id of its own as first key, and
-   * is not stored again if its topic has that id.
+   * Positions of messages that another gateway may have stored. Each has an id of its own as first
+   * key, and is not stored again if its topic has that id.
    */
   repeated: list(integer()),
   /**
@@ -107,7 +109,8 @@ export const GatewayQuestion = bean('GatewayQuestion', {
 export type GatewayQuestion = Of<typeof GatewayQuestion>
 
 /**
- * Body of the answer to GATEWAY_READ, in the order of the keys. Values that do not exist are missing.
+ * Body of the answer to GATEWAY_READ, in the order of the keys. Values that do not exist are
+ * missing.
  */
 export const GatewayValues = bean('GatewayValues', {
   values: list(bean('GatewayValue', { key: text(), value: text() })),

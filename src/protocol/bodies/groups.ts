@@ -107,8 +107,9 @@ export const SubscriptionGroupConfig: Bean<SubscriptionGroupConfig> = bean(
 )
 
 /**
- * Returns how often a group's message is tried again before it is a dead letter. Brokers of RocketMQ
- * take -1 as `retryMaxTimes`, and old logs hold it: it counts as the default, as for push consumers.
+ * Returns how often a group's message is tried again before it is a dead letter. Brokers of
+ * RocketMQ take -1 as `retryMaxTimes`, and old logs hold it: it counts as the default, as for push
+ * consumers.
  */
 export function retriesOf({ retryMaxTimes }: { retryMaxTimes: number }): number {
   return retryMaxTimes < 0 ? DEFAULT_RETRIES : retryMaxTimes

@@ -19,8 +19,8 @@ const raftMemberInfoFields = {
   /** Whether it gets no entries because it cannot write them. Known to the leader only. */
   paused: boolean(),
   /**
-   * Whether no name server lists it, so that clients do not find it. Known to the leader, and to each
-   * node about itself.
+   * Whether no name server lists it, so that clients do not find it. Known to the leader, and to
+   * each node about itself.
    */
   unlisted: boolean(),
   /** How far its clock is ahead of the group's, ms; missing if unknown. */
@@ -82,5 +82,8 @@ const raftAnswerBodyFields = {
 }
 /** Result of a change to a Raft group. */
 export interface RaftAnswerBody extends BeanOf<typeof raftAnswerBodyFields> {}
-/** Answer to RAFT_CHANGE_MEMBER, RAFT_TRANSFER_LEADER, RAFT_FORCE_RECOVER, RAFT_TAKE_OVER (710002 to 710004, 710010). An empty `refusal` means success. @internal */
+/**
+ * Answer to RAFT_CHANGE_MEMBER, RAFT_TRANSFER_LEADER, RAFT_FORCE_RECOVER, RAFT_TAKE_OVER (710002 to
+ * 710004, 710010). An empty `refusal` means success. @internal
+ */
 export const RaftAnswerBody: Bean<RaftAnswerBody> = bean('RaftAnswerBody', raftAnswerBodyFields)

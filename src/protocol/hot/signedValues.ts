@@ -111,7 +111,9 @@ export class SignedValues extends HotHeader {
     return true
   }
 
-  /** Returns whether this key signed values and body. Takes the same time for every wrong signature. */
+  /**
+   * Returns whether this key signed values and body. Takes the same time for every wrong signature.
+   */
   areSignedWith(key: SigningKey, body: Buffer): boolean {
     const { source, at, length } = this.signature
     if (length !== SIGNATURE_BYTES) return false

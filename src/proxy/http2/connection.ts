@@ -24,7 +24,10 @@ import { WaitingStreams } from './waitingStreams.ts'
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
 const WINDOW_DEFAULT = 65_535
 const WINDOW_MAX = 0x7fff_ffff
-/** Bytes that a client may send ahead, for each stream and in all: a large message in few round trips. */
+/**
+ * Bytes that a client may send ahead, for each stream and in all: a large message in few round
+ * trips.
+ */
 const STREAM_WINDOW_BYTES = 1024 * 1024
 const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024
 /** Most frames that continue a request's header, which is 144 KiB in all. */
@@ -37,7 +40,9 @@ const STREAMS_PER_FRAME = 64
 const UNSENT_BYTES_MAX = 256 * 1024
 /** Unsent bytes, by then answers to pings and the like, above which the client must leave. */
 const UNREAD_BYTES_MAX = 4 * UNSENT_BYTES_MAX
-/** Answers up to this size in all are copied to one buffer, which is cheaper than many in a write. */
+/**
+ * Answers up to this size in all are copied to one buffer, which is cheaper than many in a write.
+ */
 const JOINED_BYTES_MAX = 64 * 1024
 /** Time in which a client must begin to speak HTTP/2, ms. */
 const GREETING_MS = 10_000

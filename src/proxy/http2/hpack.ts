@@ -88,7 +88,9 @@ export function headerOf(fields: readonly Field[], name: string): string {
   return ''
 }
 
-/** The client broke the rules of the compression, or sent too many bytes: its connection must end. */
+/**
+ * The client broke the rules of the compression, or sent too many bytes: its connection must end.
+ */
 export class HeaderError extends Error {
   override readonly name = 'HeaderError'
 }

@@ -31,7 +31,9 @@ export function checkLiteTopic(name: string): void {
   if (problem !== null) throw new Refusal(Code.ILLEGAL_LITE_TOPIC, `lite topic ${problem}`)
 }
 
-/** Throws a Refusal if the consumer does not go with its group, in the words of `ClientProcessor`. */
+/**
+ * Throws a Refusal if the consumer does not go with its group, in the words of `ClientProcessor`.
+ */
 export function checkLiteMode(
   { group, isLite, topics }: ConsumerProfile,
   settings: SubscriptionGroupConfig

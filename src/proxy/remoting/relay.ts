@@ -123,8 +123,8 @@ export class BrokerRelay {
   }
 
   /**
-   * Tells the broker the client's address, for white lists and policies. Rejects if the broker would
-   * ignore the proxy's demands.
+   * Tells the broker the client's address, for white lists and policies. Rejects if the broker
+   * would ignore the proxy's demands.
    */
   async #introduce(connection: Connection): Promise<void> {
     const demands = this.#demands

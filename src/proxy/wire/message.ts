@@ -8,7 +8,9 @@ import protobuf from 'protobufjs/light.js'
 protobuf.util.Long = null as never
 protobuf.configure()
 
-/** Most fields of a message, with those of all inner ones: each takes memory, however short it is. */
+/**
+ * Most fields of a message, with those of all inner ones: each takes memory, however short it is.
+ */
 const FIELDS_MAX = 500_000
 
 class BoundedReader extends protobuf.BufferReader {

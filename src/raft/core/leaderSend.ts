@@ -135,7 +135,7 @@ export function entriesRead(
   const p = progressOf(s, s.role, peer)
   if (p === undefined || p.readRequestId !== requestId) return
   p.readRequestId = 0
-  // Nothing could be read: the next heartbeat asks again. Damage is reported by an event of its
+  // The read failed: the next heartbeat asks again. Damage is reported by an event of its
   // own.
   if (sizesBytes.length === 0 || p.state !== 'replicate' || p.nextIndex !== firstIndex) return
   const last = Math.min(firstIndex + sizesBytes.length - 1, s.log.lastIndex)

@@ -104,8 +104,8 @@ export const AppendResult = {
 export type AppendResult = (typeof AppendResult)[keyof typeof AppendResult]
 
 /**
- * Whether name servers list a node, which is how clients find it. `unknown`: it has not heard of any
- * yet, or has an older version.
+ * Whether name servers list a node, which is how clients find it. `unknown`: it has not heard of
+ * any yet, or has an older version.
  */
 export const Listing = { unknown: 0, listed: 1, unlisted: 2 } as const
 export type Listing = (typeof Listing)[keyof typeof Listing]

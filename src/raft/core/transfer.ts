@@ -159,8 +159,8 @@ export function leaveTrouble(s: RaftState, role: LeaderRole): void {
 }
 
 /**
- * Transfers leadership to a better leader once there has been one for a while. Name servers that come
- * back hear of the members one after the other: nobody moves for that.
+ * Transfers leadership to a better leader once there has been one for a while. Name servers that
+ * come back hear of the members one after the other: nobody moves for that.
  */
 function checkBetter(s: RaftState, role: LeaderRole, elapsedTicks: number): void {
   const better = role.ready ? betterLeader(s, role) : null

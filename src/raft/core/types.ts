@@ -1,6 +1,7 @@
 /**
  * Events that the consensus core takes, and effects that it asks for. messages.ts has the messages
- * between nodes, options.ts the state that it starts from. docs/raft-design.md explains the rules named R-….
+ * between nodes, options.ts the state that it starts from. docs/raft-design.md explains the rules
+ * named R-….
  */
 
 import type { Fault } from './faults.ts'
@@ -440,7 +441,7 @@ export interface RaftCore {
   readonly recovering: boolean
   readonly damaged: boolean
   /**
-   * Nothing can be applied, because the entries that the state lacks are trimmed here. Ends with a
+   * Applying has stopped, because the entries that the state lacks are trimmed here. Ends with a
    * switch to a snapshot.
    */
   readonly lacksState: boolean

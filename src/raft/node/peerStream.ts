@@ -322,7 +322,9 @@ export class PeerStream {
     socket.write([encodeFrameHead(FrameType.hello, helloCodec.encode(hello), 0)])
   }
 
-  /** Answers the peer's question for a proof, if it has proved itself. Returns whether it was one. */
+  /**
+   * Answers the peer's question for a proof, if it has proved itself. Returns whether it was one.
+   */
   #isChallenge(opening: Opening, reply: HelloReply): boolean {
     const isOne = reply.refuseCode === WireRefuseCode.secret && reply.nonce !== ''
     if (!isOne || this.#secret === null || opening.challenge !== '') return false

@@ -23,7 +23,10 @@ export class LightOffsets {
   /** Queues of the messages that are being appended. */
   readonly #assigned: LightQueue[] = []
   #memory = memoryOf(4_096)
-  /** Starts of `#memory`, by length. With a new one for each message, garbage is collected more often. */
+  /**
+   * Starts of `#memory`, by length. With a new one for each message, garbage is collected more
+   * often.
+   */
   #starts: Uint8Array[] = []
 
   constructor(table: LightTable) {
@@ -39,8 +42,8 @@ export class LightOffsets {
   }
 
   /**
-   * Returns the property that the message gets behind its own ones, valid until the next call; empty
-   * if it has none. To be followed by `accepted` or `refused`.
+   * Returns the property that the message gets behind its own ones, valid until the next call;
+   * empty if it has none. To be followed by `accepted` or `refused`.
    */
   place({ topic, properties, lightAt }: MessageInput): Uint8Array {
     if (lightAt === undefined || lightAt < 0) return NO_OFFSETS

@@ -16,8 +16,8 @@ export class HashSlots {
   #taken = 0
 
   /**
-   * Returns the first slot from `slot` on whose record may have the hash, or -1. Begin with the hash
-   * itself, and continue one behind the last slot.
+   * Returns the first slot from `slot` on whose record may have the hash, or -1. Begin with the
+   * hash itself, and continue one behind the last slot.
    */
   find(hash: number, slot: number): number {
     const slots = this.#slots

@@ -98,8 +98,8 @@ export class LightRecords<Client> {
   }
 
   /**
-   * Returns the queues whose names begin with `prefix`. They may be added and removed meanwhile; one
-   * that is added may be left out.
+   * Returns the queues whose names begin with `prefix`. They may be added and removed meanwhile;
+   * one that is added may be left out.
    */
   *all(prefix: Uint8Array): Generator<number> {
     for (let record = 0; record < this.queues.end; record++)

@@ -1,7 +1,7 @@
 /**
- * Judges this member's disk: how full it is, and who fills it. Files that have been beside the store
- * since its first start, such as the operating system, make the disk smaller. Files that came later
- * never cost a message: the log is judged as if they were not there.
+ * Judges this member's disk: how full it is, and who fills it. Files that have been beside the
+ * store since its first start, such as the operating system, make the disk smaller. Files that came
+ * later never cost a message: the log is judged as if they were not there.
  */
 import { join } from 'node:path'
 import type { Clock, Disk, DiskSpace, Logger } from '../../platform/index.ts'
@@ -11,7 +11,9 @@ import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
 
 /** Interval at which the store's files are added up while the disk has room, ms. */
 const MEASURE_MS = 600_000
-/** Adding up the files of many queues is slow. It is followed by a pause this many times as long. */
+/**
+ * Adding up the files of many queues is slow. It is followed by a pause this many times as long.
+ */
 const PAUSE_FACTOR = 4
 const PAUSE_MS_MAX = 30_000
 /** Changes of other files below this share of the disk are neither saved nor reported. */
@@ -95,7 +97,8 @@ export class DiskUsage implements DiskUsageView {
     const { logger, directory } = this.#host
     const percent = this.usedPercent
     const { diskFullPercent } = this.#settings
-    // Between the two limits the state stays as it was, unless no deletion will reach the lower one.
+    // Between the two limits the state stays as it was, unless no deletion will reach the lower
+    // one.
     const staysTight = this.foreignBytes > 0 && this.trimTo === 0 && percent < diskFullPercent
     const isFull = percent > diskFullPercent || (this.isFull && this.#isTight && !staysTight)
     if (isFull === this.isFull) return
@@ -152,8 +155,8 @@ export class DiskUsage implements DiskUsageView {
   }
 
   /**
-   * Returns the least that other files have ever taken. It is saved, because a restart must not turn
-   * a foreign file into a part of the disk. Operators delete the file to accept what is there.
+   * Returns the least that other files have ever taken. It is saved, because a restart must not
+   * turn a foreign file into a part of the disk. Operators delete the file to accept what is there.
    */
   async #lastingBytes(otherBytes: number, noiseBytes: number): Promise<number> {
     const { disk, directory } = this.#host

@@ -1,7 +1,7 @@
 /**
  * The one place that is told when acknowledged messages go before they were consumed, or before
- * their time. It writes the WARN lines, and keeps the numbers in the log, so that every member knows
- * them after a restart or a failover. Conditions and metrics read them from here.
+ * their time. It writes the WARN lines, and keeps the numbers in the log, so that every member
+ * knows them after a restart or a failover. Conditions and metrics read them from here.
  */
 import { type Logger, reasonOf } from '../../platform/index.ts'
 import type { Command, CommandResult } from '../state/commands.ts'

@@ -1,9 +1,9 @@
 /**
  * Decides when old messages are deleted. Every 10 s the leader checks the age of whole segments,
  * and how full the disks are. Its decision is a command in the log, which every replica carries out
- * (trimmer.ts). Each member judges its own disk (diskUsage.ts) and tells the leader. Messages are deleted
- * before their time only if the log does not fit on a majority of the voters. Each deletion goes
- * through losses.ts, which tells the operator what it costs.
+ * (trimmer.ts). Each member judges its own disk (diskUsage.ts) and tells the leader. Messages are
+ * deleted before their time only if the log does not fit on a majority of the voters. Each deletion
+ * goes through losses.ts, which tells the operator what it costs.
  */
 import { type Timer, Turns } from '../../platform/index.ts'
 import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'

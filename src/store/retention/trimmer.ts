@@ -99,7 +99,10 @@ export class Trimmer {
     logger.info('Log trimmed', { firstIndex, position, queues: moved.length })
   }
 
-  /** Frees what light queues know of trimmed messages. Reads do so too, for the queue that they read. */
+  /**
+   * Frees what light queues know of trimmed messages. Reads do so too, for the queue that they
+   * read.
+   */
   async #settleLight(): Promise<void> {
     const { tables, clock } = this.#host
     let looked = 0

@@ -48,7 +48,9 @@ export async function offsetAt(
   return low
 }
 
-/** Returns what is lost by a trim. Waiting messages and those in flight are carried on before it. */
+/**
+ * Returns what is lost by a trim. Waiting messages and those in flight are carried on before it.
+ */
 export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promise<Loss[]> {
   const { clock, lookups, readable } = host
   const losses: Loss[] = []
@@ -104,7 +106,9 @@ function lagging(
   return { groups: behind.map(([group]) => group), messages }
 }
 
-/** Lists the queues that applications read, of one topic or of all. Lite topics go by their parent. */
+/**
+ * Lists the queues that applications read, of one topic or of all. Lite topics go by their parent.
+ */
 function* queuesOf(
   { tables, readable }: Queues,
   only: string | null

@@ -42,8 +42,8 @@ export class PopCheckpoint implements PopCheckpointRef {
   /** Log positions of copies, by offset; null if there are none. */
   #copies: Map<number, number> | null
   /**
-   * Attempt of the pop, as in `PopTake`. The state database does not have it: undefined also after a
-   * restart.
+   * Attempt of the pop, as in `PopTake`. The state database does not have it: undefined also after
+   * a restart.
    */
   attempt: number | undefined
   /** Gateway that has the messages, as in `PopTake`. Undefined after a restart, too. */

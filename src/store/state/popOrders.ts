@@ -112,7 +112,7 @@ export class PopOrderTable {
       if (ack.offsets.includes(message.offset)) message.acknowledged = true
     this.#dirty.add(name)
     const first = order.messages.find(message => !message.acknowledged)
-    // There may be a million light queues, and nothing asks for a batch that is done.
+    // Forget finished batches of light queues: a broker may have a million of those.
     if (first === undefined && isLightQueue(ack.topic)) this.#orders.delete(name)
     return first === undefined ? order.messages.at(-1)!.offset + 1 : first.offset
   }
