@@ -687,7 +687,7 @@ export const MUTANTS: readonly Mutant[] = [
     'D1',
     'one full disk has messages deleted on all members',
     'cluster',
-    'store/retention/room.js',
+    'store/retention/diskUsage.js',
     '[Math.floor(values.length / 2)]',
     '[0]',
     { with: ['smallDisk'] }
@@ -696,7 +696,7 @@ export const MUTANTS: readonly Mutant[] = [
     'D2',
     "messages are deleted for another program's file",
     'cluster',
-    'store/retention/room.js',
+    'store/retention/diskUsage.js',
     'usedBytes - newBytes - limitBytes',
     'usedBytes - limitBytes',
     { with: ['foreignFile'] }
