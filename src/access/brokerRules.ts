@@ -1,10 +1,12 @@
 import {
   BatchAckMessageRequestBody,
+  CHANGE_KEY,
   CHECK_ACCESS,
   CLIENT_OWNER,
   CreateTopicListRequestBody,
   GATEWAY_READ,
   GATEWAY_STORE,
+  GET_KEY_PROGRESS,
   groupOfLock,
   HeartbeatData,
   LiteSubscriptionCtlRequestBody,
@@ -144,6 +146,8 @@ export const brokerRules: Rules = new Map<number, Rule>([
     RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS,
     { actions: GET, topic: 'topic', group: 'group' }
   ],
+  [GET_KEY_PROGRESS, { actions: GET, topic: 'topic', group: 'consumerGroup' }],
+  [CHANGE_KEY, { actions: UPDATE, topic: 'topic', group: 'consumerGroup' }],
   [RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, { actions: UPDATE, topic: 'topic', group: 'group' }],
   [
     RequestCode.CLONE_GROUP_OFFSET,

@@ -299,7 +299,7 @@ export class Broker implements BrokerContext {
       ...clientHandlers,
       ...overLogicalQueues(offsetHandlers),
       ...lockHandlers,
-      consumerSendBack(sends.intake),
+      consumerSendBack(sends.intake, this.#pops.keyed),
       recallMessage(this.#timers),
       switchTimerEngine,
       ...this.#transactions.handlers(),

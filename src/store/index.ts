@@ -65,6 +65,15 @@ export type {
   QueueRef,
   TopicSettings
 } from './state/commands.ts'
+export {
+  firstOpen,
+  type KeyedChange,
+  type KeyedProgress,
+  type KeyMessage,
+  type KeyOut,
+  type KeyState,
+  openMessages
+} from './state/keyed.ts'
 export { LockTable } from './state/locks.ts'
 export type { PopCheckpoint } from './state/pop.ts'
 export { orderFreeMs, type PopOrder } from './state/popOrders.ts'
@@ -82,3 +91,4 @@ export { compareTimers, type TimerRef } from './state/timers.ts'
 export type { TransactionCheck, TransactionInDoubt } from './state/transactions.ts'
 export type { Store } from './store.ts'
 export { mustBeNew, mustNotBeForeign, OWN_NAMES as storeNames } from './storeOwner.ts'
+export { passesFilter } from './tagsCode.ts'

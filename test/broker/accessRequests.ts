@@ -1,10 +1,12 @@
 import { batchAckBody } from '../../src/client/read/pop.ts'
 import {
+  CHANGE_KEY,
   CHECK_ACCESS,
   CLIENT_OWNER,
   CreateTopicListRequestBody,
   GATEWAY_READ,
   GATEWAY_STORE,
+  GET_KEY_PROGRESS,
   HeartbeatData,
   LiteSubscription,
   LiteSubscriptionCtlRequestBody,
@@ -25,7 +27,9 @@ export const CODES: Readonly<Record<string, number>> = {
   CHECK_ACCESS,
   CLIENT_OWNER,
   GATEWAY_READ,
-  GATEWAY_STORE
+  GATEWAY_STORE,
+  GET_KEY_PROGRESS,
+  CHANGE_KEY
 }
 
 /**
@@ -75,7 +79,8 @@ export const AT_BROKER: readonly Expected[] = [
     ['topic', 'group'],
     `QUERY_CONSUME_QUEUE GET_CONSUME_STATS QUERY_CONSUME_TIME_SPAN QUERY_CORRECTION_OFFSET
     INVOKE_BROKER_TO_GET_CONSUMER_STATUS INVOKE_BROKER_TO_RESET_OFFSET CLONE_GROUP_OFFSET
-    QUERY_SUBSCRIPTION_BY_CONSUMER UPDATE_AND_GET_GROUP_FORBIDDEN GET_LITE_CLIENT_INFO`
+    QUERY_SUBSCRIPTION_BY_CONSUMER UPDATE_AND_GET_GROUP_FORBIDDEN GET_LITE_CLIENT_INFO
+    GET_KEY_PROGRESS CHANGE_KEY`
   ],
   [
     'owner',

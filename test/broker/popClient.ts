@@ -40,6 +40,8 @@ export interface PopGiven {
   order?: boolean
   attemptId?: string
   gateway?: string
+  clientId?: string
+  maxKeys?: number
 }
 
 /** POP requests of a 5.x client. */
@@ -60,7 +62,9 @@ export class PopClient extends TestClient {
         exp: given.expression ?? '*',
         order: given.order ?? false,
         ...(given.attemptId === undefined ? {} : { attemptId: given.attemptId }),
-        ...(given.gateway === undefined ? {} : { gateway: given.gateway })
+        ...(given.gateway === undefined ? {} : { gateway: given.gateway }),
+        ...(given.clientId === undefined ? {} : { clientId: given.clientId }),
+        ...(given.maxKeys === undefined ? {} : { maxKeys: given.maxKeys })
       },
       null,
       40_000

@@ -76,7 +76,7 @@ class Stage {
     const store = {
       ready: true,
       losses: { report: () => {} },
-      tables: { pops: this.pops, consumerOffset: () => -1 },
+      tables: { pops: this.pops, keyed: { all: () => [] }, consumerOffset: () => -1 },
       raft: { timeMs: () => this.clock.wallMs(), status: () => ({ leaderId: 'n1' }) },
       onApplied: (listener: (applied: { pops: readonly PopCheckpoint[] }) => void) => {
         this.added = pops => listener({ pops })
@@ -123,7 +123,7 @@ class Stage {
     }
     this.inFlight = new InFlight(broker as never)
     this.service = new Revival(broker as never, this.inFlight)
-    this.gateways = new Gateways(broker as never, this.service)
+    this.gateways = new Gateways(broker as never, gateway => this.service.release(gateway))
   }
 
   /** Messages that come back after `invisibleMs`; told as the store tells. */

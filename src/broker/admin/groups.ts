@@ -13,7 +13,7 @@ import {
   SubscriptionGroupList,
   SubscriptionGroupWrapper
 } from '../../protocol/index.ts'
-import type { GroupSettings } from '../../store/index.ts'
+import { type GroupSettings, POP_MESSAGES_MAX } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { forgetAwaited } from '../groups/index.ts'
@@ -201,6 +201,9 @@ const INT_MAX = 2_147_483_647
 /** Known attributes of groups (5.5). */
 const attributeRules: AttributeRules = {
   'priority.factor': wholeNumber(0, 100),
+  'key.max.inflight': wholeNumber(1, POP_MESSAGES_MAX),
+  'key.max.rate': wholeNumber(0, INT_MAX),
+  'key.on.exhausted': oneOf(['SKIP', 'HOLD'], true),
   'lite.bind.topic': text,
   'lite.sub.model': oneOf(['Shared', 'Exclusive'], true),
   'lite.sub.client.quota': wholeNumber(-1, INT_MAX),

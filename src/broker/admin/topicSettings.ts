@@ -2,6 +2,8 @@ import { isDeepStrictEqual } from 'node:util'
 import {
   type ExtFields,
   isLightQueue,
+  isOrderedByKey,
+  ORDER_BY,
   optionalBoolean,
   optionalInt,
   optionalText,
@@ -23,6 +25,7 @@ import type { Caller } from '../dispatch/handler.ts'
 import { isStatic, queuesUsed } from '../staticTopics/index.ts'
 import { isLiteParent, LimitReachedError, queueCount, TOPIC_QUEUES_MAX } from '../topics/index.ts'
 import {
+  AttributeError,
   type AttributeRules,
   alterAttributes,
   oneOf,
@@ -45,6 +48,7 @@ const attributeRules: AttributeRules = {
   'queue.type': oneOf(['SimpleCQ'], false),
   'cleanup.policy': oneOf(['DELETE'], false),
   [TYPE_ATTRIBUTE]: oneOf(TOPIC_TYPES, true),
+  [ORDER_BY]: oneOf(['QUEUE', 'KEY'], true),
   'reserve.time': wholeNumber(-1, Number.MAX_SAFE_INTEGER),
   'lite.topic.expiration': wholeNumber(-1, 43_200)
 }
@@ -115,6 +119,10 @@ export function topicSettingsOf(
   const { attributes: changes, ...settings } = wanted
   const before = present === undefined ? undefined : (present.attributes ?? {})
   const attributes = alterAttributes(before, changes, attributeRules)
+  if (isOrderedByKey(attributes) && attributes[TYPE_ATTRIBUTE] === 'LITE')
+    throw new AttributeError(
+      `${ORDER_BY}=KEY is not for a lite parent: its lite topics are ordered`
+    )
   return {
     ...settings,
     ...(Object.keys(attributes).length === 0 ? {} : { attributes }),
@@ -141,7 +149,8 @@ export async function putTopic(
   // A new queue of a static topic continues a logical one: its offsets are those of the segment
   // before.
   else if (!isStatic(settings)) await beginNewQueues(present, settings, broker)
-  if (isLiteParent(settings)) await broker.lite.begin()
+  // Versions without light queues do not know order by key either.
+  if (isLiteParent(settings) || isOrderedByKey(settings.attributes)) await broker.lite.begin()
   await broker.store.execute({ type: 'putTopic', topic: settings })
   broker.logger.info(present === undefined ? 'Topic made' : 'Topic changed', {
     topic: settings.topicName,

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../platform/index.ts'
  * Holds one time at most.
  */
 export class DueAlarm {
-  readonly #clock: Clock
+  readonly #clock: Pick<Clock, 'after'>
   readonly #timeMs: () => number
   readonly #sleepMsMax: number
   readonly #wake: () => void
@@ -14,7 +14,12 @@ export class DueAlarm {
   atMs = Number.POSITIVE_INFINITY
 
   /** `sleepMsMax`: that clock is not this node's, so it is read again after so long. */
-  constructor(clock: Clock, timeMs: () => number, sleepMsMax: number, wake: () => void) {
+  constructor(
+    clock: Pick<Clock, 'after'>,
+    timeMs: () => number,
+    sleepMsMax: number,
+    wake: () => void
+  ) {
     this.#clock = clock
     this.#timeMs = timeMs
     this.#sleepMsMax = sleepMsMax

@@ -1,3 +1,4 @@
+export { DueAlarm } from './alarm.ts'
 export {
   deliveryAt,
   hostBits,

@@ -15,8 +15,6 @@ import type { Caller } from '../dispatch/caller.ts'
  * connection end. Clients repeat their subscription every 30 s.
  */
 const FORWARDED_OWNER_MS = 60_000
-/** Lite topics with news that are remembered. With more, all that are subscribed are searched. */
-const NEWS_MAX = 400
 /** Lite topics that one pop looks at in vain, some milliseconds of work. */
 const SEARCH_MAX = 20_000
 /** Items that are done and stay in the queue of those that fall due. */
@@ -26,11 +24,14 @@ const DONE_MAX = 10_000
 export class Audience {
   readonly group: string
   readonly #all: () => Iterator<LightQueue>
-  /** Lite topics that got a message, or became free, by record. */
+  /**
+   * Ready list: lite topics that got a message or became free, oldest first. Each is in it once, by
+   * its record, so the subscriptions bound it.
+   */
   readonly #news = new Map<number, LightQueue>()
-  /** The rest of a search through all lite topics; null if none is needed. */
+  /** The rest of the search by which a new leader or client finds older news; null after it. */
   #search: Iterator<LightQueue> | null
-  /** New messages arrived in topics that the running search has passed. */
+  /** Another search was asked for while this one runs. */
   #searchesAgain = false
   /** A pop whose answer may be lost, and what it took. */
   last: { attemptId: string | null; queues: readonly LightQueue[] } = {
@@ -71,8 +72,7 @@ export class Audience {
   }
 
   add(queue: LightQueue): void {
-    if (this.#news.size < NEWS_MAX) this.#news.set(queue.record, queue)
-    else this.search()
+    this.#news.set(queue.record, queue)
   }
 
   /** Looks at all lite topics again. */

@@ -2,6 +2,7 @@ import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../prot
 import type { BrokerContext } from '../dispatch/context.ts'
 import { Pace } from '../dispatch/largeAnswers.ts'
 import { awaitedTopics, isAwaited } from '../groups/index.ts'
+import { keyProgress, STUCK_STATES } from '../keyed/index.ts'
 import type { Families, Labels } from './families.ts'
 import { groupLabels } from './messages.ts'
 
@@ -16,6 +17,8 @@ interface Lag {
   sinceMs: number
   /** Store time of the oldest message that was not delivered. */
   unreadSinceMs: number
+  /** For order by key: keys with open messages, and the stuck ones by state. */
+  keys?: { open: number; stuck: Readonly<Record<string, number>> }
 }
 
 /**
@@ -40,6 +43,19 @@ export async function lagMetrics(broker: BrokerContext, families: Families): Pro
   gauge('ready_messages', 'Messages that were not given out', lag => lag.messages - lag.inFlight)
   gauge('queueing_latency_milliseconds', 'Age of the oldest one that was not given out', lag =>
     age(lag.unreadSinceMs)
+  )
+  const keyed = lags.flatMap(({ labels, keys }) => (keys === undefined ? [] : { labels, ...keys }))
+  families.gauge(
+    'ledgermq_consumer_keys',
+    'Keys with open messages',
+    keyed.map(({ labels, open }) => [labels, open])
+  )
+  families.gauge(
+    'ledgermq_consumer_stuck_keys',
+    'Keys that are held, retried or slow',
+    keyed.flatMap(({ labels, stuck }) =>
+      STUCK_STATES.map(state => [{ ...labels, state }, stuck[state] ?? 0] as const)
+    )
   )
 }
 
@@ -94,6 +110,15 @@ async function addTopic(
   const { tables, queues, lookups } = store
   const settings = topics.find(topic)
   if (settings === undefined) return
+  if (tables.keyed.find(topic, group) !== undefined) {
+    const progress = await keyProgress(store, topic, group, 0)
+    lag.messages += progress.lag
+    lag.inFlight += progress.inFlight
+    lag.sinceMs = progress.oldestTimestamp || lag.sinceMs
+    lag.unreadSinceMs = progress.unreadTimestamp || lag.unreadSinceMs
+    lag.keys = { open: progress.keys, stuck: progress.stuck }
+    return
+  }
   const readsAll = topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic)
   // As in 5.3, a group that has consumed nothing yet is not behind: it may start at the end.
   if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return

@@ -2,6 +2,7 @@ import {
   type BatchAck,
   BatchAckMessageRequestBody,
   decodePopHandle,
+  isOrderedByKey,
   markedTopic,
   POP_ORDER_REVIVE_QUEUE,
   type RemotingCommand,
@@ -14,6 +15,7 @@ import {
 import { POP_MESSAGES_MAX, type PopAck, type PopQueueRef } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import { acknowledge, type KeyedService } from '../keyed/index.ts'
 import type { PopHolds } from './holds.ts'
 import type { InFlight } from './inFlight.ts'
 import { queueInFlight } from './queueInFlight.ts'
@@ -37,8 +39,10 @@ export class Acks {
   readonly #broker: BrokerContext
   readonly #inFlight: InFlight
   readonly #holds: PopHolds
+  readonly #keyed: KeyedService
 
-  constructor(broker: BrokerContext, inFlight: InFlight, holds: PopHolds) {
+  constructor(broker: BrokerContext, inFlight: InFlight, holds: PopHolds, keyed: KeyedService) {
+    this.#keyed = keyed
     this.#broker = broker
     this.#inFlight = inFlight
     this.#holds = holds
@@ -116,6 +120,8 @@ export class Acks {
     const topic = markedTopic(ack.topic, group, ack.retry)
     const name = { group, topic, queueId, startOffset, popTime }
     const { tables } = this.#broker.store
+    if (reviveQueueId === POP_ORDER_REVIVE_QUEUE && this.#keyed.serves(topic, group))
+      return { ...name, reviveQueueId, offsets: offsetsOf(ack) }
     const inOrder =
       reviveQueueId === POP_ORDER_REVIVE_QUEUE
         ? new Set(tables.popOrder(name)?.messages.map(({ offset }) => offset))
@@ -139,6 +145,11 @@ export class Acks {
     const { group, topic, queueId, popTime } = ack
     const { store } = this.#broker
     const { tables } = store
+    if (this.#keyed.serves(topic, group)) {
+      const messages = ack.offsets.map(offset => ({ queueId, offset, popTime }))
+      await this.#keyed.run(topic, group, acknowledge(messages))
+      return null
+    }
     const before = tables.consumerOffset(group, topic, queueId)
     const order = tables.popOrder(ack)
     const offsets = ack.offsets.filter(offset => offset >= before)
@@ -168,7 +179,9 @@ export function checkQueue(
   const settings = broker.topics.findReadable(topic)
   if (settings === undefined)
     return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${topic}] not exist, apply first please!`)
-  if (queueId >= 0 && queueId < settings.readQueueNums) return null
+  // Order by key reads all queues: a key's next message may lie in one that was closed.
+  if (queueId >= 0 && (queueId < settings.readQueueNums || isOrderedByKey(settings.attributes)))
+    return null
   return response(
     ResponseCode.MESSAGE_ILLEGAL,
     `queueId[${queueId}] is illegal, topic:[${topic}] topicConfig.readQueueNums:[${settings.readQueueNums}] consumer:[${remoteAddress}]`
@@ -193,6 +206,8 @@ export function checkOffset(
   if (offset < minOffset) {
     const handle = { ...decodePopHandle(extraInfo), ...queue }
     if (store.tables.pops.holding(handle, offset) !== undefined) return null
+    // Its key waits for the acknowledgement all the same.
+    if (store.tables.keyed.find(topic, queue.group) !== undefined) return null
   }
   return response(
     ResponseCode.NO_MESSAGE,

@@ -14,6 +14,7 @@ import {
 import type { PopQueueRef } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import { type KeyedService, pause, renew } from '../keyed/index.ts'
 import { checkOffset, checkQueue } from './acks.ts'
 import { checkInvisible } from './checks.ts'
 import type { PopHolds } from './holds.ts'
@@ -42,7 +43,8 @@ const FAILURES_MAX = 10_000
  */
 export function changeInvisibleTime(
   inFlight: InFlight,
-  { holds, inFlight: limit }: Pick<PopPath, 'holds' | 'inFlight'>
+  { holds, inFlight: limit }: Pick<PopPath, 'holds' | 'inFlight'>,
+  keyed: KeyedService
 ): Handler {
   return {
     code: RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
@@ -69,6 +71,20 @@ export function changeInvisibleTime(
         checkInvisible(invisibleMs, broker)
       if (refused !== null) return refused
       const handle = decodePopHandle(extraInfo)
+      if (
+        handle.reviveQueueId === POP_ORDER_REVIVE_QUEUE &&
+        keyed.serves(queue.topic, queue.group)
+      ) {
+        const { popTime } = handle
+        const message = { queueId: queue.queueId, offset, popTime }
+        const counts = fields?.['suspend'] === 'true' ? 0 : (failures ?? 1)
+        const operation = keepsHandle
+          ? renew(message, invisibleMs)
+          : pause(message, invisibleMs, counts, gateway)
+        if (!(await keyed.run(queue.topic, queue.group, operation)) && keepsHandle)
+          return notInFlight()
+        return changed(popTime, broker.store.dates.wallMs() + invisibleMs - popTime, handle)
+      }
       if (handle.reviveQueueId === POP_ORDER_REVIVE_QUEUE) {
         if (keepsHandle && !isHeldInOrder(broker, queue, offset, handle)) return notInFlight()
         const suspends = fields?.['suspend'] === 'true' && isLightQueue(queue.topic)

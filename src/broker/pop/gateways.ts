@@ -3,7 +3,6 @@ import { popRetryTopics } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
-import type { Revival } from './revival.ts'
 
 const LOOK_MS = 1_000
 /** Silence after which a gateway is dead, ms; it reports every second. */
@@ -28,15 +27,16 @@ interface Report {
  */
 export class Gateways {
   readonly #broker: BrokerContext
-  readonly #revival: Revival
+  readonly #release: (gateway: number) => void
   /** Last reports by gateway, as in `PopTake`. */
   readonly #reports = new Map<number, Report>()
   #timer: Timer | null = null
   #lookedMs = 0
 
-  constructor(broker: BrokerContext, revival: Revival) {
+  /** `release` gives out again what a gateway has. */
+  constructor(broker: BrokerContext, release: (gateway: number) => void) {
     this.#broker = broker
-    this.#revival = revival
+    this.#release = release
   }
 
   /** Begins its work. Call it when this node leads and has applied all earlier entries. */
@@ -47,6 +47,9 @@ export class Gateways {
     this.#lookedMs = atMs
     for (const { gateway } of store.tables.pops.all())
       if (gateway !== undefined) this.#reports.set(gateway, { atMs, connection: null })
+    for (const { keys } of store.tables.keyed.all())
+      for (const { out } of keys.values())
+        if (out?.gateway !== undefined) this.#reports.set(out.gateway, { atMs, connection: null })
     this.#timer = platform.clock.every(LOOK_MS, () => this.#look())
   }
 
@@ -92,7 +95,7 @@ export class Gateways {
       if (pausedMs > LOOK_MS) report.atMs += pausedMs
       const silentMs = nowMs - report.atMs
       if (silentMs < (report.connection?.closed === true ? GONE_MS : SILENT_MS)) continue
-      if (report.isReleased !== true) this.#revival.release(gateway)
+      if (report.isReleased !== true) this.#release(gateway)
       report.isReleased = true
       if (silentMs >= FORGET_MS) this.#reports.delete(gateway)
     }

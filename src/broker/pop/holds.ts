@@ -109,6 +109,12 @@ export class PopHolds {
     }
   }
 
+  /** Wakes all pops of a group that wait for a topic. */
+  wakeAll(topic: string, group: string): void {
+    for (const waiting of this.#topics.get(topic)?.get(group)?.values() ?? [])
+      for (const pop of waiting) this.#polls.wake(pop)
+  }
+
   /** Called when a light queue became free for a group. */
   lightFreed: (name: string, group: string) => void = () => {}
 

@@ -2,6 +2,7 @@ import { type RemotingCommand, RequestCode, ResponseCode, response } from '../..
 import { orderFreeMs, type PopQueueRef, type TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import type { KeyedService } from '../keyed/index.ts'
 import { retryTopicsOfPop } from '../topics/index.ts'
 import type { PollRoom } from '../waiting/index.ts'
 import { checkRead } from './checks.ts'
@@ -13,9 +14,14 @@ import { PopRequest, pollMsOf } from './popRequest.ts'
  */
 export class Notifications {
   readonly #broker: BrokerContext
+  readonly #keyed: KeyedService
   readonly holds: PopHolds
 
-  constructor(broker: BrokerContext, room: PollRoom) {
+  constructor(broker: BrokerContext, room: PollRoom, keyed: KeyedService) {
+    this.#keyed = keyed
+    keyed.freed = (topic, group) => {
+      if (this.holds.size > 0) this.holds.wakeAll(topic, group)
+    }
     this.#broker = broker
     this.holds = new PopHolds(broker, room, asked =>
       asked.connection.respond(asked, this.#answer(asked, true) ?? has(false))
@@ -51,6 +57,10 @@ export class Notifications {
   }
 
   #find(asked: PopRequest, topic: TopicSettings): { has: boolean; freeMs: number } {
+    if (asked.order && this.#keyed.serves(asked.topic, asked.group)) {
+      const freeMs = this.#keyed.readyMs(asked.topic, asked.group)
+      return { has: freeMs <= this.#broker.store.raft.timeMs(), freeMs }
+    }
     const found = { has: false, freeMs: Number.POSITIVE_INFINITY }
     if (asked.queueId < 0) this.#inTopic(asked, topic, found)
     else this.#inQueue(asked, topic.topicName, asked.queueId, found)

@@ -8,6 +8,7 @@ import {
 import { PullStatus } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import type { KeyedService } from '../keyed/index.ts'
 import { retryTopicsOfPop } from '../topics/index.ts'
 import { checkRead } from './checks.ts'
 import type { PopHolds } from './holds.ts'
@@ -99,7 +100,7 @@ async function peek(
 }
 
 /** POLLING_INFO (200055): counts the pops that wait for a topic, group and queue. */
-export function pollingInfo(holds: PopHolds): Handler {
+export function pollingInfo(holds: PopHolds, keyed: KeyedService): Handler {
   return {
     code: RequestCode.POLLING_INFO,
     needsLeader: true,
@@ -111,7 +112,7 @@ export function pollingInfo(holds: PopHolds): Handler {
       const queueId = requiredInt(fields, 'queueId')
       const checked = checkRead({ group, topic, queueId }, broker, caller.connection.remoteAddress)
       if ('code' in checked) return checked
-      const waiting = holds.waitingOf(topic, group, queueId)
+      const waiting = holds.waitingOf(topic, group, queueId) + keyed.waitingOf(topic, group)
       return response(ResponseCode.SUCCESS, null, { pollingNum: String(waiting) })
     }
   }

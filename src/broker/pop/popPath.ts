@@ -1,5 +1,6 @@
 import { reasonOf } from '../../platform/index.ts'
 import {
+  isOrderedByKey,
   msgOffsetInfo,
   POP_ORDER_REVIVE_QUEUE,
   type RemotingCommand,
@@ -13,6 +14,7 @@ import { type PopOrder, Shares, type TopicSettings } from '../../store/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import type { KeyedService } from '../keyed/index.ts'
 import type { FairLimit } from '../limits/index.ts'
 import type { PollRoom } from '../waiting/index.ts'
 import { checkPop } from './checks.ts'
@@ -37,6 +39,7 @@ const PASSES_MAX = 16
 export class PopPath {
   readonly #broker: BrokerContext
   readonly #gateways: Gateways
+  readonly #keyed: KeyedService
   /** Limits the pops that wait. */
   readonly room: PollRoom
   readonly holds: PopHolds
@@ -50,10 +53,17 @@ export class PopPath {
   #reviveCounter = 0
   readonly commits = new PopCommits()
 
-  constructor(broker: BrokerContext, room: PollRoom, inFlight: InFlight, gateways: Gateways) {
+  constructor(
+    broker: BrokerContext,
+    room: PollRoom,
+    inFlight: InFlight,
+    gateways: Gateways,
+    keyed: KeyedService
+  ) {
     const { platform, config, store } = broker
     this.#broker = broker
     this.#gateways = gateways
+    this.#keyed = keyed
     this.room = room
     this.inFlight = broker.limits.add({
       name: 'popCkMaxBufferSize',
@@ -135,6 +145,7 @@ export class PopPath {
     try {
       // Commands of a pop count only for groups in the table.
       await this.#broker.groups.ensure(pop.group)
+      if (pop.order && isOrderedByKey(topic.attributes)) return await this.#keyed.pop(pop)
       return await this.#answer(pop, topic)
     } finally {
       this.running.remove(pop.group)

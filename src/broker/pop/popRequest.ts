@@ -37,6 +37,10 @@ export class PopRequest implements RequestHead {
   /** Client's id for the attempt, which it repeats if the answer was lost. */
   readonly attemptId: string | null
   readonly gateway: number | undefined
+  /** Names the consumer, which tends to keep its keys. RocketMQ does not know this field. */
+  readonly worker: string | null
+  /** Most keys in the answer, for order by key. RocketMQ does not know this field. */
+  readonly maxKeys: number
   /** Monotonic, ms. */
   readonly arrivedMs: number
   /** Tags and filter that pass, set by the last check. */
@@ -69,6 +73,8 @@ export class PopRequest implements RequestHead {
     this.order = optionalText(fields, 'order')?.toLowerCase() === 'true'
     this.attemptId = optionalText(fields, 'attemptId')
     this.gateway = gatewayOf(fields)
+    this.worker = optionalText(fields, 'clientId')
+    this.maxKeys = Math.max(1, optionalInt(fields, 'maxKeys') ?? this.maxMessages)
     this.arrivedMs = nowMs
   }
 

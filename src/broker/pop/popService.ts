@@ -2,6 +2,7 @@ import type { BatchAck } from '../../protocol/index.ts'
 import type { PopAck } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import { KeyedService, keyHandlers } from '../keyed/index.ts'
 import { PollRoom } from '../waiting/index.ts'
 import { Acks } from './acks.ts'
 import { changeInvisibleTime } from './changeInvisible.ts'
@@ -24,16 +25,21 @@ export class PopService {
   readonly #revival: Revival
   /** Gateways that have messages in flight. */
   readonly gateways: Gateways
+  readonly keyed: KeyedService
 
   constructor(broker: BrokerContext) {
     const { limits, config } = broker
     const room = new PollRoom(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
     this.#inFlight = new InFlight(broker)
     this.#revival = new Revival(broker, this.#inFlight)
-    this.gateways = new Gateways(broker, this.#revival)
-    this.#path = new PopPath(broker, room, this.#inFlight, this.gateways)
-    this.#notifications = new Notifications(broker, room)
-    this.#acks = new Acks(broker, this.#inFlight, this.#path.holds)
+    this.keyed = new KeyedService(broker, room)
+    this.gateways = new Gateways(broker, gateway => {
+      this.#revival.release(gateway)
+      this.keyed.release(gateway)
+    })
+    this.#path = new PopPath(broker, room, this.#inFlight, this.gateways, this.keyed)
+    this.#notifications = new Notifications(broker, room, this.keyed)
+    this.#acks = new Acks(broker, this.#inFlight, this.#path.holds, this.keyed)
     broker.store.onApplied(({ offsetsBack }) => {
       for (const { topic, group, queueId } of offsetsBack) {
         this.#path.holds.offsetSet(topic, group, queueId)
@@ -46,10 +52,11 @@ export class PopService {
     return [
       this.#path.handler,
       ...this.#acks.handlers(),
-      changeInvisibleTime(this.#inFlight, this.#path),
+      changeInvisibleTime(this.#inFlight, this.#path, this.keyed),
       this.#notifications.handler,
       peekMessage,
-      pollingInfo(this.#path.holds)
+      pollingInfo(this.#path.holds, this.keyed),
+      ...keyHandlers(this.keyed)
     ]
   }
 
@@ -65,7 +72,7 @@ export class PopService {
 
   /** Counts the requests that wait for a message. */
   get waiting(): number {
-    return this.#path.holds.size + this.#notifications.holds.size
+    return this.#path.holds.size + this.#notifications.holds.size + this.keyed.waiting
   }
 
   /** Returns whether a pop of the group is running: it may be taking messages. */
@@ -81,6 +88,7 @@ export class PopService {
   /** Begins its work. Call it when this node leads and has applied all earlier entries. */
   start(): void {
     this.#inFlight.reset()
+    this.keyed.start()
     this.#path.start()
     this.#notifications.holds.start()
     this.#revival.start()
@@ -91,6 +99,7 @@ export class PopService {
     this.gateways.stop()
     this.#revival.stop()
     this.#path.stop()
+    this.keyed.stop()
     this.#notifications.holds.stop()
   }
 }

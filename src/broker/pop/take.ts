@@ -249,7 +249,7 @@ export class Taker {
     known: number
   ): Promise<{ offset: number; result: PullResult } | null> {
     try {
-      const offset = known >= 0 ? known : await this.#firstOffset(pop, queue)
+      const offset = known >= 0 ? known : await firstOffset(this.#broker, queue, pop.fromMax)
       const result = await this.#pull(pop, taken, queue, offset)
       if (!wrongOffset.includes(result.status)) return { offset, result }
       const next = result.nextBeginOffset
@@ -261,19 +261,6 @@ export class Taker {
       this.#pass(taken, queue)
       return null
     }
-  }
-
-  async #firstOffset(pop: PopRequest, { group, topic, queueId }: PopQueueRef): Promise<number> {
-    const { store, config } = this.#broker
-    const minOffset = store.queues.minOffset(topic, queueId)
-    if (!pop.fromMax || topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic))
-      return minOffset
-    const isYoung =
-      config.values.initPopOffsetByCheckMsgInMem &&
-      minOffset <= 0 &&
-      !(await store.lookups.isInDisk(topic, queueId, 0))
-    if (isYoung && store.queues.maxOffset(topic, queueId) > 0) return 0
-    return Math.max(0, store.queues.maxOffset(topic, queueId) - 1)
   }
 
   async #pull(
@@ -398,6 +385,22 @@ export class Taker {
     }
     return this.#positions.move(queue, next, command)
   }
+}
+
+/** Returns where a group without an offset begins in a queue. */
+export async function firstOffset(
+  { store, config }: BrokerContext,
+  { group, topic, queueId }: PopQueueRef,
+  fromMax: boolean
+): Promise<number> {
+  const minOffset = store.queues.minOffset(topic, queueId)
+  if (!fromMax || topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic)) return minOffset
+  const isYoung =
+    config.values.initPopOffsetByCheckMsgInMem &&
+    minOffset <= 0 &&
+    !(await store.lookups.isInDisk(topic, queueId, 0))
+  if (isYoung && store.queues.maxOffset(topic, queueId) > 0) return 0
+  return Math.max(0, store.queues.maxOffset(topic, queueId) - 1)
 }
 
 /**

@@ -28,6 +28,7 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { PromiseWaiter } from '../due/index.ts'
 import { ILLEGAL, IN_BATCH, IN_PLACE, type Intake } from '../intake/index.ts'
+import type { KeyedService } from '../keyed/index.ts'
 import { storedBytes } from '../stats/index.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
@@ -47,7 +48,7 @@ interface SendBack {
  * CONSUMER_SEND_MSG_BACK (36): stores a failed message again for a later delivery, or among the
  * dead letters.
  */
-export function consumerSendBack(intake: Intake): Handler {
+export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler {
   return {
     code: RequestCode.CONSUMER_SEND_MSG_BACK,
     needsLeader: true,
@@ -77,6 +78,8 @@ export function consumerSendBack(intake: Intake): Handler {
       const refusal = await messageRefusal(bytes, sender, broker, needsOf)
       if (refusal !== null) return refusal
       const message = decodeStoredMessage(bytes)
+      if (delayLevel < 0 && (await keyed.holdsInstead(groupName, message)))
+        return response(ResponseCode.SUCCESS)
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)
       const given =

@@ -17,6 +17,8 @@ export type {
   HAClientRuntimeInfo,
   HAConnectionRuntimeInfo,
   HARuntimeInfo,
+  KeyInfo,
+  KeyProgress,
   OffsetWrapper as ConsumeOffset,
   PolicyEntryInfo as AuthPolicyEntry,
   PolicyInfo as AuthPolicy,

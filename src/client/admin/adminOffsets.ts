@@ -1,7 +1,10 @@
 import {
+  CHANGE_KEY,
   ConsumeMessageDirectlyResult,
   ConsumeStats,
+  GET_KEY_PROGRESS,
   GetConsumerStatusBody,
+  KeyProgress,
   QueryConsumeTimeSpanBody,
   RequestCode,
   ResetOffsetBody
@@ -36,6 +39,45 @@ export class OffsetAdmin {
       { timeoutMs: SLOW_CALL_TIMEOUT_MS }
     )
     return readBody(ConsumeStats, answer.body, broker)
+  }
+
+  /**
+   * Returns a group's lag and its open keys in a topic that is ordered by key. The list has only
+   * `key` if given, else up to `limit` keys (0 to 1 000, default 100). Rejects with a ClientError if
+   * the topic is not ordered by key.
+   */
+  async keyProgress(
+    broker: string,
+    { group, ...more }: { group: string; topic: string; key?: string; limit?: number }
+  ): Promise<Answers.KeyProgress> {
+    const fields = { consumerGroup: group, ...more }
+    const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
+    const answer = await this.#instance.caller.ask(broker, GET_KEY_PROGRESS, fields, options)
+    return readBody(KeyProgress, answer.body, broker)
+  }
+
+  /**
+   * Changes one key of a group. SKIP moves its first open message to the dead letters. RETRY
+   * delivers that message now. REWIND delivers its messages from `timestamp` (ms since 1970) on
+   * again. Resolves to false if there was nothing to do at this broker group.
+   */
+  async changeKey(
+    broker: string,
+    {
+      group,
+      ...more
+    }: {
+      group: string
+      topic: string
+      key: string
+      action: 'SKIP' | 'RETRY' | 'REWIND'
+      timestamp?: number
+    }
+  ): Promise<boolean> {
+    const fields = { consumerGroup: group, ...more }
+    const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
+    const answer = await this.#instance.caller.ask(broker, CHANGE_KEY, fields, options)
+    return answer.extFields?.['changed'] === 'true'
   }
 
   /** QUERY_CONSUME_TIME_SPAN (303). */

@@ -58,6 +58,10 @@ export interface PopCall {
    * GATEWAY_STORE for some seconds.
    */
   readonly gateway?: string
+  /** Order by key: names the consumer, which tends to keep its keys. Default: its connection. */
+  readonly clientId?: string
+  /** Order by key: most keys in the answer. Default: `maxMessages`. */
+  readonly maxKeys?: number
 }
 
 /**
@@ -88,6 +92,8 @@ export async function pop(
       order: options.orderly,
       attemptId: call.attemptId || null,
       gateway: call.gateway,
+      clientId: call.clientId,
+      maxKeys: call.maxKeys,
       bname: target.brokerName
     },
     { timeoutMs: call.waitMs + ANSWER_MARGIN_MS }

@@ -102,6 +102,14 @@ export {
   SubscriptionGroupWrapper
 } from './groups.ts'
 export {
+  CHANGE_KEY,
+  GET_KEY_PROGRESS,
+  isOrderedByKey,
+  KeyInfo,
+  KeyProgress,
+  ORDER_BY
+} from './keyed.ts'
+export {
   BrokerLiteInfo,
   LiteClientInfo,
   LiteGroupInfo,

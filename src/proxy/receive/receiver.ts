@@ -50,6 +50,11 @@ interface Asked {
   readonly attemptId: string
   /** Whether lite topics of the client are asked for. */
   readonly isLite: boolean
+  /**
+   * Most keys in one answer. Push consumers work through an ordered answer one message after the
+   * other, retries included, so a failing key would hold up the others in it.
+   */
+  readonly maxKeys: number
 }
 
 /** A delivered message with its receipt. */
@@ -96,7 +101,8 @@ export class Receiver {
       messages: Math.min(RECEIVE_BATCH, Math.max(1, request.batchSize)),
       isOrderly: settings.consumeMessageOrderly,
       attemptId: request.attemptId || instance.platform.random.bytes(12).toString('hex'),
-      isLite: client?.consumer?.isLite === true
+      isLite: client?.consumer?.isLite === true,
+      maxKeys: request.autoRenew || client?.consumer?.isPush === true ? 1 : RECEIVE_BATCH
     }
     const place = `${asked.brokerNames[0]} ${topic}`
     const last = client?.answers.get(place)
@@ -154,7 +160,8 @@ export class Receiver {
           maxMessages: asked.messages,
           invisibleMs,
           waitMs: Math.max(0, Math.round(Math.min(turnMs, endMs - startMs))),
-          attemptId
+          attemptId,
+          ...(isOrderly ? { clientId: call.clientId, maxKeys: asked.maxKeys } : {})
         }
         const messages = asked.isLite
           ? await popLite(instance, { group: owner.group, clientId: call.clientId }, target, want)

@@ -11,6 +11,7 @@
  *   N i64 MiB of the log            u32 number of timed messages in it
  *   P …                             a popped batch (popCodec.ts)
  *   S topic@group@queueId           the batch of ordered pops (popOrders.ts)
+ *   K …                             progress by key (keyed.ts)
  *   Q topic 00 u32 queueId          i64 min · i64 max · i64 synced · u32 crc of max
  *                                   · u32 crc of synced · i64 checked from
  *   C topic 00 u32 queueId u48 unit   u32 crc of a block (queueChecks.ts), read with its block
@@ -24,6 +25,7 @@ import type { StoredAt } from '../dates.ts'
 import { LIGHT_BLOCK_RECORD, LIGHT_RECORD } from '../light/lightCodec.ts'
 import { LIGHT_JOURNAL_RECORD } from '../light/lightJournal.ts'
 import type { GroupSettings, TopicSettings } from '../state/commands.ts'
+import { KEYED_RECORD } from '../state/keyed.ts'
 import type { QueueLock } from '../state/locks.ts'
 import { POP_RECORD } from '../state/popCodec.ts'
 import { POP_ORDER_RECORD, type PopOrder } from '../state/popOrders.ts'
@@ -45,6 +47,7 @@ export const RecordKind = {
   timerRegion: TIMER_REGION_RECORD,
   pop: POP_RECORD,
   popOrder: POP_ORDER_RECORD,
+  keyed: KEYED_RECORD,
   queue: 'Q',
   queueBlock: 'C',
   light: LIGHT_RECORD,
@@ -101,6 +104,7 @@ export function takeDirtyRecords(tables: Tables, into: KeyValueChange[]): void {
   tables.timers.capture(into)
   tables.pops.capture(into)
   tables.light.capture(into)
+  tables.keyed.capture(into)
   for (const [name, order] of tables.orders.takeDirty())
     into.push(jsonChange(RecordKind.popOrder, name, order ?? undefined))
   const dirty = tables.dirty
@@ -204,6 +208,9 @@ export function loadRecord(tables: Tables, key: Buffer, value: Buffer): boolean 
       return true
     case RecordKind.popOrder:
       tables.orders.load(name, JSON.parse(value.toString('utf8')) as PopOrder)
+      return true
+    case RecordKind.keyed:
+      tables.keyed.load(name, value)
       return true
     case RecordKind.timerRegion:
       tables.timers.load(key, value)

@@ -73,6 +73,11 @@ export class Lookups {
     this.#host = host
   }
 
+  /** End of the last applied entry in the log, bytes. */
+  get endPosition(): number {
+    return this.#host.appliedPosition()
+  }
+
   /**
    * Returns the message stored at this position, even if only a copy is left (carried.ts); null if
    * no committed message starts there. Accepts any number, because ids come from clients.

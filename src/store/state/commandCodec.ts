@@ -57,6 +57,7 @@ const TYPE_NUMBERS = {
   popOrderTake: 43,
   popOrderAck: 44,
   popOrderChange: 45,
+  keyedChange: 46,
   beginLight: 50,
   lightSubscribe: 51,
   lightDrop: 52

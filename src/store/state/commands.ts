@@ -6,6 +6,7 @@
 
 import type { QueueMapping, TopicConfig } from '../../protocol/index.ts'
 import type { LightDrop, LightSubscribe } from '../light/lightChanges.ts'
+import type { KeyedChange } from './keyed.ts'
 import type { PopOrderAck, PopOrderChange, PopOrderTake } from './popOrders.ts'
 import type { PopAck, PopChange, PopTake } from './popTypes.ts'
 import type { TimerRef } from './timers.ts'
@@ -105,6 +106,8 @@ export type Command =
   | { type: 'popOrderTake'; take: PopOrderTake }
   | { type: 'popOrderAck'; ack: PopOrderAck }
   | { type: 'popOrderChange'; change: PopOrderChange }
+  /** Changes a group's progress in a topic that is ordered by key, and its consumer offsets. */
+  | { type: 'keyedChange'; change: KeyedChange }
   /**
    * From here on, messages reach the light queues that they name. Members that do not know light
    * queues stop here, rather than lose them.

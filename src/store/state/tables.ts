@@ -4,7 +4,7 @@
  * (tablesCodec.ts).
  */
 
-import { isGroupTopic, topicTypeOf } from '../../protocol/index.ts'
+import { isGroupTopic, isOrderedByKey, topicTypeOf } from '../../protocol/index.ts'
 import type { StoredAt } from '../dates.ts'
 import type { LightDrop, LightSubscribe } from '../light/lightChanges.ts'
 import { LightTable, type LightView } from '../light/lightTable.ts'
@@ -18,10 +18,12 @@ import type {
   QueueRef,
   TopicSettings
 } from './commands.ts'
+import { KeyedTable, type KeyedView } from './keyed.ts'
 import { LockTable } from './locks.ts'
 import { PopTable, type PopView } from './pop.ts'
-import { type PopOrder, type PopOrderAck, PopOrderTable, type PopOrderTake } from './popOrders.ts'
-import type { PopQueueRef, PopTake } from './popTypes.ts'
+import { keyedChange, popOrderAck, popOrderTake, popTake } from './popCommands.ts'
+import { type PopOrder, PopOrderTable } from './popOrders.ts'
+import type { PopQueueRef } from './popTypes.ts'
 import { Shares, type SharesView } from './shares.ts'
 import { TimerTable } from './timers.ts'
 import { type TransactionCheck, type TransactionInDoubt, TransactionTable } from './transactions.ts'
@@ -76,7 +78,9 @@ export interface StoreTables {
   readonly pops: PopView
   /** Returns the current batch of the group's ordered pops. */
   popOrder(queue: PopQueueRef): PopOrder | undefined
-  /** Returns groups that have such a batch for any queue. */
+  /** Progress in topics that are ordered by key. */
+  readonly keyed: KeyedView
+  /** Returns groups that have an ordered batch for any queue, or a key with open messages. */
   groupsWithOrders(): ReadonlySet<string>
   /** Start of the log as decided by the group: entry index and position. */
   readonly trim: { readonly index: number; readonly position: number }
@@ -120,6 +124,7 @@ export class Tables implements StoreTables {
   readonly inDoubt = new TransactionTable()
   readonly pops = new PopTable()
   readonly orders = new PopOrderTable()
+  readonly keyed = new KeyedTable()
   readonly light: LightTable
   trim = { index: 0, position: 0 }
   timeMs = 0
@@ -146,6 +151,14 @@ export class Tables implements StoreTables {
   consumerOffset(group: string, topic: string, queueId: number): number {
     if (this.light.has(topic)) return this.light.offset(group, topic)
     return this.offsets.get(offsetsKey(topic, group))?.get(queueId) ?? -1
+  }
+
+  /** Sets a consumer offset, and nothing that depends on it. Not for light queues. */
+  putOffset({ group, topic, queueId }: PopQueueRef, offset: number): void {
+    const key = offsetsKey(topic, group)
+    const queues = this.offsets.get(key) ?? new Map<number, number>()
+    this.offsets.set(key, queues.set(queueId, offset))
+    this.dirty.offsets.add(key)
   }
 
   groupsOf(topic: string): string[] {
@@ -227,7 +240,9 @@ export class Tables implements StoreTables {
   }
 
   groupsWithOrders(): ReadonlySet<string> {
-    return this.orders.groups()
+    const groups = this.orders.groups()
+    for (const { group, keys } of this.keyed.all()) if (keys.size > 0) groups.add(group)
+    return groups
   }
 
   /** Called when a half message was applied. `timeMs`: log time of its entry. */
@@ -289,7 +304,7 @@ export class Tables implements StoreTables {
         for (const timer of command.timers) this.timers.remove(timer)
         return CHANGED
       case 'popTake':
-        return this.#popTake(command.take)
+        return resultOf(popTake(this, command.take))
       case 'popAcks': {
         let any = false
         for (const ack of command.acks) any = this.pops.acknowledge(ack) || any
@@ -298,11 +313,13 @@ export class Tables implements StoreTables {
       case 'popChange':
         return this.pops.change(command.change) ? CHANGED : NOTHING
       case 'popOrderTake':
-        return this.#popOrderTake(command.take)
+        return resultOf(popOrderTake(this, command.take))
       case 'popOrderAck':
-        return this.#popOrderAck(command.ack)
+        return resultOf(popOrderAck(this, command.ack))
       case 'popOrderChange':
         return this.orders.change(command.change) ? CHANGED : NOTHING
+      case 'keyedChange':
+        return resultOf(keyedChange(this, command.change, timeMs))
       case 'beginLight':
         if (this.light.isOn) return NOTHING
         this.light.isOn = true
@@ -325,6 +342,7 @@ export class Tables implements StoreTables {
 
   #putTopic(topic: TopicSettings, ifAbsent: boolean, timeMs: number): CommandResult {
     if (ifAbsent && this.topics.has(topic.topicName)) return NOTHING
+    if (!isOrderedByKey(topic.attributes)) this.keyed.remove(undefined, topic.topicName)
     this.setTopic(topic)
     this.dirty.topics.add(topic.topicName)
     return changed(this.topicsVersion, timeMs)
@@ -377,6 +395,7 @@ export class Tables implements StoreTables {
     if (this.locks.byGroup.delete(group)) this.dirty.locks.add(group)
     this.pops.remove(queue => queue.group === group)
     this.orders.remove(group, undefined)
+    this.keyed.remove(group, undefined)
     if (!this.groups.delete(group)) return offsets
     this.dirty.groups.add(group)
     return changed(this.groupsVersion, timeMs)
@@ -396,6 +415,11 @@ export class Tables implements StoreTables {
         this.offsets.set(key, queues)
       }
       const before = queues.get(queueId)
+      // The first offset of a new queue says nothing about the keys. A reset does, even to the
+      // same offset: a stuck key may have kept it there.
+      const isSet = mayGoBack || (before !== undefined && offset > before)
+      if (isSet && this.keyed.forget(topic, group))
+        this.#movedBack.push({ group, topic, queueId, offset })
       if (before !== undefined && (mayGoBack ? before === offset : before >= offset)) continue
       queues.set(queueId, offset)
       this.dirty.offsets.add(key)
@@ -430,6 +454,7 @@ export class Tables implements StoreTables {
   #deleteOffsets(group: string | undefined, topic: string | undefined): CommandResult {
     let any = this.#deleteLightOffsets(group, topic)
     this.orders.remove(group, topic)
+    this.keyed.remove(group, topic)
     for (const key of this.offsets.keys()) {
       if (topic !== undefined && !key.startsWith(`${topic}@`)) continue
       if (group !== undefined && !key.endsWith(`@${group}`)) continue
@@ -492,48 +517,15 @@ export class Tables implements StoreTables {
     return any ? CHANGED : NOTHING
   }
 
-  #popTake(take: PopTake): CommandResult {
-    // The topic or group was deleted meanwhile, and its messages in flight with it.
-    if (!this.topics.has(take.topic) || !this.groups.has(take.group)) return NOTHING
-    this.#moveOffset(take, take.expectedOffset, take.nextOffset)
-    if (take.offsets.length > 0) this.pops.add(take)
-    return CHANGED
-  }
-
-  #popOrderTake(take: PopOrderTake): CommandResult {
-    const isThere = this.light.has(take.topic) || this.topics.has(take.topic)
-    if (!isThere || !this.groups.has(take.group)) return NOTHING
-    if (!this.#moveOffset(take, take.expectedOffset, take.startOffset)) return NOTHING
-    this.orders.take(take)
-    return CHANGED
-  }
-
-  #popOrderAck(ack: PopOrderAck): CommandResult {
-    const before = this.consumerOffset(ack.group, ack.topic, ack.queueId)
-    const next = this.orders.acknowledge(ack)
-    if (next < 0) return NOTHING
-    if (next > before) this.#moveOffset(ack, before, next)
-    return CHANGED
-  }
-
-  /** Returns false if the offset was set meanwhile: that value stays. */
-  #moveOffset(queue: PopQueueRef, expected: number, next: number): boolean {
-    const { group, topic, queueId } = queue
-    if (this.consumerOffset(group, topic, queueId) !== expected) return false
-    if (next === expected) return true
-    if (this.light.has(topic)) return this.light.putOffset(group, topic, next)
-    const key = offsetsKey(topic, group)
-    const queues = this.offsets.get(key) ?? new Map<number, number>()
-    this.offsets.set(key, queues.set(queueId, next))
-    this.dirty.offsets.add(key)
-    return true
-  }
-
   #putValue(room: string, key: string, value: string | null): CommandResult {
     if (!this.setValue(room, key, value)) return NOTHING
     this.dirty.values.add(`${room}\0${key}`)
     return CHANGED
   }
+}
+
+function resultOf(isChanged: boolean): CommandResult {
+  return isChanged ? CHANGED : NOTHING
 }
 
 function offsetsKey(topic: string, group: string): string {

@@ -1,0 +1,279 @@
+/**
+ * Gives the keys of one topic to the consumers of one group, on the leader. It works in rounds, one
+ * at a time, so nothing else changes a key while it waits for the disk:
+ *
+ *   acknowledgements and other operations → read the topic → serve pops → one command → answers
+ *
+ * Requests that arrive meanwhile share the next round. If a command fails, or the log has changed
+ * otherwise, all that is in memory is built again from the log's records.
+ */
+import { DueAlarm } from '../due/index.ts'
+import { type KeyedHost, policyOf } from './host.ts'
+import type { Worker } from './key.ts'
+import type { Operation } from './operations.ts'
+import { Reading } from './reading.ts'
+import { GRACE_MS } from './readyKeys.ts'
+import { type Given, Serving, type Want } from './serving.ts'
+
+/** Rounds of reading after which a pop that cannot wait gets nothing. */
+const ROUNDS_MAX = 8
+/** Interval at which the end of batches that were ordered by queue is looked for, ms. */
+const OPEN_MS = 100
+const SLEEP_MS_MAX = 1_000
+
+interface Pending {
+  readonly operation: Operation
+  resolve(changed: boolean): void
+  reject(error: unknown): void
+}
+
+/** Answers that a round owes once its command is applied. */
+interface Owed {
+  readonly operations: (Pending & { changed: boolean })[]
+  readonly pops: (readonly [Want, Given])[]
+}
+
+export class Dispatcher {
+  readonly #host: KeyedHost
+  readonly #alarm: DueAlarm
+  #reading: Reading | null = null
+  #operations: Pending[] = []
+  /** Waiting pops by worker, oldest first. */
+  readonly #wants = new Map<string, { wants: Set<Want>; worker: Worker | null }>()
+  /** Pops that are not held yet, with their rounds so far. */
+  readonly #fresh = new Map<Want, number>()
+  /** The pop that is being filled, and whether it was cancelled meanwhile. */
+  #filling: { want: Want; isCancelled: boolean } | null = null
+  #isRunning: boolean = false
+  #isAsked: boolean = false
+  /** Reason why it stopped. */
+  #stopped: { error: unknown } | null = null
+
+  constructor(host: KeyedHost) {
+    this.#host = host
+    this.#alarm = new DueAlarm(host.clock, host.timeMs, SLEEP_MS_MAX, () => this.wake())
+  }
+
+  get isIdle(): boolean {
+    return !this.#isRunning && this.#wants.size === 0
+  }
+
+  get hasPops(): boolean {
+    return this.#wants.size > 0
+  }
+
+  /** Returns the log time from which a pop may find something; infinite if none would. */
+  get readyMs(): number {
+    const reading = this.#reading
+    if (reading === null || this.#isStale(reading) || reading.book.ready.size > 0) return 0
+    return Math.min(reading.readMs, reading.book.nextDueMs)
+  }
+
+  pop(want: Want): void {
+    const waiting = this.#wants.get(want.worker) ?? { wants: new Set(), worker: null }
+    this.#wants.set(want.worker, waiting)
+    waiting.wants.add(want)
+    if (waiting.worker !== null) waiting.worker.pops = waiting.wants.size
+    this.#fresh.set(want, 0)
+    this.wake()
+  }
+
+  /** Answers a waiting pop with nothing, unless it is getting messages already. */
+  cancel(want: Want): void {
+    if (this.#filling?.want === want) this.#filling.isCancelled = true
+    else if (this.#remove(want)) want.answer(null)
+  }
+
+  /** Resolves when the log has the operation's change. Rejects as it does, or as the commit. */
+  run(operation: Operation): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      this.#operations.push({ operation, resolve, reject })
+      this.wake()
+    })
+  }
+
+  /** Starts a round soon. */
+  wake(): void {
+    this.#isAsked = true
+    if (this.#isRunning) return
+    this.#isRunning = true
+    void this.#work()
+  }
+
+  /** Answers the waiting pops with nothing, and rejects operations with `error`. */
+  stop(error: unknown): void {
+    this.#stopped = { error }
+    this.#alarm.cancel()
+    for (const want of this.#allWants()) this.cancel(want)
+    for (const { reject } of this.#operations.splice(0)) reject(error)
+  }
+
+  async #work(): Promise<void> {
+    while (this.#isAsked && this.#stopped === null) {
+      await new Promise<void>(resolve => this.#host.clock.turnEnd(resolve))
+      if (this.#stopped !== null) break
+      this.#isAsked = false
+      const owed: Owed = { operations: [], pops: [] }
+      try {
+        await this.#round(owed)
+      } catch (error) {
+        this.#reading = null
+        for (const { reject } of [...owed.operations, ...this.#operations.splice(0)]) reject(error)
+        for (const [want] of owed.pops) want.fail(error)
+        for (const want of this.#allWants()) if (this.#remove(want)) want.fail(error)
+      }
+    }
+    if (this.#stopped !== null) this.stop(this.#stopped.error)
+    this.#isRunning = false
+  }
+
+  async #round(owed: Owed): Promise<void> {
+    const host = this.#host
+    const reading = await this.#open()
+    if (reading === null) {
+      for (const { resolve } of this.#operations.splice(0)) resolve(false)
+      this.#holdFresh(false)
+      if (this.hasPops) this.#alarm.set(host.timeMs() + OPEN_MS)
+      return
+    }
+    reading.book.advance(host.timeMs())
+    await this.#operate(reading, owed)
+    const isWanted = this.hasPops
+    const fresh = [...this.#fresh.keys()]
+    const isFull = isWanted && (await this.#serve(reading, fresh, owed))
+    const change = await reading.takeChange(isWanted)
+    if (change !== null && this.#stopped !== null) throw this.#stopped.error
+    if (change !== null && !(await host.commit(change))) {
+      this.#reading = null
+      this.#operations = [...owed.operations, ...this.#operations]
+      for (const [want] of owed.pops) want.answer(null)
+      this.#isAsked = true
+      return
+    }
+    for (const { resolve, changed } of owed.operations) resolve(changed)
+    for (const [want, given] of owed.pops.splice(0)) want.answer(given)
+    if (reading.serial === 0) this.#reading = null
+    const { book } = reading
+    const hasMore = isFull || reading.readMs <= book.nowMs
+    this.#holdFresh(hasMore, fresh)
+    if (this.#operations.length > 0 || (this.hasPops && hasMore)) this.#isAsked = true
+    const graceMs = book.ready.size > 0 ? book.nowMs + GRACE_MS : Number.POSITIVE_INFINITY
+    const popsMs = Math.min(graceMs, book.nextDueMs, reading.readMs)
+    this.#alarm.set(Math.min(reading.offsetsDueMs, this.hasPops ? popsMs : Infinity))
+    if (change !== null) host.changed()
+  }
+
+  async #open(): Promise<Reading | null> {
+    if (this.#reading !== null && !this.#isStale(this.#reading)) return this.#reading
+    this.#reading = null
+    for (const waiting of this.#wants.values()) waiting.worker = null
+    this.#reading = await Reading.open(this.#host, this.#allWants()[0]?.fromMax ?? false)
+    return this.#reading
+  }
+
+  #isStale({ serial }: Reading): boolean {
+    const { topic, group } = this.#host
+    return (this.#host.tables().keyed.find(topic, group)?.serial ?? 0) !== serial
+  }
+
+  async #operate(reading: Reading, owed: Owed): Promise<void> {
+    const { round } = this.#host.limits
+    const pending = this.#operations.splice(0, round)
+    for (const [i, each] of pending.entries()) {
+      if (reading.book.changes >= round) {
+        this.#operations = [...pending.slice(i), ...this.#operations]
+        return
+      }
+      try {
+        owed.operations.push({ ...each, changed: await each.operation(reading, this.#host) })
+      } catch (error) {
+        each.reject(error)
+      }
+    }
+  }
+
+  /** Resolves to whether the round was too short for all pops. */
+  async #serve(reading: Reading, fresh: readonly Want[], owed: Owed): Promise<boolean> {
+    const host = this.#host
+    const { book } = reading
+    const group = host.tables().groups.get(host.group)
+    if (group === undefined) return false
+    const serving = new Serving(host, book, policyOf(group))
+    for (const want of fresh)
+      if (this.#fresh.get(want) === 0)
+        await this.#fill(want, owed, () => serving.repeat(want, book.ready.worker(want.worker)))
+    await reading.read()
+    const beforeMs = book.nowMs - (fresh.every(({ mayWait }) => mayWait) ? GRACE_MS : 0)
+    while (book.ready.size > 0 && !serving.isFull) {
+      const next = this.#neediest(reading)
+      if (next === null) break
+      const { want, worker } = next
+      const share = Math.min(want.maxKeys, Math.ceil(book.ready.size / this.#wants.size))
+      if (want.isGone()) this.cancel(want)
+      else if (!(await this.#fill(want, owed, () => serving.fill(want, worker, share, beforeMs))))
+        break
+    }
+    await serving.end()
+    return serving.isFull || serving.hasFreed
+  }
+
+  /** Returns the oldest pop of the worker whose turn it is. Equal ones take turns. */
+  #neediest({ book }: Reading): { want: Want; worker: Worker } | null {
+    let best: { want: Want; worker: Worker } | null = null
+    for (const [id, waiting] of this.#wants) {
+      if (waiting.worker === null) {
+        waiting.worker = book.ready.worker(id)
+        waiting.worker.pops = waiting.wants.size
+      }
+      const { worker, wants } = waiting
+      if (best !== null && worker.rank >= best.worker.rank) continue
+      // A repeated pop must get its own messages first.
+      for (const want of wants)
+        if (this.#fresh.get(want) !== 0) {
+          best = { want, worker }
+          break
+        }
+    }
+    return best
+  }
+
+  /** Resolves to false if the pop got nothing and still waits. */
+  async #fill(want: Want, owed: Owed, choose: () => Promise<Given | null>): Promise<boolean> {
+    if (this.#fresh.get(want) === 0) this.#fresh.set(want, 1)
+    const filling = { want, isCancelled: false }
+    this.#filling = filling
+    const given = await choose().finally(() => {
+      this.#filling = null
+    })
+    if (given === null && !filling.isCancelled) return false
+    this.#remove(want)
+    if (given === null) want.answer(null)
+    else owed.pops.push([want, given])
+    return true
+  }
+
+  /** Holds pops that got nothing, or ends them. `hasMore`: the next round may find something. */
+  #holdFresh(hasMore: boolean, wants: readonly Want[] = [...this.#fresh.keys()]): void {
+    for (const want of wants) {
+      const rounds = this.#fresh.get(want)
+      if (rounds === undefined) continue
+      if (!want.mayWait && hasMore && rounds < ROUNDS_MAX) this.#fresh.set(want, rounds + 1)
+      else if (want.mayWait && want.hold()) this.#fresh.delete(want)
+      else this.cancel(want)
+    }
+  }
+
+  #allWants(): Want[] {
+    return [...this.#wants.values()].flatMap(({ wants }) => [...wants])
+  }
+
+  #remove(want: Want): boolean {
+    const waiting = this.#wants.get(want.worker)
+    if (waiting?.wants.delete(want) !== true) return false
+    this.#fresh.delete(want)
+    if (waiting.worker !== null) waiting.worker.pops = waiting.wants.size
+    this.#wants.delete(want.worker)
+    if (waiting.wants.size > 0) this.#wants.set(want.worker, waiting)
+    return true
+  }
+}

@@ -1,0 +1,93 @@
+import type { KeyOut, KeyState } from '../../store/index.ts'
+
+/** A key as the leader knows it: its record in the log, and what can be derived again. */
+export class Key {
+  readonly name: string
+  /** Positions of its first waiting messages. */
+  list: number[] = []
+  /** As in `KeyState`. */
+  waiting = 0
+  /** Position from which waiting messages are not in `list`. Meaningless while it is complete. */
+  resume = 0
+  isRewound: boolean = false
+  out: KeyOut | undefined = undefined
+  /** Whether the log has a record of it. */
+  isStored: boolean = false
+  /** Time of day of its last delivery, ms. */
+  popTime = 0
+  /** Log time before which it is not given out, because of its rate or a failed read. */
+  notBeforeMs = 0
+  /** Log time of its place among the keys that fall due; infinite if it has none. */
+  dueMs = Number.POSITIVE_INFINITY
+  /** Log time since which it is in a ready list; -1 if it is in none. */
+  readyMs = -1
+  /** Worker that got it last. */
+  worker: Worker | null = null
+  /** Whether it counts in that worker's load. */
+  isLoad: boolean = false
+
+  constructor(name: string) {
+    this.name = name
+  }
+
+  /** Whether `list` has all waiting messages before the cursor. */
+  get isComplete(): boolean {
+    return !this.isRewound && this.list.length === this.waiting
+  }
+
+  /** Log time from which it may be given out, ms. */
+  get freeMs(): number {
+    const { out } = this
+    if (out?.state === 'held') return Number.POSITIVE_INFINITY
+    return Math.max(this.notBeforeMs, out === undefined || out.given === 0 ? 0 : out.visibleMs)
+  }
+
+  /** Its record; null if it has no open message. */
+  get state(): KeyState | null {
+    const { waiting, isRewound, out } = this
+    if (waiting === 0 && !isRewound && out === undefined) return null
+    return { next: this.list[0] ?? this.resume, waiting, isRewound: isRewound || undefined, out }
+  }
+}
+
+/** A consumer, with the ready keys that it had last, oldest first. */
+export class Worker {
+  readonly id: string
+  /** Keys that it works on. */
+  load = 0
+  /** Number of its pops that wait. */
+  pops = 0
+  #keys: Key[] = []
+  #head = 0
+
+  constructor(id: string) {
+    this.id = id
+  }
+
+  /** Time since which its first key is ready; infinite if it has none. */
+  get readyMs(): number {
+    return this.#keys[this.#head]?.readyMs ?? Number.POSITIVE_INFINITY
+  }
+
+  get hasReady(): boolean {
+    return this.#head < this.#keys.length
+  }
+
+  /** Its place among waiting workers, the lowest first: own keys weigh less than a fair load. */
+  get rank(): number {
+    return this.hasReady ? this.load * 0.75 - 0.5 : this.load
+  }
+
+  push(key: Key): void {
+    this.#keys.push(key)
+  }
+
+  shift(): Key {
+    const key = this.#keys[this.#head++]!
+    if (this.#head * 2 >= this.#keys.length) {
+      this.#keys = this.#keys.slice(this.#head)
+      this.#head = 0
+    }
+    return key
+  }
+}

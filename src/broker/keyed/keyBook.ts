@@ -1,0 +1,348 @@
+import { firstOpen, type KeyedChange, type KeyedProgress, type KeyOut } from '../../store/index.ts'
+import { DueQueue } from '../due/index.ts'
+import { Key, type Worker } from './key.ts'
+import { ReadyKeys } from './readyKeys.ts'
+import type { Slice } from './topicLog.ts'
+
+/** Bounds of the leader's memory for one group and topic. */
+export interface BookLimits {
+  /** Positions of waiting messages that each key may have in memory. */
+  readonly listMin: number
+  /** A key may have more while it has less than a sixteenth of what is left of so many. */
+  readonly listed: number
+  /** Keys without messages that are kept to remember their worker. */
+  readonly idle: number
+}
+
+/** Entries of the due queue that may be out of date. */
+const STALE_ROOM = 1_000
+
+/** A delivered message, as its handle names it. */
+export interface Delivered {
+  readonly queueId: number
+  readonly offset: number
+  readonly popTime: number
+}
+
+/** Terms of a delivery. */
+export type Lease = Pick<KeyOut, 'popTime' | 'visibleMs' | 'attempt' | 'gateway'>
+
+/**
+ * The keys of one group and topic on the leader. It is built from the log's records, and runs ahead
+ * of them by the changes that were not taken yet. A key is in one of four places:
+ *
+ *   due       a consumer has it, or it pauses; a held key is due never
+ *   ready     its next message is known
+ *   starving  its next message must be searched in the log
+ *   idle      it has no message
+ */
+export class KeyBook {
+  readonly ready = new ReadyKeys()
+  readonly starving = new Set<Key>()
+  cursor: number
+  /** Log time, ms. Set by `advance`. */
+  nowMs = 0
+  /** Keys with a record, as of `takeChanges`. */
+  stored = 0
+  readonly #limits: BookLimits
+  readonly #keys = new Map<string, Key>()
+  readonly #due = new DueQueue<Key>()
+  readonly #idle = new Set<Key>()
+  readonly #incomplete = new Set<Key>()
+  readonly #dirty = new Set<Key>()
+  /** Keys by `queueId offset` of the messages that are out. */
+  readonly #byMessage = new Map<string, Key>()
+  readonly #byAttempt = new Map<string, Set<Key>>()
+  #listed = 0
+
+  constructor(progress: KeyedProgress | undefined, limits: BookLimits, nowMs: number) {
+    this.#limits = limits
+    this.nowMs = nowMs
+    this.cursor = progress?.cursor ?? 0
+    for (const [name, { next, waiting, isRewound, out }] of progress?.keys ?? []) {
+      const key = this.#obtain(name)
+      key.resume = next
+      key.waiting = waiting
+      key.isRewound = isRewound === true
+      key.isStored = true
+      this.stored += 1
+      if (out !== undefined) {
+        key.out = { ...out, messages: out.messages.map(message => ({ ...message })) }
+        key.popTime = out.popTime
+        key.worker = this.ready.worker(out.worker)
+        for (const message of out.messages) this.#byMessage.set(nameOf(message), key)
+        this.#setAttempt(key, out.attempt)
+      }
+      this.place(key)
+    }
+  }
+
+  find(name: string): Key | undefined {
+    return this.#keys.get(name)
+  }
+
+  all(): Iterable<Key> {
+    return this.#keys.values()
+  }
+
+  /** Log time at which a key may become free, ms. */
+  get nextDueMs(): number {
+    return this.#due.nextDueMs
+  }
+
+  /** Sets the time, and frees the keys that are due. */
+  advance(nowMs: number): void {
+    this.nowMs = nowMs
+    while (this.#due.nextDueMs <= nowMs) {
+      const dueMs = this.#due.nextDueMs
+      const key = this.#due.take()!
+      if (key.dueMs !== dueMs) continue
+      key.dueMs = Number.POSITIVE_INFINITY
+      this.place(key)
+    }
+  }
+
+  /** Adds the messages at the cursor to their keys, and moves the cursor behind them. */
+  append({ messages, end }: Slice): void {
+    for (const { position, key: name } of messages) {
+      const key = this.#obtain(name)
+      if (key.isComplete && !this.#list(key, position)) key.resume = position
+      key.waiting += 1
+      this.#changed(key)
+    }
+    this.cursor = Math.max(this.cursor, end)
+  }
+
+  /** Gives a slice before the cursor, which begins at `from`, to all keys that continue in it. */
+  refill(from: number, { messages, end }: Slice): void {
+    const riders = new Set<Key>()
+    for (const key of this.#incomplete) if (key.resume >= from && key.resume <= end) riders.add(key)
+    const full = new Set<Key>()
+    for (const { position, key: name } of messages) {
+      const key = this.#keys.get(name)
+      if (key === undefined || !riders.has(key) || full.has(key) || position < key.resume) continue
+      if (this.#list(key, position)) continue
+      key.resume = position
+      full.add(key)
+    }
+    for (const key of riders) {
+      if (!full.has(key)) key.resume = end
+      const isCounted = key.resume >= this.cursor
+      const waiting = isCounted ? key.list.length : Math.max(key.waiting, key.list.length)
+      if (waiting !== key.waiting || (isCounted && key.isRewound)) this.#dirty.add(key)
+      key.waiting = waiting
+      if (isCounted) key.isRewound = false
+      this.place(key)
+    }
+  }
+
+  /** Removes and returns a ready key, as `ReadyKeys.take`. Give it out, or `place` it again. */
+  takeReady(worker: Worker, isEmpty: boolean, beforeMs: number): Key | null {
+    for (;;) {
+      const key = this.ready.take(worker, isEmpty, beforeMs)
+      // It may have changed since it became ready.
+      if (key === null || (key.freeMs <= this.nowMs && key.out?.isVoid !== true)) return key
+      this.place(key)
+    }
+  }
+
+  /** Returns the position of a key's open message number `i`, up to its first waiting one. */
+  positionOf(key: Key, i: number): number | undefined {
+    return key.out?.messages[i]?.position ?? key.list[0]
+  }
+
+  /** Moves a key's first waiting message to those that are out. */
+  draw(key: Key, queueId: number, offset: number): void {
+    const message = { position: this.#shift(key), queueId, offset, deliveries: 0 }
+    if (key.out === undefined) {
+      const times = { popTime: 0, sinceMs: 0, visibleMs: 0 }
+      key.out = { messages: [message], given: 0, state: 'given', ...times, worker: '' }
+    } else key.out.messages.push(message)
+    this.#byMessage.set(nameOf(message), key)
+  }
+
+  /** Marks open message number `i` as done, counted as in `positionOf`. Call `place` afterwards. */
+  finish(key: Key, i: number): void {
+    const { out } = key
+    this.#dirty.add(key)
+    if (out === undefined || i >= out.messages.length) {
+      this.#shift(key)
+      return
+    }
+    this.#setAttempt(key, undefined)
+    this.#byMessage.delete(nameOf(out.messages.splice(i, 1)[0]!))
+    if (i < out.given) out.given -= 1
+    if (out.messages.length === 0) key.out = undefined
+  }
+
+  /** Gives a worker the first `count` messages that are out. `counts`: as a delivery. */
+  give(key: Key, count: number, worker: Worker, lease: Lease, counts: boolean): void {
+    const out = key.out!
+    this.#setLoad(key, false)
+    this.#setAttempt(key, lease.attempt)
+    Object.assign(out, lease, { given: count, state: 'given', sinceMs: this.nowMs })
+    out.worker = worker.id
+    if (counts) for (let i = 0; i < count; i++) out.messages[i]!.deliveries += 1
+    key.worker = worker
+    key.popTime = lease.popTime
+    this.#changed(key)
+  }
+
+  /** Returns the keys of a pop whose answer may have been lost. */
+  ofAttempt(attempt: string): Key[] {
+    return [...(this.#byAttempt.get(attempt) ?? [])]
+  }
+
+  /** Returns the key that has this message out. */
+  ofMessage(message: Omit<Delivered, 'popTime'>): Key | undefined {
+    return this.#byMessage.get(nameOf(message))
+  }
+
+  /** Returns a message's key and its number there; null unless its last delivery is meant. */
+  delivery(message: Delivered): { key: Key; out: KeyOut; i: number } | null {
+    const key = this.ofMessage(message)
+    const out = key?.out
+    if (key === undefined || out === undefined || out.popTime !== message.popTime) return null
+    const i = out.messages.findIndex(each => nameOf(each) === nameOf(message))
+    return i < out.given ? { key, out, i } : null
+  }
+
+  /** Changes the state or the times of what a key has out. */
+  update(key: Key, change: Partial<Omit<KeyOut, 'messages' | 'attempt'>>): void {
+    this.#setAttempt(key, undefined)
+    Object.assign(key.out!, change)
+    this.#changed(key)
+  }
+
+  /** Makes a key's messages from a position on wait again. False if none of them is done. */
+  rewind(name: string, position: number): boolean {
+    const state = this.#keys.get(name)?.state ?? null
+    if (position >= (state === null ? this.cursor : firstOpen(state))) return false
+    const key = this.#obtain(name)
+    this.#listed -= key.list.length
+    key.list = []
+    key.resume = position
+    key.isRewound = true
+    // Only a consumer that still works keeps the key from beginning again.
+    if (key.out === undefined) this.#changed(key)
+    else if (key.out.state === 'given') this.update(key, { isVoid: true })
+    else this.update(key, { isVoid: true, state: 'given', given: 0 })
+    return true
+  }
+
+  /** Puts a key where its state says. */
+  place(key: Key): void {
+    const { nowMs } = this
+    const { freeMs } = key
+    if (key.out?.isVoid === true && freeMs <= nowMs)
+      while (key.out !== undefined) this.finish(key, 0)
+    const { out } = key
+    this.#setLoad(key, out?.state === 'given' && out.given > 0 && out.visibleMs > nowMs)
+    if (key.isComplete) this.#incomplete.delete(key)
+    else this.#incomplete.add(key)
+    const hasNext = out !== undefined || key.list.length > 0
+    const isFree = freeMs <= nowMs
+    if (isFree && !hasNext && !key.isComplete) this.starving.add(key)
+    else this.starving.delete(key)
+    if (isFree && !hasNext && key.isComplete) this.#idle.add(key)
+    else this.#idle.delete(key)
+    if (isFree && hasNext && key.readyMs < 0) this.ready.add(key, nowMs)
+    if (isFree || freeMs >= key.dueMs) return
+    key.dueMs = freeMs
+    this.#due.add(freeMs, key)
+  }
+
+  /** Returns a position before which all messages are done. */
+  floor(): number {
+    let floor = this.cursor
+    for (const { state } of this.#keys.values())
+      if (state !== null) floor = Math.min(floor, firstOpen(state))
+    return floor
+  }
+
+  /** Number of keys that `takeChanges` would return. */
+  get changes(): number {
+    return this.#dirty.size
+  }
+
+  /** Returns the records that changed since the last call. Encode them before the next change. */
+  takeChanges(): KeyedChange['keys'] {
+    const changes = Array.from(this.#dirty, key => {
+      const { name, state } = key
+      this.stored += Number(state !== null) - Number(key.isStored)
+      key.isStored = state !== null
+      return [name, state] as const
+    })
+    this.#dirty.clear()
+    this.#tidy()
+    return changes
+  }
+
+  #tidy(): void {
+    if (this.#idle.size > this.#limits.idle)
+      for (const key of this.#idle) {
+        if (this.#idle.size <= this.#limits.idle * 0.9) break
+        // A ready list would bring it back.
+        if (key.readyMs >= 0) continue
+        this.#idle.delete(key)
+        this.#keys.delete(key.name)
+        key.dueMs = Number.POSITIVE_INFINITY
+      }
+    if (this.#due.size <= 2 * this.#keys.size + STALE_ROOM) return
+    this.#due.clear()
+    for (const key of this.#keys.values())
+      if (key.dueMs !== Number.POSITIVE_INFINITY) this.#due.add(key.dueMs, key)
+  }
+
+  #obtain(name: string): Key {
+    let key = this.#keys.get(name)
+    if (key === undefined) {
+      key = new Key(name)
+      this.#keys.set(name, key)
+    }
+    return key
+  }
+
+  #changed(key: Key): void {
+    this.#dirty.add(key)
+    this.place(key)
+  }
+
+  /** Returns false if the key's list is full. */
+  #list(key: Key, position: number): boolean {
+    const { listMin, listed } = this.#limits
+    if (key.list.length >= Math.max(listMin, (listed - this.#listed) / 16)) return false
+    // A push would reserve room for seventeen.
+    if (key.list.length === 0) key.list = [position]
+    else key.list.push(position)
+    this.#listed += 1
+    return true
+  }
+
+  #shift(key: Key): number {
+    key.waiting -= 1
+    this.#listed -= 1
+    this.#dirty.add(key)
+    return key.list.shift()!
+  }
+
+  #setLoad(key: Key, isLoad: boolean): void {
+    if (key.worker !== null) key.worker.load += Number(isLoad) - Number(key.isLoad)
+    key.isLoad = isLoad
+  }
+
+  #setAttempt(key: Key, attempt: string | undefined): void {
+    const out = key.out!
+    if (out.attempt !== undefined) {
+      const keys = this.#byAttempt.get(out.attempt)
+      if (keys?.delete(key) === true && keys.size === 0) this.#byAttempt.delete(out.attempt)
+    }
+    out.attempt = attempt
+    if (attempt !== undefined)
+      this.#byAttempt.set(attempt, (this.#byAttempt.get(attempt) ?? new Set<Key>()).add(key))
+  }
+}
+
+function nameOf({ queueId, offset }: Omit<Delivered, 'popTime'>): string {
+  return `${queueId} ${offset}`
+}

@@ -1,0 +1,298 @@
+import { reasonOf, type Timer } from '../../platform/index.ts'
+import {
+  getStoreTimestamp,
+  isOrderedByKey,
+  type RemotingCommand,
+  ResponseCode,
+  response,
+  type StoredMessage
+} from '../../protocol/index.ts'
+import { NotLeaderError } from '../../raft/index.ts'
+import { passesFilter, StoreError } from '../../store/index.ts'
+import type { BrokerContext } from '../dispatch/context.ts'
+import { PromiseWaiter } from '../due/index.ts'
+import type { FairLimit } from '../limits/index.ts'
+import { checkRead } from '../pop/checks.ts'
+import type { PopRequest } from '../pop/popRequest.ts'
+import { deadMessage } from '../pop/retryMessage.ts'
+import { firstOffset } from '../pop/take.ts'
+import { storedBytes } from '../stats/index.ts'
+import { LongPolls, type PollRoom } from '../waiting/index.ts'
+import { emptyAnswer, foundAnswer } from './answers.ts'
+import { Dispatcher } from './dispatcher.ts'
+import { KEYED_LIMITS, type KeyedHost, policyOf } from './host.ts'
+import { hold, type Operation, release } from './operations.ts'
+import type { Given, Want } from './serving.ts'
+import { shortName, topicLog } from './topicLog.ts'
+
+/** Keys with open messages, of all groups together. */
+const KEYS_MAX = 2_000_000
+/** Interval at which ends of polls are looked for, ms. */
+const LOOK_MS = 50
+/** A dispatcher without requests for so long frees its memory, ms. */
+const UNUSED_MS = 300_000
+/** Shortest time between two log lines about failed reads of one group and topic, ms. */
+const SAY_AGAIN_MS = 10_000
+
+interface Entry {
+  readonly dispatcher: Dispatcher
+  isUsed: boolean
+  /** Number of its held pops. */
+  held: number
+}
+
+/** Order by key on the leader (docs/order-by-key.md): one dispatcher for each topic and group. */
+export class KeyedService {
+  readonly #broker: BrokerContext
+  readonly #limit: FairLimit
+  readonly #polls: LongPolls<PopRequest>
+  /** Ends a held pop. */
+  readonly #cancels = new Map<PopRequest, () => void>()
+  /** By topic, then by group. */
+  readonly #topics = new Map<string, Map<string, Entry>>()
+  /** null while another node leads. */
+  #timer: Timer | null = null
+  /** Called when keys of a topic may have become free for a group. */
+  freed: (topic: string, group: string) => void = () => {}
+
+  constructor(broker: BrokerContext, room: PollRoom) {
+    const { store, platform } = broker
+    this.#broker = broker
+    this.#limit = broker.limits.add({
+      name: 'keys with open messages',
+      ownedBy: 'group',
+      shares: () => store.tables.keyed.shares,
+      max: () => KEYS_MAX
+    })
+    this.#polls = new LongPolls(platform.clock, store, room, {
+      lookMs: LOOK_MS,
+      isOver: ({ deadlineMs }, nowMs) => deadlineMs - LOOK_MS <= nowMs,
+      left: pop => this.#cancels.get(pop)?.(),
+      again: () => {}
+    })
+    store.onApplied(({ arrivals, offsetsBack, tables }) => {
+      if (this.#topics.size === 0) return
+      for (const { topic } of arrivals) this.#wake(topic)
+      for (const { topic } of offsetsBack) this.#wake(topic)
+      if (tables.topics) this.#drop((_, topic) => !this.#isKeyed(topic))
+    })
+  }
+
+  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
+  start(): void {
+    this.stop()
+    this.#timer = this.#broker.platform.clock.every(UNUSED_MS, () =>
+      this.#drop(entry => {
+        const isUnused = !entry.isUsed && entry.dispatcher.isIdle
+        entry.isUsed = false
+        return isUnused
+      })
+    )
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#drop(() => true)
+    this.#polls.wakeAll()
+  }
+
+  /** Counts the pops that wait. */
+  get waiting(): number {
+    return this.#polls.size
+  }
+
+  waitingOf(topic: string, group: string): number {
+    return this.#topics.get(topic)?.get(group)?.held ?? 0
+  }
+
+  /** Returns whether ordered messages of the group were given out by key. */
+  serves(topic: string, group: string): boolean {
+    return this.#broker.store.tables.keyed.find(topic, group) !== undefined
+  }
+
+  /** Returns the log time from which a pop may find something; infinite if none would. */
+  readyMs(topic: string, group: string): number {
+    return this.#topics.get(topic)?.get(group)?.dispatcher.readyMs ?? 0
+  }
+
+  /** Resolves to whether it changed anything. Rejects as the operation, or as `Store.execute`. */
+  async run(topic: string, group: string, operation: Operation): Promise<boolean> {
+    return await this.#obtain(topic, group).dispatcher.run(operation)
+  }
+
+  /** Holds a message's key if its group wants that instead of a dead letter. False if not. */
+  async holdsInstead(group: string, message: StoredMessage): Promise<boolean> {
+    const { topic, queueId, queueOffset: offset } = message
+    const settings = this.#broker.groups.find(group)
+    if (settings === undefined || !this.serves(topic, group)) return false
+    return policyOf(settings).holds && (await this.run(topic, group, hold({ queueId, offset })))
+  }
+
+  /** Frees the keys that a dead gateway has. If that fails, they are free when their time ends. */
+  release(gateway: number): void {
+    for (const { topic, group, keys } of this.#broker.store.tables.keyed.all())
+      for (const { out } of keys.values()) {
+        if (out?.gateway !== gateway) continue
+        this.run(topic, group, release(gateway)).catch(() => {})
+        break
+      }
+  }
+
+  /** Serves a checked POP_MESSAGE. Resolves to null if it is held. */
+  pop(pop: PopRequest): Promise<RemotingCommand | null> {
+    const { store, platform } = this.#broker
+    const { connection } = pop
+    const entry = this.#obtain(pop.topic, pop.group)
+    const leftMs = (): number => pop.leftMs(store.dates.wallMs())
+    let isHeld = false
+    let isFull = false
+    return new Promise((resolve, reject) => {
+      const respond = (answer: RemotingCommand): void => {
+        if (!isHeld) {
+          resolve(answer)
+          return
+        }
+        entry.held -= 1
+        this.#cancels.delete(pop)
+        this.#polls.wake(pop)
+        if (!connection.closed) connection.respond(pop, answer)
+      }
+      const want: Want = {
+        worker: shortName(pop.worker ?? connection.remoteAddress),
+        maxMessages: pop.maxMessages,
+        maxKeys: pop.maxKeys,
+        invisibleMs: pop.invisibleMs,
+        attempt: pop.attemptId ? shortName(pop.attemptId) : undefined,
+        gateway: pop.gateway,
+        fromMax: pop.fromMax,
+        mayWait: pop.pollMs > 0 && leftMs() > LOOK_MS,
+        accepts: stored => passesFilter(stored, pop),
+        // A pop without room would keep the others from their turn.
+        isGone: () =>
+          connection.closed || pop.maxMessages < 1 || 'code' in checkRead(pop, this.#broker, ''),
+        hold: () => {
+          isHeld = this.#polls.add(pop)
+          isFull = !isHeld
+          if (isFull) return false
+          entry.held += 1
+          pop.deadlineMs = platform.clock.monotonicMs() + leftMs()
+          this.#cancels.set(pop, () => entry.dispatcher.cancel(want))
+          resolve(null)
+          return true
+        },
+        answer: given =>
+          respond(
+            given === null
+              ? emptyAnswer(pop, store.dates.wallMs(), isFull)
+              : this.#found(pop, given)
+          ),
+        fail: error => {
+          if (!(error instanceof NotLeaderError)) {
+            const isBusy = error instanceof StoreError && error.reason === 'busy'
+            const code = isBusy ? ResponseCode.SYSTEM_BUSY : ResponseCode.SYSTEM_ERROR
+            respond(response(code, `the pop failed, try again: ${reasonOf(error)}`))
+          } else if (isHeld) want.answer(null)
+          else reject(error)
+        }
+      }
+      entry.dispatcher.pop(want)
+    })
+  }
+
+  #found(pop: PopRequest, given: Given): RemotingCommand {
+    const { stats, platform, config, store } = this.#broker
+    const tookMs = platform.clock.monotonicMs() - pop.arrivedMs
+    for (const { queueId, position, stored } of given.messages)
+      stats.got(pop.group, pop.topic, queueId, {
+        messages: 1,
+        bytes: stored.length,
+        tookMs,
+        behindBytes: store.lookups.endPosition - position - stored.length,
+        lastStoreMs: getStoreTimestamp(stored, 0)
+      })
+    return foundAnswer(pop, given, config.settings.brokerName)
+  }
+
+  #isKeyed(topic: string): boolean {
+    return isOrderedByKey(this.#broker.store.tables.topics.get(topic)?.attributes)
+  }
+
+  #wake(topic: string): void {
+    const groups = this.#topics.get(topic)
+    if (groups === undefined) return
+    for (const { dispatcher } of groups.values()) if (dispatcher.hasPops) dispatcher.wake()
+  }
+
+  /** Throws NotLeaderError. */
+  #obtain(topic: string, group: string): Entry {
+    const { store } = this.#broker
+    if (this.#timer === null || !store.ready) throw new NotLeaderError(store.raft.leaderId)
+    const groups = this.#topics.get(topic) ?? new Map<string, Entry>()
+    const entry = groups.get(group) ?? {
+      dispatcher: new Dispatcher(this.#hostOf(topic, group)),
+      isUsed: true,
+      held: 0
+    }
+    this.#topics.set(topic, groups.set(group, entry))
+    entry.isUsed = true
+    return entry
+  }
+
+  #drop(goes: (entry: Entry, topic: string) => boolean): void {
+    const { store } = this.#broker
+    for (const [topic, groups] of this.#topics) {
+      for (const [group, entry] of groups) {
+        if (!goes(entry, topic)) continue
+        groups.delete(group)
+        entry.dispatcher.stop(
+          this.#timer === null
+            ? new NotLeaderError(store.raft.leaderId)
+            : new Error(`topic ${topic} is no longer ordered by key`)
+        )
+      }
+      if (groups.size === 0) this.#topics.delete(topic)
+    }
+  }
+
+  #hostOf(topic: string, group: string): KeyedHost {
+    const { store, platform, logger } = this.#broker
+    let saidMs = Number.NEGATIVE_INFINITY
+    return {
+      topic,
+      group,
+      clock: platform.clock,
+      log: topicLog(store, topic),
+      limits: KEYED_LIMITS,
+      tables: () => store.tables,
+      timeMs: () => store.raft.timeMs(),
+      wallMs: () => store.dates.wallMs(),
+      firstOffset: (queueId, fromMax) =>
+        firstOffset(this.#broker, { group, topic, queueId }, fromMax),
+      admitsKeys: () => this.#limit.admits(group),
+      commit: async change => (await store.execute({ type: 'keyedChange', change })).changed,
+      bury: (stored, failures) => this.#bury(stored, { group, topic, failures }),
+      changed: () => this.freed(topic, group),
+      warn: (text, error) => {
+        if (platform.clock.monotonicMs() - saidMs < SAY_AGAIN_MS) return
+        saidMs = platform.clock.monotonicMs()
+        logger.warn(text, { topic, group, reason: reasonOf(error) })
+      }
+    }
+  }
+
+  async #bury(
+    stored: Buffer,
+    from: { group: string; topic: string; failures: number }
+  ): Promise<void> {
+    const { store, topics, stats, storeHost } = this.#broker
+    await topics.ensureDeadLetter(from.group)
+    const message = deadMessage(stored, from, storeHost)
+    const waiter = new PromiseWaiter()
+    const refusal = store.append(message, waiter)
+    const outcome = refusal === null ? await waiter.outcome : { stored: false, reason: refusal }
+    if ('reason' in outcome) throw new Error(`the dead letter was not stored: ${outcome.reason}`)
+    stats.put(message.topic, message.queueId, 1, storedBytes(message))
+    stats.sentToDeadLetters(from.topic, from.group, undefined)
+  }
+}

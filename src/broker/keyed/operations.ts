@@ -1,0 +1,109 @@
+/** Operations of consumers and operators on keys. The dispatcher runs each within a round. */
+import type { KeyedHost } from './host.ts'
+import type { Delivered } from './keyBook.ts'
+import type { Reading } from './reading.ts'
+import { bury } from './serving.ts'
+
+/** Slices that a skip reads to find a key's first message. */
+const SKIP_SLICES_MAX = 64
+
+/** Returns whether it changed anything. It may throw only before a change of its own. */
+export type Operation = (reading: Reading, host: KeyedHost) => boolean | Promise<boolean>
+
+export function acknowledge(messages: readonly Delivered[]): Operation {
+  return ({ book }) => {
+    let any = false
+    for (const message of messages) {
+      const found = book.delivery(message)
+      if (found === null) continue
+      book.finish(found.key, found.i)
+      book.place(found.key)
+      any = true
+    }
+    return any
+  }
+}
+
+/** Extends a delivery. */
+export function renew(message: Delivered, invisibleMs: number): Operation {
+  return ({ book }, host) => {
+    const found = book.delivery(message)
+    if (found !== null) book.update(found.key, { visibleMs: host.timeMs() + invisibleMs })
+    return found !== null
+  }
+}
+
+/** Gives a key back for a later delivery. `failures`: deliveries that this one counts as. */
+export function pause(
+  message: Delivered,
+  pauseMs: number,
+  failures: number,
+  gateway?: number
+): Operation {
+  return ({ book }, host) => {
+    const found = book.delivery(message)
+    if (found === null) return false
+    const { key, out, i } = found
+    // The request may be repeated.
+    if (out.state === 'given') {
+      const counted = failures === 0 ? out.messages.slice(0, out.given) : [out.messages[i]!]
+      for (const each of counted) each.deliveries = Math.max(0, each.deliveries + failures - 1)
+    }
+    book.update(key, { state: 'paused', visibleMs: host.timeMs() + pauseMs, gateway })
+    return true
+  }
+}
+
+/** Stops the key of a message that its consumer has given up. */
+export function hold(message: Omit<Delivered, 'popTime'>): Operation {
+  return ({ book }) => {
+    const key = book.ofMessage(message)
+    if (key === undefined) return false
+    // A rewound key begins again anyway.
+    book.update(key, { state: key.out!.isVoid === true ? 'given' : 'held', given: 0 })
+    return true
+  }
+}
+
+/** Ends the deliveries to a dead gateway. */
+export function release(gateway: number): Operation {
+  return ({ book }) => {
+    const keys = [...book.all()].filter(({ out }) => out?.gateway === gateway)
+    for (const key of keys) book.update(key, { visibleMs: book.nowMs, gateway: undefined })
+    return keys.length > 0
+  }
+}
+
+/** Delivers a key's first message now, with all of its deliveries. */
+export function retry(name: string): Operation {
+  return ({ book }) => {
+    const key = book.find(name)
+    if (key?.out === undefined) return false
+    key.out.messages[0]!.deliveries = 0
+    book.update(key, { state: 'given', given: 0 })
+    return true
+  }
+}
+
+/** Moves a key's first open message to the dead letters. */
+export function skip(name: string): Operation {
+  return async (reading, host) => {
+    const { book } = reading
+    const key = book.find(name)
+    if (key === undefined) return false
+    if (key.out?.isVoid === true)
+      throw new Error('the key was rewound, and a consumer still has it: retry it, or try later')
+    for (let i = 0; book.positionOf(key, 0) === undefined; i++) {
+      if (key.isComplete) return false
+      if (i === SKIP_SLICES_MAX) throw new Error('its first message is being searched: try again')
+      await reading.refill(key.resume)
+    }
+    await bury(host, book, key)
+    return true
+  }
+}
+
+/** Delivers a key's messages from a position of the log on again. */
+export function rewind(name: string, position: number): Operation {
+  return reading => reading.rewind(name, position)
+}

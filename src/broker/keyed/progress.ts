@@ -1,0 +1,110 @@
+/** Lag and stuck keys of a group, from the log's records alone. */
+import { getStoreTimestamp, type KeyInfo, type KeyProgress } from '../../protocol/index.ts'
+import { firstOpen, type KeyState, openMessages, type Store } from '../../store/index.ts'
+import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
+
+/** A delivery that lasts longer counts as stuck, ms. */
+const SLOW_MS = 30_000
+export const STUCK_STATES = ['HELD', 'RETRYING', 'SLOW'] as const
+
+export interface KeySummary extends KeyProgress {
+  /** Stuck keys by state. */
+  readonly stuck: Readonly<Record<string, number>>
+  /** Store time of the oldest message that was never given out; 0 if there is none. */
+  readonly unreadTimestamp: number
+}
+
+interface Listed {
+  readonly key: string
+  readonly record: KeyState
+  readonly state: KeyInfo['state']
+  readonly isStuck: boolean
+}
+
+/** Lists up to `limit` keys, or `only` this one. */
+export async function keyProgress(
+  store: Store,
+  topic: string,
+  group: string,
+  limit: number,
+  only: string | null = null
+): Promise<KeySummary> {
+  const { cursor = 0, keys = new Map<string, KeyState>() } =
+    store.tables.keyed.find(topic, group) ?? {}
+  const nowMs = store.raft.timeMs()
+  const sums = { lag: 0, inFlight: 0, keys: keys.size, stuckKeys: 0 }
+  const stuck: Record<string, number> = {}
+  let floor = cursor
+  let unread = cursor
+  let listed: Listed[] = []
+  let last: Listed | undefined
+  for (const [key, record] of keys) {
+    const state = stateOf(record, nowMs)
+    const isStuck = state !== 'IN_FLIGHT' && state !== 'WAITING'
+    const { out } = record
+    sums.lag += openMessages(record)
+    if (out?.state === 'given' && out.visibleMs > nowMs && out.isVoid !== true)
+      sums.inFlight += out.given
+    if (isStuck) stuck[state] = (stuck[state] ?? 0) + 1
+    sums.stuckKeys += Number(isStuck)
+    floor = Math.min(floor, firstOpen(record))
+    if (record.waiting > 0) unread = Math.min(unread, record.next)
+    if (limit === 0 || (only !== null && key !== only)) continue
+    const each = { key, record, state, isStuck }
+    if (last !== undefined && byUrgency(each, last) >= 0) continue
+    if (listed.push(each) < 2 * limit) continue
+    listed = listed.sort(byUrgency).slice(0, limit)
+    last = listed.at(-1)
+  }
+  const log = topicLog(store, topic)
+  const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
+  sums.lag += countFrom(log, await offsetsAt(log, cursor, consumed))
+  const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed)
+  const list: KeyInfo[] = []
+  for (const { record, ...each } of listed.sort(byUrgency).slice(0, limit)) {
+    const stored = await store.lookups.messageAt(firstOpen(record))
+    const { out } = record
+    const first = out?.isVoid === true ? undefined : out?.messages[0]
+    const leftMs = out === undefined || out.given === 0 ? 0 : out.visibleMs - nowMs
+    list.push({
+      ...each,
+      messages: openMessages(record),
+      deliveries: first?.deliveries ?? 0,
+      oldestTimestamp:
+        stored === null ? await timeFrom(firstOpen(record)) : getStoreTimestamp(stored, 0),
+      queueId: first?.queueId ?? -1,
+      queueOffset: first?.offset ?? -1,
+      nextDeliveryTimestamp: leftMs > 0 ? Math.round(store.dates.wallMs() + leftMs) : 0,
+      clientId: out?.worker ?? ''
+    })
+  }
+  const oldestTimestamp = await timeFrom(floor)
+  return { ...sums, oldestTimestamp, list, stuck, unreadTimestamp: await timeFrom(unread) }
+}
+
+function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {
+  if (out?.state === 'held') return 'HELD'
+  if (out === undefined || out.given === 0) return 'WAITING'
+  if (out.state === 'paused' || out.visibleMs <= nowMs || out.messages[0]!.deliveries > 1)
+    return 'RETRYING'
+  return nowMs - out.sinceMs > SLOW_MS ? 'SLOW' : 'IN_FLIGHT'
+}
+
+function byUrgency(a: Listed, b: Listed): number {
+  return Number(b.isStuck) - Number(a.isStuck) || firstOpen(a.record) - firstOpen(b.record)
+}
+
+/** Returns the store time of the first unconsumed message from a position on; 0 if there is none. */
+async function storeTimeFrom(
+  store: Store,
+  topic: string,
+  position: number,
+  consumed: Offsets
+): Promise<number> {
+  let oldestMs = 0
+  for (const [queueId, offset] of await offsetsAt(topicLog(store, topic), position, consumed)) {
+    const timeMs = await store.lookups.storeTimeAt(topic, queueId, offset)
+    if (timeMs > 0 && (oldestMs === 0 || timeMs < oldestMs)) oldestMs = timeMs
+  }
+  return oldestMs
+}

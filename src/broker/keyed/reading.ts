@@ -1,0 +1,174 @@
+import { isOrderedByKey } from '../../protocol/index.ts'
+import { type KeyedChange, orderFreeMs } from '../../store/index.ts'
+import type { KeyedHost } from './host.ts'
+import { KeyBook } from './keyBook.ts'
+import { countFrom, type Offsets, offsetsAt, readSlice } from './topicLog.ts'
+
+/** Slices of one round while no key is ready. */
+const SLICES_MAX = 16
+/** Interval at which consumer offsets follow the oldest open message, ms. */
+const OFFSETS_MS = 1_000
+/** Pause after a failed read, or at the limit of keys, ms. */
+export const AGAIN_MS = 1_000
+
+/** A group's way through a topic: fills its keys from the log, and keeps its consumer offsets. */
+export class Reading {
+  readonly book: KeyBook
+  /** Serial of the last change that was taken. */
+  serial: number
+  /** Log time at which the consumer offsets must be moved; infinite if they are up to date. */
+  offsetsDueMs = Number.POSITIVE_INFINITY
+  /** Log time before which reads at the cursor, and those before it, are not tried again. */
+  #aheadMs = 0
+  #behindMs = 0
+  readonly #host: KeyedHost
+  /** Offsets at the cursor. */
+  readonly #ahead: Offsets
+  /** Consumer offsets, and those that the log has. */
+  #offsets: Offsets
+  readonly #committed: Offsets
+
+  /**
+   * Continues where the log says. Resolves to null while the topic is not ordered by key, the group
+   * does not exist, or a batch that was ordered by queue is in flight.
+   */
+  static async open(host: KeyedHost, fromMax: boolean): Promise<Reading | null> {
+    const { topic, group, log } = host
+    const tables = host.tables()
+    const settings = tables.topics.get(topic)
+    if (settings === undefined || !isOrderedByKey(settings.attributes)) return null
+    if (!tables.groups.has(group)) return null
+    const progress = tables.keyed.find(topic, group)
+    const committed: Offsets = new Map()
+    for (const queueId of new Set([...Array(settings.readQueueNums).keys(), ...log.queueIds()])) {
+      if (orderFreeMs(tables.popOrder({ group, topic, queueId })) > host.timeMs()) return null
+      committed.set(queueId, tables.consumerOffset(group, topic, queueId))
+    }
+    // The table may change during the reads below. The serial then voids the first change.
+    const serial = progress?.serial ?? 0
+    const book = new KeyBook(progress, host.limits, host.timeMs())
+    const offsets: Offsets = new Map()
+    for (const [queueId, offset] of committed) {
+      const isNew = offset < 0 && serial === 0
+      offsets.set(queueId, isNew ? await host.firstOffset(queueId, fromMax) : Math.max(0, offset))
+    }
+    const ahead = await offsetsAt(log, book.cursor, offsets)
+    return new Reading(host, book, serial, { ahead, offsets, committed })
+  }
+
+  private constructor(
+    host: KeyedHost,
+    book: KeyBook,
+    serial: number,
+    at: Record<'ahead' | 'offsets' | 'committed', Offsets>
+  ) {
+    this.#host = host
+    this.book = book
+    this.serial = serial
+    this.#ahead = at.ahead
+    this.#offsets = at.offsets
+    this.#committed = at.committed
+    if (book.stored > 0) this.offsetsDueMs = book.nowMs + OFFSETS_MS
+  }
+
+  /** Log time from which `read` has something to do; infinite if it has nothing. */
+  get readMs(): number {
+    const never = Number.POSITIVE_INFINITY
+    return Math.min(
+      this.book.starving.size > 0 ? this.#behindMs : never,
+      this.#needsAhead ? this.#aheadMs : never
+    )
+  }
+
+  get #needsAhead(): boolean {
+    const { log, limits } = this.#host
+    return this.book.ready.size < limits.readyLow && countFrom(log, this.#ahead) > 0
+  }
+
+  /** Reads a slice for the starving keys and one at the cursor; more while no key is ready. */
+  async read(): Promise<void> {
+    const { book } = this
+    const host = this.#host
+    for (let i = 0; i < SLICES_MAX && this.readMs <= book.nowMs; i++) {
+      const [key] = book.starving
+      if (key !== undefined && this.#behindMs <= book.nowMs) {
+        // Starving keys take turns: one may be far behind the others.
+        book.starving.delete(key)
+        book.starving.add(key)
+        if (!(await this.#tried(this.refill(key.resume)))) this.#behindMs = book.nowMs + AGAIN_MS
+      }
+      if (this.#needsAhead && this.#aheadMs <= book.nowMs) {
+        const isRead = host.admitsKeys() && (await this.#tried(this.#readAhead()))
+        if (!isRead) this.#aheadMs = book.nowMs + AGAIN_MS
+      }
+      if (book.ready.size > 0 || book.changes >= host.limits.round) return
+    }
+  }
+
+  /** Reads a slice before the cursor again, for keys whose messages were not kept in memory. */
+  async refill(from: number): Promise<void> {
+    const { log, limits } = this.#host
+    const offsets = await offsetsAt(log, from, this.#offsets)
+    this.book.refill(from, await readSlice(log, offsets, this.book.cursor, limits.slice))
+  }
+
+  /** As `KeyBook.rewind`. Rejects while that would bring back messages of other keys too. */
+  async rewind(name: string, position: number): Promise<boolean> {
+    const { log } = this.#host
+    await this.#readAhead()
+    // Only the consumer offsets say that these messages behind the cursor are done.
+    for (const [queueId, offset] of await offsetsAt(log, this.book.cursor, new Map()))
+      if ((this.#offsets.get(queueId) ?? 0) > offset)
+        throw new Error('the group has not caught up with the offsets that it began at: try later')
+    const back = await offsetsAt(log, position, new Map())
+    if (!this.book.rewind(name, position)) return false
+    for (const [queueId, offset] of back)
+      this.#offsets.set(queueId, Math.min(offset, this.#offsets.get(queueId) ?? 0))
+    return true
+  }
+
+  /** Returns what the log lacks; null if nothing. The first change must be `isWanted`. */
+  async takeChange(isWanted: boolean): Promise<KeyedChange | null> {
+    const { book } = this
+    const { topic, group } = this.#host
+    const keys = book.takeChanges()
+    if (this.serial === 0 && !isWanted && keys.length === 0) return null
+    await this.#moveOffsets(keys.length > 0)
+    const offsets = [...this.#offsets].filter(([id, offset]) => this.#committed.get(id) !== offset)
+    if (this.serial > 0 && keys.length === 0 && offsets.length === 0) return null
+    const expected = this.serial === 0 ? [...this.#committed] : []
+    for (const [queueId, offset] of offsets) this.#committed.set(queueId, offset)
+    this.serial += 1
+    return { topic, group, serial: this.serial, expected, cursor: book.cursor, offsets, keys }
+  }
+
+  async #moveOffsets(hasChanged: boolean): Promise<void> {
+    const { book } = this
+    if (book.stored === 0) {
+      this.#offsets = new Map(this.#ahead)
+      this.offsetsDueMs = Number.POSITIVE_INFINITY
+    } else if (this.offsetsDueMs <= book.nowMs) {
+      const move = async (): Promise<void> => {
+        this.#offsets = await offsetsAt(this.#host.log, book.floor(), this.#offsets)
+      }
+      const isMoved = await this.#tried(move())
+      this.offsetsDueMs = isMoved ? Number.POSITIVE_INFINITY : book.nowMs + AGAIN_MS
+    } else if (hasChanged) this.offsetsDueMs = Math.min(this.offsetsDueMs, book.nowMs + OFFSETS_MS)
+  }
+
+  async #readAhead(): Promise<void> {
+    const { log, limits } = this.#host
+    this.book.append(await readSlice(log, this.#ahead, Number.POSITIVE_INFINITY, limits.slice))
+  }
+
+  /** Resolves to false if a read failed. Keys that do not need it go on. */
+  async #tried(read: Promise<void>): Promise<boolean> {
+    try {
+      await read
+      return true
+    } catch (error) {
+      this.#host.warn('Messages could not be sorted by key, trying later', error)
+      return false
+    }
+  }
+}

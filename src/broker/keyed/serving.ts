@@ -1,0 +1,190 @@
+import { getQueueId, getQueueOffset } from '../../protocol/index.ts'
+import type { KeyMessage } from '../../store/index.ts'
+import type { KeyedHost, KeyPolicy } from './host.ts'
+import type { Key, Worker } from './key.ts'
+import type { KeyBook } from './keyBook.ts'
+import { AGAIN_MS } from './reading.ts'
+
+/** An answer takes no further message beyond this size, nor a round a further pop. Bytes. */
+const ANSWER_BYTES = 262_144
+const ROUND_BYTES = 8_388_608
+
+/** A pop, as the dispatcher sees it. */
+export interface Want {
+  readonly worker: string
+  readonly maxMessages: number
+  readonly maxKeys: number
+  readonly invisibleMs: number
+  readonly attempt: string | undefined
+  readonly gateway: number | undefined
+  readonly fromMax: boolean
+  readonly mayWait: boolean
+  /** Returns whether a message passes the pop's filter. Others count as done. */
+  accepts(stored: Buffer): boolean
+  /** Returns whether the pop must get no message any more. */
+  isGone(): boolean
+  /** Called once if nothing is there yet. Returns false if the pop cannot wait. */
+  hold(): boolean
+  /** Ends the pop; null if it gets nothing. */
+  answer(given: Given | null): void
+  fail(error: unknown): void
+}
+
+/** Messages for one pop, in log order. */
+export interface Given {
+  readonly popTime: number
+  readonly messages: readonly (KeyMessage & { readonly stored: Buffer })[]
+}
+
+interface Picked {
+  readonly key: Key
+  readonly stored: readonly Buffer[]
+}
+
+/** Chooses the messages for the pops of one round. */
+export class Serving {
+  readonly #host: KeyedHost
+  readonly #book: KeyBook
+  readonly #policy: KeyPolicy
+  /** Keys whose first message has used up its deliveries. */
+  readonly #exhausted: Key[] = []
+  #reads = 0
+  #bytes = 0
+
+  constructor(host: KeyedHost, book: KeyBook, policy: KeyPolicy) {
+    this.#host = host
+    this.#book = book
+    this.#policy = policy
+  }
+
+  /** Whether the round has done its share of work. */
+  get isFull(): boolean {
+    return this.#reads >= this.#host.limits.round || this.#bytes >= ROUND_BYTES
+  }
+
+  /** Whether `end` may have made keys ready. */
+  get hasFreed(): boolean {
+    return this.#exhausted.length > 0
+  }
+
+  /** Gives a pop up to `keysMax` ready keys; null if there are none. See `ReadyKeys.take`. */
+  async fill(want: Want, worker: Worker, keysMax: number, beforeMs: number): Promise<Given | null> {
+    const picks: Picked[] = []
+    const bytesMax = this.#bytes + ANSWER_BYTES
+    let room = want.maxMessages
+    while (room > 0 && picks.length < keysMax && this.#bytes < bytesMax && !this.isFull) {
+      const key = this.#book.takeReady(worker, picks.length === 0, beforeMs)
+      if (key === null) break
+      const stored = await this.#next(key, want, room, bytesMax)
+      if (stored.length > 0) picks.push({ key, stored })
+      room -= stored.length
+    }
+    for (const { key, stored } of picks)
+      key.notBeforeMs = this.#book.nowMs + stored.length * this.#policy.restMs
+    return this.#give(picks, want, worker, true)
+  }
+
+  /** Gives a repeated pop what its lost answer had; null if there was none. */
+  async repeat(want: Want, worker: Worker): Promise<Given | null> {
+    const picks: Picked[] = []
+    let room = want.maxMessages
+    for (const key of want.attempt === undefined ? [] : this.#book.ofAttempt(want.attempt)) {
+      const { messages, given } = key.out!
+      if (given > room || picks.length >= want.maxKeys) break
+      const stored: Buffer[] = []
+      for (const { position } of messages.slice(0, given)) {
+        const message = await this.#host.log.message(position).catch(() => null)
+        if (message !== null) stored.push(this.#copy(message))
+      }
+      if (stored.length < given) continue
+      picks.push({ key, stored })
+      room -= given
+    }
+    return this.#give(picks, want, worker, false)
+  }
+
+  /** Holds the exhausted keys, or moves their first messages to the dead letters. */
+  async end(): Promise<void> {
+    const book = this.#book
+    const settle = async (key: Key): Promise<void> => {
+      if (this.#policy.holds) return book.update(key, { state: 'held', given: 0 })
+      try {
+        await bury(this.#host, book, key)
+      } catch (error) {
+        this.#postpone(key, 'A dead letter could not be stored, trying later', error)
+        book.place(key)
+      }
+    }
+    await Promise.all(this.#exhausted.map(settle))
+  }
+
+  /** Returns a key's next messages, which are out then. A key without any is placed again. */
+  async #next(key: Key, want: Want, room: number, bytesMax: number): Promise<Buffer[]> {
+    const book = this.#book
+    const stored: Buffer[] = []
+    const most = Math.min(room, this.#policy.inFlight)
+    while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {
+      const i = stored.length
+      const position = book.positionOf(key, i)
+      const again = key.out?.messages[i]
+      // A failed message comes alone, or it would use up the deliveries of those behind it.
+      if (position === undefined || (i > 0 && key.out!.messages[0]!.deliveries > 0)) break
+      this.#reads += 1
+      if (again !== undefined && again.deliveries > this.#policy.retries) {
+        if (i > 0) break
+        this.#exhausted.push(key)
+        return stored
+      }
+      try {
+        const message = await this.#host.log.message(position)
+        if (message === null || !want.accepts(message)) book.finish(key, i)
+        else {
+          if (again === undefined)
+            book.draw(key, getQueueId(message, 0), getQueueOffset(message, 0))
+          stored.push(this.#copy(message))
+        }
+      } catch (error) {
+        this.#postpone(key, 'The message of a key could not be read, trying later', error)
+        break
+      }
+    }
+    if (stored.length === 0) book.place(key)
+    return stored
+  }
+
+  #give(picks: readonly Picked[], want: Want, worker: Worker, counts: boolean): Given | null {
+    if (picks.length === 0) return null
+    const { attempt, gateway } = want
+    // Handles of a key's earlier deliveries must differ, also within one millisecond.
+    const popTime = Math.max(this.#host.wallMs(), ...picks.map(({ key }) => key.popTime + 1))
+    const lease = { popTime, visibleMs: this.#host.timeMs() + want.invisibleMs, attempt, gateway }
+    const messages = picks.flatMap(({ key, stored }) => {
+      const out = key.out!
+      this.#book.give(key, stored.length, worker, lease, counts)
+      return stored.map((bytes, i) => ({ ...out.messages[i]!, stored: bytes }))
+    })
+    return { popTime, messages: messages.sort((a, b) => a.position - b.position) }
+  }
+
+  #copy(message: Buffer): Buffer {
+    this.#bytes += message.length
+    return Buffer.from(message)
+  }
+
+  #postpone(key: Key, text: string, error: unknown): void {
+    this.#host.warn(text, error)
+    key.notBeforeMs = this.#book.nowMs + AGAIN_MS
+  }
+}
+
+/**
+ * Moves a key's first message to the dead letters, and frees the key. The copy is stored first: a
+ * failover in between leaves two copies, never none.
+ */
+export async function bury(host: KeyedHost, book: KeyBook, key: Key): Promise<void> {
+  const stored = await host.log.message(book.positionOf(key, 0)!)
+  if (stored !== null) await host.bury(Buffer.from(stored), key.out?.messages[0]?.deliveries ?? 0)
+  book.finish(key, 0)
+  if (key.out === undefined) book.place(key)
+  else book.update(key, { state: 'given', given: 0 })
+}

@@ -1,0 +1,155 @@
+import { createHash } from 'node:crypto'
+import {
+  ByteRange,
+  findProperty,
+  getPropertiesRange,
+  MessageProperty
+} from '../../protocol/index.ts'
+import type { QueueUnit, Store } from '../../store/index.ts'
+
+/** A slice ends after so many bytes of messages. */
+const SLICE_BYTES = 4_194_304
+/** Longer names are replaced by their beginning and a hash, characters. */
+const NAME_LENGTH_MAX = 128
+const NAME_START_LENGTH = 96
+const SHARDING_KEY = Buffer.from(MessageProperty.SHARDING_KEY)
+
+/** The queues of one topic. */
+export interface TopicLog {
+  /** Returns all queues that ever had a message. */
+  queueIds(): readonly number[]
+  minOffset(queueId: number): number
+  maxOffset(queueId: number): number
+  /** Returns a position behind all messages of the queues, and not behind any future one. */
+  endPosition(): number
+  /** As `Lookups.units`. */
+  units(queueId: number, offset: number, max: number): Promise<readonly QueueUnit[]>
+  /**
+   * Resolves to a view that is valid in this turn; null if retention has deleted the message.
+   * Rejects if it cannot be read now.
+   */
+  message(position: number): Promise<Buffer | null>
+}
+
+/** Queue offsets by queue id. A missing queue counts as 0. */
+export type Offsets = Map<number, number>
+
+/** Consecutive messages of a topic, in log order. */
+export interface Slice {
+  readonly messages: readonly { readonly position: number; readonly key: string }[]
+  /** The slice has all messages before this position; 0 if it could not be read. */
+  readonly end: number
+}
+
+export function topicLog(store: Store, topic: string): TopicLog {
+  return {
+    queueIds: () => store.queues.queueIds(topic),
+    minOffset: queueId => store.queues.minOffset(topic, queueId),
+    maxOffset: queueId => store.queues.maxOffset(topic, queueId),
+    endPosition: () => store.lookups.endPosition,
+    units: (queueId, offset, max) => store.lookups.units(topic, queueId, offset, max),
+    async message(position) {
+      const stored = await store.lookups.messageAt(position)
+      if (stored !== null || position < store.tables.trim.position) return stored
+      throw new Error(`no message can be read at ${position}`)
+    }
+  }
+}
+
+/** Returns each queue's first offset at or after a position, but not below `lows`. */
+export async function offsetsAt(
+  log: TopicLog,
+  position: number,
+  lows: ReadonlyMap<number, number>
+): Promise<Offsets> {
+  const offsets = new Map(lows)
+  for (const queueId of log.queueIds()) {
+    const first = Math.max(lows.get(queueId) ?? 0, log.minOffset(queueId))
+    let low = first
+    let high = log.maxOffset(queueId)
+    while (low < high) {
+      // Often nothing lies before the position, so check the first unit first.
+      const middle = low === first ? low : Math.floor((low + high) / 2)
+      const [unit] = await log.units(queueId, middle, 1)
+      if (unit === undefined || unit.physicalOffset < position) low = middle + 1
+      else high = middle
+    }
+    offsets.set(queueId, low)
+  }
+  return offsets
+}
+
+/** Counts the messages from these offsets on. */
+export function countFrom(log: TopicLog, offsets: ReadonlyMap<number, number>): number {
+  let count = 0
+  for (const queueId of log.queueIds()) {
+    const first = Math.max(offsets.get(queueId) ?? 0, log.minOffset(queueId))
+    count += Math.max(0, log.maxOffset(queueId) - first)
+  }
+  return count
+}
+
+/**
+ * Reads about `max` messages before position `until`, and moves `offsets` behind them. Rejects if
+ * the first one cannot be read.
+ */
+export async function readSlice(
+  log: TopicLog,
+  offsets: Offsets,
+  until: number,
+  max: number
+): Promise<Slice> {
+  // The end and the ranges must be of the same moment.
+  let end = Math.min(until, log.endPosition())
+  const ranges = log
+    .queueIds()
+    .map(queueId => {
+      const from = Math.max(offsets.get(queueId) ?? 0, log.minOffset(queueId))
+      return { queueId, from, count: log.maxOffset(queueId) - from }
+    })
+    .filter(({ count }) => count > 0)
+  const share = Math.ceil(max / ranges.length)
+  const units: { position: number; size: number; queueId: number; offset: number }[] = []
+  for (const { queueId, from, count } of ranges) {
+    const read = await log.units(queueId, from, Math.min(share, count))
+    // The queue's next message may lie before those of other queues.
+    if (read.length < count) end = Math.min(end, (read.at(-1)?.physicalOffset ?? -1) + 1)
+    for (const [i, { physicalOffset: position, size }] of read.entries())
+      units.push({ position, size, queueId, offset: from + i })
+  }
+  units.sort((a, b) => a.position - b.position)
+  const messages: { position: number; key: string }[] = []
+  let bytes = 0
+  for (const { position, size, queueId, offset } of units) {
+    if (position >= end) break
+    if (bytes >= SLICE_BYTES) return { messages, end: position }
+    try {
+      const stored = await log.message(position)
+      if (stored !== null) messages.push({ position, key: keyOf(stored, position) })
+    } catch (error) {
+      if (bytes === 0) throw error
+      return { messages, end: position }
+    }
+    bytes += size
+    offsets.set(queueId, offset + 1)
+  }
+  return { messages, end }
+}
+
+const range = new ByteRange()
+
+/** Returns a message's key. One without a message group gets a key of its own. */
+function keyOf(stored: Buffer, position: number): string {
+  getPropertiesRange(stored, 0, range)
+  const hasKey = findProperty(stored, range.start, range.end, SHARDING_KEY, range)
+  if (!hasKey || range.start === range.end) return `@${position}`
+  return shortName(stored.toString('utf8', range.start, range.end))
+}
+
+/** Returns a name of bounded length for a text that a client chose. */
+export function shortName(text: string): string {
+  if (text.length <= NAME_LENGTH_MAX) return text
+  const hash = createHash('sha256').update(text).digest('base64url').slice(0, 22)
+  // The copy mends a split surrogate pair, and lets the long text go.
+  return Buffer.from(`${text.slice(0, NAME_START_LENGTH)}~${hash}`).toString()
+}

@@ -1,0 +1,71 @@
+/** LedgerMQ's own requests and attributes of order by key (docs/order-by-key.md). */
+import { type Bean, type BeanOf, bean } from '../json/bean.ts'
+import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
+
+/**
+ * Fields: `consumerGroup`, `topic`, and optionally `key` and `limit`. Leader only. Answered with
+ * `KeyProgress`.
+ */
+export const GET_KEY_PROGRESS = 710_040
+/**
+ * Fields: `consumerGroup`, `topic`, `key`, `action` (SKIP, RETRY, REWIND), and `timestamp` for
+ * REWIND. Leader only. The answer has the field `changed`.
+ */
+export const CHANGE_KEY = 710_041
+
+/** Attribute of topics: `QUEUE`, the default, or `KEY`. */
+export const ORDER_BY = 'order.by'
+
+/** Returns whether ordered pops of a topic with these attributes go by key. */
+export function isOrderedByKey(attributes: Readonly<Record<string, string>> | undefined): boolean {
+  return attributes?.[ORDER_BY] === 'KEY'
+}
+
+const keyInfoFields = {
+  /** The message group; `@` and the message's position in the log if it has none. */
+  key: text(),
+  /**
+   * HELD: its deliveries are used up. RETRYING: a delivery failed. SLOW: a delivery lasts longer
+   * than 30 s. IN_FLIGHT: a consumer has it. WAITING: it waits for a consumer, or for its rate.
+   */
+  state: enumeration(['HELD', 'RETRYING', 'SLOW', 'IN_FLIGHT', 'WAITING'], 'WAITING'),
+  /** Whether the state is HELD, RETRYING or SLOW. */
+  isStuck: boolean(),
+  /** Open messages, as far as the broker has read the topic. */
+  messages: integer(),
+  /** Deliveries of its first open message. */
+  deliveries: integer(),
+  /** Store time of that message, ms since 1970. */
+  oldestTimestamp: integer(),
+  /** Queue of that message; -1 if it was not given out yet. */
+  queueId: integer(),
+  /** Offset of that message; -1 if it was not given out yet. */
+  queueOffset: integer(),
+  /** Time at which it comes again without an acknowledgement, ms since 1970; 0 if it has none. */
+  nextDeliveryTimestamp: integer(),
+  /** Consumer that got it last; empty if none did. */
+  clientId: text()
+}
+/** A key that has open messages: not acknowledged by the group. */
+export interface KeyInfo extends BeanOf<typeof keyInfoFields> {}
+/** @internal */
+export const KeyInfo: Bean<KeyInfo> = bean('KeyInfo', keyInfoFields)
+
+const keyProgressFields = {
+  /** Messages that the group has not acknowledged. */
+  lag: integer(),
+  /** Messages that consumers have now. */
+  inFlight: integer(),
+  /** Keys with open messages, as far as the broker has read the topic. */
+  keys: integer(),
+  /** Keys that are HELD, RETRYING or SLOW. */
+  stuckKeys: integer(),
+  /** Store time of the oldest open message, ms since 1970; 0 if there is none. */
+  oldestTimestamp: integer(),
+  /** Stuck keys first, then by the age of their first message. */
+  list: list(KeyInfo)
+}
+/** Progress of a group in a topic that is ordered by key, at one broker group. */
+export interface KeyProgress extends BeanOf<typeof keyProgressFields> {}
+/** @internal */
+export const KeyProgress: Bean<KeyProgress> = bean('KeyProgress', keyProgressFields)

@@ -1,0 +1,194 @@
+/**
+ * Progress of groups in topics that are ordered by key. A group has a cursor in the log, and a
+ * record for each key that has open messages before the cursor. A message before the cursor is done
+ * unless its key's record says otherwise:
+ *
+ *   log     a1  b1  a2  c1  a3  b2  a4 │ c2  a5 …
+ *           └ out   └ next             └ cursor        a: out [a1], next a2, waiting 3
+ *
+ * So a record has the same size however much waits behind its key. The leader decides every change
+ * (broker/keyed). This table only checks that the leader knew the state that it changes.
+ *
+ *   K topic@group       {serial, cursor}
+ *   K topic@group@key   KeyState
+ */
+import type { KeyValueChange } from '../database/keyValueStore.ts'
+import { Shares, type SharesView } from './shares.ts'
+
+export const KEYED_RECORD = 'K'
+
+export interface KeyMessage {
+  /** Position in the log. */
+  readonly position: number
+  readonly queueId: number
+  readonly offset: number
+  deliveries: number
+}
+
+/** Messages of a key that were given out and not acknowledged. */
+export interface KeyOut {
+  /** In log order, at least one. */
+  readonly messages: KeyMessage[]
+  /** Number of the first messages that the last delivery still has. */
+  given: number
+  /** `paused`: the consumer gave them back. `held`: the key waits for an operator. */
+  state: 'given' | 'paused' | 'held'
+  /** Time of day of the last delivery, ms. Identifies it in handles. */
+  popTime: number
+  /** Log time of the last delivery, ms. */
+  sinceMs: number
+  /** Log time at which it ends, ms. */
+  visibleMs: number
+  worker: string
+  /** Client's id for the pop, until the client shows that it got the answer. */
+  attempt?: string | undefined
+  /** As in `PopTake`. */
+  gateway?: number | undefined
+  /** The key was rewound: these messages only block it until their delivery ends. */
+  isVoid?: true | undefined
+}
+
+export interface KeyState {
+  /** The key's messages from this position on wait. */
+  readonly next: number
+  /** Number of those before the cursor. It may be too high after a trim. */
+  readonly waiting: number
+  /** `waiting` may be too low: the key was rewound, and its messages are not counted yet. */
+  readonly isRewound?: true | undefined
+  readonly out?: KeyOut | undefined
+}
+
+type Offsets = readonly (readonly [queueId: number, offset: number])[]
+
+export interface KeyedChange {
+  readonly topic: string
+  readonly group: string
+  /** Counts the changes from 1. A change that does not follow the last one has no effect. */
+  readonly serial: number
+  /** For the first change: the consumer offsets that the leader began with, -1 for none. */
+  readonly expected: Offsets
+  readonly cursor: number
+  /** New consumer offsets. All messages before them are done. */
+  readonly offsets: Offsets
+  /** null removes the record. */
+  readonly keys: readonly (readonly [key: string, state: KeyState | null])[]
+}
+
+/** Progress of one group in one topic. */
+export interface KeyedProgress {
+  readonly topic: string
+  readonly group: string
+  readonly serial: number
+  readonly cursor: number
+  readonly keys: ReadonlyMap<string, KeyState>
+}
+
+/** Read-only view of `KeyedTable`. */
+export interface KeyedView {
+  /** Records of keys by group. */
+  readonly shares: SharesView
+  find(topic: string, group: string): KeyedProgress | undefined
+  all(): Iterable<KeyedProgress>
+}
+
+interface Progress extends KeyedProgress {
+  serial: number
+  cursor: number
+  readonly keys: Map<string, KeyState>
+}
+
+export class KeyedTable implements KeyedView {
+  readonly #all = new Map<string, Progress>()
+  /** Changed records, and whether the state database has them. */
+  #dirty = new Map<string, { value: object | null; isStored: boolean }>()
+  readonly shares = new Shares()
+
+  find(topic: string, group: string): KeyedProgress | undefined {
+    return this.#all.size === 0 ? undefined : this.#all.get(`${topic}@${group}`)
+  }
+
+  all(): Iterable<KeyedProgress> {
+    return this.#all.values()
+  }
+
+  /** Returns false if the change does not follow the last one. */
+  change({ topic, group, serial, cursor, keys }: KeyedChange): boolean {
+    if (serial !== (this.find(topic, group)?.serial ?? 0) + 1) return false
+    const progress = this.#obtain(topic, group)
+    progress.serial = serial
+    progress.cursor = cursor
+    this.#note(`${topic}@${group}`, serial > 1, { serial, cursor })
+    for (const [key, state] of keys) this.#put(progress, key, state)
+    return true
+  }
+
+  /** Removes a group's progress: it continues at its consumer offsets. False if it had none. */
+  forget(topic: string, group: string): boolean {
+    const progress = this.#all.size === 0 ? undefined : this.#all.get(`${topic}@${group}`)
+    if (progress === undefined) return false
+    for (const key of progress.keys.keys()) this.#put(progress, key, null)
+    this.#all.delete(`${topic}@${group}`)
+    this.#note(`${topic}@${group}`, true, null)
+    return true
+  }
+
+  /** As `forget`; undefined stands for all groups, or all topics. */
+  remove(group: string | undefined, topic: string | undefined): void {
+    for (const each of this.#all.values())
+      if ((group ?? each.group) === each.group && (topic ?? each.topic) === each.topic)
+        this.forget(each.topic, each.group)
+  }
+
+  capture(into: KeyValueChange[]): void {
+    for (const [name, { value }] of this.#dirty)
+      into.push({
+        key: Buffer.from(KEYED_RECORD + name),
+        value: value === null ? null : Buffer.from(JSON.stringify(value))
+      })
+    this.#dirty = new Map()
+  }
+
+  load(name: string, value: Buffer): void {
+    const [topic, group, ...rest] = name.split('@') as [string, string, ...string[]]
+    const progress = this.#obtain(topic, group)
+    const record = JSON.parse(value.toString('utf8'))
+    if (rest.length === 0) Object.assign(progress, record)
+    else {
+      progress.keys.set(rest.join('@'), record as KeyState)
+      this.shares.add(group)
+    }
+  }
+
+  #obtain(topic: string, group: string): Progress {
+    const name = `${topic}@${group}`
+    const progress = this.#all.get(name) ?? { topic, group, serial: 0, cursor: 0, keys: new Map() }
+    this.#all.set(name, progress)
+    return progress
+  }
+
+  #put({ topic, group, keys }: Progress, key: string, state: KeyState | null): void {
+    const existed = keys.has(key)
+    if (state === null) keys.delete(key)
+    else keys.set(key, state)
+    if (existed && state === null) this.shares.remove(group)
+    else if (!existed && state !== null) this.shares.add(group)
+    this.#note(`${topic}@${group}@${key}`, existed, state)
+  }
+
+  /** Marks a record as changed. One that came and went between two captures leaves no trace. */
+  #note(name: string, existed: boolean, value: object | null): void {
+    const isStored = this.#dirty.get(name)?.isStored ?? existed
+    if (value === null && !isStored) this.#dirty.delete(name)
+    else this.#dirty.set(name, { value, isStored })
+  }
+}
+
+/** Returns the position of a key's first open message, or a lower limit of it. */
+export function firstOpen({ next, out }: KeyState): number {
+  return out === undefined || out.isVoid === true ? next : out.messages[0]!.position
+}
+
+/** Returns the number of a key's open messages before the cursor. */
+export function openMessages({ waiting, out }: KeyState): number {
+  return waiting + (out === undefined || out.isVoid === true ? 0 : out.messages.length)
+}

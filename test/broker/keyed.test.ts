@@ -1,0 +1,360 @@
+import t from 'tap'
+import type { Broker } from '../../src/broker/index.ts'
+import { collectMetrics } from '../../src/broker/metrics/index.ts'
+import {
+  CHANGE_KEY,
+  GET_KEY_PROGRESS,
+  KeyProgress,
+  RequestCode,
+  ResponseCode,
+  SubscriptionGroupConfig
+} from '../../src/protocol/index.ts'
+import { halt, movedPlatform, newDirectory, serving, startBroker, until } from './helpers.ts'
+import { PopClient, type PopGiven, type Popped } from './popClient.ts'
+import { Group } from './threeMembers.ts'
+
+const bodies = (batch: readonly Popped[]): string[] => batch.map(({ body }) => body)
+
+/** A client of one topic and its group of the same name. A body's first letter is its key. */
+class KeyClient extends PopClient {
+  name = ''
+
+  async use(name: string, group: Record<string, string> = {}, retryMaxTimes = 16): Promise<void> {
+    this.name = name
+    await this.topic('+order.by=KEY')
+    await this.group(group, retryMaxTimes)
+  }
+
+  async topic(attributes: string): Promise<void> {
+    const queues = { readQueueNums: 2, writeQueueNums: 2 }
+    const fields = { topic: this.name, ...queues, perm: 6, attributes }
+    const answer = await this.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
+    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+  }
+
+  async group(changes: Record<string, string>, retryMaxTimes: number): Promise<void> {
+    const attributes = new Map(Object.entries(changes).map(([key, value]) => [`+${key}`, value]))
+    const config = SubscriptionGroupConfig.of({ groupName: this.name, retryMaxTimes, attributes })
+    const body = SubscriptionGroupConfig.encode(config)
+    const answer = await this.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body)
+    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+  }
+
+  /** Sends to the queues in turn, or to one. Bodies that begin with `-` have no key. */
+  async put(text: string, queueId?: number): Promise<void> {
+    const sends = text.split(' ').map((body, i) =>
+      this.send(this.name, body, {
+        queueId: queueId ?? i % 2,
+        tags: body,
+        props: body.startsWith('-') ? {} : { __SHARDINGKEY: body[0]! }
+      })
+    )
+    for (const answer of await Promise.all(sends))
+      if (answer.code !== 0) throw new Error(answer.remark ?? '')
+  }
+
+  take(given: PopGiven = {}): Promise<Popped[]> {
+    return this.popped(this.name, { group: this.name, order: true, ...given })
+  }
+
+  async done(...batch: Popped[]): Promise<void> {
+    for (const answer of await Promise.all(batch.map(each => this.ack(each, this.name))))
+      if (answer.code !== 0) throw new Error(answer.remark ?? '')
+  }
+
+  all(given: PopGiven = {}): Promise<string[]> {
+    return this.drain(this.name, { group: this.name, order: true, ...given })
+  }
+
+  async progress(more: { key?: string; limit?: number } = {}): Promise<KeyProgress> {
+    const fields = { topic: this.name, consumerGroup: this.name, ...more }
+    const answer = await this.ask(GET_KEY_PROGRESS, fields)
+    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    return KeyProgress.decode(answer.body)
+  }
+
+  async changeKey(key: string, action: string, timestamp = 0): Promise<boolean> {
+    const fields = { topic: this.name, consumerGroup: this.name, key, action, timestamp }
+    const answer = await this.ask(CHANGE_KEY, fields)
+    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    return answer.extFields?.['changed'] === 'true'
+  }
+
+  async untilWaiting(count: number): Promise<void> {
+    const fields = { topic: this.name, consumerGroup: this.name, queueId: -1 }
+    for (;;) {
+      const answer = await this.ask(RequestCode.POLLING_INFO, fields)
+      if (answer.extFields?.['pollingNum'] === String(count)) return
+    }
+  }
+
+  dead(): Promise<string[]> {
+    return this.drain(`%DLQ%${this.name}`, { group: 'reader' })
+  }
+}
+
+async function metric(broker: Broker, name: string, labels: Record<string, string>) {
+  const family = (await collectMetrics(broker)).find(each => each.name === name)
+  return family?.values.find(each =>
+    Object.entries(labels).every(([label, value]) => each.labels[label] === value)
+  )?.value
+}
+
+t.test('order by key at one broker', async t => {
+  const platform = movedPlatform()
+  const settings = { storePathRootDir: newDirectory() }
+  let broker = await startBroker(t, settings, { platform })
+  await serving(broker)
+  const client = new KeyClient(t, broker.address)
+
+  await t.test('each key has one message under way, in the order of the log', async t => {
+    await client.use('Plain')
+    await client.put('a1 a2 b1 a3 -1 -2 b2')
+    const first = await client.take()
+    t.strictSame(bodies(first), ['a1', 'b1', '-1', '-2'])
+    t.strictSame(await client.take(), [])
+    await client.done(first[1]!)
+    t.strictSame(await client.all(), ['b2'])
+    t.match(await client.progress(), { lag: 5, inFlight: 3, keys: 3, stuckKeys: 0 })
+    await client.done(...first)
+    t.strictSame(await client.all(), ['a2', 'a3'])
+    t.strictSame(await client.progress(), KeyProgress.of({}))
+    const { tables } = broker.store
+    t.equal(tables.keyed.shares.total, 0, 'keys that are read leave nothing behind')
+    t.strictSame([...tables.offsets.get('Plain@Plain')!.values()], [4, 3])
+  })
+
+  await t.test('a key with thousands of messages behind it holds up no other', async t => {
+    await client.use('Stuck')
+    await client.put(Array.from({ length: 1_100 }, (_, i) => `a${i}`).join(' '), 0)
+    await client.put('b1', 0)
+    const batch = await client.take({ max: 1 })
+    t.strictSame(await client.all({ max: 1 }), ['b1'])
+    await client.put('b2', 0)
+    await client.change(batch[0]!, 0, 'Stuck')
+    const far = await client.take()
+    t.strictSame(bodies(far), ['a0', 'b2'])
+    t.equal(far[1]!.handle.split(' ')[0], '1101', 'a distant message has a handle of its own')
+    await client.ackAll('Stuck', [far[1]!], 'Stuck')
+    t.match(await client.progress(), {
+      lag: 1_100,
+      stuckKeys: 1,
+      list: [{ key: 'a', state: 'RETRYING', messages: 1_100, deliveries: 2, queueOffset: 0 }]
+    })
+    const labels = { topic: 'Stuck' }
+    t.equal(await metric(broker, 'rocketmq_consumer_lag_messages', labels), 1_100)
+    t.equal(
+      await metric(broker, 'ledgermq_consumer_stuck_keys', { ...labels, state: 'RETRYING' }),
+      1
+    )
+  })
+
+  await t.test(
+    'a failed message comes again after its pause, then it is a dead letter',
+    async t => {
+      await client.use('Retry', {}, 1)
+      await client.put('a1 a2')
+      const [first] = await client.take()
+      await client.change(first!, 100_000, 'Retry')
+      t.strictSame(await client.take(), [])
+      platform.advance(100_000)
+      const [second] = await client.take()
+      t.match(second, { body: 'a1', orderCount: 1 })
+      await client.done(first!)
+      t.strictSame(await client.take(), [], 'the handle of the first delivery is void')
+      await t.rejects(client.change(first!, 1, 'Retry', true), /no longer in flight/)
+      platform.advance(31_000)
+      await client.change(second!, 100_000, 'Retry', true)
+      platform.advance(60_000)
+      t.strictSame(await client.take(), [], 'it was renewed')
+      platform.advance(40_000)
+      t.strictSame(await client.all(), ['a2'])
+      t.strictSame(await client.dead(), ['a1'])
+    }
+  )
+
+  await t.test('with HOLD a key stops until an operator retries or skips', async t => {
+    await client.use('Hold', { 'key.on.exhausted': 'HOLD' }, 0)
+    await client.put('a1 a2 b1 b2')
+    const [a1, b1] = await client.take()
+    await client.change(a1!, 0, 'Hold')
+    // As the proxy does for a client that gives up.
+    const back = { offset: b1!.message.physicalOffset, group: 'Hold', delayLevel: -1 }
+    t.equal((await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)).code, 0)
+    await client.done(b1!)
+    t.strictSame(await client.take(), [])
+    const { list } = await client.progress()
+    t.strictSame(
+      list.map(({ key, state }) => `${key} ${state}`),
+      ['a HELD', 'b HELD']
+    )
+    t.equal(list[0]!.oldestTimestamp, a1!.message.storeTimestamp)
+    t.match((await client.progress({ key: 'b' })).list, { length: 1, 0: { key: 'b' } })
+    t.equal(await client.changeKey('a', 'RETRY'), true)
+    t.equal(await client.changeKey('b', 'SKIP'), true)
+    t.equal(await client.changeKey('c', 'SKIP'), false)
+    t.strictSame((await client.all()).sort(), ['a1', 'a2', 'b2'])
+    t.strictSame(await client.dead(), ['b1'])
+    await t.rejects(client.changeKey('a', 'DROP'), /SKIP, RETRY or REWIND/)
+  })
+
+  await t.test('one key is rewound; a reset rewinds all', async t => {
+    await client.use('Rewind')
+    await client.put('a1 b1')
+    platform.advance(10_000)
+    await client.put('a2 b2 a3')
+    const [a1] = await client.take({ max: 1 })
+    await client.done(a1!)
+    await client.all()
+    t.equal(await client.changeKey('a', 'REWIND', a1!.message.storeTimestamp + 5_000), true)
+    t.strictSame(await client.all(), ['a2', 'a3'])
+    const reset = { topic: 'Rewind', group: 'Rewind', timestamp: 0, isForce: true, queueId: -1 }
+    client.version = 500
+    for (let i = 0; i < 2; i++) {
+      t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+      const [a, b] = await client.take()
+      t.strictSame(bodies([a!, b!]), ['a1', 'b1'], 'also while a key keeps the offsets there')
+      await client.done(b!)
+    }
+  })
+
+  await t.test('a group limits the messages of a key: under way, and per second', async t => {
+    await client.use('Limits', { 'key.max.inflight': '3', 'key.max.rate': '2' })
+    await client.put('a1 a2 a3 a4 a5 b1')
+    const batch = await client.take({ maxKeys: 1 })
+    t.strictSame(bodies(batch), ['a1', 'a2'])
+    await client.done(...batch)
+    const rest = await client.take()
+    // The clock also runs by itself.
+    if (bodies(rest).includes('a3')) t.ok(popTime(rest) - popTime(batch) >= 990)
+    await client.done(...rest)
+    await client.group({ 'key.max.rate': '0' }, 16)
+    await client.put('c1 c2 c3 c4')
+    platform.advance(1_000)
+    const ofC = bodies(await client.take()).filter(body => body.startsWith('c'))
+    t.strictSame(ofC, ['c1', 'c2', 'c3'])
+    await t.rejects(client.group({ 'key.max.inflight': '33' }, 16), /not in range/)
+  })
+
+  await t.test('messages that the filter excludes count as done', async t => {
+    await client.use('Filter')
+    await client.put('a1 a2 a3 b1')
+    t.strictSame(await client.all({ expression: 'a2' }), ['a2'])
+    t.equal((await client.progress()).lag, 0)
+  })
+
+  await t.test('a key stays with its worker, unless that one has more than its share', async t => {
+    await client.use('Workers')
+    const wait = (clientId: string) => client.take({ clientId, pollMs: 30_000, maxKeys: 1 })
+    await client.put('a1')
+    await client.done(...(await wait('x')))
+    const y = wait('y')
+    await client.untilWaiting(1)
+    const x = wait('x')
+    await client.untilWaiting(2)
+    await client.put('a2')
+    const [a2] = await x
+    t.equal(a2!.body, 'a2')
+    await client.put('b1')
+    await client.done(...(await y))
+    await client.put('c1')
+    await client.done(...(await wait('x')))
+    const busy = wait('x')
+    await client.untilWaiting(1)
+    const idle = wait('z')
+    await client.untilWaiting(2)
+    await client.put('c2')
+    t.strictSame(bodies(await idle), ['c2'])
+    await client.put('d1')
+    t.strictSame(bodies(await busy), ['d1'])
+  })
+
+  await t.test('a notification waits while all keys are taken', async t => {
+    await client.use('Notify')
+    await client.put('a1 a2')
+    const batch = await client.take()
+    const has = async (pollTime: number) => {
+      const fields = {
+        consumerGroup: 'Notify',
+        topic: 'Notify',
+        queueId: -1,
+        order: true,
+        pollTime
+      }
+      return (await client.ask(RequestCode.NOTIFICATION, fields)).extFields?.['hasMsg']
+    }
+    t.equal(await has(0), 'false')
+    const notified = has(30_000)
+    await client.done(...batch)
+    t.equal(await notified, 'true')
+  })
+
+  await t.test('a topic changes to order by key and back while it has messages', async t => {
+    client.name = 'Late'
+    await client.topic('')
+    await client.group({}, 16)
+    await client.put('a1 b1 a2 b2', 0)
+    await t.rejects(client.progress(), /not ordered by key/)
+    const [a1] = await client.take({ max: 1 })
+    await client.topic('+order.by=KEY')
+    t.strictSame(await client.take(), [], 'the batch in flight ends first')
+    await client.done(a1!)
+    const [b1, a2] = await client.take()
+    t.strictSame(bodies([b1!, a2!]), ['b1', 'a2'])
+    await client.done(a2!)
+    await client.topic('-order.by')
+    t.strictSame(await client.all(), ['b1', 'a2', 'b2'])
+    t.equal(broker.store.tables.keyed.find('Late', 'Late'), undefined)
+    await t.rejects(client.topic('+order.by=KEY,+message.type=LITE'), /lite parent/)
+  })
+
+  await t.test('keys outlive a restart, and go with their topic', async t => {
+    await client.use('Restart')
+    const long = 'k'.repeat(5_000)
+    for (const body of ['l1', 'l2'])
+      await client.send('Restart', body, { props: { __SHARDINGKEY: long } })
+    await client.put('b1 b2')
+    const [l1, b1] = await client.take({ invisibleMs: 1_000_000 })
+    await client.done(b1!)
+    await halt(broker)
+    broker = await startBroker(t, settings, { platform })
+    await serving(broker)
+    client.address = broker.address
+    t.strictSame(await client.all(), ['b2'])
+    t.ok((await client.progress({ key: long })).list[0]!.key.length <= 128)
+    await client.done(l1!)
+    t.strictSame(bodies(await client.take()), ['l2'])
+    const waiting = client.pop('Restart', { group: 'Restart', order: true, pollMs: 30_000 })
+    await client.untilWaiting(1)
+    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Restart' })
+    t.equal((await waiting).code, ResponseCode.POLLING_TIMEOUT)
+    t.equal(broker.store.tables.keyed.shares.of('Restart'), 0)
+  })
+})
+
+function popTime(batch: readonly Popped[]): number {
+  return Number(batch[0]!.handle.split(' ')[1])
+}
+
+t.test('the next leader knows which keys are taken, and repeats a lost answer', async t => {
+  const group = await Group.start(t)
+  const { leader, followers } = await group.settled()
+  const client = new KeyClient(t, followers[0]!.address)
+  await client.use('T')
+  await client.put('a1 b1 c1 a2 b2 c2')
+  const [a1, b1] = await client.take({ max: 2, invisibleMs: 600_000 })
+  await client.done(b1!)
+  const lost = await client.take({ attemptId: 'lost', invisibleMs: 600_000 })
+  await group.kill(leader)
+  await until(() => followers.some(broker => broker.isLeader()))
+  client.address = (await group.settled()).leader.address
+  t.strictSame(await client.take(), [])
+  const again = await client.take({ attemptId: 'lost' })
+  t.strictSame(bodies(again), bodies(lost))
+  t.strictSame(
+    again.map(({ orderCount }) => orderCount),
+    [0, 0]
+  )
+  await client.done(a1!, ...again)
+  t.strictSame((await client.all()).sort(), ['a2', 'c2'])
+})
