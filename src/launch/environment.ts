@@ -11,11 +11,15 @@ import {
   type Logger,
   Logging,
   type LogLevel,
+  limitConnectionsByAddress,
   type Platform,
   type TlsSettings
 } from '../platform/index.ts'
 import { javaProperties } from './javaProperties.ts'
 import { readTlsSettings } from './tlsSettings.ts'
+
+/** Members of a group need several connections to each other, and may share an address. */
+const CONNECTIONS_PER_ADDRESS_MIN = 16
 
 /** Settings from the environment, by RocketMQ's names if it has one. */
 export interface Environment {
@@ -36,6 +40,8 @@ export interface Environment {
   logLevel: LogLevel
   /** LEDGERMQ_LOG_FORMAT, else text. */
   logFormat: LogFormat
+  /** LEDGERMQ_CONNECTIONS_PER_ADDRESS, else infinity. */
+  connectionsPerAddress: number
 }
 
 /** @throws Error with a sentence for an invalid value. */
@@ -50,7 +56,8 @@ export function readEnvironment(): Environment {
     namesrvAddress: java.get('rocketmq.namesrv.addr') || env['NAMESRV_ADDR'] || undefined,
     logDirectory: env['LEDGERMQ_LOG_DIR'] || `${userHome}/logs/rocketmqlogs`,
     logLevel: oneOf(LOG_LEVELS, 'LEDGERMQ_LOG_LEVEL', 'info'),
-    logFormat: oneOf(LOG_FORMATS, 'LEDGERMQ_LOG_FORMAT', 'text')
+    logFormat: oneOf(LOG_FORMATS, 'LEDGERMQ_LOG_FORMAT', 'text'),
+    connectionsPerAddress: connectionsPerAddress()
   }
 }
 
@@ -69,6 +76,15 @@ function oneOf<T extends string>(allowed: readonly T[], variable: string, otherw
   const value = allowed.find(name => name === text.toLowerCase())
   if (value === undefined) throw new Error(`${variable}=${text}: use one of ${allowed.join(', ')}`)
   return value
+}
+
+function connectionsPerAddress(): number {
+  const text = process.env['LEDGERMQ_CONNECTIONS_PER_ADDRESS'] ?? ''
+  if (text === '') return Number.POSITIVE_INFINITY
+  if (/^\d+$/.test(text) && Number(text) >= CONNECTIONS_PER_ADDRESS_MIN) return Number(text)
+  throw new Error(
+    `LEDGERMQ_CONNECTIONS_PER_ADDRESS=${text}: use a whole number from ${CONNECTIONS_PER_ADDRESS_MIN} on`
+  )
 }
 
 /** Opens the logs of a server. Neither they nor its other files are for other users to read. */
@@ -98,6 +114,7 @@ export function thisMachine(logger?: Logger): Platform {
 export async function serverMachine(logger: Logger): Promise<Platform> {
   const tls = tlsOfEnvironment()
   if (tls.mode === 'enforcing') await checkTls(tls)
+  limitConnectionsByAddress(readEnvironment().connectionsPerAddress, logger)
   return createRealPlatform(tls, logger)
 }
 

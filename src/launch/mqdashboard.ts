@@ -2,6 +2,7 @@ import { Command, InvalidArgumentError } from 'commander'
 import { readToolCredentials } from '../admin/index.ts'
 import { parseNameServers } from '../client/index.ts'
 import { openDashboard } from '../dashboard/index.ts'
+import { limitConnectionsByAddress } from '../platform/index.ts'
 import { parsePropertiesFile } from '../protocol/index.ts'
 import {
   commandIo,
@@ -53,6 +54,7 @@ await main(async () => {
   const logging = openLogging(environment)
   const logger = logging.logger('dashboard')
   const platform = thisMachine(logger)
+  limitConnectionsByAddress(environment.connectionsPerAddress, logger)
   const { configFile } = options
   const text = configFile === undefined ? '' : String(await platform.disk.readFile(configFile))
   const { entries } = parsePropertiesFile(text)

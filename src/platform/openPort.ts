@@ -1,4 +1,5 @@
 import type net from 'node:net'
+import { ConnectionsByAddress } from './connectionsByAddress.ts'
 import type { Encryption } from './encryption.ts'
 import type { Listener } from './network.ts'
 
@@ -24,6 +25,8 @@ export function openPort(
   { host, port }: { readonly host?: string | undefined; readonly port: number },
   encryption: Encryption | null
 ): Promise<Listener> {
+  const connections = new ConnectionsByAddress()
+  server.prependListener('connection', (socket: net.Socket) => connections.admit(socket))
   return new Promise((resolve, reject) => {
     server.once('error', reject)
     server.listen({ port, host, backlog: 4096 }, () => {

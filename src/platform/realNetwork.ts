@@ -2,6 +2,7 @@ import { lookup } from 'node:dns/promises'
 import { existsSync } from 'node:fs'
 import net from 'node:net'
 import os from 'node:os'
+import { ConnectionsByAddress } from './connectionsByAddress.ts'
 import { Encryption } from './encryption.ts'
 import { prepareLingerReset } from './lingerReset.ts'
 import type { Logger } from './logger.ts'
@@ -30,15 +31,18 @@ async function listenOnce(
   const listening = options.resetOnDeath === true ? await prepareLingerReset() : () => {}
   const supervisor = options.supervised === true ? findSupervisor() : null
   if (supervisor !== null) {
+    const connections = new ConnectionsByAddress()
     const take = (socket: net.Socket, received: Buffer): void => {
+      connections.admit(socket)
+      if (socket.destroyed) return
       listening(socket)
       onConnection(new RealSocket(socket, offered, received))
     }
     return listenThere(supervisor, options, offered, take)
   }
-  const server = net.createServer({ noDelay: true }, socket =>
-    onConnection(new RealSocket(socket, offered))
-  )
+  const server = net.createServer({ noDelay: true }, socket => {
+    if (!socket.destroyed) onConnection(new RealSocket(socket, offered))
+  })
   const listener = await openPort(server, options, offered)
   listening(server)
   return listener
