@@ -1,10 +1,9 @@
 import { pause, type TextAnswer } from '../platform/index.ts'
+import { ELECTION_TIMEOUT_MS } from '../raft/index.ts'
 import type { Broker } from './broker.ts'
 
 /** Committed entries that a serving member may lack. An entry holds up to some MB of messages. */
 const BEHIND_MAX = 100
-/** Time in which a majority has to confirm the leader, ms: an election timeout. */
-const CONFIRM_MS = 1_000
 /** Longest wait for a change, ms. keepalived asks every second. */
 const CHANGE_WAIT_MS = 800
 /** A change of this age is answered at once, ms: the asker may not know it yet. */
@@ -69,7 +68,7 @@ async function leader(broker: Broker | null): Promise<TextAnswer> {
       () => true,
       () => false
     )
-    const late = pause(broker.platform.clock, CONFIRM_MS).then(() => false)
+    const late = pause(broker.platform.clock, ELECTION_TIMEOUT_MS).then(() => false)
     if (await Promise.race([confirmed, late])) return passed('leader')
   }
   return failed(`not the leader; ${broker.store.raft.status().leaderId ?? 'nobody'} leads`)

@@ -1,4 +1,4 @@
-export { isGivenUp } from './core/index.ts'
+export { ELECTION_TIMEOUT_MS, isGivenUp } from './core/index.ts'
 export { DamagedEntryError, UnusableLogError } from './log/errors.ts'
 export type { SegmentInfo, VerifiedRange } from './log/index.ts'
 export {

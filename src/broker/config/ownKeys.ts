@@ -1,4 +1,5 @@
 import { booleanKey, enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
+import { ELECTION_TIMEOUT_MS } from '../../raft/index.ts'
 
 /** Keys that RocketMQ does not have. */
 export const ownKeys = {
@@ -74,7 +75,7 @@ export const ownKeys = {
     600
   ),
   forwardHoldMillis: intKey(
-    2_000,
+    2 * ELECTION_TIMEOUT_MS,
     'now',
     'A request waits so long for a leader before it is refused, ms.',
     0,

@@ -14,7 +14,7 @@ import {
   SLAVE_PRIORITY,
   signRequest
 } from '../../protocol/index.ts'
-import type { RaftStatus } from '../../raft/index.ts'
+import { ELECTION_TIMEOUT_MS, type RaftStatus } from '../../raft/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 
 /** Interval of checks whether master and slave can reach each other, ms. */
@@ -28,8 +28,8 @@ const ACT_AFTER_MS = 3_000
 /** Period for which the master is asked again while it has not heard of this slave yet, ms. */
 const UNHEARD_MS = 2_000
 const UNHEARD_LOOK_MS = 50
-/** Time limit for leaving the group, ms. */
-const LEAVE_MS = 5_000
+/** Time limit for leaving the group, which may need a new leader first, ms. */
+const LEAVE_MS = 5 * ELECTION_TIMEOUT_MS
 const LEADER_ID = 0
 
 /** A broker of the group, as others reach it. */

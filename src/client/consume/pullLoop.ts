@@ -13,7 +13,7 @@ const PAUSED_PAUSE_MS = 1_000
 const FLOW_CONTROL_PAUSE_MS = 20
 /**
  * Pauses after failures, and while another member holds the queue, ms: short at first, because
- * listeners are quick and an election takes about a second.
+ * listeners are quick and a killed leader is replaced soon.
  */
 const FAILURE_PAUSES_MS = [50, 100, 200, 500, 1_000] as const
 

@@ -33,7 +33,7 @@ import { OrderlyService } from './orderlyService.ts'
 import { ProcessQueue } from './processQueue.ts'
 import { PullLoop } from './pullLoop.ts'
 
-/** Time in which `close` repeats the last commit, ms: longer than an election. */
+/** Time in which `close` repeats the last commit, ms. Must outlast ELECTION_TIMEOUT_MS. */
 const CLOSE_COMMIT_WITHIN_MS = 3_000
 /** Time for which `start` waits for the start positions of its queues, ms. */
 const PLACED_WITHIN_MS = 5_000

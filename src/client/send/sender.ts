@@ -15,9 +15,7 @@ import {
   TEMPLATE_TOPIC
 } from './sendRequest.ts'
 
-/**
- * Pauses between attempts while a broker group has no leader, ms. An election takes about a second.
- */
+/** Pauses between attempts while a broker group has no leader, ms. The last one repeats. */
 const PAUSES_MS = [10, 20, 50, 100, 200] as const
 /** Time after which an unanswered send causes a route update, ms: the leader may hang. */
 const SLOW_MS = 700

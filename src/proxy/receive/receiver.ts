@@ -34,7 +34,10 @@ import { RELEASED_MS, type Renewals } from './renewals.ts'
 const TURN_MS = 500
 /** Pause before a broker group without a leader, or with a changing one, is asked again, ms. */
 const PAUSE_MS = 100
-/** Time after which a missing leader is reported as an error and not as "no new message", ms. */
+/**
+ * Time after which a missing leader is reported as an error and not as "no new message", ms. Must
+ * outlast ELECTION_TIMEOUT_MS.
+ */
 const OUTAGE_MS = 5_000
 
 /** A checked ReceiveMessage request. */

@@ -3,13 +3,15 @@ import type { Limits, Timings } from './types.ts'
 const MIB = 1024 * 1024
 
 /**
- * Failover takes less than 1.7 s, and stalls of up to about 850 ms cause no election
- * (docs/raft-design.md, Timing).
+ * Silence after which followers replace their leader, ms. The section Timing of docs/raft-design.md
+ * lists what depends on it.
  */
+export const ELECTION_TIMEOUT_MS = 1000
+
 export const DEFAULT_TIMINGS: Timings = {
   tickMs: 50,
   heartbeatMs: 100,
-  electionTimeoutMs: 1000,
+  electionTimeoutMs: ELECTION_TIMEOUT_MS,
   electionJitterMs: 300,
   priorityDelayMs: 150,
   applyLagDelayMs: 300,
@@ -17,7 +19,7 @@ export const DEFAULT_TIMINGS: Timings = {
   voteRetryMinMs: 50,
   voteRetryMaxMs: 300,
   goneJitterMs: 150,
-  transferTimeoutMs: 1000,
+  transferTimeoutMs: ELECTION_TIMEOUT_MS,
   preferredCheckMs: 1000,
   preferredFitMs: 5000,
   repairIntervalMs: 200,
