@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { Disk, DiskFile } from '../platform/index.ts'
+import { type Disk, type DiskFile, Turns } from '../platform/index.ts'
 
 /** Size at which the file is set aside, bytes; one older file is kept. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
@@ -27,7 +27,7 @@ export class Audit {
   readonly #recent: AuditEntry[] = []
   #file: DiskFile | null = null
   #position = 0
-  #writing: Promise<void> = Promise.resolve()
+  readonly #turns = new Turns()
 
   private constructor(disk: Disk, path: string) {
     this.#disk = disk
@@ -48,13 +48,11 @@ export class Audit {
 
   /** Resolves when the entry is on the disk. Rejects with the system error. */
   write(entry: AuditEntry): Promise<void> {
-    const written = this.#writing.then(() => this.#append(entry))
-    this.#writing = written.catch(() => {})
-    return written
+    return this.#turns.run('write', () => this.#append(entry))
   }
 
   async close(): Promise<void> {
-    await this.#writing
+    await this.#turns.settled()
     await this.#file?.close()
     this.#file = null
   }

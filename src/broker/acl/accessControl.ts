@@ -1,8 +1,7 @@
 import type { Account, Accounts } from '../../access/index.ts'
-import { type Logger, type Platform, reasonOf, type Timer } from '../../platform/index.ts'
+import { type Logger, type Platform, reasonOf, type Timer, Turns } from '../../platform/index.ts'
 import type { DataVersion } from '../../protocol/index.ts'
 import type { Store } from '../../store/index.ts'
-import { InTurn } from '../inTurn.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
 import { AclFiles, type AclFilesOptions, type AclRules, byPath } from './aclFiles.ts'
 import { isListed } from './addresses.ts'
@@ -27,7 +26,7 @@ export class AccessControl implements Accounts {
   readonly #listeners: (() => void)[] = []
   #timer: Timer | null = null
   #looking: Promise<void> | null = null
-  readonly #changes = new InTurn()
+  readonly #turns = new Turns()
   /** The account deleted last: tools send its deletion to each member. */
   #lastDeleted: string | null = null
 
@@ -99,7 +98,7 @@ export class AccessControl implements Accounts {
    * with AclError if the change is invalid, else as `Store.execute`.
    */
   change(change: AclChange): Promise<void> {
-    return this.#changes.run(() => this.#change(change))
+    return this.#turns.run('change', () => this.#change(change))
   }
 
   async #change(change: AclChange): Promise<void> {

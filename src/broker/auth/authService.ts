@@ -10,11 +10,10 @@ import {
   userInfo,
   usernameOf
 } from '../../access/index.ts'
-import type { Logger } from '../../platform/index.ts'
+import { type Logger, Turns } from '../../platform/index.ts'
 import { AclInfo, type PolicyInfo, UserInfo } from '../../protocol/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
-import { InTurn } from '../inTurn.ts'
 
 /** Rooms of the log's values: users by name, policies by subject. */
 const USERS = 'authUsers'
@@ -40,7 +39,7 @@ export class AuthService implements Accounts {
   readonly #known = new Map<string, Known>()
   /** Counts changes of the log's values. */
   #change = 0
-  readonly #changes = new InTurn()
+  readonly #turns = new Turns()
 
   constructor(store: Store, config: LiveConfig, logger: Logger) {
     this.#store = store
@@ -114,7 +113,7 @@ export class AuthService implements Accounts {
    * Rejects with what `change` throws, else as `Store.execute`.
    */
   putUser(username: string, change: (old: User | undefined) => UserInfo): Promise<void> {
-    return this.#changes.run(async () => {
+    return this.#turns.run('change', async () => {
       const user = parseUser(change(this.user(username)))
       await this.#put(USERS, username, String(UserInfo.write(userInfo(user))))
     })
@@ -122,7 +121,7 @@ export class AuthService implements Accounts {
 
   /** Deletes a user and its policies. An unknown one is no error. */
   deleteUser(username: string): Promise<void> {
-    return this.#changes.run(async () => {
+    return this.#turns.run('change', async () => {
       await this.#put(USERS, username, null)
       await this.#put(ACLS, subjectOf(username), null)
     })
@@ -130,7 +129,7 @@ export class AuthService implements Accounts {
 
   /** Adds policies to a subject. They replace its present ones for the same resources. */
   putAcl(subject: string, given: AclInfo): Promise<void> {
-    return this.#changes.run(async () => {
+    return this.#turns.run('change', async () => {
       const key = this.#subjectKey(subject)
       const { policies } = checkedAcl(given)
       const merged = (this.acl(key)?.policies ?? []).concat(policies).reduce(mergePolicy, [])
@@ -143,7 +142,7 @@ export class AuthService implements Accounts {
    * are no error.
    */
   deleteAcl(subject: string, policyType: string, resource: string): Promise<void> {
-    return this.#changes.run(async () => {
+    return this.#turns.run('change', async () => {
       const key = this.#subjectKey(subject)
       const acl = this.acl(key)
       if (acl === undefined) return

@@ -1,4 +1,4 @@
-import type { Clock } from '../../platform/index.ts'
+import { type Clock, Turns } from '../../platform/index.ts'
 import { type RemotingCommand, ResponseCode, response } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 
@@ -17,8 +17,7 @@ export class LargeAnswers {
   readonly #clock: Clock
   /** Bodies with whole tables by request code. */
   readonly #tables = new Map<number, { readonly version: string; readonly body: Buffer }>()
-  #last: Promise<unknown> = Promise.resolve()
-  #waiting = 0
+  readonly #turns = new Turns()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -50,18 +49,9 @@ export class LargeAnswers {
     if (queues <= QUEUES_AT_ONCE) return make(pace)
     if (queues > QUEUES_MAX)
       return refuse(`${queues} queues do not fit an answer, the limit is ${QUEUES_MAX}`)
-    if (this.#waiting >= WAITING_MAX)
+    if (this.#turns.count('answer') >= WAITING_MAX)
       return refuse(`${WAITING_MAX} questions with large answers wait already, try again later`)
-    this.#waiting += 1
-    const made = this.#last.then(async () => {
-      try {
-        return connection.closed ? null : await make(pace)
-      } finally {
-        this.#waiting -= 1
-      }
-    })
-    this.#last = made.catch(() => {})
-    return made
+    return this.#turns.run('answer', async () => (connection.closed ? null : make(pace)))
   }
 }
 

@@ -32,7 +32,6 @@ import {
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { leadershipOf, storeOnce } from '../due/index.ts'
-import { InTurn } from '../inTurn.ts'
 import { forbidden, ILLEGAL, IN_PLACE, type NewTopic, type Refusal } from '../intake/index.ts'
 import type { PopService } from '../pop/index.ts'
 import type { SendPath } from '../send/index.ts'
@@ -95,8 +94,7 @@ export function gatewayStore(path: SendPath, pops: PopService, rooms: Rooms): Ha
    * Two gateways may have the same message, so that the second one must see what the first one
    * stored.
    */
-  const repeating = new InTurn()
-  const changing = new InTurn()
+  const turns = new Turns()
   return {
     code: GATEWAY_STORE,
     needsLeader: true,
@@ -108,7 +106,7 @@ export function gatewayStore(path: SendPath, pops: PopService, rooms: Rooms): Ha
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
       let answer: RemotingCommand | null = null
       if (messages.length === 0 && head.acks.length === 0) {
-        await changing.run(async () => {
+        await turns.run('changes', async () => {
           answer = await change(broker, head.changes)
         })
         return answer
@@ -117,7 +115,7 @@ export function gatewayStore(path: SendPath, pops: PopService, rooms: Rooms): Ha
         answer = await new GatewayRequest(path, pops, rooms, broker, address).run(head, messages)
       }
       await sending.run(head.gateway, () =>
-        head.repeated.length === 0 ? run() : repeating.run(run)
+        head.repeated.length === 0 ? run() : turns.run('repetitions', run)
       )
       return answer
     }

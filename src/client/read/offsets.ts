@@ -1,3 +1,4 @@
+import { Turns } from '../../platform/index.ts'
 import {
   isLogicalBrokerName,
   OffsetsInFlight,
@@ -105,7 +106,7 @@ export class LocalOffsetStore implements OffsetStore {
   readonly #offsets = new Map<string, { queue: MessageQueue; offset: number }>()
   #loading: Promise<void> | null = null
   #changed: boolean = false
-  #writing: Promise<void> = Promise.resolve()
+  readonly #turns = new Turns()
 
   constructor(instance: ClientInstance, group: string, directory: string) {
     this.#instance = instance
@@ -139,10 +140,8 @@ export class LocalOffsetStore implements OffsetStore {
 
   async persist(): Promise<void> {
     // Writes run one after the other; each stores the offsets known when it begins.
-    const turn = this.#writing.then(() => this.#writeChanged())
-    this.#writing = turn.catch(() => {})
     try {
-      await turn
+      await this.#turns.run('write', () => this.#writeChanged())
     } catch (error) {
       this.#instance.logger.warn('The offsets file could not be written', {
         path: this.#path,
