@@ -38,10 +38,6 @@ export interface ResourcePattern {
   readonly name: string
 }
 
-export function resourceText({ type, name }: Resource): string {
-  return `${type}:${name}`
-}
-
 export function subjectOf(username: string): string {
   return `User:${username}`
 }

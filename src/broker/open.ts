@@ -193,7 +193,6 @@ function openStoreFor(
     },
     consumeQueueFileBytes: settings.consumeQueueFileBytes,
     scrubBytesPerSecond: values.scrubBytesPerSecond,
-    scrubIntervalMs: values.scrubIntervalHours * 3_600_000,
     delayLevelsMs: settings.delayLevelsMs,
     ...storeSettings(config, options)
   })

@@ -40,7 +40,7 @@ export interface StoreOptions {
    */
   scrubBytesPerSecond?: number
   /**
-   * [scrubIntervalHours] Time from the start of one verification to the start of the next. Default
+   * Time from the start of one verification to the start of the next. Default
    * one week.
    */
   scrubIntervalMs?: number

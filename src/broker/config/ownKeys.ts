@@ -147,13 +147,6 @@ export const ownKeys = {
     0,
     8_760
   ),
-  scrubIntervalHours: intKey(
-    168,
-    'start',
-    'From the beginning of one such round to the next one’s.',
-    1,
-    87_600
-  ),
   maxTopics: intKey(
     50_000,
     'now',

@@ -162,7 +162,6 @@ const progressRow = z.object({
     .number()
     .describe('store time of the last consumed message, ms since 1970; 0 if unknown')
 })
-export type ProgressRow = z.output<typeof progressRow>
 
 const groupPlace = z.object({
   cluster: z.string(),

@@ -155,7 +155,6 @@ export {
   TopicConfig,
   TopicConfigAndQueueMapping,
   TopicConfigSerializeWrapper,
-  type TopicFilterType,
   TopicList,
   TopicQueueMappingDetail,
   TopicQueueMappingInfo,

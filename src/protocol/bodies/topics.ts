@@ -13,7 +13,6 @@ import {
 import { DataVersion } from './dataVersion.ts'
 
 export const topicFilterTypes = ['SINGLE_TAG', 'MULTI_TAG'] as const
-export type TopicFilterType = (typeof topicFilterTypes)[number]
 
 const topicFields = {
   /** Attributes of 5.x, such as `message.type`; in requests, changes such as `+message.type`. */
