@@ -154,7 +154,7 @@ export class RealSocket implements Socket {
     encryption.connect(this.#socket).then(
       secure => {
         secure.once('secureConnect', () => this.connected())
-        this.#use(secure)
+        if (this.#use(secure)) secure.on('data', chunk => fill(this.#reception!, chunk))
       },
       error => this.destroy(error as Error)
     )
@@ -193,20 +193,30 @@ export class RealSocket implements Socket {
     offered
       .accept(plain, () => Buffer.concat(handshake))
       .then(
-        secure => this.#use(secure),
+        secure => {
+          if (!this.#use(secure)) return
+          // Data can come with the end of the handshake.
+          const early = secure.read() as Buffer | null
+          secure.resume()
+          if (early !== null) fill(this.#reception!, early)
+          readInto(secure, this.#reception!)
+          // Only a pause from now on stops the reads.
+          if (secure.isPaused()) secure.pause()
+        },
         error => this.destroy(error as Error)
       )
   }
 
-  #use(secure: net.Socket): void {
+  /** Replaces the plain socket. Returns false if that has ended meanwhile. */
+  #use(secure: net.Socket): boolean {
     if (this.#socket.destroyed) {
       // Its end has been reported, or will be.
       secure.destroy()
-      return
+      return false
     }
     this.#socket = secure
     this.#watch(secure)
-    secure.on('data', chunk => fill(this.#reception!, chunk))
+    return true
   }
 
   /** Watches a socket. Below TLS, only its errors matter. */

@@ -25,10 +25,17 @@ function networkOf(settings: Partial<TlsSettings> = {}, logger?: Logger): Networ
   return createRealPlatform({ ...TLS_DEFAULTS, ...settings }, logger).network
 }
 
-/** Takes what comes in rooms of this size. */
+/** Takes what comes in rooms of this size, each time in a new one, as members of a group do. */
 function into(received: (bytes: Buffer) => void, roomBytes = 1000): Reception {
-  const room = Buffer.alloc(roomBytes)
-  return { room: () => room, received: bytes => received(Buffer.from(room.subarray(0, bytes))) }
+  let room = Buffer.alloc(roomBytes)
+  return {
+    room: () => room,
+    received(bytes) {
+      const filled = room.subarray(0, bytes)
+      room = Buffer.alloc(roomBytes)
+      received(filled)
+    }
+  }
 }
 
 /** A server that sends back what it gets, a room at a time, and what it saw. */
@@ -124,8 +131,12 @@ t.test('ports with the same settings share the certificate that they make', asyn
   t.equal(shown[0], shown[1])
 })
 
-t.test('a first piece that is more than the receiver wants stops the rest', async t => {
-  const network = networkOf()
+for (const connects of [false, true]) {
+  const title = `a receiver that pauses at the first piece gets no more, ${connects ? 'with' : 'without'} TLS`
+  t.test(title, t => pausesAtOnce(t, networkOf({ connects })))
+}
+
+async function pausesAtOnce(t: Test, network: Network): Promise<void> {
   let served!: Socket
   const got: number[] = []
   const listener = await network.listen({ host: '127.0.0.1', port: 0, tls: true }, socket => {
@@ -138,7 +149,12 @@ t.test('a first piece that is more than the receiver wants stops the rest', asyn
       }, 100_000)
     )
   })
-  const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 30_000 })
+  const socket = network.connect({
+    host: '127.0.0.1',
+    port: listener.port,
+    timeoutMs: 30_000,
+    tls: true
+  })
   socket.onClose(() => {})
   socket.onConnect(() => socket.write([hello]))
   while (got.length === 0) await new Promise(resolve => setTimeout(resolve, 5))
@@ -151,7 +167,7 @@ t.test('a first piece that is more than the receiver wants stops the rest', asyn
   socket.destroy()
   served.destroy()
   await listener.close()
-})
+}
 
 t.test('enforcing turns plain clients away, disabled those with TLS', async t => {
   const enforcing = await echo(t, networkOf({ mode: 'enforcing' }))
