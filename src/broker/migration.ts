@@ -23,13 +23,13 @@ export type Submit = (handler: Handler, request: RemotingCommand, caller: Caller
 export type OpenMigration = (broker: BrokerContext, submit: Submit) => Migration
 
 /** Names of the log's values that tell whether a migration has begun and ended. */
-export const MigrationValue = { NAMESPACE: 'source', POSITION: 'position', TAKEN: 'taken' } as const
+export const MigrationValue = { ROOM: 'source', POSITION: 'position', TAKEN: 'taken' } as const
 
 /**
  * Returns whether the group is still the slave of a RocketMQ master. `isNamed`: its configuration
  * names one. If that line is lost, a group that has begun to copy must not serve what it has.
  */
 export function isCopying({ tables }: Store, isNamed: boolean): boolean {
-  const values = tables.values(MigrationValue.NAMESPACE)
+  const values = tables.values(MigrationValue.ROOM)
   return !values.has(MigrationValue.TAKEN) && (isNamed || values.has(MigrationValue.POSITION))
 }

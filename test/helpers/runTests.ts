@@ -39,7 +39,7 @@ const V8_OPTIONS = [
 const FIXTURES = '.tap/fixtures'
 /** Files for `--fast`: folders without processes and clusters … */
 const FAST_FOLDERS =
-  /^(access|architecture|broker|namesrv|protocol|raft\/(core|log|wire)|remoting|store)\//
+  /^(access|architecture|broker|migration|namesrv|protocol|raft\/(core|log|wire)|remoting|store)\//
 /** … except for names of files that restart brokers, copy stores or simulate. */
 const SLOW_NAMES =
   /(copy|crash|damage|failover|group|import|master|masterLink|recovery|registration|simulation|slaves|snapshot|takeOver|timer|transaction)\.test\.js$/i
@@ -69,6 +69,7 @@ const LONG = [
   'mqtt/',
   'amqp/',
   'broker/',
+  'migration/',
   'proxy/',
   'raft/node/',
   'dashboard/'

@@ -4,8 +4,8 @@ import type { Test } from 'tap'
 import { importStore, planImport } from '../../src/migration/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { openStore, type Store } from '../../src/store/index.ts'
-import { unpack } from './archive.ts'
-import { bodies, compareText, pull, raftOptions } from './helpers.ts'
+import { unpack } from '../store/archive.ts'
+import { bodies, compareText, pull, raftOptions } from '../store/helpers.ts'
 
 export const VECTORS = 'test/vectors/store'
 export const platform = createRealPlatform()

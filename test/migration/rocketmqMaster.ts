@@ -19,10 +19,10 @@ import {
   TopicStatsTable
 } from '../../src/protocol/index.ts'
 import { type Connection, RemotingServer, type RequestHandler } from '../../src/remoting/index.ts'
+import { platform } from '../broker/helpers.ts'
+import { RecordedLog, SEGMENT_BYTES } from '../broker/recordedLog.ts'
 import { recordedFiles } from '../store/archive.ts'
 import { compareText } from '../store/helpers.ts'
-import { platform } from './helpers.ts'
-import { RecordedLog, SEGMENT_BYTES } from './recordedLog.ts'
 
 /** `haTransferBatchSize` */
 const FRAME_BYTES_MAX = 32_768

@@ -2,7 +2,7 @@ import type { Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { pause } from '../../src/platform/index.ts'
-import { platform, type Settings, startBroker, until } from './helpers.ts'
+import { platform, type Settings, startBroker, until } from '../broker/helpers.ts'
 
 /** Returns the settings of a group that copies the master or the DLedger group at some addresses. */
 export function copySettings(rocketmqMaster: string): Settings {

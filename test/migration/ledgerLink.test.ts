@@ -7,7 +7,7 @@ import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeStoredMessage, response } from '../../src/protocol/index.ts'
 import { RemotingClient, RemotingServer } from '../../src/remoting/index.ts'
-import { platform } from './helpers.ts'
+import { platform } from '../broker/helpers.ts'
 
 /** Answers of a real member: METADATA, then GET for entries 0 to 6, of which the last does not exist. */
 const [metadata = '', ...entries] = readFileSync(

@@ -10,10 +10,10 @@ import {
   propertiesText,
   ResponseCode
 } from '../../src/protocol/index.ts'
+import { halt, newDirectory, platform, TestClient, until } from '../broker/helpers.ts'
 import { type Cluster, startCluster } from '../client/cluster.ts'
-import { checkLightMaster, lightMasters } from '../store/imports.ts'
 import { caughtUp, copyOf, copySettings, differences, mqadmin } from './copies.ts'
-import { halt, newDirectory, platform, TestClient, until } from './helpers.ts'
+import { checkLightMaster, lightMasters } from './imports.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
 /** Resolves to the broker that leads. */

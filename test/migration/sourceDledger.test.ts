@@ -1,8 +1,8 @@
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
+import { halt, newDirectory, type Settings, TestClient, until } from '../broker/helpers.ts'
 import { caughtUp, copyOf, differences, mqadmin } from './copies.ts'
 import { DLedgerGroup } from './dledgerGroup.ts'
-import { halt, newDirectory, type Settings, TestClient, until } from './helpers.ts'
 
 function copyOfGroup(t: Test, group: DLedgerGroup, more: Settings = {}): Promise<Broker> {
   const names = { brokerClusterName: 'RaftCluster', brokerName: 'RaftNode00' }

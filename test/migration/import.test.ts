@@ -15,7 +15,7 @@ import { importStore, planImport } from '../../src/migration/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'
 import { lockStore } from '../../src/store/storeLock.ts'
-import { bodies, compareText, message, pull, send } from './helpers.ts'
+import { bodies, compareText, message, pull, send } from '../store/helpers.ts'
 import { allBodies, imported, open, platform, recorded, SEGMENT_BYTES, VECTORS } from './imports.ts'
 
 t.test('a master of 4.9.7: queues, offsets, delays, keys and a transaction in doubt', async t => {
