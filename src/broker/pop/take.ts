@@ -104,27 +104,17 @@ export class Taker {
    * anything and one cannot be read.
    */
   async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<Taken> {
-    const { platform, store, config, topics } = this.#broker
+    const { store, topics } = this.#broker
     if (!pop.order) this.#pullRetries.look(pop.group)
     const taken = new Taken(store.dates.wallMs(), reviveQueueId)
-    const chance = platform.random.below(100)
-    const byPriority = this.#goesByPriority(pop, topic, chance)
-    // Gateways restore the order of messages that came back.
-    const retryFirst =
-      pop.gateway !== undefined ||
-      chance <
-        (byPriority
-          ? config.values.popFromRetryProbabilityForPriority
-          : config.values.popFromRetryProbability)
-    const first = byPriority ? 0 : chance
-    const isReversed = byPriority && config.values.priorityOrderAsc
+    const { isRetryFirst, firstQueue, isReversed, isOldRetry } = this.#choose(pop, topic)
     const [newer, older = newer] = retryTopicsOfPop(pop.topic, pop.group, this.#broker)
-    const retryName = chance % 2 === 0 ? older : newer
+    const retryName = isOldRetry ? older : newer
     const retry = pop.order ? undefined : topics.find(retryName)
-    if (retryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, first)
-    if (pop.queueId < 0) await this.#takeTopic(pop, taken, topic, first, isReversed)
+    if (isRetryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, firstQueue)
+    if (pop.queueId < 0) await this.#takeTopic(pop, taken, topic, firstQueue, isReversed)
     else await this.#takeQueue(pop, taken, topic.topicName, pop.queueId)
-    if (!retryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, first)
+    if (!isRetryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, firstQueue)
     if (taken.count === 0 && taken.unreadable !== null) throw taken.unreadable
     return taken
   }
@@ -139,6 +129,23 @@ export class Taker {
       }
     if (taken.count === 0 && taken.unreadable !== null) throw taken.unreadable
     return taken
+  }
+
+  /** Chooses the order of a pop's queues. One random number decides it all, as in RocketMQ. */
+  #choose(pop: PopRequest, topic: TopicSettings) {
+    const { values } = this.#broker.config
+    const chance = this.#broker.platform.random.below(100)
+    const byPriority = this.#goesByPriority(pop, topic, chance)
+    const retryPercent = byPriority
+      ? values.popFromRetryProbabilityForPriority
+      : values.popFromRetryProbability
+    return {
+      // Gateways restore the order of messages that came back.
+      isRetryFirst: pop.gateway !== undefined || chance < retryPercent,
+      firstQueue: byPriority ? 0 : chance,
+      isReversed: byPriority && values.priorityOrderAsc,
+      isOldRetry: chance % 2 === 0
+    }
   }
 
   /** Returns whether the pop takes its queues by their number, which is a priority (5.5). */

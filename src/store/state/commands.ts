@@ -82,8 +82,8 @@ export type Command =
   /** Sets broker configuration that all members share. null removes a key. */
   | { type: 'putBrokerConfig'; entries: Readonly<Record<string, string | null>> }
   /**
-   * Sets a value in the broker's free key-value space. `room` is its namespace. null removes the
-   * value.
+   * Sets a value in the broker's free key-value space. `room` names its table, and keeps
+   * that name because it is a field of the log's format. null removes the value.
    */
   | { type: 'putValue'; room: string; key: string; value: string | null }
   /** Counts checks of transactions, before their producers are asked. Each check counts once. */
