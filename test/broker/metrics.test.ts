@@ -10,7 +10,12 @@ const on = { metricsExporterType: 'PROM', metricsLabel: 'zone:a,nonsense,te-am:b
 const common = { zone: 'a', te_am: 'b', cluster: 'C', node_type: 'broker', node_id: 'b' }
 
 /** Those that the recorded broker had no reason to give, or gives by topic. */
-const NOT_RECORDED = ['rocketmq_send_to_dlq_messages_total', 'rocketmq_timing_messages']
+const NOT_RECORDED = [
+  // Since 5.5.1.
+  'rocketmq_lmq_number',
+  'rocketmq_send_to_dlq_messages_total',
+  'rocketmq_timing_messages'
+]
 
 function valuesOf(families: readonly MetricFamily[], name: string): readonly MetricValue[] {
   const family = families.find(family => family.name === name)
