@@ -4,6 +4,7 @@ import {
   CHECK_ACCESS,
   CLIENT_OWNER,
   CreateTopicListRequestBody,
+  DeleteSubscriptionGroupListRequestBody,
   GATEWAY_READ,
   GATEWAY_STORE,
   GET_KEY_PROGRESS,
@@ -18,7 +19,8 @@ import {
   RequestCode,
   requiredText,
   SubscriptionGroupConfig,
-  SubscriptionGroupList
+  SubscriptionGroupList,
+  TopicList
 } from '../protocol/index.ts'
 import type { Need } from './model.ts'
 import {
@@ -221,6 +223,14 @@ export const brokerRules: Rules = new Map<number, Rule>([
     }
   ],
   [RequestCode.DELETE_TOPIC_IN_BROKER, { actions: DELETE, topic: 'topic' }],
+  [
+    RequestCode.DELETE_TOPIC_IN_BROKER_LIST,
+    {
+      actions: DELETE,
+      text: 'topics in the body',
+      more: ({ body }) => TopicList.decode(body).topicList.map(topic => topicNeed(topic, DELETE))
+    }
+  ],
   [RequestCode.GET_TOPIC_CONFIG, { actions: GET, topic: 'topic' }],
   [RequestCode.GET_TOPIC_STATS_INFO, { actions: GET, topic: 'topic' }],
   [RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, { actions: GET, topic: 'topic' }],
@@ -246,6 +256,17 @@ export const brokerRules: Rules = new Map<number, Rule>([
     }
   ],
   [RequestCode.DELETE_SUBSCRIPTIONGROUP, { actions: DELETE, group: 'groupName' }],
+  [
+    RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST,
+    {
+      actions: DELETE,
+      text: 'groups in the body',
+      more: ({ body }) =>
+        DeleteSubscriptionGroupListRequestBody.decode(body).groupNameList.map(group =>
+          groupNeed(group, DELETE)
+        )
+    }
+  ],
   [RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { actions: GET, group: 'group' }],
   [RequestCode.QUERY_TOPICS_BY_CONSUMER, { actions: GET, group: 'group' }],
   [RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER, { actions: GET, topic: 'topic', group: 'group' }],

@@ -1,5 +1,5 @@
 /** Type of a key's value. `long` is an integer below 2^53. */
-export type KeyType = 'boolean' | 'int' | 'long' | 'enum' | 'string'
+export type KeyType = 'boolean' | 'int' | 'long' | 'double' | 'enum' | 'string'
 
 /** A key of the properties file: its default, its allowed values and its effect. */
 export interface KeySpec {
@@ -27,7 +27,7 @@ export type Keys = Readonly<Record<string, KeySpec>>
 
 type ValueOf<S extends KeySpec> = S['type'] extends 'boolean'
   ? boolean
-  : S['type'] extends 'int' | 'long'
+  : S['type'] extends 'int' | 'long' | 'double'
     ? number
     : S extends { values: readonly (infer V)[] }
       ? V
@@ -60,6 +60,11 @@ export function longKey<E extends KeySpec['effect']>(
   max = Number.MAX_SAFE_INTEGER
 ) {
   return { type: 'long', default: value, min, max, effect, doc } as const
+}
+
+/** A number that may have a fraction. */
+export function doubleKey<E extends KeySpec['effect']>(value: number, effect: E, doc: string) {
+  return { type: 'double', default: value, effect, doc } as const
 }
 
 export function stringKey<E extends KeySpec['effect']>(value: string, effect: E, doc: string) {

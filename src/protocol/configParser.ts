@@ -51,6 +51,8 @@ export function allowedValues(spec: KeySpec): string {
     case 'int':
     case 'long':
       return `a whole number from ${smallest(spec)} to ${largest(spec)}`
+    case 'double':
+      return 'a number'
     case 'enum':
       return `one of ${(spec.values ?? []).join(', ')}`
     case 'string':
@@ -70,6 +72,8 @@ function readValue(spec: KeySpec, text: string): ConfigValue | null {
       const value = WHOLE_NUMBER.test(text) ? Number(text) : Number.NaN
       return value >= smallest(spec) && value <= largest(spec) ? value : null
     }
+    case 'double':
+      return text !== '' && Number.isFinite(Number(text)) ? Number(text) : null
     case 'enum': {
       const { values = [], numbered = false } = spec
       if (values.includes(text)) return text

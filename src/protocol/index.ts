@@ -40,6 +40,7 @@ export {
   type Keys,
   keysNotHonoured,
   keysWithoutEffect,
+  doubleKey,
   longKey,
   numberedKey,
   stringKey,

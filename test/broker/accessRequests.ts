@@ -4,6 +4,7 @@ import {
   CHECK_ACCESS,
   CLIENT_OWNER,
   CreateTopicListRequestBody,
+  DeleteSubscriptionGroupListRequestBody,
   GATEWAY_READ,
   GATEWAY_STORE,
   GET_KEY_PROGRESS,
@@ -17,7 +18,8 @@ import {
   SubscriptionData,
   SubscriptionGroupConfig,
   SubscriptionGroupList,
-  TopicConfig
+  TopicConfig,
+  TopicList
 } from '../../src/protocol/index.ts'
 import { commitOf, type Sent } from './teams.ts'
 
@@ -88,14 +90,14 @@ export const AT_BROKER: readonly Expected[] = [
     `GET_CONSUMER_CONNECTION_LIST GET_CONSUMER_RUNNING_INFO GET_SUBSCRIPTIONGROUP_CONFIG
     QUERY_TOPICS_BY_CONSUMER GET_LITE_GROUP_INFO TRIGGER_LITE_DISPATCH
     UPDATE_AND_CREATE_SUBSCRIPTIONGROUP UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
-    DELETE_SUBSCRIPTIONGROUP`
+    DELETE_SUBSCRIPTIONGROUP DELETE_SUBSCRIPTION_GROUP_LIST`
   ],
   [
     'owner',
     ['topic'],
     `GET_TOPIC_CONFIG GET_TOPIC_STATS_INFO QUERY_TOPIC_CONSUME_BY_WHO GET_PARENT_TOPIC_INFO
     GET_LITE_TOPIC_INFO UPDATE_AND_CREATE_TOPIC UPDATE_AND_CREATE_STATIC_TOPIC
-    UPDATE_AND_CREATE_TOPIC_LIST DELETE_TOPIC_IN_BROKER`
+    UPDATE_AND_CREATE_TOPIC_LIST DELETE_TOPIC_IN_BROKER DELETE_TOPIC_IN_BROKER_LIST`
   ]
 ]
 
@@ -189,6 +191,13 @@ export function bodyOf(code: number, { topic, group, clientId }: Named): Buffer 
     case RequestCode.UPDATE_AND_CREATE_TOPIC_LIST:
       return CreateTopicListRequestBody.encode({
         topicConfigList: [TopicConfig.of({ topicName: topic })]
+      })
+    case RequestCode.DELETE_TOPIC_IN_BROKER_LIST:
+      return TopicList.encode({ topicList: [topic] })
+    case RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST:
+      return DeleteSubscriptionGroupListRequestBody.encode({
+        cleanOffset: false,
+        groupNameList: [group]
       })
     case RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP:
       return SubscriptionGroupConfig.encode(SubscriptionGroupConfig.of({ groupName: group }))

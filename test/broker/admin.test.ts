@@ -252,6 +252,33 @@ t.test('topics', async t => {
     broker.config.update([['validateSystemTopicWhenUpdateTopic', 'true']])
   })
 
+  t.test('lists of topics and groups are deleted at their rate, whole or not at all', async t => {
+    const remove = (code: number, body: object) =>
+      client.ask(code, {}, Buffer.from(JSON.stringify(body)))
+    const topics = RequestCode.DELETE_TOPIC_IN_BROKER_LIST
+    for (const name of ['DL1', 'DL2']) await make(name)
+    t.not((await remove(topics, { topicList: ['DL1', 'TBW102'] })).code, 0)
+    t.not((await remove(topics, { topicList: [] })).code, 0)
+    t.ok(broker.topics.find('DL1'))
+    broker.config.update([['batchDeleteTopicMaxRate', '12.5']])
+    const beforeMs = performance.now()
+    t.equal((await remove(topics, { topicList: ['DL1', 'DL2', 'Gone'] })).code, 0)
+    t.ok(performance.now() - beforeMs > 150, 'two pauses, which do not end early')
+    t.notOk(broker.topics.find('DL1') ?? broker.topics.find('DL2'))
+
+    await make('DL3')
+    for (const consumerGroup of ['DG1', 'DG2', 'DG3']) {
+      const fields = { consumerGroup, topic: 'DL3', queueId: 0, commitOffset: 0 }
+      await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+    }
+    const groups = RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST
+    broker.config.update([['batchDeleteSubscriptionGroupMaxRate', '0']])
+    t.not((await remove(groups, { groupNameList: ['DG3', ' '], cleanOffset: true })).code, 0)
+    t.equal((await remove(groups, { groupNameList: ['DG1', 'DG2'], cleanOffset: true })).code, 0)
+    t.equal((await remove(groups, { groupNameList: ['DG3'] })).code, 0)
+    t.strictSame(broker.store.tables.groupsOf('DL3'), ['DG3'])
+  })
+
   t.test('tables name all topics, and apart those of the broker itself', async t => {
     const all = await client.ask(RequestCode.GET_ALL_TOPIC_CONFIG)
     const table = TopicConfigSerializeWrapper.decode(all.body)

@@ -100,26 +100,35 @@ const deleteGroup: Handler = {
     const cleanOffsets =
       optionalBoolean(request.extFields, 'removeOffset') === true ||
       optionalBoolean(request.extFields, 'cleanOffset') === true
-    const { store } = broker
-    // The group's offsets are past the messages in flight, so nobody gets them again.
-    const lost = [...store.tables.pops.all()]
-      .filter(pop => pop.group === group)
-      .map(pop => ({ topic: pop.topic, messages: pop.remainingOffsets().length }))
-      .filter(({ messages }) => messages > 0)
-      .map(each => ({ cause: 'command' as const, groups: [group], ...each }))
-    const command = { type: 'deleteGroup', group, cleanOffsets } as const
-    const { changed } = await store.losses.execute(command, lost)
-    if (cleanOffsets) broker.resets.forget({ group })
-    // Otherwise the next member of a shared subscription would get all messages since its start.
-    if (broker.store.tables.values(SHARES_SPACE).has(group))
-      await broker.store.execute({ type: 'putValue', room: SHARES_SPACE, key: group, value: null })
-    await broker.forbidden.forget({ group })
-    await forgetAwaited(broker.store, (_, waiting) => waiting === group)
-    if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetGroup(group)
-    if (changed)
-      broker.logger.info('Subscription group deleted', { group, cleanOffsets, by: caller.address })
+    await removeGroup(group, cleanOffsets, caller, broker)
     return success()
   }
+}
+
+export async function removeGroup(
+  group: string,
+  cleanOffsets: boolean,
+  caller: Caller,
+  broker: BrokerContext
+): Promise<void> {
+  const { store } = broker
+  // The group's offsets are past the messages in flight, so nobody gets them again.
+  const lost = [...store.tables.pops.all()]
+    .filter(pop => pop.group === group)
+    .map(pop => ({ topic: pop.topic, messages: pop.remainingOffsets().length }))
+    .filter(({ messages }) => messages > 0)
+    .map(each => ({ cause: 'command' as const, groups: [group], ...each }))
+  const command = { type: 'deleteGroup', group, cleanOffsets } as const
+  const { changed } = await store.losses.execute(command, lost)
+  if (cleanOffsets) broker.resets.forget({ group })
+  // Otherwise the next member of a shared subscription would get all messages since its start.
+  if (broker.store.tables.values(SHARES_SPACE).has(group))
+    await broker.store.execute({ type: 'putValue', room: SHARES_SPACE, key: group, value: null })
+  await broker.forbidden.forget({ group })
+  await forgetAwaited(broker.store, (_, waiting) => waiting === group)
+  if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetGroup(group)
+  if (changed)
+    broker.logger.info('Subscription group deleted', { group, cleanOffsets, by: caller.address })
 }
 
 /** The bit for reading in RocketMQ's table of forbidden operations. */

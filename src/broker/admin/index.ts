@@ -5,6 +5,7 @@ import { settingsAdminHandlers } from './brokerConfig.ts'
 import { storeAdminHandlers } from './cleaning.ts'
 import { clientAdminHandlers } from './clients.ts'
 import { consumptionAdminHandlers } from './consumption.ts'
+import { deleteListHandlers } from './deleteLists.ts'
 import { groupAdminHandlers } from './groups.ts'
 import { messageAdminHandlers } from './messages.ts'
 import { offsetAdminHandlers } from './offsets.ts'
@@ -20,6 +21,7 @@ import { topicAdminHandlers } from './topics.ts'
 export const adminHandlers: readonly Handler[] = [
   ...topicAdminHandlers,
   ...groupAdminHandlers,
+  ...deleteListHandlers,
   ...messageAdminHandlers,
   ...consumptionAdminHandlers,
   ...offsetAdminHandlers,

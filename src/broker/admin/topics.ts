@@ -5,6 +5,7 @@ import {
   optionalBoolean,
   popRetryTopics,
   RETRY_PREFIX,
+  type RemotingCommand,
   RequestCode,
   replyTopic,
   requiredText,
@@ -20,7 +21,7 @@ import {
   topicProblemText
 } from '../../protocol/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+import type { Caller, Handler } from '../dispatch/handler.ts'
 import { forgetAwaited } from '../groups/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../staticTopics/index.ts'
 import { StatName } from '../stats/index.ts'
@@ -105,24 +106,43 @@ const deleteTopic: Handler = {
   needsLeader: true,
   async handle(request, caller, broker) {
     const topic = requiredText(request.extFields, 'topic')
-    if (topic.trim() === '') return invalidParameter(request, topicProblemText('blank'))
-    // The broker's own topics hold waiting messages, so they are protected whatever the settings
-    // say.
-    const { validateSystemTopicWhenUpdateTopic: validates } = broker.config.values
-    if (isForbiddenForSending(topic) || (validates && broker.topics.isSystem(topic)))
-      return invalidParameter(request, systemTopicText(topic))
-    if (broker.config.values.clearRetryTopicWhenDeleteTopic) await deleteRetryTopics(topic, broker)
-    const lost = broker.store.lossesOfTopic(topic)
-    if (isLiteParent(broker.topics.find(topic))) await broker.lite.clear(topic)
-    const { changed } = await broker.store.losses.execute({ type: 'deleteTopic', topic }, lost)
-    await deleteRetained(topic, broker)
-    broker.resets.forget({ topic })
-    await broker.forbidden.forget({ topic })
-    await forgetAwaited(broker.store, awaited => awaited === topic)
-    if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetTopic(topic)
-    if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })
+    const refusal = deletionRefusal(request, topic, broker)
+    if (refusal !== null) return refusal
+    await removeTopic(topic, caller, broker)
     return success()
   }
+}
+
+/** Returns the answer that refuses to delete a topic; null if it may go. */
+export function deletionRefusal(
+  request: RemotingCommand,
+  topic: string,
+  broker: BrokerContext
+): RemotingCommand | null {
+  if (topic.trim() === '') return invalidParameter(request, topicProblemText('blank'))
+  // The broker's own topics hold waiting messages, so they are protected whatever the settings
+  // say.
+  const { validateSystemTopicWhenUpdateTopic: validates } = broker.config.values
+  if (isForbiddenForSending(topic) || (validates && broker.topics.isSystem(topic)))
+    return invalidParameter(request, systemTopicText(topic))
+  return null
+}
+
+export async function removeTopic(
+  topic: string,
+  caller: Caller,
+  broker: BrokerContext
+): Promise<void> {
+  if (broker.config.values.clearRetryTopicWhenDeleteTopic) await deleteRetryTopics(topic, broker)
+  const lost = broker.store.lossesOfTopic(topic)
+  if (isLiteParent(broker.topics.find(topic))) await broker.lite.clear(topic)
+  const { changed } = await broker.store.losses.execute({ type: 'deleteTopic', topic }, lost)
+  await deleteRetained(topic, broker)
+  broker.resets.forget({ topic })
+  await broker.forbidden.forget({ topic })
+  await forgetAwaited(broker.store, awaited => awaited === topic)
+  if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetTopic(topic)
+  if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })
 }
 
 /** Deletes the retained messages that MQTT clients published to the topic. */

@@ -1,5 +1,6 @@
 import {
   booleanKey,
+  doubleKey,
   intKey,
   type Keys,
   keysNotHonoured,
@@ -248,6 +249,16 @@ export const brokerKeys = {
     true,
     'now',
     'Refuse changes and deletion of system topics; false: those in which messages wait are kept all the same.'
+  ),
+  batchDeleteTopicMaxRate: doubleKey(
+    10,
+    'now',
+    'Topics a second that a request with a list deletes; 0: no limit.'
+  ),
+  batchDeleteSubscriptionGroupMaxRate: doubleKey(
+    10,
+    'now',
+    'Groups a second that a request with a list deletes; 0: no limit.'
   ),
   enableMixedMessageType: booleanKey(
     false,

@@ -92,6 +92,7 @@ export {
 export {
   GroupForbidden,
   GroupList,
+  DeleteSubscriptionGroupListRequestBody,
   GroupRetryPolicy,
   QuerySubscriptionResponseBody,
   retriesOf,

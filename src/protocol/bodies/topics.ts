@@ -115,7 +115,7 @@ export const CreateTopicListRequestBody = bean('CreateTopicListRequestBody', {
 })
 export type CreateTopicListRequestBody = Of<typeof CreateTopicListRequestBody>
 
-/** Answer to several requests for topic names; `brokerAddr` is set with 304 and 343. */
+/** Answer to several requests for topic names, and body of 5002. 304 and 343 set `brokerAddr`. */
 export const TopicList = bean('TopicList', {
   brokerAddr: optional(text()),
   topicList: list(text())

@@ -1,0 +1,86 @@
+import { pause } from '../../platform/index.ts'
+import {
+  DeleteSubscriptionGroupListRequestBody,
+  type RemotingCommand,
+  RequestCode,
+  TopicList
+} from '../../protocol/index.ts'
+import type { BrokerContext } from '../dispatch/context.ts'
+import type { Handler } from '../dispatch/handler.ts'
+import { removeGroup } from './groups.ts'
+import { groupProblemText, invalidParameter, success } from './refusals.ts'
+import { deletionRefusal, removeTopic } from './topics.ts'
+
+/** Most names in one request. */
+const NAMES_MAX = 1_000
+/** Time for which a member waits for the leader's answer, ms: the longest list at 2 a second. */
+const HELD_MS = 500_000
+
+/**
+ * DELETE_TOPIC_IN_BROKER_LIST (5002, 5.5.1): like 215 for each topic. If one may not be deleted, none
+ * is.
+ */
+const deleteTopicList: Handler = {
+  code: RequestCode.DELETE_TOPIC_IN_BROKER_LIST,
+  needsLeader: true,
+  heldMs: () => HELD_MS,
+  async handle(request, caller, broker) {
+    const topics = request.body === null ? [] : TopicList.decode(request.body).topicList
+    const refusal = listRefusal(request, topics, 'topic', topic =>
+      deletionRefusal(request, topic, broker)
+    )
+    if (refusal !== null) return refusal
+    const rate = broker.config.values.batchDeleteTopicMaxRate
+    await paced(topics, rate, broker, topic => removeTopic(topic, caller, broker))
+    return success()
+  }
+}
+
+/** DELETE_SUBSCRIPTION_GROUP_LIST (5003, 5.5.1): like 207 for each group. */
+const deleteGroupList: Handler = {
+  code: RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST,
+  needsLeader: true,
+  heldMs: () => HELD_MS,
+  async handle(request, caller, broker) {
+    const form = DeleteSubscriptionGroupListRequestBody
+    const { groupNameList: groups, cleanOffset } =
+      request.body === null ? form.of({}) : form.decode(request.body)
+    const refusal = listRefusal(request, groups, 'group', group =>
+      group.trim() === '' ? invalidParameter(request, groupProblemText('blank')) : null
+    )
+    if (refusal !== null) return refusal
+    const rate = broker.config.values.batchDeleteSubscriptionGroupMaxRate
+    await paced(groups, rate, broker, group => removeGroup(group, cleanOffset, caller, broker))
+    return success()
+  }
+}
+
+function listRefusal(
+  request: RemotingCommand,
+  names: readonly string[],
+  kind: string,
+  refusalOf: (name: string) => RemotingCommand | null
+): RemotingCommand | null {
+  if (names.length === 0) return invalidParameter(request, `The specified ${kind} list is blank.`)
+  if (names.length > NAMES_MAX)
+    return invalidParameter(request, `${names.length} ${kind}s in one request, at most ${NAMES_MAX}`)
+  return names.map(refusalOf).find(refusal => refusal !== null) ?? null
+}
+
+/** Removes the names in turn, at most `perSecond` of them; without pauses if that is 0 or less. */
+async function paced(
+  names: readonly string[],
+  perSecond: number,
+  { platform: { clock } }: BrokerContext,
+  remove: (name: string) => Promise<void>
+): Promise<void> {
+  let nextMs = 0
+  for (const name of new Set(names)) {
+    const waitMs = Math.min(nextMs - clock.monotonicMs(), HELD_MS)
+    if (waitMs > 0) await pause(clock, waitMs)
+    if (perSecond > 0) nextMs = clock.monotonicMs() + 1_000 / perSecond
+    await remove(name)
+  }
+}
+
+export const deleteListHandlers: readonly Handler[] = [deleteTopicList, deleteGroupList]
