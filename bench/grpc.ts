@@ -10,18 +10,17 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
 import { Admin } from '../src/client/index.ts'
 import { buildJava, classPathOf, interopFolder } from '../test/interop/defaultClients.ts'
-import { Brokers, CLUSTER } from './brokers.ts'
 import { median } from './figures.ts'
-import { LEDGER_CLUSTER, RocketMq, resolveClassPath } from './peers/rocketmq.ts'
 import { cpuSeconds } from './processes.ts'
-import { Children, freePorts, makeDirectory, runLoad, until } from './system.ts'
+import { type Cluster, ours, startProxy, theirs } from './proxied.ts'
+import { Children, makeDirectory, runLoad } from './system.ts'
 
 const { values: options } = parseArgs({
   options: {
@@ -40,7 +39,6 @@ const BACKLOG = 50_000
 const FIRST_SECONDS = 40
 /** Part of each call that `Load` does not count, s. */
 const WARMUP_SECONDS = 2
-const START_TIMEOUT_MS = 120_000
 const JAVA_SOURCES = 'test/interop/grpc/java'
 
 const directory = await makeDirectory('grpc')
@@ -60,50 +58,6 @@ interface Result {
   /** CPU time for each message, µs. */
   readonly proxyUs: number
   readonly clientUs: number
-}
-
-/** A cluster that runs. */
-interface Cluster {
-  readonly name: string
-  readonly cluster: string
-  readonly nameServer: string
-  /** Address of the leader. */
-  readonly address: string
-  /** Program and arguments that start its proxy; the options are the same. */
-  readonly proxy: readonly string[]
-  stop(): Promise<void>
-}
-
-async function ours(): Promise<Cluster> {
-  const settings = { flushDiskType: 'SYNC_FLUSH' }
-  const brokers = await Brokers.start({ name: 'grpc', members: 3, settings })
-  return {
-    name: 'LedgerMQ',
-    cluster: CLUSTER,
-    nameServer: brokers.namesrv,
-    address: brokers.addresses[await brokers.leader()]!,
-    proxy: ['bin/mqproxy'],
-    stop: () => brokers.end()
-  }
-}
-
-async function theirs(version: string): Promise<Cluster> {
-  // It refuses what waits for 200 ms, which happens on a busy machine.
-  const more = ['waitTimeMillsInSendQueue=10000']
-  const system = new RocketMq({ version, heap: '768m', more })
-  const reason = await system.start()
-  const classPath = await resolveClassPath(version)
-  if (reason !== null || 'reason' in classPath) throw new Error(reason ?? 'no class path')
-  const { nameServer, address } = await system.target()
-  const main = 'org.apache.rocketmq.proxy.ProxyStartup'
-  return {
-    name: system.name,
-    cluster: LEDGER_CLUSTER,
-    nameServer,
-    address,
-    proxy: ['java', '-Xmx768m', `-Duser.home=${directory}`, '-cp', classPath.text, main],
-    stop: () => system.stop()
-  }
 }
 
 /** A cluster with its proxy and its Java client. */
@@ -126,21 +80,7 @@ class Side {
 
   static async start(cluster: Cluster, children: Children): Promise<Side> {
     const { name, nameServer, address } = cluster
-    const port = await freePorts(2)
-    const home = join(directory, cluster.cluster)
-    const config = {
-      rocketMQClusterName: cluster.cluster,
-      proxyClusterName: cluster.cluster,
-      grpcServerPort: port,
-      remotingListenPort: port + 1
-    }
-    await writeFile(`${home}.json`, JSON.stringify(config))
-    const [program = '', ...args] = cluster.proxy
-    const words = [...args, '-pm', 'cluster', '-n', nameServer, '-pc', `${home}.json`]
-    const proxy = children.spawn(program, words, `${home}.out`, { RMQ_PROXY_HOME: directory })
-    await until(START_TIMEOUT_MS, async () =>
-      (await readFile(`${home}.out`, 'utf8')).includes('startup successfully') ? true : null
-    )
+    const { port, proxy } = await startProxy(cluster, children, directory)
     const admin = new Admin({ nameServers: nameServer })
     await admin.createTopic(cluster.cluster, TOPIC, { queues: QUEUES })
     await admin.close()
@@ -226,7 +166,7 @@ async function measureAll(start: () => Promise<Cluster>): Promise<number[]> {
 try {
   await buildJava(JAVA_SOURCES, interopFolder('grpc/java'))
   const our = await measureAll(ours)
-  const their = await measureAll(() => theirs(options.rocketmq))
+  const their = await measureAll(() => theirs(options.rocketmq, directory))
   for (const [i, [call, threads]] of TASKS.entries())
     console.log(`${call}, threads: ${threads}: × ${(our[i]! / their[i]!).toFixed(1)}`)
 } finally {

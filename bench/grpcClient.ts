@@ -17,6 +17,8 @@ const PREFIX_BYTES = 5
 
 interface Open {
   readonly parts: Buffer[]
+  /** The call goes on after its first answer. */
+  readonly lasts: boolean
   resolve(messages: Buffer[]): void
   reject(error: Error): void
 }
@@ -38,8 +40,7 @@ export class GrpcClient {
       'content-type': 'application/grpc',
       te: 'trailers',
       'x-mq-client-id': clientId,
-      // A receive call needs it.
-      'grpc-timeout': '30S'
+      'x-mq-language': 'JAVA'
     }
     this.#socket = connect({ port, host: '127.0.0.1', noDelay: true })
     this.#socket.on('data', chunk => this.#received(chunk))
@@ -54,16 +55,27 @@ export class GrpcClient {
 
   /** Resolves to the messages of the answer. */
   call(name: string, request: Buffer): Promise<Buffer[]> {
+    return this.#call(name, request, false)
+  }
+
+  /** Begins a call that lasts as long as the connection. Resolves to its first answer. */
+  open(name: string, request: Buffer): Promise<Buffer[]> {
+    return this.#call(name, request, true)
+  }
+
+  #call(name: string, request: Buffer, lasts: boolean): Promise<Buffer[]> {
     const id = this.#nextId
     this.#nextId += 2
     const block =
-      this.#blocks.get(name) ?? headerBlock({ ':path': SERVICE + name, ...this.#headers })
+      this.#blocks.get(name) ??
+      // A receive call needs a time limit.
+      headerBlock({ ':path': SERVICE + name, ...this.#headers, 'grpc-timeout': lasts ? '1H' : '30S' })
     this.#blocks.set(name, block)
     this.#write(
       frame(FrameType.headers, Flag.endHeaders, id, block),
-      frame(FrameType.data, Flag.endStream, id, framed([request]))
+      frame(FrameType.data, lasts ? 0 : Flag.endStream, id, framed([request]))
     )
-    return new Promise((resolve, reject) => this.#open.set(id, { parts: [], resolve, reject }))
+    return new Promise((resolve, reject) => this.#open.set(id, { parts: [], lasts, resolve, reject }))
   }
 
   close(): void {
@@ -115,7 +127,8 @@ export class GrpcClient {
       }
     }
     const isOver =
-      (type === FrameType.data || type === FrameType.headers) && (flags & Flag.endStream) !== 0
+      (type === FrameType.data && open.lasts) ||
+      ((type === FrameType.data || type === FrameType.headers) && (flags & Flag.endStream) !== 0)
     if (!isOver && type !== FrameType.reset) return
     this.#open.delete(id)
     if (type === FrameType.reset) open.reject(new Error('the proxy reset a call'))

@@ -134,13 +134,13 @@ const PORT_MIN = 21_000
 const PORT_MAX = 29_000
 
 /** The first of `count` neighbouring ports of this host that are free now. */
-export async function freePorts(count: number): Promise<number> {
-  for (let first = PORT_MIN; first < PORT_MAX; first += count) {
+export async function freePorts(count: number, from = PORT_MIN): Promise<number> {
+  for (let first = from; first < PORT_MAX; first += count) {
     const ports = Array.from({ length: count }, (_, i) => first + i)
     const free = await Promise.all(ports.map(isFree))
     if (!free.includes(false)) return first
   }
-  throw new Error(`no ${count} free ports in a row from ${PORT_MIN} to ${PORT_MAX}`)
+  throw new Error(`no ${count} free ports in a row from ${from} to ${PORT_MAX}`)
 }
 
 function isFree(port: number): Promise<boolean> {

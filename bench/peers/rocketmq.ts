@@ -219,33 +219,42 @@ export async function ended(child: ChildProcess, signal: NodeJS.Signals): Promis
 }
 
 /** Directory that keeps whatever was downloaded or compiled. */
-export function mavenCache(version = VERSION): string {
+export function mavenCache(version = VERSION, peer = 'rocketmq'): string {
   return join(
     process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'),
-    `ledgermq-bench/rocketmq-${version}`
+    `ledgermq-bench/${peer}-${version}`
   )
 }
 
-/** The class path, from a file in the cache or from Maven; or why there is none. */
-export async function resolveClassPath(
-  version = VERSION
-): Promise<{ text: string } | { reason: string }> {
+/** A class path, or why there is none. */
+type ClassPath = { text: string } | { reason: string }
+
+export function resolveClassPath(version = VERSION): Promise<ClassPath> {
+  const parts = version === CLIENT_VERSION ? 'client' : version < '5' ? 'servers' : 'servers,proxy'
+  return mavenClassPath('rocketmq', version, [`-P${parts}`])
+}
+
+/** Resolves `bench/peers/<peer>.pom.xml`, from a file in the cache or by Maven. */
+export async function mavenClassPath(
+  peer: string,
+  version: string,
+  profiles: readonly string[] = []
+): Promise<ClassPath> {
   try {
     await exec('java', ['-version'])
   } catch {
     return { reason: 'no java on the PATH' }
   }
-  const cache = mavenCache(version)
+  const cache = mavenCache(version, peer)
   const file = join(cache, 'classpath')
   const known = await readFile(file, 'utf8').catch(() => '')
   if (known !== '' && (await allReadable(known))) return { text: known }
   await mkdir(cache, { recursive: true })
   const pom = join(cache, 'pom.xml')
-  await copyFile(join(process.cwd(), 'bench/peers/rocketmq.pom.xml'), pom)
+  await copyFile(join(process.cwd(), `bench/peers/${peer}.pom.xml`), pom)
   try {
     await exec('mvn', [
-      ...['-q', '-B', '-f', pom, `-Drocketmq.version=${version}`],
-      version === CLIENT_VERSION ? '-Pclient' : version < '5' ? '-Pservers' : '-Pservers,proxy',
+      ...['-q', '-B', '-f', pom, `-D${peer}.version=${version}`, ...profiles],
       'org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath',
       `-Dmdep.outputFile=${file}`
     ])

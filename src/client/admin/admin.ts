@@ -127,7 +127,7 @@ export class Admin {
   async createTopic(
     cluster: string,
     topic: string,
-    settings: { queues?: number; perm?: number } = {}
+    settings: { queues?: number; perm?: number; attributes?: Record<string, string> } = {}
   ): Promise<void> {
     const queues = settings.queues ?? 8
     for await (const address of this.eachLeader(cluster)) {
@@ -135,7 +135,8 @@ export class Admin {
         topicName: topic,
         readQueueNums: queues,
         writeQueueNums: queues,
-        perm: settings.perm ?? 6
+        perm: settings.perm ?? 6,
+        attributes: new Map(Object.entries(settings.attributes ?? {}))
       })
     }
     await this.#untilKnown(topic)
