@@ -125,6 +125,51 @@ t.test('lite topics', async t => {
     t.equal(broker.store.tables.light.client(first.group, 'c1'), undefined)
   })
 
+  t.test('send nothing more to a client that lost them, whatever news it had', async t => {
+    const first = await join({ '+lite.sub.model': 'Exclusive' })
+    const second = await join({}, 'c2', first.group)
+    await first.subscribe(['lost', 'left'])
+    await first.drain()
+    await client.sendLite('lost', 'l0')
+    await client.sendLite('left', 'l1')
+    await second.subscribe(['lost'])
+    await first.change({ action: 'PARTIAL_REMOVE', liteTopicSet: ['left'] })
+    t.strictSame(await first.drain(), [])
+    t.strictSame(await second.drain(), ['l0'])
+  })
+
+  t.test('are announced by NOTIFICATION, which takes nothing', async t => {
+    const one = await join()
+    const hasMessage = async (pollTime: number): Promise<string | undefined> => {
+      const fields = { consumerGroup: one.group, topic: 'P', queueId: -1, pollTime, bornTime: 0 }
+      const lite = { ...fields, isLiteConsumer: true, clientId: one.id }
+      return (await one.ask(RequestCode.NOTIFICATION, lite, null, 40_000)).extFields?.['hasMsg']
+    }
+    await one.subscribe(['n'])
+    t.equal(await hasMessage(0), 'false', 'although the parent has messages')
+    const waiting = hasMessage(30_000)
+    await until(() => broker.lite.waiting === 1)
+    await client.sendLite('n', 'n0', 'n1')
+    t.equal(await waiting, 'true')
+    const [popped] = await one.receive({ max: 1 })
+    t.equal(await hasMessage(0), 'false', 'while its message is in flight')
+    const freed = hasMessage(30_000)
+    await one.ackLite(popped!)
+    t.equal(await freed, 'true')
+    t.strictSame(await one.drain(), ['n1'])
+  })
+
+  t.test('forget a group that is deleted', async t => {
+    const one = await join()
+    await one.subscribe(['kept'])
+    await one.sendLite('kept', 'k0')
+    await one.drain()
+    const offset = () => broker.store.tables.consumerOffset(one.group, '%LMQ%$P$kept', 0)
+    t.equal(offset(), 1)
+    await one.must(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: one.group })
+    t.equal(offset(), -1)
+  })
+
   t.test('all go to a wildcard group', async t => {
     const one = await join({ '+lite.sub.wildcard': 'true' })
     t.equal((await one.change({ action: 'PARTIAL_ADD', liteTopicSet: ['a'] })).code, 604)

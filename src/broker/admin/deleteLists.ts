@@ -45,7 +45,7 @@ const deleteGroupList: Handler = {
     const form = DeleteSubscriptionGroupListRequestBody
     const { groupNameList: groups, cleanOffset } =
       request.body === null ? form.of({}) : form.decode(request.body)
-    const refusal = listRefusal(request, groups, 'group', group =>
+    const refusal = listRefusal(request, groups, 'group name', group =>
       group.trim() === '' ? invalidParameter(request, groupProblemText('blank')) : null
     )
     if (refusal !== null) return refusal
@@ -63,7 +63,10 @@ function listRefusal(
 ): RemotingCommand | null {
   if (names.length === 0) return invalidParameter(request, `The specified ${kind} list is blank.`)
   if (names.length > NAMES_MAX)
-    return invalidParameter(request, `${names.length} ${kind}s in one request, at most ${NAMES_MAX}`)
+    return invalidParameter(
+      request,
+      `${names.length} ${kind}s in one request, at most ${NAMES_MAX}`
+    )
   return names.map(refusalOf).find(refusal => refusal !== null) ?? null
 }
 

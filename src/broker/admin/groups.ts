@@ -17,6 +17,7 @@ import { type GroupSettings, POP_MESSAGES_MAX } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { forgetAwaited } from '../groups/index.ts'
+import { liteGroupOf } from '../lite/index.ts'
 import { TOPIC_QUEUES_MAX } from '../topics/index.ts'
 import {
   type AttributeRules,
@@ -107,11 +108,13 @@ const deleteGroup: Handler = {
 
 export async function removeGroup(
   group: string,
-  cleanOffsets: boolean,
+  wantsClean: boolean,
   caller: Caller,
   broker: BrokerContext
 ): Promise<void> {
   const { store } = broker
+  // As in RocketMQ 5.5. The offsets of a lite group would keep lite topics from expiring.
+  const cleanOffsets = wantsClean || liteGroupOf(broker.groups.find(group)) !== null
   // The group's offsets are past the messages in flight, so nobody gets them again.
   const lost = [...store.tables.pops.all()]
     .filter(pop => pop.group === group)

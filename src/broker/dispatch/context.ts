@@ -1,5 +1,6 @@
 import type { AccessGate } from '../../access/index.ts'
 import type { Logger, Platform } from '../../platform/index.ts'
+import type { RemotingCommand } from '../../protocol/index.ts'
 import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { AccessControl } from '../acl/index.ts'
@@ -21,6 +22,7 @@ import type { ActingLocks } from '../slaves/actingLocks.ts'
 import type { OtherGroups } from '../staticTopics/otherGroups.ts'
 import type { BrokerStats, RuntimeRates } from '../stats/index.ts'
 import type { TopicService } from '../topics/index.ts'
+import type { Caller } from './caller.ts'
 import type { CopiedMaster } from './copiedMaster.ts'
 import type { LargeAnswers } from './largeAnswers.ts'
 
@@ -32,6 +34,8 @@ export interface LightUse {
   begin(): Promise<void>
   /** Removes all lite topics of a parent. Leader only. */
   clear(parent: string): Promise<void>
+  /** Answers the NOTIFICATION of a lite consumer; null if it is held. Leader only. */
+  notify(request: RemotingCommand, caller: Caller): Promise<RemotingCommand | null>
 }
 
 /** Parts of a broker, as its handlers see them. Brokers in one process share none of them. */

@@ -1,5 +1,6 @@
 import {
   type RemotingCommand,
+  RequestCode,
   requiredInt,
   requiredLong,
   requiredText
@@ -7,14 +8,15 @@ import {
 import type { Caller } from '../dispatch/handler.ts'
 import { PopRequest } from '../pop/popRequest.ts'
 
-/** One POP_LITE_MESSAGE: an ordered pop of no particular queue. */
+/** One POP_LITE_MESSAGE, or NOTIFICATION of a lite consumer: ordered, of no particular queue. */
 export class LitePopRequest extends PopRequest {
   readonly clientId: string
 
   constructor(request: RemotingCommand, caller: Caller, nowMs: number, wallMs: number) {
     const fields = request.extFields
-    requiredLong(fields, 'invisibleTime')
-    const maxMsgNums = String(requiredInt(fields, 'maxMsgNum'))
+    const takes = request.code === RequestCode.POP_LITE_MESSAGE
+    if (takes) requiredLong(fields, 'invisibleTime')
+    const maxMsgNums = String(takes ? requiredInt(fields, 'maxMsgNum') : 0)
     const extFields = { ...fields, queueId: '-1', maxMsgNums, order: 'true' }
     super({ ...request, extFields }, caller, nowMs, wallMs)
     this.clientId = requiredText(fields, 'clientId')

@@ -1,6 +1,7 @@
+import type { RemotingCommand } from '../../protocol/index.ts'
 import { Feature } from '../../raft/index.ts'
 import type { BrokerContext, LightUse } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+import type { Caller, Handler } from '../dispatch/handler.ts'
 import type { PopPath } from '../pop/popPath.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { Audiences, queuesOf } from './audiences.ts'
@@ -50,6 +51,10 @@ export class LiteService implements LightUse {
       this.#subscriptions.handler,
       ...liteInfoHandlers(() => this.#audiences)
     ]
+  }
+
+  notify(request: RemotingCommand, caller: Caller): Promise<RemotingCommand | null> {
+    return this.#pops.handle(request, caller)
   }
 
   /** Counts the pops that wait for a message. */

@@ -8,16 +8,18 @@ import {
   response
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
-import type { LightQueue } from '../../store/index.ts'
+import { type LightQueue, orderFreeMs } from '../../store/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
+import { notificationAnswer } from '../pop/notification.ts'
 import type { PopPath } from '../pop/popPath.ts'
 import { pollMsOf } from '../pop/popRequest.ts'
 import type { Taken, TakenQueue } from '../pop/take.ts'
 import { LongPolls } from '../waiting/index.ts'
 import { type Audience, type Audiences, hasMore } from './audiences.ts'
 import { checkLitePop, liteIdRefusal } from './checks.ts'
+import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
 
 /** Interval at which ends of polls are looked for, ms. */
@@ -62,20 +64,19 @@ export class PopLite {
       code: RequestCode.POP_LITE_MESSAGE,
       needsLeader: true,
       heldMs: pollMsOf,
-      handle: (request, caller, broker) => {
-        const { platform, store } = broker
-        const pop = new LitePopRequest(
-          request,
-          caller,
-          platform.clock.monotonicMs(),
-          store.dates.wallMs()
-        )
-        const sender = clientOf(request, caller)
-        const known = this.#audiences().find(pop.group, pop.clientId)
-        const refusal = liteIdRefusal(pop.clientId, known, sender, broker)
-        return refusal ?? this.#run(pop, { user: sender.user, caller })
-      }
+      handle: (request, caller) => this.handle(request, caller)
     }
+  }
+
+  /** Handles a pop, or a NOTIFICATION (5.5.1), which only tells whether a pop would find something. */
+  async handle(request: RemotingCommand, caller: Caller): Promise<RemotingCommand | null> {
+    const { platform, store } = this.#broker
+    const nowMs = platform.clock.monotonicMs()
+    const pop = new LitePopRequest(request, caller, nowMs, store.dates.wallMs())
+    const sender = clientOf(request, caller)
+    const known = this.#audiences().find(pop.group, pop.clientId)
+    const refusal = liteIdRefusal(pop.clientId, known, sender, this.#broker)
+    return refusal ?? this.#run(pop, { user: sender.user, caller })
   }
 
   #audienceOf(pop: LitePopRequest): Audience {
@@ -116,6 +117,11 @@ export class PopLite {
     if (from !== null) audience.heardFrom(pop.clientId, from.user, from.caller)
     const looked = new Map<string, LightQueue>()
     const names = this.#names(pop, audience, looked)
+    if (pop.code === RequestCode.NOTIFICATION) {
+      for (const name of names)
+        if (this.#isFree(looked.get(name)!, audience)) return notificationAnswer(true)
+      return this.#holdOr(pop, audience)
+    }
     this.#path.running.add(pop.group)
     let taken: Taken
     let given: readonly TakenQueue[]
@@ -147,13 +153,28 @@ export class PopLite {
     looked: Map<string, LightQueue>
   ): Generator<string> {
     const ofParent = lightQueueOf(pop.topic, '')
+    const isWildcard = liteGroupOf(this.#broker.groups.find(pop.group))?.isWildcard === true
     for (const queue of audience.candidates(pop.attemptId)) {
       // The group may have been bound to another parent before. Access is checked for this one.
       if (!queue.name.startsWith(ofParent)) continue
       if (looked.has(queue.name) || !hasMore(queue, pop.group)) continue
+      // The subscription may have ended, or another client taken it over, since the news came.
+      const clients = queue.readerOf(pop.group)?.clients ?? []
+      if (!isWildcard && !clients.some(({ id }) => id === pop.clientId)) continue
       looked.set(queue.name, queue)
       yield queue.name
     }
+  }
+
+  /** Returns whether a pop could take from the lite topic, and keeps it for the pop that does. */
+  #isFree(queue: LightQueue, audience: Audience): boolean {
+    const { store } = this.#broker
+    const { group } = audience
+    const order = store.tables.popOrder({ group, topic: queue.name, queueId: 0 })
+    const isFree = orderFreeMs(order) <= store.raft.timeMs()
+    if (isFree) audience.add(queue)
+    else this.#audiences().block(queue, group)
+    return isFree
   }
 
   #holdOr(pop: LitePopRequest, audience: Audience): RemotingCommand | null {
@@ -185,6 +206,7 @@ export class PopLite {
   }
 
   #nothing(pop: LitePopRequest, isFull: boolean): RemotingCommand {
+    if (pop.code === RequestCode.NOTIFICATION) return notificationAnswer(false, isFull)
     return response(
       isFull ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT,
       'NO_MESSAGE_IN_QUEUE',

@@ -24,7 +24,7 @@ export class Notifications {
     }
     this.#broker = broker
     this.holds = new PopHolds(broker, room, asked =>
-      asked.connection.respond(asked, this.#answer(asked, true) ?? has(false))
+      asked.connection.respond(asked, this.#answer(asked, true) ?? notificationAnswer(false))
     )
   }
 
@@ -34,7 +34,8 @@ export class Notifications {
       needsLeader: true,
       repeatable: true,
       heldMs: pollMsOf,
-      handle: (request, caller, { platform, store }) => {
+      handle: (request, caller, { platform, store, lite }) => {
+        if (request.extFields?.['isLiteConsumer'] === 'true') return lite.notify(request, caller)
         const nowMs = platform.clock.monotonicMs()
         const asked = new PopRequest(request, caller, nowMs, store.dates.wallMs())
         return this.#answer(asked, false)
@@ -51,9 +52,9 @@ export class Notifications {
     const topic = checkRead(asked, broker, asked.connection.remoteAddress)
     if ('code' in topic) return topic
     const found = this.#find(asked, topic)
-    if (found.has || (woken && !broker.store.ready)) return has(found.has)
+    if (found.has || (woken && !broker.store.ready)) return notificationAnswer(found.has)
     const held = this.holds.hold(asked, found.freeMs)
-    return held === 'held' ? null : has(false, held === 'full')
+    return held === 'held' ? null : notificationAnswer(false, held === 'full')
   }
 
   #find(asked: PopRequest, topic: TopicSettings): { has: boolean; freeMs: number } {
@@ -107,7 +108,7 @@ export class Notifications {
   }
 }
 
-function has(hasMsg: boolean, pollingFull = false): RemotingCommand {
+export function notificationAnswer(hasMsg: boolean, pollingFull = false): RemotingCommand {
   return response(ResponseCode.SUCCESS, null, {
     hasMsg: String(hasMsg),
     pollingFull: String(pollingFull)
