@@ -69,13 +69,19 @@ export class GrpcClient {
     const block =
       this.#blocks.get(name) ??
       // A receive call needs a time limit.
-      headerBlock({ ':path': SERVICE + name, ...this.#headers, 'grpc-timeout': lasts ? '1H' : '30S' })
+      headerBlock({
+        ':path': SERVICE + name,
+        ...this.#headers,
+        'grpc-timeout': lasts ? '1H' : '30S'
+      })
     this.#blocks.set(name, block)
     this.#write(
       frame(FrameType.headers, Flag.endHeaders, id, block),
       frame(FrameType.data, lasts ? 0 : Flag.endStream, id, framed([request]))
     )
-    return new Promise((resolve, reject) => this.#open.set(id, { parts: [], lasts, resolve, reject }))
+    return new Promise((resolve, reject) =>
+      this.#open.set(id, { parts: [], lasts, resolve, reject })
+    )
   }
 
   close(): void {

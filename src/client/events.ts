@@ -17,6 +17,8 @@ export interface ClientEvents {
     readonly added: readonly MessageQueue[]
     readonly removed: readonly MessageQueue[]
   }
+  /** Another member of an exclusive group subscribed to a lite topic, which this one no longer gets. */
+  liteTopicLost: { readonly group: string; readonly liteTopic: string }
   /** `close` was called. Only consumers with a listener report it. */
   closing: Readonly<Record<string, never>>
   /** A message of this consumer became a dead letter. */
@@ -33,6 +35,7 @@ export const EVENT_NAMES = [
   'leaderChanged',
   'rebalanced',
   'deadLetter',
+  'liteTopicLost',
   'closing'
 ] as const satisfies readonly (keyof ClientEvents)[]
 

@@ -51,6 +51,7 @@ export {
   isRefusal
 } from './errors.ts'
 export type { ClientEvents, EventListener } from './events.ts'
+export type { LiteFrom } from './keys/liteSubscriptions.ts'
 export type { Compression } from './message/compression.ts'
 export type { Body } from './message/json.ts'
 export type { Message } from './message/outgoing.ts'

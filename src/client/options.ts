@@ -11,6 +11,7 @@ import {
   type TlsSettings
 } from '../platform/index.ts'
 import type { Credentials } from '../protocol/index.ts'
+import { isLiteTopicName } from '../protocol/index.ts'
 import { badArgument } from './errors.ts'
 import { consoleLogger, tellingLogger } from './loggers.ts'
 import { Namespace } from './namespace.ts'
@@ -218,6 +219,12 @@ export function checkTopic(topic: string): void {
   if (topic.length > 127) throw badArgument('the topic is longer than 127 characters')
   if (!NAME.test(topic))
     throw badArgument(`the topic "${topic}" has characters outside [%|a-zA-Z0-9_-]`)
+}
+
+/** Throws BAD_ARGUMENT for anything but the name of a lite topic. */
+export function checkLiteTopic(name: string): void {
+  if (typeof name === 'string' && isLiteTopicName(name)) return
+  throw badArgument(`"${name}" is no name of a lite topic: use up to 64 of a-z A-Z 0-9 - _`)
 }
 
 /** Returns the full name of the options' group. Throws BAD_ARGUMENT for an invalid one. */

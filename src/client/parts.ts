@@ -12,11 +12,12 @@ export { isCuredByLeader, LEADER_WITHIN_MS, patiently } from './cluster/patientl
 export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
 export { unknownGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'
-export { DEAD_LETTER_REASON } from './consume/sendBack.ts'
 export { type ReceivedMessage, readMessages } from './message/received.ts'
 export { type ResolvedOptions, resolveOptions } from './options.ts'
+export { changeLiteSubscription } from './read/lite.ts'
 export { commitOffset, queryOffset, queryProgress, queueEdge } from './read/offsets.ts'
 export {
+  acknowledge,
   batchAckBody,
   changeInvisibleTime,
   type Finished,
@@ -35,6 +36,7 @@ export {
   tagSubscription
 } from './read/subscription.ts'
 export { Recent } from './recent.ts'
+export { queueOfGroup } from './send/queueOfGroup.ts'
 export { recallMessage } from './send/recall.ts'
 export { type QueueChoice, roundRobin, Sender } from './send/sender.ts'
 export type { SendParts } from './send/sendRequest.ts'

@@ -34,13 +34,13 @@ export {
 } from './compression.ts'
 export {
   booleanKey,
+  doubleKey,
   enumKey,
   intKey,
   type KeySpec,
   type Keys,
   keysNotHonoured,
   keysWithoutEffect,
-  doubleKey,
   longKey,
   numberedKey,
   stringKey,
@@ -54,6 +54,7 @@ export {
   parseValue
 } from './configParser.ts'
 export { configText, readConfigText } from './configText.ts'
+export { DEAD_LETTER_REASON, deadLetterReason } from './deadLetterReason.ts'
 export { ProtocolError, type ProtocolErrorCode } from './errors.ts'
 export {
   type ExtFields,

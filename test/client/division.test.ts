@@ -8,7 +8,7 @@ t.test('a topic without a route is looked for soon, and less often after a while
   const askedMs: number[] = []
   const routes = { get: async () => askedMs.push(clock.monotonicMs()) && null }
   const group = { instance: { platform: { clock }, routes }, options: { group: 'G' } }
-  const hooks = { topics: () => ['T'], divided: () => {} }
+  const hooks = { topics: () => ['T'], divided: async () => true }
   const division = new Division(group as unknown as DividedGroup, 20_000, hooks)
   await division.run()
   while (clock.monotonicMs() < 3_000) {

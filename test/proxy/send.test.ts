@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { ReceivedMessage } from '../../src/client/index.ts'
-import { jumpHash } from '../../src/proxy/send/queueChoice.ts'
+import { jumpHash } from '../../src/client/send/queueOfGroup.ts'
 import {
   ClientType,
   Code,

@@ -1,5 +1,6 @@
 import {
   MessageRequestModeSerializeWrapper,
+  ORDER_BY,
   QueryAssignmentRequestBody,
   QueryAssignmentResponseBody,
   RETRY_PREFIX,
@@ -29,7 +30,8 @@ export function assignmentHandlers(broker: BrokerContext): Handler[] {
 }
 
 /**
- * QUERY_ASSIGNMENT (400): any member answers. Without a list the client keeps its queues.
+ * QUERY_ASSIGNMENT (400): any member answers. Without a list the client keeps its queues. With
+ * `orderOnly`, which RocketMQ ignores, the answer only tells whether the topic orders by key.
  */
 function queryAssignment(routes: SubscribeRoutes): Handler {
   return {
@@ -37,6 +39,10 @@ function queryAssignment(routes: SubscribeRoutes): Handler {
     needsLeader: false,
     async handle(request, _caller, broker) {
       const body = QueryAssignmentRequestBody.decode(request.body)
+      if (request.extFields?.['orderOnly'] === 'true') {
+        const orderBy = broker.topics.find(body.topic)?.attributes?.[ORDER_BY] ?? 'QUEUE'
+        return response(ResponseCode.SUCCESS, null, { orderBy })
+      }
       const { mode, popShareQueueNum } = modeOf(broker, body.topic, body.consumerGroup)
       const share = mode === 'POP' ? popShareQueueNum : null
       const queues = await assignedTo(broker, routes, body, share)

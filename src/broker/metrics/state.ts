@@ -10,7 +10,11 @@ export async function stateMetrics(broker: BrokerContext, families: Families): P
   const { tables } = store
   families.gauge('rocketmq_topic_number', 'Topics', tables.topics.size)
   families.gauge('rocketmq_consumer_group_number', 'Consumer groups', tables.groups.size)
-  families.gauge('rocketmq_lmq_number', 'Light queues, with those of lite topics', tables.light.count)
+  families.gauge(
+    'rocketmq_lmq_number',
+    'Light queues, with those of lite topics',
+    tables.light.count
+  )
   families.gauge(
     'rocketmq_broker_permission',
     'Bits of brokerPermission: 4 read, 2 write',

@@ -41,6 +41,8 @@ export class PopRequest implements RequestHead {
   readonly worker: string | null
   /** Most keys in the answer, for order by key. RocketMQ does not know this field. */
   readonly maxKeys: number
+  /** A message of a light queue that comes again comes alone: a batch has one count for all. */
+  readonly retriesAlone: boolean
   /** Monotonic, ms. */
   readonly arrivedMs: number
   /** Tags and filter that pass, set by the last check. */
@@ -75,6 +77,7 @@ export class PopRequest implements RequestHead {
     this.gateway = gatewayOf(fields)
     this.worker = optionalText(fields, 'clientId')
     this.maxKeys = Math.max(1, optionalInt(fields, 'maxKeys') ?? this.maxMessages)
+    this.retriesAlone = optionalText(fields, 'retriesAlone') === 'true'
     this.arrivedMs = nowMs
   }
 

@@ -273,10 +273,12 @@ export class Taker {
   async #pull(
     pop: PopRequest,
     taken: Taken,
-    { topic, queueId }: PopQueueRef,
+    queue: PopQueueRef,
     offset: number
   ): Promise<PullResult> {
+    const { topic, queueId } = queue
     const { tagHashes, filter } = pop
+    const isAlone = pop.retriesAlone && this.#broker.store.tables.popOrder(queue) !== undefined
     // Wait for a repair once per pop, and only while it hides no messages from others.
     const patienceMs = taken.count === 0 && taken.unreadable === null ? REPAIR_PATIENCE_MS : 0
     // Followers' queues may be read at any time; a pop takes from the leader's only.
@@ -284,7 +286,7 @@ export class Taker {
       topic,
       queueId,
       offset,
-      maxMessages: pop.maxMessages - taken.count,
+      maxMessages: isAlone ? 1 : pop.maxMessages - taken.count,
       tagHashes,
       filter,
       patienceMs

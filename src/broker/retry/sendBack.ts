@@ -1,5 +1,7 @@
 import { redeliveryNeeds, type Sender, SUB, topicNeed } from '../../access/index.ts'
 import {
+  DEAD_LETTER_REASON,
+  deadLetterReason,
   decodeStoredMessage,
   encodeHost,
   encodeProperties,
@@ -8,6 +10,7 @@ import {
   offsetMessageId,
   optionalBoolean,
   optionalInt,
+  optionalText,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -46,7 +49,7 @@ interface SendBack {
 
 /**
  * CONSUMER_SEND_MSG_BACK (36): stores a failed message again for a later delivery, or among the
- * dead letters.
+ * dead letters. These keep the field `reason`, which RocketMQ does not know.
  */
 export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler {
   return {
@@ -79,9 +82,12 @@ export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler {
       if (refusal !== null) return refusal
       const message = decodeStoredMessage(bytes)
       if (delayLevel < 0 && (await keyed.holdsInstead(groupName, message)))
-        return response(ResponseCode.SUCCESS)
+        return response(ResponseCode.SUCCESS, null, { held: 'true' })
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)
+      const reason = optionalText(fields, 'reason')
+      if (reason !== null && delayLevel < 0)
+        message.properties.set(DEAD_LETTER_REASON, deadLetterReason(reason))
       const given =
         request.version >= Version.V3_4_9 ? optionalInt(fields, 'maxReconsumeTimes') : null
       return await putBack(broker, intake, {

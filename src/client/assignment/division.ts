@@ -13,8 +13,8 @@ const UNFINISHED_MS = [10, 20, 50, 100, 200, 500, 1_000] as const
 export interface DivisionHooks {
   /** Returns the full names of the topics to divide. */
   topics(): readonly string[]
-  /** Reports the queues of one topic that now belong to this client. */
-  divided(topic: string, queues: readonly MessageQueue[]): Promise<void> | void
+  /** Reports the queues of one topic that now belong to this client. False asks for a new round. */
+  divided(topic: string, queues: readonly MessageQueue[]): Promise<boolean>
   /** Reports a topic that does not exist. */
   missing?(topic: string): Promise<void>
 }
@@ -79,7 +79,7 @@ export class Division {
       if (this.#stopped) return
       if (queues === 'missing') await this.#hooks.missing?.(topic)
       if (queues === null || queues === 'missing') unfinished = true
-      else await this.#hooks.divided(topic, queues)
+      else if (!(await this.#hooks.divided(topic, queues))) unfinished = true
     }
     const members = known.at(-1)
     if (members !== undefined) void this.#alike.run(members, this.#hooks.topics)

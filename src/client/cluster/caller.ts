@@ -10,6 +10,9 @@ import { RemotingClient, RemotingError, type RemotingErrorCode } from '../../rem
 import { asError, ClientError, type ClientErrorCode, refused } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
 
+/** Largest request code that a binary header can hold. Those of POP are larger. */
+const BINARY_CODE_MAX = 0x7fff
+
 /** Header fields of a request. Null and undefined fields are omitted. */
 export type Fields = Readonly<Record<string, string | number | boolean | null | undefined>>
 
@@ -86,7 +89,7 @@ export class Caller {
       if (value !== null && value !== undefined) texts[name] = String(value)
     }
     const command = request(code, texts, body)
-    command.serializeType = this.#serializeType
+    command.serializeType = code > BINARY_CODE_MAX ? SerializeType.JSON : this.#serializeType
     return command
   }
 

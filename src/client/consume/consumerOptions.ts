@@ -19,8 +19,16 @@ export interface PushConsumerOptions extends ClientOptions {
   group: string
   /** Called with messages. */
   listener: MessageListener
-  /** Whether the messages of a queue are handled one after the other, in order. Default false. */
+  /**
+   * Whether the messages of a queue are handled one after the other, in order; those of a
+   * `shardingKey` if the topic has the attribute `order.by=KEY`. Default false.
+   */
   orderly?: boolean
+  /**
+   * Lite topics of the consumer's only topic, each handled in order. May be empty: `subscribeLite`
+   * adds more, and a wildcard group gets all. The group needs the attribute `lite.bind.topic`.
+   */
+  liteTopics?: readonly string[]
   /**
    * `clustering`: members share the messages. `broadcasting`: each member gets all of them. Default
    * clustering.
@@ -40,7 +48,7 @@ export interface PushConsumerOptions extends ClientOptions {
   messagesPerPull?: number
   /**
    * Deliveries after the first, until a message becomes a dead letter. -1 means 16, or no limit if
-   * `orderly`. Default -1.
+   * `orderly` by queue. By key, the group's `retryMaxTimes` is a limit too. Default -1.
    */
   maxReconsumeTimes?: number
   /** Time for which `start` waits for a name server or a leader, ms. Default 10000. */
@@ -80,6 +88,8 @@ export interface ResolvedConsumerOptions {
   readonly group: string
   readonly listener: MessageListener
   readonly orderly: boolean
+  /** null for an ordinary consumer. */
+  readonly liteTopics: readonly string[] | null
   readonly clustering: boolean
   readonly consumeFrom: ConsumeFrom
   readonly allocation: AllocationStrategy
@@ -87,6 +97,8 @@ export interface ResolvedConsumerOptions {
   readonly messagesPerCall: number
   readonly messagesPerPull: number
   readonly maxReconsumeTimes: number
+  /** `maxReconsumeTimes` for keys and lite topics. */
+  readonly keyRetries: number
   readonly retryWithinMs: number
   readonly consumeTimeoutMs: number
   readonly pullSuspendMs: number
@@ -105,16 +117,20 @@ const RETRIES_DEFAULT = 16
 
 export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedConsumerOptions {
   const group = resolveGroup(options)
-  const orderly = options.orderly ?? false
+  const { liteTopics = null } = options
+  const orderly = liteTopics !== null || (options.orderly ?? false)
   const clustering = options.messageModel !== 'broadcasting'
   if (!clustering && options.offsetDirectory === undefined) {
     throw badArgument('a broadcasting consumer needs an offsetDirectory for its offsets')
   }
+  if (liteTopics !== null && !(clustering && Array.isArray(liteTopics)))
+    throw badArgument('liteTopics must be a list of names, and cannot be broadcast')
   const retries = whole('maxReconsumeTimes', options.maxReconsumeTimes, -1, -1)
   return {
     group,
     listener: options.listener,
     orderly,
+    liteTopics,
     clustering,
     consumeFrom: options.consumeFrom ?? 'last',
     allocation: options.allocation ?? averageAllocation,
@@ -122,6 +138,7 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
     messagesPerCall: whole('messagesPerCall', options.messagesPerCall, 1, 1),
     messagesPerPull: whole('messagesPerPull', options.messagesPerPull, 32, 1),
     maxReconsumeTimes: retries === -1 ? (orderly ? UNLIMITED : RETRIES_DEFAULT) : retries,
+    keyRetries: retries === -1 ? RETRIES_DEFAULT : retries,
     retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
     consumeTimeoutMs: positive('consumeTimeoutMs', options.consumeTimeoutMs, 900_000),
     pullSuspendMs: positive('pullSuspendMs', options.pullSuspendMs, 15_000),

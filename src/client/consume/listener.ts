@@ -6,10 +6,10 @@ import type { ReceivedMessage } from '../message/received.ts'
  * gets the messages back from the broker after a delay, an orderly one after a pause while the
  * queue waits. An exception counts as `later`; `RetryLater` and `DeadLetter` say more.
  *
- * Orderly consumers only, else treated as `later`: `hold` continues without committing, until a
- * later `done` commits these messages too; if the queue moves to another member before, they are
- * delivered again. At most `queueMessagesMax` messages of a queue can be held. `rollback` delivers
- * these and all held messages again after a pause.
+ * Consumers that order by queue only, else treated as `later`: `hold` continues without
+ * committing, until a later `done` commits these messages too; if the queue moves to another member
+ * before, they are delivered again. At most `queueMessagesMax` messages of a queue can be held.
+ * `rollback` delivers these and all held messages again after a pause.
  */
 // biome-ignore lint/suspicious/noConfusingVoidType: a listener that returns nothing is the usual one
 export type ConsumeVerdict = 'done' | 'later' | 'hold' | 'rollback' | void

@@ -9,7 +9,7 @@ import { type ConsumerGroup, statsOf } from './group.ts'
 import type { ConsumeContext } from './listener.ts'
 import type { ProcessQueue } from './processQueue.ts'
 
-const SUSPEND_DEFAULT_MS = 1_000
+export const SUSPEND_DEFAULT_MS = 1_000
 const DEAD_LETTER_LEVEL = -1
 
 type Verdict = 'done' | 'later' | 'hold' | 'rollback'
@@ -44,7 +44,7 @@ export class ListenerCall implements ConsumeContext {
   abort(): void {
     this.#aborted = true
     this.#controller?.abort(
-      new ClientError('ABORTED', 'the queue was released: the messages are delivered again')
+      new ClientError('ABORTED', 'the queue or key was released: the messages are delivered again')
     )
   }
 
@@ -69,7 +69,7 @@ export class ListenerCall implements ConsumeContext {
  */
 export async function callListener(
   group: ConsumerGroup,
-  process: ProcessQueue | null,
+  process: Pick<ProcessQueue, 'queue' | 'calls'> | null,
   messages: readonly ReceivedMessage[]
 ): Promise<ListenerCall> {
   const { clock } = group.instance.platform

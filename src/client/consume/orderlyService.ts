@@ -5,6 +5,7 @@ import type { ConsumerGroup, ConsumeService } from './group.ts'
 import { callListener, type ListenerCall } from './listenerCall.ts'
 import type { ProcessQueue } from './processQueue.ts'
 import { sendBack } from './sendBack.ts'
+import type { Slots } from './slots.ts'
 
 const SUSPEND_MIN_MS = 10
 const SUSPEND_MAX_MS = 30_000
@@ -21,12 +22,12 @@ export class OrderlyService implements ConsumeService {
   readonly #working = new Map<ProcessQueue, { done: Promise<void>; sleeper: Sleeper }>()
   /** Consumed messages that are not to be committed yet, by queue. */
   readonly #held = new WeakMap<ProcessQueue, ReceivedMessage[]>()
-  readonly #slots: (() => void)[] = []
-  #running = 0
+  readonly #slots: Slots
   #paused: boolean = false
   #stopped: boolean = false
 
-  constructor(group: ConsumerGroup, sender: Sender) {
+  constructor(group: ConsumerGroup, sender: Sender, slots: Slots) {
+    this.#slots = slots
     this.#group = group
     this.#sender = sender
   }
@@ -69,15 +70,9 @@ export class OrderlyService implements ConsumeService {
         await sleeper.sleep(LOCK_RECHECK_MS)
         continue
       }
-      await this.#slot()
-      let suspendMs = 0
-      try {
-        if (!this.#stopped && !this.#paused && !queue.dropped)
-          suspendMs = await this.#consume(queue)
-      } finally {
-        this.#running--
-        this.#slots.shift()?.()
-      }
+      const suspendMs = await this.#slots.run(async () =>
+        this.#stopped || this.#paused || queue.dropped ? 0 : await this.#consume(queue)
+      )
       if (suspendMs > 0) await sleeper.sleep(suspendMs)
     }
   }
@@ -152,16 +147,5 @@ export class OrderlyService implements ConsumeService {
   #finish(queue: ProcessQueue, messages: readonly ReceivedMessage[]): void {
     const offset = queue.finish(messages)
     if (offset !== null) this.#group.offsets.update(queue.queue, offset)
-  }
-
-  /**
-   * Waits for one of the `concurrency` slots. The holder releases it by `#running--` and waking the
-   * next.
-   */
-  async #slot(): Promise<void> {
-    while (this.#running >= this.#group.options.concurrency) {
-      await new Promise<void>(resolve => this.#slots.push(resolve))
-    }
-    this.#running++
   }
 }

@@ -1,5 +1,5 @@
 import type { Timer } from '../../platform/index.ts'
-import { retryTopic } from '../../protocol/index.ts'
+import { RETRY_PREFIX, retryTopic } from '../../protocol/index.ts'
 import {
   type AssignmentListener,
   Division,
@@ -10,9 +10,12 @@ import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from '../assignment/q
 import { ClientInstance } from '../cluster/instance.ts'
 import { reachNameServer } from '../cluster/patiently.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
-import { leaderAddress, type TopicRoute } from '../cluster/route.ts'
+import { leaderAddress, subscribeQueues, type TopicRoute } from '../cluster/route.ts'
 import { asError, badArgument, ClientError } from '../errors.ts'
 import type { ClientEvents, EventListener } from '../events.ts'
+import { KeyedTopics } from '../keys/keyedTopics.ts'
+import { KeyService } from '../keys/keyService.ts'
+import { type LiteFrom, LiteSubscriptions } from '../keys/liteSubscriptions.ts'
 import { checkTopic, resolveOptions } from '../options.ts'
 import { checkFilter } from '../read/checkFilter.ts'
 import { LocalOffsetStore, RemoteOffsetStore } from '../read/offsets.ts'
@@ -32,6 +35,7 @@ import { ListenerFrame } from './listenerFrame.ts'
 import { OrderlyService } from './orderlyService.ts'
 import { ProcessQueue } from './processQueue.ts'
 import { PullLoop } from './pullLoop.ts'
+import { Slots } from './slots.ts'
 
 /** Time in which `close` repeats the last commit, ms. Must outlast ELECTION_TIMEOUT_MS. */
 const CLOSE_COMMIT_WITHIN_MS = 3_000
@@ -42,6 +46,12 @@ const PLACED_WITHIN_MS = 5_000
 export class PushConsumer {
   readonly #group: ConsumerGroup
   readonly #service: ConsumeService
+  readonly #keyService: KeyService
+  readonly #keyed: KeyedTopics
+  /** null for an ordinary consumer, and before the start. */
+  #lite: LiteSubscriptions | null = null
+  /** Topics of which this member has no queue; it has warned of them. */
+  readonly #idle = new Set<string>()
   readonly #sender: Sender
   readonly #locks: QueueLocks
   readonly #loops = new Map<string, PullLoop>()
@@ -95,8 +105,11 @@ export class PushConsumer {
       newTopicQueues: 4,
       binaryHeaders: common.binaryHeaders
     })
+    const slots = new Slots(consumer.concurrency)
+    this.#keyService = new KeyService(this.#group, slots)
+    this.#keyed = new KeyedTopics(this.#group, this.#keyService)
     this.#service = consumer.orderly
-      ? new OrderlyService(this.#group, this.#sender)
+      ? new OrderlyService(this.#group, this.#sender, slots)
       : new ConcurrentService(this.#group, this.#sender)
     this.#locks = new QueueLocks(this.#group, process => {
       process.drop()
@@ -119,7 +132,7 @@ export class PushConsumer {
     return this.#state === 'closed'
   }
 
-  /** Queues assigned to this client. */
+  /** Queues assigned to this client; none of a topic that it reads by key or lite topic. */
   get assignment(): readonly MessageQueue[] {
     const { instance, queues } = this.#group
     return [...queues.values()].map(({ queue }) => instance.namespace.plainQueue(queue))
@@ -144,10 +157,31 @@ export class PushConsumer {
   unsubscribe(topic: string): void {
     const full = this.#full(topic)
     this.#group.subscriptions.delete(full)
+    this.#keyed.forget(full)
+    this.#idle.delete(full)
     for (const process of [...this.#group.queues.values()]) {
       if (process.queue.topic === full) this.#release(process)
     }
     if (this.#state === 'started') this.#group.instance.heartbeatAll()
+  }
+
+  /** Lite topics that this consumer subscribes to. */
+  get liteTopics(): readonly string[] {
+    return [...(this.#lite?.names ?? [])]
+  }
+
+  /**
+   * Subscribes to a lite topic. Resolves when the brokers have stored that. Without `from`, the group
+   * goes on where it was, or at the first message. Rejects with BAD_ARGUMENT unless the consumer was
+   * started with `liteTopics`.
+   */
+  async subscribeLite(liteTopic: string, { from }: { from?: LiteFrom } = {}): Promise<void> {
+    await this.#liteSubscriptions().add([liteTopic], from)
+  }
+
+  /** Ends the subscription to a lite topic. A running listener call goes on. */
+  async unsubscribeLite(liteTopic: string): Promise<void> {
+    await this.#liteSubscriptions().remove(liteTopic)
   }
 
   /**
@@ -162,6 +196,7 @@ export class PushConsumer {
     await reachNameServer(instance, options.retryWithinMs)
     const topics = [...subscriptions.keys()]
     await Promise.all(topics.map(topic => instance.routes.refresh(topic)))
+    await this.#startLite()
     await this.#checkFilters()
     if (options.clustering) {
       this.#subscribe(tagSubscription(retryTopic(options.group), '*', this.#now()))
@@ -178,7 +213,7 @@ export class PushConsumer {
     }
     this.#division = new Division(this.#group, options.rebalanceIntervalMs, {
       topics: () => [...subscriptions.keys()],
-      divided: (topic, queues) => this.#adopt(topic, queues),
+      divided: (topic, queues) => this.#divided(topic, queues),
       // Brokers remember this for clustering groups.
       missing: async topic => {
         if (offsets instanceof LocalOffsetStore) await offsets.awaitTopic(topic)
@@ -186,7 +221,7 @@ export class PushConsumer {
     })
     await this.#division.run()
     // A new group starts at the end of a queue, which must not move past the caller's next send.
-    const placed = [...this.#loops.values()].map(loop => loop.placed)
+    const placed = [...this.#loops.values()].map(loop => loop.placed).concat(this.#keyed.placed)
     await atMost(clock, PLACED_WITHIN_MS, Promise.all(placed))
   }
 
@@ -202,12 +237,14 @@ export class PushConsumer {
   pause(): void {
     this.#paused = true
     this.#service.pause()
+    this.#keyService.pause()
   }
 
   /** Ends a `pause`. */
   resume(): void {
     this.#paused = false
     this.#service.resume()
+    this.#keyService.resume()
     for (const loop of this.#loops.values()) loop.retry()
   }
 
@@ -248,6 +285,7 @@ export class PushConsumer {
     for (const timer of this.#timers) timer.cancel()
     this.#division?.stop()
     this.#service.stop()
+    const keysClosed = Promise.all([this.#lite?.close(), this.#keyService.close(this.#keyed.end())])
     const { options, queues, offsets, instance } = this.#group
     for (const loop of this.#loops.values()) loop.end()
     const idle = [...queues.values()].map(process => this.#service.idle(process))
@@ -260,6 +298,7 @@ export class PushConsumer {
     await offsets.persist(CLOSE_COMMIT_WITHIN_MS)
     const held = [...queues.values()].map(process => process.queue)
     await this.#locks.unlock(held, 0)
+    await keysClosed
     await this.#group.tracer?.close()
     this.#sender.close()
     await instance.close()
@@ -272,6 +311,7 @@ export class PushConsumer {
 
   #subscribe(subscription: Subscription): void {
     if (this.#state === 'closed') throw new ClientError('CLOSED', 'the consumer was closed')
+    if (this.#group.options.liteTopics !== null) this.#checkLite(subscription)
     this.#group.subscriptions.set(subscription.topic, subscription)
     this.#group.instance.routes.watch(subscription.topic)
     if (this.#state !== 'started') return
@@ -287,6 +327,50 @@ export class PushConsumer {
     for (const subscription of this.#group.subscriptions.values()) {
       if (subscription.expressionType !== 'TAG') await checkFilter(this.#group, subscription)
     }
+  }
+
+  #checkLite({ topic, expressionType }: Subscription): void {
+    const [parent = topic] = this.#group.subscriptions.keys()
+    if (topic.startsWith(RETRY_PREFIX) || (topic === parent && expressionType === 'TAG')) return
+    throw badArgument('a consumer with liteTopics has one topic, and filters by tags only')
+  }
+
+  async #startLite(): Promise<void> {
+    const { liteTopics } = this.#group.options
+    if (liteTopics === null || this.closed) return
+    const [parent] = this.#group.subscriptions.keys()
+    this.#lite ??= new LiteSubscriptions(this.#group, this.#keyService, parent!)
+    await this.#lite.start(liteTopics)
+  }
+
+  #liteSubscriptions(): LiteSubscriptions {
+    if (this.#lite !== null) return this.#lite
+    throw badArgument('start the consumer with the option liteTopics, which may be empty')
+  }
+
+  /** Resolves to false if it is not known yet whether the topic orders by key. */
+  async #divided(topic: string, queues: readonly MessageQueue[]): Promise<boolean> {
+    const { orderly, clustering } = this.#group.options
+    const isShared = clustering && !topic.startsWith(RETRY_PREFIX)
+    const isKeyed = orderly && isShared ? await this.#keyed.follow(topic) : false
+    if (isKeyed === null || this.closed) return false
+    this.#adopt(topic, isKeyed ? [] : queues)
+    if (isShared && !isKeyed && queues.length === 0) this.#warnOfIdle(topic)
+    else this.#idle.delete(topic)
+    return true
+  }
+
+  #warnOfIdle(topic: string): void {
+    const { instance, options } = this.#group
+    const route = instance.routes.known(topic)
+    const queues = route === null ? 0 : subscribeQueues(route).length
+    if (queues === 0 || this.#idle.has(topic)) return
+    this.#idle.add(topic)
+    const remedy = options.orderly ? 'give it the attribute +order.by=KEY' : 'add queues'
+    instance.logger.warn(
+      `This consumer gets no messages: other members have all queues of the topic; ${remedy}`,
+      { group: options.group, topic, queues }
+    )
   }
 
   #adopt(topic: string, assigned: readonly MessageQueue[]): void {
@@ -380,6 +464,7 @@ export class PushConsumer {
         if (routes.groupOf(process.queue) === broker.brokerName) this.#loops.get(key)?.retry()
       }
     }
+    if (route.brokers.length > leaders.size && before !== null) this.#lite?.repeat()
     if (this.#group.subscriptions.has(route.topic)) this.rebalance()
   }
 

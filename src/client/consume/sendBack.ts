@@ -2,6 +2,8 @@ import {
   COMPRESS_BODY_OVER_BYTES,
   COMPRESSED_SYS_FLAG,
   compressBody,
+  DEAD_LETTER_REASON,
+  deadLetterReason,
   isLogicalBrokerName,
   MessageProperty,
   MessageSysFlag,
@@ -24,10 +26,6 @@ const FIRST_RETRY_LEVEL = 3
 const LEVELS_S = [
   1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1_200, 1_800, 3_600
 ]
-
-/** Property with the reason for which a message became a dead letter. */
-export const DEAD_LETTER_REASON = 'DEAD_LETTER_REASON'
-const REASON_CHARACTERS_MAX = 1_000
 
 /** Properties of one delivery only, which are not sent with the message. */
 const NOT_SENT: ReadonlySet<string> = new Set([
@@ -71,7 +69,7 @@ export async function sendBack(
   const timed = !dead && retry.retryAfterMs !== null && hasTimers(group, message)
   const sent =
     ((withReason || timed) && (await sendRetryCopy(group, sender, message, retry))) ||
-    (await askBroker(group, message, retry)) ||
+    (await askBroker(group, message, retry)) !== null ||
     (!withReason && (await sendRetryCopy(group, sender, message, { ...retry, retryAfterMs: null })))
   if (!sent) {
     group.instance.logger.warn('A message could neither be sent back nor copied, it stays here', {
@@ -82,19 +80,38 @@ export async function sendBack(
   return sent
 }
 
-/** CONSUMER_SEND_MSG_BACK (36). Resolves to whether the broker stored the copy. */
+/**
+ * Gives a popped message up: it becomes a dead letter, or its group holds its key. Resolves to false
+ * if the broker did neither.
+ */
+export async function bury(
+  group: ConsumerGroup,
+  message: ReceivedMessage,
+  thrown: string | null
+): Promise<boolean> {
+  const outcome = await askBroker(group, message, { delayLevel: -1, retryAfterMs: null, thrown })
+  if (outcome === 'stored') tellDeadLetter(group, message, thrown)
+  return outcome !== null
+}
+
+/** Returns the delay of a level from 1 on, or that of the last one, ms. */
+export function levelDelayMs(level: number): number {
+  return LEVELS_S[Math.min(level, LEVELS_S.length) - 1]! * 1_000
+}
+
+/** CONSUMER_SEND_MSG_BACK (36). Resolves to null if it failed. */
 async function askBroker(
   group: ConsumerGroup,
   message: ReceivedMessage,
-  { delayLevel, retryAfterMs }: Retry
-): Promise<boolean> {
+  { delayLevel, retryAfterMs, thrown }: Retry
+): Promise<'stored' | 'held' | null> {
   const { instance, options } = group
   const { brokerName } = message.queue
   // A static topic does not say which group stored the message.
-  if (isLogicalBrokerName(brokerName)) return false
+  if (isLogicalBrokerName(brokerName)) return null
   try {
     const address = await instance.leader(message.queue.topic, brokerName)
-    await instance.caller.ask(
+    const answer = await instance.caller.ask(
       address,
       RequestCode.CONSUMER_SEND_MSG_BACK,
       {
@@ -105,18 +122,19 @@ async function askBroker(
         originTopic: message.topic,
         unitMode: false,
         maxReconsumeTimes: options.maxReconsumeTimes,
+        reason: delayLevel < 0 && thrown !== null ? deadLetterReason(thrown) : null,
         bname: brokerName
       },
       { timeoutMs: SEND_BACK_TIMEOUT_MS }
     )
-    return true
+    return answer.extFields?.['held'] === 'true' ? 'held' : 'stored'
   } catch (error) {
-    instance.logger.info('A message could not be sent back, it is sent as a copy', {
+    instance.logger.info('A message could not be sent back', {
       group: options.group,
       messageId: message.messageId,
       error: asError(error).message
     })
-    return false
+    return null
   }
 }
 
@@ -142,7 +160,7 @@ async function sendRetryCopy(
   const reconsumeTimes = message.reconsumeTimes + 1
   // The broker decides by the number of deliveries what is a dead letter.
   const isDead = delayLevel < 0 || reconsumeTimes > options.maxReconsumeTimes
-  if (isDead && thrown !== null) properties.set(DEAD_LETTER_REASON, reasonText(thrown))
+  if (isDead && thrown !== null) properties.set(DEAD_LETTER_REASON, deadLetterReason(thrown))
   const copy = retryCopy(options.group, message, properties)
   const compress = message.body.length >= COMPRESS_BODY_OVER_BYTES && message.undecoded === null
   const packed = compress
@@ -194,12 +212,6 @@ function hasTimers({ instance }: ConsumerGroup, message: ReceivedMessage): boole
 function levelOf(delayMs: number): number {
   const found = LEVELS_S.findIndex(seconds => seconds * 1_000 >= delayMs)
   return (found === -1 ? LEVELS_S.length : found) + 1
-}
-
-/** Cuts the reason, and takes away the two separators of properties. */
-function reasonText(reason: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
-  return reason.replace(/[\u0001\u0002]/g, ' ').slice(0, REASON_CHARACTERS_MAX)
 }
 
 function tellDeadLetter(

@@ -1,6 +1,6 @@
 import { MessageProperty, PROPERTIES_BYTES_MAX, propertiesText } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
-import { checkTopic } from '../options.ts'
+import { checkLiteTopic, checkTopic } from '../options.ts'
 import type { Compressor } from './compression.ts'
 import { type Body, encodeBody } from './json.ts'
 
@@ -29,6 +29,11 @@ export interface Message {
   readonly delayMs?: number
   /** Key of messages that belong together; passed on to consumers. */
   readonly shardingKey?: string
+  /**
+   * Lite topic below `topic`, which must have the attribute `message.type=LITE`: up to 64 of a-z A-Z
+   * 0-9 - _. It exists from its first message on.
+   */
+  readonly liteTopic?: string
   /** A number that is stored with the message. */
   readonly flag?: number
 }
@@ -143,6 +148,10 @@ function propertiesOf(message: Message, uniqueKey: string): Map<string, string> 
   }
   if (message.shardingKey !== undefined) {
     set(properties, MessageProperty.SHARDING_KEY, message.shardingKey)
+  }
+  if (message.liteTopic !== undefined) {
+    checkLiteTopic(message.liteTopic)
+    properties.set(MessageProperty.LITE_TOPIC, message.liteTopic)
   }
   const level = message.delayLevel ?? 0
   if (!Number.isInteger(level) || level < 0) {

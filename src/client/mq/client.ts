@@ -320,8 +320,8 @@ export class Client {
  * Adds the choice of a queue by `shardingKey`, as RocketMQ's `SelectMessageQueueByHash` does it.
  */
 function placed(options: ValueOptions): SendOptions {
-  const { shardingKey, queue, selectQueue } = options
-  if (shardingKey === undefined || queue !== undefined || selectQueue !== undefined) return options
+  const { shardingKey, queue, selectQueue, liteTopic } = options
+  if (shardingKey === undefined || (queue ?? selectQueue ?? liteTopic) !== undefined) return options
   const hash = javaHash(shardingKey)
   return { ...options, selectQueue: queues => queues[Math.abs(hash % queues.length)]! }
 }

@@ -1,3 +1,4 @@
+import { MessageProperty } from '../../protocol/index.ts'
 import { checkSignal } from '../aborting.ts'
 import type { PushConsumerOptions } from '../consume/consumerOptions.ts'
 import type { ConsumeContext, MessageListener } from '../consume/listener.ts'
@@ -15,7 +16,7 @@ type Tuning = Omit<
 export interface ConsumeOptions extends Tuning {
   /**
    * Deliveries after the first, until a message becomes a dead letter. Default 16; no limit if
-   * `orderly`, where a failing message blocks its queue meanwhile.
+   * `orderly` on a topic that orders by queue, where a failing message blocks its queue meanwhile.
    */
   retries?: number
   /** Only messages with one of these tags. Default all. */
@@ -43,9 +44,14 @@ export class Delivery<Value = unknown> {
     return this.message.reconsumeTimes + 1
   }
 
+  /** Lite topic that the message was sent to; null if it has none. */
+  get liteTopic(): string | null {
+    return this.message.properties.get(MessageProperty.LITE_TOPIC) ?? null
+  }
+
   /**
-   * Fires when the result no longer counts: the queue moved to another member, or `close` waited
-   * for longer than `closeTimeoutMs`. The message is delivered again then.
+   * Fires when the result no longer counts: the queue or key moved to another member, or `close`
+   * waited for longer than `closeTimeoutMs`. The message is delivered again then.
    */
   get signal(): AbortSignal {
     return this.#context.signal

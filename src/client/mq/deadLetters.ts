@@ -1,9 +1,15 @@
-import { dlqTopic, MessageProperty, RequestCode, retryTopic } from '../../protocol/index.ts'
+import {
+  DEAD_LETTER_REASON,
+  dlqTopic,
+  MessageProperty,
+  RequestCode,
+  retryTopic
+} from '../../protocol/index.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import { patiently } from '../cluster/patiently.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { subscribeQueues } from '../cluster/route.ts'
-import { DEAD_LETTER_REASON, retryCopy } from '../consume/sendBack.ts'
+import { retryCopy } from '../consume/sendBack.ts'
 import { badArgument } from '../errors.ts'
 import { userProperties } from '../message/outgoing.ts'
 import type { ReceivedMessage } from '../message/received.ts'

@@ -110,13 +110,14 @@ export async function pop(
 
 /**
  * Sends one POP_LITE_MESSAGE (200070): takes messages of any lite topics to which `clientId`
- * subscribes. Resolves to an empty list if nothing came in time.
+ * subscribes. Resolves to an empty list if nothing came in time. `retriesAlone`, which RocketMQ
+ * ignores: a message that comes again comes without those behind it, which would share its count.
  */
 export async function popLite(
   instance: ClientInstance,
   { group, clientId }: { readonly group: string; readonly clientId: string },
   target: PopTarget,
-  call: Omit<PopCall, 'subscription'>
+  call: Omit<PopCall, 'subscription'> & { readonly retriesAlone?: boolean }
 ): Promise<PoppedMessage[]> {
   const address = await instance.leader(target.topic, target.brokerName)
   const answer = await instance.caller.call(
@@ -130,7 +131,8 @@ export async function popLite(
       invisibleTime: call.invisibleMs,
       pollTime: call.waitMs,
       bornTime: 0,
-      attemptId: call.attemptId
+      attemptId: call.attemptId,
+      retriesAlone: call.retriesAlone
     },
     { timeoutMs: call.waitMs + ANSWER_MARGIN_MS }
   )
@@ -237,6 +239,25 @@ export interface Handled {
   readonly handle: string
   /** The lite topic below `topic` that it is from. */
   readonly liteTopic?: string | null
+}
+
+/** ACK_MESSAGE (200051). */
+export async function acknowledge(
+  instance: ClientInstance,
+  group: string,
+  { topic, handle, liteTopic = null }: Handled
+): Promise<void> {
+  const { brokerName, queueId, mark, offset, startOffset } = decodePopHandle(handle)
+  const address = await instance.leader(topic, brokerName)
+  await instance.caller.ask(address, RequestCode.ACK_MESSAGE, {
+    consumerGroup: group,
+    topic: markedTopic(topic, group, mark),
+    queueId,
+    offset: offset ?? startOffset,
+    extraInfo: handle,
+    liteTopic,
+    bname: brokerName
+  })
 }
 
 /** A message that its consumer group has finished. */

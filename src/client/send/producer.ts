@@ -26,6 +26,7 @@ import {
   type ResolvedProducerOptions,
   resolveProducerOptions
 } from './producerOptions.ts'
+import { queueOfGroup } from './queueOfGroup.ts'
 import { recallMessage } from './recall.ts'
 import { failedReply, isGivenUp, Requests, replyTo } from './requests.ts'
 import { fixedQueue, type QueueChoice, roundRobin, Sender } from './sender.ts'
@@ -163,7 +164,9 @@ export class Producer {
   #send(message: Message, options: SendOptions): Promise<SendResult> {
     // A body that is worth compressing is sent alone: batches are never compressed.
     const batching =
-      this.#batching(options) && encodeBody(message.body).length < this.#options.compressFromBytes
+      this.#batching(options) &&
+      message.liteTopic === undefined &&
+      encodeBody(message.body).length < this.#options.compressFromBytes
     const prepared = this.#prepare(message, batching)
     if (batching && !prepared.delayed && !message.topic.startsWith('%')) {
       const batcher = this.#batcher(prepared.topic)
@@ -434,7 +437,9 @@ export class Producer {
     const { namespace } = this.#instance
     if (options.queue !== undefined) return fixedQueue(namespace.fullQueue(options.queue))
     const select = options.selectQueue
-    if (select === undefined) return this.#anyQueue
+    // As proxies choose: all senders must bring a lite topic to the same broker group.
+    if (select === undefined)
+      return message.liteTopic === undefined ? this.#anyQueue : queueOfGroup(message.liteTopic)
     // Chosen once, so that a retry does not move the message to another queue.
     let chosen: QueueChoice | null = null
     const choose: QueueChoice = (queues, avoidBroker) => {

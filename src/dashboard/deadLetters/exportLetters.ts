@@ -1,7 +1,6 @@
 import { timeText } from '../../admin/index.ts'
 import type { ReceivedMessage } from '../../client/index.ts'
-import { DEAD_LETTER_REASON } from '../../client/parts.ts'
-import { dlqTopic } from '../../protocol/index.ts'
+import { DEAD_LETTER_REASON, dlqTopic } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { preview } from '../messages/bodies.ts'
 import { messageById } from '../messages/message.ts'

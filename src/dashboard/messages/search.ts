@@ -6,8 +6,7 @@ import {
   type ReceivedMessage,
   subscribeQueues
 } from '../../client/index.ts'
-import { DEAD_LETTER_REASON } from '../../client/parts.ts'
-import { ResponseCode } from '../../protocol/index.ts'
+import { DEAD_LETTER_REASON, ResponseCode } from '../../protocol/index.ts'
 import { type Question, timeOf } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'

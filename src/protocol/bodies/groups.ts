@@ -130,10 +130,13 @@ export const SubscriptionGroupList = bean('SubscriptionGroupList', {
 export type SubscriptionGroupList = Of<typeof SubscriptionGroupList>
 
 /** Body of DELETE_SUBSCRIPTION_GROUP_LIST (5003). */
-export const DeleteSubscriptionGroupListRequestBody = bean('DeleteSubscriptionGroupListRequestBody', {
-  cleanOffset: boolean(),
-  groupNameList: list(text())
-})
+export const DeleteSubscriptionGroupListRequestBody = bean(
+  'DeleteSubscriptionGroupListRequestBody',
+  {
+    cleanOffset: boolean(),
+    groupNameList: list(text())
+  }
+)
 
 export const GroupList = bean('GroupList', { groupList: list(text()) })
 export type GroupList = Of<typeof GroupList>

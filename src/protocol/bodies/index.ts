@@ -90,9 +90,9 @@ export {
   SHARES_SPACE
 } from './gateway.ts'
 export {
+  DeleteSubscriptionGroupListRequestBody,
   GroupForbidden,
   GroupList,
-  DeleteSubscriptionGroupListRequestBody,
   GroupRetryPolicy,
   QuerySubscriptionResponseBody,
   retriesOf,

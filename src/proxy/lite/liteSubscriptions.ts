@@ -1,11 +1,10 @@
-import { subscribeQueues } from '../../client/index.ts'
-import { type ClientInstance, LEADER_WITHIN_MS, patiently } from '../../client/parts.ts'
-import { reasonOf } from '../../platform/index.ts'
 import {
-  LiteSubscription,
-  LiteSubscriptionCtlRequestBody,
-  RequestCode
-} from '../../protocol/index.ts'
+  type ClientInstance,
+  changeLiteSubscription,
+  LEADER_WITHIN_MS
+} from '../../client/parts.ts'
+import { reasonOf } from '../../platform/index.ts'
+import { LiteSubscription, RequestCode } from '../../protocol/index.ts'
 import { patienceMs } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
@@ -89,26 +88,14 @@ export class LiteSubscriptions {
   }
 }
 
-/** Tells all broker groups, as any may get messages of a lite topic. Waits for their leaders. */
 async function tellBrokers(
   instance: ClientInstance,
   topic: string,
   withinMs: number,
   change: LiteSubscription
 ): Promise<void> {
-  const route = await instance.routes.get(topic)
-  if (route === null)
+  if (!(await changeLiteSubscription(instance, change, withinMs)))
     throw new Refusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
-  const body = LiteSubscriptionCtlRequestBody.encode({ subscriptionSet: [change] })
-  const names = new Set(subscribeQueues(route).map(({ brokerName }) => brokerName))
-  await Promise.all(
-    [...names].map(name =>
-      patiently(instance, topic, withinMs, async () => {
-        const address = await instance.leader(topic, name)
-        await instance.caller.ask(address, RequestCode.LITE_SUBSCRIPTION_CTL, {}, { body })
-      })
-    )
-  )
 }
 
 function optionOf({ offsetOption }: Request): LiteSubscription['offsetOption'] {

@@ -1,7 +1,11 @@
 import { ClientError } from '../../client/index.ts'
-import { type ClientInstance, changeInvisibleTime, patiently } from '../../client/parts.ts'
 import {
-  decodePopHandle,
+  acknowledge,
+  type ClientInstance,
+  changeInvisibleTime,
+  patiently
+} from '../../client/parts.ts'
+import {
   decodeStoredMessage,
   popRetryTopics,
   RequestCode,
@@ -58,21 +62,9 @@ export class Deliveries {
     withinMs = PATIENCE_MS
   ): Promise<void> {
     await this.#ask(topic, brokerName, withinMs, async () => {
-      if (liteTopic === null) {
-        await this.#acknowledging.send(brokerName, { group, topic, handle })
-        return
-      }
-      // Brokers take no batches of these.
-      const address = await this.#backend.leader(topic, brokerName)
-      await this.#backend.caller.ask(address, RequestCode.ACK_MESSAGE, {
-        consumerGroup: group,
-        topic,
-        queueId: 0,
-        offset: decodePopHandle(handle).offset,
-        extraInfo: handle,
-        liteTopic,
-        bname: brokerName
-      })
+      // Brokers take no batches for lite topics.
+      if (liteTopic === null) await this.#acknowledging.send(brokerName, { group, topic, handle })
+      else await acknowledge(this.#backend, group, { topic, handle, liteTopic })
     })
   }
 

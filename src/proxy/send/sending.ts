@@ -2,6 +2,7 @@ import type { SendResult } from '../../client/index.ts'
 import {
   LEADER_WITHIN_MS,
   type QueueChoice,
+  queueOfGroup,
   recallMessage,
   roundRobin,
   Sender
@@ -13,7 +14,6 @@ import { topicOf } from '../names.ts'
 import { commonStatus, failureStatus, OK, Refusal, statusOf } from '../status.ts'
 import { Code, type Draft, type Message, type SendMessageResponse } from '../wire/index.ts'
 import { checkMessage, checkType, typeOfSent } from './checks.ts'
-import { queueOfGroup } from './queueChoice.ts'
 import { storedParts } from './stored.ts'
 import { transactionId } from './transactionId.ts'
 

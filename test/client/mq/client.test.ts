@@ -54,6 +54,18 @@ t.test('with one broker', async t => {
     t.equal(errors.items.length, 0)
   })
 
+  t.test('a member that gets no queue says so once, with the remedy', async t => {
+    await cluster.topic('Narrow', 1)
+    const warnings = new Collector<Error>()
+    await using own = await connect(cluster.nameServer, { onError: error => warnings.add(error) })
+    const join = () => own.consume('Narrow', { group: 'crowd', orderly: true }, () => {})
+    const members = [await join(), await join()]
+    await warnings.reach(1)
+    for (const member of members) member.rebalance()
+    await own.send('Narrow', 1)
+    t.match(warnings.items, { length: 1, 0: { message: /gets no messages.*order\.by=KEY/ } })
+  })
+
   t.test('messages with the same key share a queue', async t => {
     const queueOf = async (shardingKey: string): Promise<number> =>
       (await mq.send('Keyed', 1, { shardingKey })).queue.queueId

@@ -1,5 +1,5 @@
-import type { QueueChoice } from '../../client/parts.ts'
 import { javaHash } from '../../protocol/index.ts'
+import type { QueueChoice } from './sender.ts'
 
 /**
  * Chooses the queue of a message group: the same one as RocketMQ's proxy, so that both can run side

@@ -1,0 +1,50 @@
+import { MessageProperty } from '../../protocol/index.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import type { PoppedMessage } from '../read/pop.ts'
+
+/** Messages of one key or lite topic that one pop gave out, in their order. */
+export class Lane {
+  readonly queue: MessageQueue
+  /** null for a key. */
+  readonly liteTopic: string | null
+  /** Messages that are not settled. The first ones may be in the listener. */
+  readonly messages: PoppedMessage[] = []
+  /** The running listener call. */
+  readonly calls = new Set<{ abort(): void }>()
+  /** Monotonic time up to which the broker gives the messages to nobody else, ms. */
+  heldUntilMs: number
+  /** Starts no further listener call, and gives the rest back. */
+  isLeaving: boolean = false
+  /** Another member may have the messages: results do not count. */
+  isLost: boolean = false
+
+  constructor(queue: MessageQueue, liteTopic: string | null, heldUntilMs: number) {
+    this.queue = queue
+    this.liteTopic = liteTopic
+    this.heldUntilMs = heldUntilMs
+  }
+
+  lose(): void {
+    this.isLost = true
+    for (const call of this.calls) call.abort()
+  }
+}
+
+/** Sorts the answer to a pop into lanes. A message without a key has one of its own. */
+export function lanesOf(
+  messages: readonly PoppedMessage[],
+  isLite: boolean,
+  heldUntilMs: number
+): Iterable<Lane> {
+  const property = isLite ? MessageProperty.LITE_TOPIC : MessageProperty.SHARDING_KEY
+  const lanes = new Map<string | PoppedMessage, Lane>()
+  for (const message of messages) {
+    const key = message.properties.get(property)
+    const lane =
+      lanes.get(key ?? message) ??
+      new Lane(message.queue, isLite ? (key ?? null) : null, heldUntilMs)
+    lanes.set(key ?? message, lane)
+    lane.messages.push(Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 }))
+  }
+  return lanes.values()
+}

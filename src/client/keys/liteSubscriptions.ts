@@ -1,0 +1,145 @@
+import { type Timer, Turns } from '../../platform/index.ts'
+import { type LiteSubscription, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import type { ConsumeFrom } from '../consume/consumerOptions.ts'
+import type { ConsumerGroup } from '../consume/group.ts'
+import { asError, badArgument, ClientError } from '../errors.ts'
+import { checkLiteTopic, whole } from '../options.ts'
+import { changeLiteSubscription } from '../read/lite.ts'
+import type { KeyService } from './keyService.ts'
+
+/** Position in a lite topic: as `consumeFrom`, or so many messages before its end. */
+export type LiteFrom = ConsumeFrom | { readonly lastMessages: number }
+
+/** Interval at which the whole subscription is repeated, ms. Brokers end it after 3 minutes. */
+const REPEAT_MS = 30_000
+/** Time in which `close` waits for a leader, ms. */
+const CLOSE_WITHIN_MS = 3_000
+/** Values of an `OffsetOption` of the type POLICY. */
+const POLICIES = { first: 1, last: 2 } as const
+
+/** The lite topics of one consumer, kept equal at all broker groups of their parent. */
+export class LiteSubscriptions {
+  readonly names = new Set<string>()
+  readonly #group: ConsumerGroup
+  readonly #service: KeyService
+  readonly #parent: string
+  /** A repetition must not overtake a change. */
+  readonly #turns = new Turns()
+  #timer: Timer | null = null
+  #isClosed: boolean = false
+
+  constructor(group: ConsumerGroup, service: KeyService, parent: string) {
+    const { instance, options } = group
+    this.#group = group
+    this.#service = service
+    this.#parent = parent
+    instance.caller.remoting.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, ({ extFields }) => {
+      const liteTopic = extFields?.['liteTopic'] ?? ''
+      if (!this.names.delete(liteTopic)) return null
+      service.leave(liteTopic)
+      instance.events.emit('liteTopicLost', {
+        group: instance.namespace.plain(options.group),
+        liteTopic
+      })
+      return null
+    })
+  }
+
+  /** Rejects if the parent or the group is not made for lite topics. */
+  async start(names: readonly string[]): Promise<void> {
+    // A wildcard group refuses any addition, even an empty one.
+    if (names.length > 0) await this.add(names)
+    else await this.#inTurn(() => this.#tell('COMPLETE_ADD', []))
+    if (this.#isClosed) return
+    this.#timer ??= this.#group.instance.platform.clock.every(REPEAT_MS, () => this.repeat())
+  }
+
+  add(names: readonly string[], from?: LiteFrom): Promise<void> {
+    for (const name of names) checkLiteTopic(name)
+    const offsetOption = from === undefined ? undefined : optionOf(from)
+    return this.#inTurn(async () => {
+      await this.#tell('PARTIAL_ADD', names, offsetOption)
+      for (const name of names) this.names.add(name)
+    })
+  }
+
+  remove(name: string): Promise<void> {
+    checkLiteTopic(name)
+    return this.#inTurn(async () => {
+      this.names.delete(name)
+      await this.#tell('PARTIAL_REMOVE', [name]).finally(() => this.#service.leave(name))
+    })
+  }
+
+  /** Tells the brokers the whole subscription: a new broker group does not know it. */
+  repeat(): void {
+    if (this.#turns.count('') > 1) return
+    this.#inTurn(() => this.#tell('COMPLETE_ADD', [...this.names])).catch((error: unknown) => {
+      if (this.#isClosed) return
+      this.#group.instance.logger.warn('Lite subscriptions could not be repeated; trying again', {
+        group: this.#group.options.group,
+        error: asError(error).message
+      })
+    })
+  }
+
+  /** Ends all subscriptions. If that fails, the brokers end them by themselves. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    await this.#tell('COMPLETE_REMOVE', [], undefined, CLOSE_WITHIN_MS).catch(() => {})
+  }
+
+  #inTurn(change: () => Promise<void>): Promise<void> {
+    return this.#turns.run('', async () => {
+      if (this.#isClosed) throw new ClientError('CLOSED', 'the consumer was closed')
+      await change()
+    })
+  }
+
+  async #tell(
+    action: LiteSubscription['action'],
+    names: readonly string[],
+    offsetOption?: LiteSubscription['offsetOption'],
+    withinMs = this.#group.options.retryWithinMs
+  ): Promise<void> {
+    const { instance, options } = this.#group
+    const { group } = options
+    const topic = this.#parent
+    const { clientId } = instance
+    const change = { action, clientId, group, topic, liteTopicSet: [...names], offsetOption }
+    const exists = await changeLiteSubscription(
+      instance,
+      { ...change, version: 0 },
+      withinMs
+    ).catch((error: unknown) => Promise.reject(withAdvice(error, group, topic)))
+    if (exists) return
+    throw new ClientError(
+      'NO_ROUTE',
+      `the topic ${topic} does not exist: create it with the attribute +message.type=LITE`
+    )
+  }
+}
+
+/** Adds the remedy to the refusal of a group that is missing, or not bound to the topic. */
+function withAdvice(error: unknown, group: string, topic: string): unknown {
+  if (!(error instanceof ClientError)) return error
+  const { responseCode, message } = error
+  const isMissing =
+    responseCode === ResponseCode.ILLEGAL_OPERATION && message.includes('not allowed to consume')
+  if (!isMissing && responseCode !== ResponseCode.INVALID_PARAMETER) return error
+  const advice = `mqadmin updateSubGroup -g ${group} --attributes +lite.bind.topic=${topic}`
+  return new ClientError('REFUSED', `${message} (lite topics need ${advice})`, {
+    responseCode,
+    cause: error
+  })
+}
+
+function optionOf(from: LiteFrom): LiteSubscription['offsetOption'] {
+  if (from === 'first' || from === 'last') return { type: 'POLICY', value: POLICIES[from] }
+  if (typeof from !== 'object' || from === null)
+    throw badArgument("from must be 'first', 'last', { timestampMs } or { lastMessages }")
+  return 'lastMessages' in from
+    ? { type: 'TAIL_N', value: whole('lastMessages', from.lastMessages, 0, 0) }
+    : { type: 'TIMESTAMP', value: whole('timestampMs', from.timestampMs ?? -1, 0, 0) }
+}

@@ -1,0 +1,121 @@
+import { subscribeQueues } from '../cluster/route.ts'
+import type { ConsumerGroup } from '../consume/group.ts'
+import { asError, ClientError } from '../errors.ts'
+import { commitOffset, queryProgress } from '../read/offsets.ts'
+import { type PoppedMessage, type PopTarget, pop, popLite } from '../read/pop.ts'
+import { startOffset } from '../read/startOffset.ts'
+import { Sleeper } from '../sleeper.ts'
+import { HOLD_MS, type KeyService } from './keyService.ts'
+
+/** Most messages that brokers give out at once. */
+const MESSAGES_MAX = 32
+/**
+ * Time for which the broker holds a pop, ms. `close` waits for the answer: keys that went to a closed
+ * connection would stand still for HOLD_MS.
+ */
+const WAIT_MS = 1_000
+/** Pauses after a failure that a new leader may cure, and after any other one, ms. */
+const PAUSE_MS = 200
+const REFUSED_PAUSE_MS = 3_000
+/** Time for which pops may fail without a warning, ms: longer than an election. */
+const QUIET_MS = 10_000
+
+/** Asks one broker group for the messages of as many keys as the consumer has room for. */
+export class PopLoop {
+  /** Resolves when the broker has fixed the group's start position, or the loop has ended. */
+  readonly placed: Promise<void>
+  readonly #group: ConsumerGroup
+  readonly #service: KeyService
+  readonly #target: PopTarget
+  readonly #sleeper: Sleeper
+  readonly #ended: Promise<void>
+  #isPlaced: boolean = false
+  #isEnded: boolean = false
+  /** Monotonic time from which the next failure is reported, ms; null while pops succeed. */
+  #warnMs: number | null = null
+
+  constructor(group: ConsumerGroup, service: KeyService, target: PopTarget) {
+    this.#group = group
+    this.#service = service
+    this.#target = target
+    this.#sleeper = new Sleeper(group.instance.platform.clock)
+    let placed = (): void => {}
+    this.placed = new Promise(resolve => {
+      placed = resolve
+    })
+    this.#ended = this.#run(placed).finally(placed)
+  }
+
+  /** Sends no further pop. Resolves when the service has the answer to the last one. */
+  end(): Promise<void> {
+    this.#isEnded = true
+    this.#sleeper.stop()
+    return this.#ended
+  }
+
+  async #run(placed: () => void): Promise<void> {
+    const { random } = this.#group.instance.platform
+    let attemptId: string | null = null
+    for (;;) {
+      const room = await this.#service.room()
+      if (this.#isEnded || room === 0) return
+      // The broker repeats a lost answer for the same id.
+      attemptId ??= random.bytes(12).toString('hex')
+      try {
+        if (!this.#isPlaced) await this.#placeByTime()
+        const messages = await this.#pop(Math.min(room, MESSAGES_MAX), attemptId)
+        attemptId = null
+        this.#warnMs = null
+        this.#isPlaced = true
+        placed()
+        if (messages.length > 0) this.#service.add(messages)
+      } catch (error) {
+        if (!this.#isEnded) await this.#failed(error)
+      }
+    }
+  }
+
+  async #pop(maxMessages: number, attemptId: string): Promise<PoppedMessage[]> {
+    const { instance, options, subscriptions } = this.#group
+    const { group, consumeFrom, liteTopics } = options
+    const { clientId } = instance
+    const waitMs = this.#isPlaced ? WAIT_MS : 0
+    const call = { maxMessages, invisibleMs: HOLD_MS, waitMs, attemptId }
+    if (liteTopics !== null)
+      return popLite(instance, { group, clientId }, this.#target, { ...call, retriesAlone: true })
+    const subscription = subscriptions.get(this.#target.topic)!
+    const popFrom = consumeFrom === 'first' ? 'first' : 'last'
+    return pop(instance, { group, popFrom, orderly: true }, this.#target, {
+      ...call,
+      subscription,
+      clientId
+    })
+  }
+
+  /** Commits the start position of a new group that begins at a time, which a pop cannot name. */
+  async #placeByTime(): Promise<void> {
+    const { instance, options } = this.#group
+    if (typeof options.consumeFrom === 'string' || options.liteTopics !== null) return
+    const route = await instance.routes.get(this.#target.topic)
+    for (const queue of route === null ? [] : subscribeQueues(route)) {
+      if (queue.brokerName !== this.#target.brokerName) continue
+      if ((await queryProgress(instance, options.group, queue)) !== null) continue
+      const offset = await startOffset(instance, queue, options.consumeFrom)
+      await commitOffset(instance, options.group, queue, offset)
+    }
+  }
+
+  async #failed(error: unknown): Promise<void> {
+    const { instance, options } = this.#group
+    const nowMs = instance.platform.clock.monotonicMs()
+    const isPassing = error instanceof ClientError && error.retryable
+    this.#warnMs ??= isPassing ? nowMs + QUIET_MS : nowMs
+    if (nowMs >= this.#warnMs) {
+      this.#warnMs = Number.POSITIVE_INFINITY
+      const fields = { group: options.group, ...this.#target, error: asError(error).message }
+      instance.logger.warn('Messages cannot be received; trying again', fields)
+    }
+    await this.#sleeper.sleep(isPassing ? PAUSE_MS : REFUSED_PAUSE_MS)
+    if (!this.#isEnded) await instance.routes.refresh(this.#target.topic).catch(() => null)
+  }
+}

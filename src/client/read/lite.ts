@@ -1,0 +1,32 @@
+import {
+  type LiteSubscription,
+  LiteSubscriptionCtlRequestBody,
+  RequestCode
+} from '../../protocol/index.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { patiently } from '../cluster/patiently.ts'
+import { subscribeGroups } from '../cluster/route.ts'
+
+/**
+ * LITE_SUBSCRIPTION_CTL (200071): tells all broker groups, as any may get messages of a lite topic.
+ * Waits up to `withinMs` for their leaders. Resolves to false if the parent topic does not exist.
+ */
+export async function changeLiteSubscription(
+  instance: ClientInstance,
+  change: LiteSubscription,
+  withinMs: number
+): Promise<boolean> {
+  const { topic } = change
+  const route = await instance.routes.get(topic)
+  if (route === null) return false
+  const body = LiteSubscriptionCtlRequestBody.encode({ subscriptionSet: [change] })
+  await Promise.all(
+    subscribeGroups(route).map(name =>
+      patiently(instance, topic, withinMs, async () => {
+        const address = await instance.leader(topic, name)
+        await instance.caller.ask(address, RequestCode.LITE_SUBSCRIPTION_CTL, {}, { body })
+      })
+    )
+  )
+  return true
+}

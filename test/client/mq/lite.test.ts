@@ -1,0 +1,95 @@
+import t from 'tap'
+import { type Client, type ClientEvents, connect, RetryLater } from '../../../src/client/index.ts'
+import { type Cluster, Collector, PATIENCE_MS, startCluster, until } from '../cluster.ts'
+
+const LITE = { attributes: { 'message.type': 'LITE' }, queues: 1 }
+
+async function bind(cluster: Cluster, groupName: string, more: [string, string][] = []) {
+  const attributes = new Map([['+lite.bind.topic', 'Chats'], ...more])
+  await cluster.admin.topics.putGroup(cluster.leader().address, { groupName, attributes })
+}
+
+async function say(mq: Client, liteTopic: string, ...lines: string[]): Promise<void> {
+  for (const line of lines) await mq.send('Chats', line, { liteTopic })
+}
+
+t.test('lite topics', async t => {
+  const cluster = await startCluster(t, 3)
+  const { clusterName } = (await cluster.settled()).config.settings
+  await cluster.admin.createTopic(clusterName, 'Chats', LITE)
+  const mq = await connect(cluster.nameServer, { onError() {}, retryWithinMs: PATIENCE_MS })
+  t.teardown(() => mq.close())
+  const listen = async (group: string, liteTopics: string[]) => {
+    const got = new Collector<string>()
+    const options = { group, liteTopics }
+    const consumer = await mq.consume('Chats', options, (line, { liteTopic }) =>
+      got.add(`${liteTopic}:${line}`)
+    )
+    return { got, consumer }
+  }
+
+  t.test('come in order to whoever subscribes, from where it says', async t => {
+    await bind(cluster, 'readers')
+    await say(mq, 'a', '1', '2')
+    await say(mq, 'b', '1', '2', '3')
+    const { got, consumer } = await listen('readers', ['a'])
+    await got.reach(2)
+    await consumer.unsubscribeLite('a')
+    await say(mq, 'a', '3')
+    await consumer.subscribeLite('b', { from: { lastMessages: 1 } })
+    await got.reach(3)
+    t.strictSame(consumer.liteTopics, ['b'])
+    await consumer.subscribeLite('a')
+    t.strictSame(await got.reach(4), ['a:1', 'a:2', 'b:3', 'a:3'])
+  })
+
+  t.test('wait alone for a failing message, whose count is its own', async t => {
+    await bind(cluster, 'failing')
+    await say(mq, 'bad', 'poison', 'flaky', 'last')
+    const got = new Collector<string>()
+    const options = { group: 'failing', liteTopics: ['bad'], retries: 2, concurrency: 1 }
+    await mq.consume('Chats', options, (line, { attempt }) => {
+      got.add(`${line} ${attempt}`)
+      if (line === 'poison' || (line === 'flaky' && attempt === 1))
+        throw new RetryLater({ afterMs: 1, cause: 'no good' })
+    })
+    const tries = ['poison 1', 'poison 2', 'poison 3', 'flaky 1', 'flaky 2', 'last 1']
+    t.strictSame(await got.reach(6), tries)
+    let letter: { value: unknown; reason: string | null } | undefined
+    while (letter === undefined) letter = (await mq.deadLetters('Chats', 'failing').next()).value!
+    t.match(letter, { value: 'poison', reason: 'no good' })
+  })
+
+  t.test('of an exclusive group go to the last subscriber, and the first is told', async t => {
+    await bind(cluster, 'screens', [['+lite.sub.model', 'Exclusive']])
+    const lost = new Collector<ClientEvents['liteTopicLost']>()
+    mq.on('liteTopicLost', event => lost.add(event))
+    const first = await listen('screens', ['moving'])
+    const second = await listen('screens', ['moving'])
+    t.strictSame(await lost.reach(1), [{ group: 'screens', liteTopic: 'moving' }])
+    await say(mq, 'moving', '1')
+    t.strictSame(await second.got.reach(1), ['moving:1'])
+    t.strictSame([first.got.items, first.consumer.liteTopics], [[], []])
+  })
+
+  t.test('are refused with the remedy', async t => {
+    await t.rejects(listen('unbound', []), { code: 'REFUSED', message: /\+lite.bind.topic=Chats/ })
+    const nowhere = mq.consume('Nowhere', { group: 'lost', liteTopics: [] }, () => {})
+    await t.rejects(nowhere, { code: 'NO_ROUTE', message: /message.type=LITE/ })
+    await t.rejects(say(mq, 'a.b', '1'), { code: 'BAD_ARGUMENT' })
+  })
+
+  t.test('go on at the next leader, and are given up by close', async t => {
+    await bind(cluster, 'steady')
+    const { got, consumer } = await listen('steady', ['long'])
+    await say(mq, 'long', '1')
+    await got.reach(1)
+    await cluster.kill(cluster.leader())
+    const { light } = (await cluster.settled()).store.tables
+    await say(mq, 'long', '2')
+    await until(() => got.items.includes('long:2'))
+    t.strictSame(got.items, ['long:1', 'long:2'])
+    await consumer.close()
+    await until(() => light.client('steady', consumer.clientId) === undefined)
+  })
+})
