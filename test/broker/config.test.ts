@@ -319,9 +319,9 @@ t.test('every key of the original is known', async t => {
   )
   t.ok(entries.length > 170)
   t.strictSame(new LiveConfig(entries, {}, platform).unknown, [], 'as a broker of 4.9.7 shows it')
-  for (const version of ['4.9.8', '5.3.3', '5.5.0']) {
+  for (const version of ['4.9.8', '5.3.3', '5.5.0', 'added-in-5.5.1']) {
     const names = readFileSync(`test/vectors/config/keys-${version}.txt`, 'utf8').trim().split('\n')
-    t.ok(names.length > 180)
+    t.ok(names.length > 10)
     t.strictSame(
       names.filter(name => !Object.hasOwn(configKeys, name)),
       [],

@@ -10,6 +10,7 @@ export const newerKeys = {
     {
       enableLiteEventMode: true,
       enableLitePopLog: false,
+      liteEventCapacityCacheTtlMs: 5_000,
       liteEventCheckInterval: 10_000,
       liteEventFullDispatchDelayTime: 10_000,
       liteEventFullDispatchDelayTimeForWildcardGroup: 10_000,
@@ -33,16 +34,23 @@ export const newerKeys = {
     liteLagLatencyCollectEnable: false,
     liteLagLatencyMetricsEnable: false,
     liteLagLatencyTopK: 50,
-    metricsExportBatchMaxDataPoints: 1_000
+    metricsExportBatchMaxConcurrent: 4,
+    metricsExportBatchMaxDataPoints: 1_000,
+    metricsExportBatchSplitEnabled: true,
+    metricsExportOtelMemoryMode: 'IMMUTABLE_DATA'
   }),
   ...keysWithoutEffect('Lists of topics and groups are sent whole.', {
     enableSplitMetadata: true,
     splitMetadataSize: 2_000
   }),
   ...keysWithoutEffect('Revival reads a table in the log.', {
+    popOrderLockTimerTickMs: 100,
+    popOrderLockTimerTicksPerWheel: 512,
     popPollingMapExpireTimeSeconds: 600,
     popReviveConcurrency: 32,
     popReviveSkipIfGroupAbsent: true,
+    popRocksdbBlockCacheSize: 268_435_456,
+    popRocksdbWriteBufferSize: 33_554_432,
     useSeparateRetryQueue: false
   }),
   ...keysWithoutEffect('A notice needs no filter.', {
@@ -54,10 +62,14 @@ export const newerKeys = {
     {
       checkCommitLogOffsetOnRecover: false,
       commitLogRecoverMaxNum: 10,
+      correctMinOffsetMadviseEnable: false,
       enableAcceleratedRecovery: false,
       enableLogConsumeQueueRepeatedlyBuildWhenRecover: false,
       enableRunningFlagsInFlush: false,
+      maxCheckMessageReuseBufferSize: 1_048_576,
       persistConsumerOffsetIncrementally: false,
+      rocksdbCQSelectiveDoubleWriteEnable: false,
+      rocksdbMaxSizeAmplificationPercent: 25,
       sharedByteBufferNum: 16,
       writeWithoutMmap: false
     }
