@@ -19,6 +19,7 @@ import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { Admin } from '../../../src/client/index.ts'
+import { ClientInstance, pop, resolveOptions, tagSubscription } from '../../../src/client/parts.ts'
 import { until } from '../../broker/helpers.ts'
 
 const CLUSTER = 'RaftCluster'
@@ -105,6 +106,17 @@ async function greet(producer: Client, receiver: Client, options = ''): Promise<
   }
 }
 
+/** Takes the first message of a topic, as a consumer does that never answers. */
+async function takeAndHang(admin: Admin, group: string, topic: string): Promise<void> {
+  const membership = { producerGroups: [], consumer: null }
+  const instance = new ClientInstance(resolveOptions({ nameServers }), membership)
+  const subscription = tagSubscription(topic, '*', 0)
+  const call = { subscription, maxMessages: 1, invisibleMs: LIMIT_MS, waitMs: 0, attemptId: '' }
+  for (const { brokerName } of (await admin.route(topic)).brokers)
+    await pop(instance, { group, popFrom: 'first', orderly: true }, { topic, brokerName }, call)
+  await instance.close()
+}
+
 const byText = (a: string, b: string): number => a.localeCompare(b)
 
 function numbered(count: number, name: string): string[] {
@@ -125,12 +137,15 @@ for (const client of clients) {
     const open = async (
       t: Test,
       type: string,
-      { queues = 4, orderly = false, role = consumer } = {}
+      { queues = 4, orderly = false, role = consumer, orderBy = 'QUEUE' } = {}
     ): Promise<{ producer: Client; consumer: () => Promise<Client>; topic: string }> => {
       const topic = `${language}-${t.name.replace(/\W+/g, '-')}-${process.pid}`
       const group = `G-${topic}`
       for (const address of await admin.leaders(CLUSTER)) {
-        const attributes = new Map([['message.type', type]])
+        const attributes = new Map([
+          ['message.type', type],
+          ['order.by', orderBy]
+        ])
         const size = { readQueueNums: queues, writeQueueNums: queues }
         await admin.topics.put(address, { topicName: topic, ...size, attributes })
         await admin.topics.putGroup(address, {
@@ -171,6 +186,27 @@ for (const client of clients) {
       else t.strictSame(receiver.got.toSorted(byText), bodies, 'each comes once')
       if (can('push')) t.strictSame(receiver.all('refused'), ['b!'])
     })
+
+    for (const role of can('push') ? ['push', 'simple'] : ['simple'])
+      t.test(`order by key, ${role} consumer`, async t => {
+        const settings = { queues: 1, orderly: true, orderBy: 'KEY', role }
+        const { producer, consumer, topic } = await open(t, 'FIFO', settings)
+        const group = `G-${topic}`
+        const failing = role === 'push' ? 'b1!' : 'b1'
+        const bodies = ['s0', 'a0', 'b0', 's1', failing, 'a1', 'b2', 'a2']
+        for (const body of bodies) await producer.send(`${body} group ${body[0]}`)
+        t.strictSame(producer.all('failed'), [])
+        await takeAndHang(admin, group, topic)
+        const receiver = await consumer()
+        await until(() => receiver.got.length >= 6, PATIENCE_MS)
+        const of = (all: string[], key: string): string[] => all.filter(body => body[0] === key)
+        t.strictSame(of(receiver.got, 's'), [], 'a key waits alone for its consumer')
+        for (const address of await admin.leaders(CLUSTER))
+          await admin.offsets.changeKey(address, { group, topic, key: 's', action: 'RETRY' })
+        await until(() => receiver.got.length >= 8, PATIENCE_MS)
+        await pause(QUIET_MS)
+        for (const key of 'sab') t.strictSame(of(receiver.got, key), of(bodies, key), `key ${key}`)
+      })
 
     t.test('delayed messages', async t => {
       const { producer, consumer } = await open(t, 'DELAY')
