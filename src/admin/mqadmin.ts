@@ -31,6 +31,7 @@ import * as statistics from './cluster/statisticsCommands.ts'
 import { setConsumeMode } from './groups/consumeModeCommand.ts'
 import { consumerStatus } from './groups/consumerStatusCommand.ts'
 import * as groups from './groups/groupCommands.ts'
+import * as keys from './groups/keyCommands.ts'
 import { startMonitoring } from './groups/monitorCommand.ts'
 import * as offsets from './groups/offsetCommands.ts'
 import { consumeMessage } from './messages/consumeCommand.ts'
@@ -81,6 +82,9 @@ export const COMMANDS: readonly Command[] = [
   nameServers.addWritePerm,
   offsets.resetOffsetByTime,
   offsets.skipAccumulatedMessage,
+  keys.retryKey,
+  keys.skipKey,
+  keys.rewindKey,
   topics.updateOrderConf,
   brokers.cleanExpiredCQ,
   brokers.deleteExpiredCommitLog,

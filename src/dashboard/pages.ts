@@ -10,6 +10,7 @@ import { LETTER_ACTIONS } from './deadLetters/letterActions.ts'
 import { LETTER_FILE, LETTER_PAGES } from './deadLetters/letterPages.ts'
 import { GROUP_ACTIONS } from './groups/groupActions.ts'
 import { GROUP_PAGES } from './groups/groupPages.ts'
+import { KEY_ACTIONS, KEY_PAGES } from './groups/keys.ts'
 import { CHART_PAGES, HISTORY } from './history/chartPages.ts'
 import { MESSAGE_ACTIONS } from './messages/messageActions.ts'
 import { MESSAGE_PAGES } from './messages/messagePages.ts'
@@ -30,6 +31,7 @@ export const PAGES: readonly Page[] = [
   ...CHART_PAGES,
   ...TOPIC_PAGES,
   ...GROUP_PAGES,
+  ...KEY_PAGES,
   // Before the messages, because its path looks like that of one.
   ...TAIL_PAGES,
   ...MESSAGE_PAGES,
@@ -51,6 +53,7 @@ export const ACTIONS: readonly Action[] = [
   ...TOPIC_ACTIONS,
   ...SCHEMA_ACTIONS,
   ...GROUP_ACTIONS,
+  ...KEY_ACTIONS,
   ...MESSAGE_ACTIONS,
   ...LETTER_ACTIONS,
   ...CLUSTER_ACTIONS,

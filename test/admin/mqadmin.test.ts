@@ -6,7 +6,9 @@ import { parseArguments } from '../../src/admin/cli/parse.ts'
 import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'
 import { compareText } from '../../src/client/index.ts'
 import {
+  GET_KEY_PROGRESS,
   RequestCode,
+  ResponseCode,
   response,
   SubscriptionGroupConfig,
   SubscriptionGroupWrapper
@@ -70,7 +72,10 @@ const EXACT: Record<string, (server: RecordedServer) => void> = {
     server.on(RequestCode.DELETE_TOPIC_IN_BROKER, () => response(0))
     server.on(RequestCode.DELETE_TOPIC_IN_NAMESRV, () => response(0))
   },
-  'consumerProgress-g': server => server.play(RequestCode.GET_ROUTEINFO_BY_TOPIC, 8),
+  'consumerProgress-g': server => {
+    server.play(RequestCode.GET_ROUTEINFO_BY_TOPIC, 8)
+    server.on(GET_KEY_PROGRESS, () => response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED))
+  },
   brokerStatus: server => server.play(RequestCode.GET_BROKER_RUNTIME_INFO, 2),
   'clusterList-m': server => server.play(RequestCode.GET_BROKER_RUNTIME_INFO, 1),
   updateKvConfig: () => {},

@@ -33,6 +33,7 @@ import { logicalProgress } from '../topics/logicalRows.ts'
 import { configsOf } from '../topics/staticTopicCommands.ts'
 import { deleteTopicEverywhere, hasTopic, parseAttributes } from '../topics/topicCommands.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'
+import { keysOf, printKeys } from './keyCommands.ts'
 
 /** Fields of a group in 4.9, in its order. */
 const GROUP_FIELDS = [
@@ -282,6 +283,11 @@ export const consumerProgress: Command = {
     value('g', 'groupName', 'one consumer group (default: all)'),
     value('s', 'showClientIP', 'show the client that consumes each queue, true or false'),
     value('t', 'topicName', 'only this topic'),
+    value(
+      'k',
+      'key',
+      'with -g: show this key of topics that are ordered by key, not the stuck ones'
+    ),
     ROUTE
   ],
   async run(context) {
@@ -355,6 +361,10 @@ async function printProgress(
   context.print('%n')
   context.print('Consume TPS: %.2f%n', tps)
   context.print('Diff Total: %d%n', total)
+  for (const topic of new Set(table.map(([queue]) => queue.topic))) {
+    const keys = await keysOf(admin, group, topic, args.get('k'))
+    if (keys !== null) printKeys(context, topic, keys, args.has('k'))
+  }
 }
 
 /** Shows static topics with their logical queues, as their consumers see them. */

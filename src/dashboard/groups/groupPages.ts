@@ -18,6 +18,7 @@ import {
 import { listPage } from '../views/listPage.ts'
 import { type Client, clientAnswer, loadClient } from './client.ts'
 import { GROUP_KINDS, type Group, groupAnswer, groupRow, loadGroup, loadGroups } from './groups.ts'
+import { type Keys, keysPath, keyTable } from './keys.ts'
 
 export const GROUP_PAGES = [
   listPage({
@@ -102,6 +103,7 @@ function groupBody(group: Group, view: View): Html {
       group.type === null ? say('no members connected') : consumption(group, view)
     ]
   ])}
+${group.keyed.map(keys => stuckKeys(keys, view))}
 ${chart(view, 'Lag, messages', [[group.name, seriesOf.groupLag(group.name)]])}
 <h2>${say('Topics')}</h2>
 ${table(
@@ -174,8 +176,22 @@ ${table(
 )}`
 }
 
-function lagIn({ queues }: Group, topic: string): number {
-  return queues.reduce((sum, queue) => sum + (queue.topic === topic ? queue.lag : 0), 0)
+/** Stuck keys on the page of their group. The page of the keys has more. */
+const STUCK_SHOWN = 10
+
+function stuckKeys(keys: Keys, view: View): Html {
+  const { say, to } = view
+  const stuck = keys.list.filter(({ isStuck }) => isStuck).slice(0, STUCK_SHOWN)
+  return html`<h2>${say('Keys in {0}', keys.topic)}</h2>
+<p><a href="${to(keysPath(keys))}">${say('{0} open, {1} stuck', keys.keys, keys.stuckKeys)}</a>. ${say('Oldest message')}: ${time(keys.oldestTimestamp)}</p>
+${stuck.length === 0 ? '' : keyTable(view, keys, stuck)}`
+}
+
+function lagIn({ queues, keyed }: Group, topic: string): number {
+  return (
+    keyed.find(keys => keys.topic === topic)?.lag ??
+    queues.reduce((sum, queue) => sum + (queue.topic === topic ? queue.lag : 0), 0)
+  )
 }
 
 function yesOrNo(isSo: boolean, { say }: View): string {

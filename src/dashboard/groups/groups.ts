@@ -19,6 +19,7 @@ import { timeToCatchUp } from '../history/catchUp.ts'
 import { isFound, type Part, partOf, type Question } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { lagOf } from '../topics/topics.ts'
+import { findKeys, keysAnswer } from './keys.ts'
 import { ownersOf } from './owners.ts'
 
 export const GROUP_KINDS = ['normal', 'FIFO', 'system'] as const
@@ -186,6 +187,7 @@ export const groupAnswer = z.object({
   ...consumption,
   places: z.array(groupPlace).describe('settings at each broker group'),
   queues: z.array(progressRow),
+  keyed: z.array(keysAnswer).describe('its topics that are ordered by key'),
   members: z.array(
     z.object({
       clientId: z.string(),
@@ -224,7 +226,12 @@ export async function loadGroup(source: ClusterSource, question: Question): Prom
     inFlight: Math.max(0, offset.pullOffset - offset.consumerOffset),
     lastMs: offset.lastTimestamp
   }))
-  const lag = lagOf(offsets)
+  const topics = [...new Set(queues.map(({ topic }) => topic))]
+  const found = await Promise.all(topics.map(topic => findKeys(source, name, topic)))
+  const keyed = found.filter(keys => keys !== null)
+  // Offsets stay at the oldest open message, while other keys have gone on.
+  const byQueue = offsets.filter(([queue]) => keyed.every(({ topic }) => topic !== queue.topic))
+  const lag = keyed.reduce((sum, keys) => sum + keys.lag, lagOf(byQueue))
   return {
     name,
     kind: kindOf(name, configs[0]?.config),
@@ -242,6 +249,7 @@ export async function loadGroup(source: ClusterSource, question: Question): Prom
       retryQueues: config.retryQueueNums
     })),
     queues,
+    keyed,
     members: members.map(({ clientId, clientAddr, language, version }) => ({
       clientId,
       address: clientAddr,

@@ -1,3 +1,5 @@
+import { CHINESE_KEYS } from './chineseKeys.ts'
+
 /**
  * All texts of the console: English, as the code has it, and Chinese with the terms of RocketMQ's
  * dashboard. `{0}`, `{1}` and so on stand for values. A text that is missing here does not compile.
@@ -469,5 +471,6 @@ export const CHINESE = {
     '未选择时，重发所有未重发的消息，导出所有查询到的消息。',
   '{0} gets {1} dead letters again, with all retries. Other groups do not.':
     '将向消费组 {0} 重新投递 {1} 条死信消息，并重新计算重试次数；其他消费组不受影响。',
-  '{0} has no dead letters that wait': '消费组 {0} 没有待重发的死信消息'
+  '{0} has no dead letters that wait': '消费组 {0} 没有待重发的死信消息',
+  ...CHINESE_KEYS
 }

@@ -1,0 +1,204 @@
+/** The keys of a group in a topic that is ordered by key: their page, and actions for one key. */
+import { html } from 'hono/html'
+import { z } from 'zod'
+import { keysOf } from '../../admin/index.ts'
+import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
+import { NotFoundError } from '../errors.ts'
+import { type Html, page, type Question, timeOf, type View } from '../page.ts'
+import type { ClusterSource } from '../source.ts'
+import type { Text } from '../texts/texts.ts'
+import {
+  actionLink,
+  facts,
+  groupLink,
+  number,
+  search,
+  table,
+  time,
+  topicLink,
+  whole
+} from '../views/html.ts'
+
+const storeTime = z.number().describe('store time of the oldest open message, ms since 1970; or 0')
+
+const keyRow = z.object({
+  key: z.string(),
+  state: z.enum(['HELD', 'RETRYING', 'SLOW', 'IN_FLIGHT', 'WAITING']),
+  isStuck: z.boolean(),
+  messages: z.int().describe('open messages, as far as the brokers have read the topic'),
+  deliveries: z.int().describe('deliveries of its first open message'),
+  oldestTimestamp: storeTime,
+  queueId: z.int().describe('queue of that message; -1 if it was not delivered yet'),
+  queueOffset: z.int(),
+  nextDeliveryTimestamp: z.number().describe('when it comes again, ms since 1970; or 0'),
+  clientId: z.string().describe('consumer that got it last; empty if none did')
+})
+type KeyRow = z.output<typeof keyRow>
+
+export const keysAnswer = z.object({
+  group: z.string(),
+  topic: z.string(),
+  lag: z.int().describe('messages that are not acknowledged'),
+  inFlight: z.int(),
+  keys: z.int().describe('keys with open messages'),
+  stuckKeys: z.int(),
+  oldestTimestamp: storeTime,
+  list: z.array(keyRow).describe('up to 100 keys: the stuck ones first, then the oldest')
+})
+export type Keys = z.output<typeof keysAnswer>
+
+/** Returns null if the topic is not ordered by key. */
+export async function findKeys(
+  { admin }: ClusterSource,
+  group: string,
+  topic: string,
+  key: string | null = null
+): Promise<Keys | null> {
+  const progress = await keysOf(admin, group, topic, key)
+  return progress === null ? null : { group, topic, ...progress, list: [...progress.list] }
+}
+
+async function needKeys(...asked: Parameters<typeof findKeys>): Promise<Keys> {
+  const keys = await findKeys(...asked)
+  if (keys === null) throw new NotFoundError('{0} does not read {1} by key', [asked[1], asked[2]])
+  return keys
+}
+
+export function keysPath({ group, topic }: { group: string; topic: string }): string {
+  return `/groups/${encodeURIComponent(group)}/keys/${encodeURIComponent(topic)}`
+}
+
+export const KEY_PAGES = [
+  page({
+    path: '/groups/:group/keys/:topic',
+    summary: 'The open keys of a consumer group in a topic that is ordered by key',
+    fields: { q: 'only this key' },
+    answer: keysAnswer,
+    load: (source: ClusterSource, question: Question) =>
+      needKeys(source, question.of('group'), question.of('topic'), question.of('q') || null),
+    show: ({ group, topic, ...keys }, view) => ({
+      title: view.say('Keys of {0} in {1}', group, topic),
+      links: html`${actionLink(view, 'rewindKey', 'Rewind a key', { group, topic, key: view.question.of('q') })}`,
+      body: html`${facts([
+        [view.say('Group'), groupLink(view, group)],
+        [view.say('Topic'), topicLink(view, topic)],
+        [view.say('Lag'), number(keys.lag)],
+        [view.say('In flight'), number(keys.inFlight)],
+        [view.say('Open keys'), number(keys.keys)],
+        [view.say('Stuck keys'), number(keys.stuckKeys)],
+        [view.say('Oldest message'), time(keys.oldestTimestamp)]
+      ])}
+${search(view, 'Whole key')}
+${keyTable(view, { group, topic }, keys.list)}`
+    })
+  })
+]
+
+export function keyTable(
+  view: View,
+  { group, topic }: { group: string; topic: string },
+  rows: readonly KeyRow[]
+): Html {
+  const actions = ({ key, isStuck }: KeyRow): Html => {
+    const link = (name: string, text: Text) => actionLink(view, name, text, { group, topic, key })
+    return html`${isStuck ? link('retryKey', 'Retry now') : ''}${link('skipKey', 'Skip message')}${link('rewindKey', 'Rewind')}`
+  }
+  return table(
+    view,
+    [
+      { title: 'Key', of: ({ key }) => whole(key) },
+      { title: 'State', of: row => stateText(row, view) },
+      { title: 'Messages', of: ({ messages }) => number(messages), isNumber: true },
+      { title: 'Oldest message', of: ({ oldestTimestamp }) => time(oldestTimestamp) },
+      { title: 'Next delivery', of: row => time(row.nextDeliveryTimestamp) },
+      { title: 'Client', of: ({ clientId }) => whole(clientId) },
+      { title: 'Actions', of: actions }
+    ],
+    rows,
+    'No open messages.'
+  )
+}
+
+function stateText({ state, deliveries }: KeyRow, { say }: View): string {
+  const texts = {
+    HELD: 'Given up after delivery {0}: retry or skip it',
+    RETRYING: 'Not acknowledged in delivery {0}',
+    SLOW: 'At its consumer for more than 30 s',
+    IN_FLIGHT: 'At its consumer',
+    WAITING: 'Waits for a consumer'
+  } as const
+  return say(texts[state], deliveries)
+}
+
+const keyFields = z.object({
+  group: nameField('Group'),
+  topic: nameField('Topic'),
+  key: nameField('Key')
+})
+type Named = z.output<typeof keyFields>
+
+function words({ group, topic, key }: Named): string[] {
+  return ['-g', group, '-t', topic, '-k', key]
+}
+
+/** Returns how many messages wait behind the key's first one. Rejects if it has none. */
+async function behind({ group, topic, key }: Named, { source, say }: Scope): Promise<string> {
+  const { list } = await needKeys(source, group, topic, key)
+  if (list.length === 0) throw new NotFoundError('The key {0} has no open messages', [key])
+  const messages = list.reduce((sum, row) => sum + row.messages, 0)
+  return say('Further messages of the key that wait: {0}.', messages - 1)
+}
+
+export const KEY_ACTIONS: readonly Action[] = [
+  action({
+    name: 'retryKey',
+    title: 'Retry now',
+    fields: keyFields,
+    isComplete: true,
+    effect: async (named, scope) => [
+      scope.say(
+        '{0} gets the first open message of {1} now, with all retries.',
+        named.group,
+        named.key
+      ),
+      await behind(named, scope)
+    ],
+    commands: named => Promise.resolve([['retryKey', ...words(named)]]),
+    next: keysPath
+  }),
+  action({
+    name: 'skipKey',
+    title: 'Skip message',
+    fields: keyFields,
+    isComplete: true,
+    isDangerous: true,
+    effect: async (named, scope) => [
+      scope.say(
+        'The first open message of {0} becomes a dead letter of {1}.',
+        named.key,
+        named.group
+      ),
+      await behind(named, scope)
+    ],
+    commands: named => Promise.resolve([['skipKey', ...words(named)]]),
+    next: keysPath
+  }),
+  action({
+    name: 'rewindKey',
+    title: 'Rewind a key',
+    fields: keyFields.extend({
+      time: labelled(
+        z.string().refine(text => timeOf(text) !== null, 'needs a time such as 2026-12-31T08:00'),
+        'Time',
+        'The key continues with its first message stored at this time or later'
+      ).meta({ input: 'datetime-local' })
+    }),
+    effect: async ({ group, topic, key }, { source, say }) => {
+      await needKeys(source, group, topic, key)
+      return [say('{0} gets the messages of {1} from that time on again, in order.', group, key)]
+    },
+    commands: ({ time, ...named }) =>
+      Promise.resolve([['rewindKey', ...words(named), '-s', String(timeOf(time))]]),
+    next: keysPath
+  })
+]
