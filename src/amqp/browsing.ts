@@ -1,6 +1,7 @@
 import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
 import {
   type ClientInstance,
+  LEADER_WITHIN_MS,
   patiently,
   pull,
   queryProgress,
@@ -8,11 +9,8 @@ import {
   type Subscription,
   subscribeQueues
 } from '../client/parts.ts'
-import type { GatewayPops } from '../gateway/index.ts'
-import { READING_GROUP } from '../gateway/index.ts'
-import { popRetryTopics, RequestCode } from '../protocol/index.ts'
-import type { Origin, OriginPart } from './feed.ts'
-import { PLACE_WITHIN_MS } from './origins.ts'
+import type { Engine, GatewayPops, Origin, OriginPart } from '../gateway/index.ts'
+import { GATEWAY_GROUP, popRetryTopics, RequestCode } from '../protocol/index.ts'
 
 const MESSAGES_PER_PULL = 32
 
@@ -25,8 +23,7 @@ export class BrowsingOrigin implements Origin {
   readonly #group: string
 
   constructor(
-    backend: ClientInstance,
-    pops: GatewayPops,
+    { backend, pops }: Engine,
     { subscription, group }: { subscription: Subscription; group: string }
   ) {
     this.#backend = backend
@@ -77,7 +74,7 @@ export class BrowsingOrigin implements Origin {
     if (range === undefined) return null
     const { first, end } = range
     const { messages, nextOffset } = await pull(this.#backend, {
-      group: READING_GROUP,
+      group: GATEWAY_GROUP,
       queue,
       offset: first,
       maxMessages: Math.min(MESSAGES_PER_PULL, end - first),
@@ -93,13 +90,6 @@ export class BrowsingOrigin implements Origin {
   }
 
   #patiently<T>(call: () => Promise<T>): Promise<T> {
-    return patiently(this.#backend, this.#subscription.topic, PLACE_WITHIN_MS, call)
+    return patiently(this.#backend, this.#subscription.topic, LEADER_WITHIN_MS, call)
   }
-
-  close(): void {}
-  accepted(): void {}
-  givenBack(): void {}
-  dead(): void {}
-  passedOn(): void {}
-  taken(): void {}
 }

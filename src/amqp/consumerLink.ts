@@ -1,6 +1,6 @@
 import type { ReceivedMessage } from '../client/index.ts'
+import type { Consumer, Feed, Item } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
-import type { Consumer, Feed, Item } from './feed.ts'
 import { type Delivery, OtherOutcome, type Sender } from './library.ts'
 import { type Destination, encodeMessage, isExpired, lookupOf } from './message.ts'
 import type { parseSelector } from './selector.ts'

@@ -1,4 +1,5 @@
 import { tagSubscription } from '../client/parts.ts'
+import type { Feed } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
 import { decodeHost, encodeHost, hostText, javaHash } from '../protocol/index.ts'
 import type { Access } from './access.ts'
@@ -13,7 +14,6 @@ import {
 } from './addresses.ts'
 import { ConsumerLink } from './consumerLink.ts'
 import type { GatewayContext } from './context.ts'
-import type { Feed } from './feed.ts'
 import type { FrameSocket } from './frames.ts'
 import { isJms, sessionOf } from './jms.ts'
 import {

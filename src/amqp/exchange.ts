@@ -1,8 +1,7 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import type { PoppedMessage } from '../client/parts.ts'
-import type { GatewayNotices } from '../gateway/index.ts'
+import type { Feed, GatewayNotices, Item } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
-import type { Feed, Item } from './feed.ts'
 import { lookupOf } from './message.ts'
 import { parseSelector } from './selector.ts'
 
@@ -51,8 +50,6 @@ export interface ExchangeHost {
   readonly notices: GatewayNotices<Notice>
   readonly clock: Clock
   readonly logger: Logger
-  /** Tells all gateways, this one included. */
-  tell(notice: string): void
   /** Returns the feed of a consumer group; undefined if this gateway has none. */
   feedOf(group: string): Feed | undefined
   /** Rejects if the message is none of the group's queue. */
@@ -96,7 +93,7 @@ export class Exchange {
       this.#asking.delete(group)
       this.#gathering.delete(group)
       if (feedOf(group)?.hasUnwanted !== true) return
-      this.#tell({ kind: 'ask', group })
+      this.#host.notices.tell({ kind: 'ask', group })
       this.#askAfter(ASK_MS, group)
     }
     this.#asking.set(group, clock.after(delayMs, ask))
@@ -124,11 +121,7 @@ export class Exchange {
       return
     }
     const selectors = [...new Set([...feed.consumers].map(({ selector }) => selector))]
-    this.#tell({ kind: 'tell', group, selectors, room })
-  }
-
-  #tell(notice: Notice): void {
-    this.#host.tell(this.#host.notices.sign(notice))
+    this.#host.notices.tell({ kind: 'tell', group, selectors, room })
   }
 
   /** Handles a notice of any gateway. */
@@ -163,7 +156,7 @@ export class Exchange {
     const countMax = Math.min(room, PASSED_MAX)
     const items = this.#host.feedOf(group)?.passOn(isWanted, countMax) ?? []
     if (items.length === 0) return
-    this.#tell({ kind: 'pass', to, group, messages: items.map(passedOf) })
+    this.#host.notices.tell({ kind: 'pass', to, group, messages: items.map(passedOf) })
     // More may wait than there was room for.
     if (items.length === countMax) this.unwanted(group)
   }

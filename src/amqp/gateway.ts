@@ -1,35 +1,28 @@
 import { MessageAdmin, NameServerAdmin, TopicAdmin } from '../client/index.ts'
-import { type ClientInstance, pause, tagSubscription } from '../client/parts.ts'
+import { tagSubscription } from '../client/parts.ts'
 import {
-  type AccessCheck,
-  GatewayNotices,
-  GatewayPops,
-  GatewayStorages,
-  gatewayBackend,
-  Tails
+  Engine,
+  Feed,
+  type FeedOptions,
+  type GatewayOptions,
+  type GatewayStorages,
+  GroupOrigin,
+  type Origin,
+  ReadingOrigin,
+  type Subscribed
 } from '../gateway/index.ts'
-import {
-  clientConnectionsMax,
-  type Listener,
-  type Logger,
-  type Platform,
-  reasonOf,
-  type Socket,
-  type Timer
-} from '../platform/index.ts'
-import { encodeHost, popRetryTopics } from '../protocol/index.ts'
+import { type Listener, reasonOf, type Socket, type Timer } from '../platform/index.ts'
+import { popRetryTopics } from '../protocol/index.ts'
 import { Access, UNAUTHORIZED } from './access.ts'
 import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
 import { BrowsingOrigin } from './browsing.ts'
 import type { GatewayContext } from './context.ts'
 import { Conversation } from './conversation.ts'
 import { Exchange, NOTICE_TAG } from './exchange.ts'
-import { Feed, type FeedOptions } from './feed.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
 import { isJms } from './jms.ts'
 import { type Connection, createContainer, sasl, types } from './library.ts'
-import { storedProperties } from './message.ts'
-import { GroupOrigin, ReadingOrigin, type Subscribed } from './origins.ts'
+import { groupOf, priorityOf, storedProperties } from './message.ts'
 import type { AmqpSettings } from './settings.ts'
 import { type Joined, Subscriptions } from './subscriptions.ts'
 
@@ -43,25 +36,18 @@ const CLIENT_FRAME_BYTES_MIN = 512
 /** Time for which messages wait here for the next consumer, ms. */
 const LINGER_MS = 1_000
 /**
- * Time for which messages of a queue then wait for a consumer of any gateway, ms. Brokers would deliver
- * messages that were given back in another order.
+ * Time to keep the popped messages of a queue without consumers, so that their order survives, ms.
+ * Brokers would deliver messages that were given back in another order.
  */
 const KEEP_MS = 14_000
 /** Queues without a consumer whose messages are kept. */
 const KEPT_MAX = 64
-/** Pause before the gateway looks for its brokers again, ms. */
-const START_AGAIN_MS = 1_000
 /** Deliveries of a message before it becomes a dead letter, as for RocketMQ's consumers. */
 const DELIVERIES_MAX = 16
 /** Memory for the waiting messages of all queues, up to which selectors search on, bytes. */
 const SEARCH_BYTES_MAX = 384 * 1024 * 1024
 
-export interface AmqpGatewayOptions {
-  readonly nameServers: string
-  readonly settings: AmqpSettings
-  readonly platform: Platform
-  readonly logger: Logger
-}
+export type AmqpGatewayOptions = GatewayOptions<AmqpSettings>
 
 interface SharedFeed {
   readonly feed: Feed
@@ -76,17 +62,13 @@ interface SharedFeed {
  */
 export class AmqpGateway {
   readonly #options: AmqpGatewayOptions
-  readonly #backend: ClientInstance
+  readonly #engine: Engine
   readonly #sockets = new Set<FrameSocket>()
   /** Ids of clients that want to be the only ones with theirs. */
   readonly #clients = new Set<string>()
   /** By group; those of subscriptions by group and topic. */
   readonly #feeds = new Map<string, SharedFeed>()
-  readonly #pops: GatewayPops
-  readonly #tails: Tails
   readonly #groups = new WeakMap<Feed, string>()
-  readonly #access: AccessCheck | null
-  readonly #connectionsMax: number
   #storages: GatewayStorages | null = null
   #exchange: Exchange | null = null
   #subscriptions: Subscriptions | null = null
@@ -97,13 +79,7 @@ export class AmqpGateway {
 
   constructor(options: AmqpGatewayOptions) {
     this.#options = options
-    const { nameServers, platform, logger, settings } = options
-    const { backend, check } = gatewayBackend({ nameServers, platform, logger, settings })
-    this.#backend = backend
-    this.#pops = new GatewayPops(backend)
-    this.#tails = new Tails(backend)
-    this.#access = check
-    this.#connectionsMax = clientConnectionsMax(platform.host, 0)
+    this.#engine = new Engine(options, TEMPORARY_TOPIC)
   }
 
   /** Port in use, also if 0 was configured. Throws before `start()`. */
@@ -115,13 +91,11 @@ export class AmqpGateway {
   /** Rejects if the port is taken. Waits until a broker is there. */
   async start(): Promise<void> {
     const { settings, platform } = this.#options
-    this.#storages = await GatewayStorages.open(this.#backend, TEMPORARY_TOPIC)
-    this.#exchange = await this.#openExchange(this.#storages)
+    this.#storages = await this.#engine.start()
+    this.#exchange = await this.#openExchange()
     const context = this.#context(this.#storages)
-    const host = settings.bindAddress === '' ? {} : { host: settings.bindAddress }
-    this.#listener = await platform.network.listen(
-      { ...host, port: settings.amqpPort, tls: true },
-      socket => this.#accept(context, socket)
+    this.#listener = await this.#engine.listen(platform.network, settings.amqpPort, socket =>
+      this.#accept(context, socket)
     )
   }
 
@@ -135,8 +109,8 @@ export class AmqpGateway {
     const { clock } = this.#options.platform
     const turnEnd = (): Promise<void> => new Promise(resolve => clock.turnEnd(resolve))
     const closed = this.#listener?.close()
-    await this.#storages?.flushed()
-    await this.#pops.announceStop()
+    await this.#engine.flushed()
+    await this.#engine.pops.announceStop()
     for (const { feed } of this.#feeds.values()) feed.stop()
     for (const socket of this.#sockets) socket.destroy()
     await closed
@@ -145,17 +119,14 @@ export class AmqpGateway {
     this.#subscriptions?.close()
     this.#notices?.close()
     // Transactions and notices may have been under way.
-    await this.#storages?.flushed()
+    await this.#engine.flushed()
     // Consumers give their messages back at the end of a turn.
     await turnEnd()
     for (const { feed, closing } of this.#feeds.values()) {
       closing?.cancel()
       feed.close()
     }
-    await this.#pops.settled()
-    this.#storages?.close()
-    this.#access?.close()
-    await this.#backend.close()
+    await this.#engine.close()
   }
 
   #context(storages: GatewayStorages): GatewayContext {
@@ -165,7 +136,7 @@ export class AmqpGateway {
       clock,
       logger,
       home: storages.home,
-      id: this.#backend.clientId,
+      id: this.#engine.backend.clientId,
       group: (group, topic, subscribed, ended) => this.#shared(group, topic, subscribed, ended),
       forget: (group, topic) => this.#forget(group, topic)
     })
@@ -176,10 +147,10 @@ export class AmqpGateway {
       settings,
       subscriptions,
       findRoute: async topic => {
-        await this.#backend.routes.get(topic).catch(() => null)
+        await this.#engine.backend.routes.get(topic).catch(() => null)
       },
       send: (socket, message, waiter, identity) => {
-        const { routes } = this.#backend
+        const { routes } = this.#engine.backend
         if (routes.known(message.topic) === null) routes.refreshSoon(message.topic)
         const { storage, spread } = storages.placeFor(message.topic, message.spread)
         storage.send({ ...message, spread }, [], waiter, identity)
@@ -191,25 +162,21 @@ export class AmqpGateway {
       queue: topic => this.#shared(queueGroup(topic), topic, null, null),
       browsing: subscription => {
         const browsed = { subscription, group: queueGroup(subscription.topic) }
-        return this.#feed(new BrowsingOrigin(this.#backend, this.#pops, browsed), true)
+        return this.#feed(new BrowsingOrigin(this.#engine, browsed), true)
       },
       reading: (subscription, skipsUnwanted) =>
-        this.#feed(new ReadingOrigin(this.#tails, subscription), skipsUnwanted, {
+        this.#feed(new ReadingOrigin(this.#engine, subscription), skipsUnwanted, {
           pausesMs: this.#pausesOf(subscription.topic)
         }),
       newId: () => platform.random.bytes(16).toString('hex')
     }
   }
 
-  #feed(
-    origin: ConstructorParameters<typeof Feed>[0],
-    skipsUnwanted: boolean,
-    more: Partial<FeedOptions> = {}
-  ): Feed {
+  #feed(origin: Origin, skipsUnwanted: boolean, more: Partial<FeedOptions> = {}): Feed {
     const { platform, logger } = this.#options
     const { clock } = platform
     const options = { clock, logger, skipsUnwanted, deliveriesMax: DELIVERIES_MAX }
-    return new Feed(origin, { ...options, ...more })
+    return new Feed(origin, { ...options, groupOf, priorityOf, ...more })
   }
 
   #pausesOf(topic: string): readonly number[] {
@@ -223,30 +190,14 @@ export class AmqpGateway {
     return bytes < SEARCH_BYTES_MAX
   }
 
-  async #openExchange({ home }: GatewayStorages): Promise<Exchange> {
-    const { platform, logger, settings } = this.#options
-    const { clock } = platform
-    const admin = new MessageAdmin(this.#backend)
-    const { clientId: id } = this.#backend
-    const secret = settings.secretKey ?? ''
+  async #openExchange(): Promise<Exchange> {
+    const { backend } = this.#engine
+    const admin = new MessageAdmin(backend)
     const exchange = new Exchange({
-      id,
-      notices: new GatewayNotices({ id, topic: TEMPORARY_TOPIC, secret, clock }),
-      clock,
-      logger,
-      tell: notice =>
-        home.send(
-          {
-            topic: TEMPORARY_TOPIC,
-            spread: 0,
-            bornTimestamp: Math.round(clock.wallMs()),
-            bornHost: encodeHost('0.0.0.0', 0),
-            properties: storedProperties([], NOTICE_TAG),
-            body: Buffer.from(notice)
-          },
-          [],
-          null
-        ),
+      id: backend.clientId,
+      notices: this.#engine.notices(storedProperties([], NOTICE_TAG)),
+      clock: backend.platform.clock,
+      logger: backend.logger,
       feedOf: group => this.#feeds.get(group)?.feed,
       read: async ({ offsetMessageId, brokerName, handle, failures }, group) => {
         const message = await admin.byOffsetId(offsetMessageId)
@@ -258,26 +209,17 @@ export class AmqpGateway {
       }
     })
     const subscription = tagSubscription(TEMPORARY_TOPIC, NOTICE_TAG, 0)
-    for (;;) {
-      const notices = this.#feed(new ReadingOrigin(this.#tails, subscription), true)
-      this.#notices = notices
-      notices.join({
-        wants: true,
-        selector: '',
-        seen: 0,
-        matches: () => true,
-        take: ({ message }) => void exchange.heard(message.body.toString('utf8')),
-        idle: () => {}
-      })
-      try {
-        await notices.opened
-        return exchange
-      } catch (error) {
-        notices.close()
-        this.#options.logger.warn('Waiting for a broker', { reason: reasonOf(error) })
-        await pause(this.#options.platform.clock, START_AGAIN_MS)
-      }
-    }
+    this.#notices = this.#feed(new ReadingOrigin(this.#engine, subscription), true)
+    this.#notices.join({
+      wants: true,
+      selector: '',
+      seen: 0,
+      matches: () => true,
+      take: ({ message }) => void exchange.heard(message.body.toString('utf8'))
+    })
+    // After a failure the origin keeps trying, and other gateways repeat their questions.
+    await this.#notices.opened.catch(() => {})
+    return exchange
   }
 
   /** Returns a group's feed, which is closed some time after its last consumer has left. */
@@ -308,7 +250,7 @@ export class AmqpGateway {
             roomy: () => this.#exchange?.roomy(group)
           }
       const options = { group, topic, subscribed }
-      const origin = new GroupOrigin(this.#backend, this.#pops, options)
+      const origin = new GroupOrigin(this.#engine, options)
       const feed = this.#feed(origin, isSubscription, {
         ...listeners,
         pausesMs: this.#pausesOf(topic)
@@ -354,9 +296,9 @@ export class AmqpGateway {
       closing?.cancel()
       feed.close(true)
     }
-    await this.#pops.told()
-    const admin = new TopicAdmin(this.#backend)
-    const { brokers } = await new NameServerAdmin(this.#backend).clusters()
+    await this.#engine.pops.told()
+    const admin = new TopicAdmin(this.#engine.backend)
+    const { brokers } = await new NameServerAdmin(this.#engine.backend).clusters()
     const leaders = [...brokers.values()].flatMap(({ addresses }) => addresses.get(0) ?? [])
     // Brokers keep messages that were given back in one of these topics.
     await Promise.all(
@@ -369,7 +311,7 @@ export class AmqpGateway {
 
   #accept(context: GatewayContext, socket: Socket): void {
     const { platform, logger, settings } = this.#options
-    if (this.#sockets.size >= this.#connectionsMax) {
+    if (this.#sockets.size >= this.#engine.connectionsMax) {
       socket.destroy()
       return
     }
@@ -380,10 +322,10 @@ export class AmqpGateway {
         address: socket.remoteAddress,
         protocol
       })
-      frames.write(protocolHeader(this.#access !== null))
+      frames.write(protocolHeader(this.#engine.check !== null))
       frames.end()
     })
-    const access = new Access(this.#access, socket.remoteAddress, description => {
+    const access = new Access(this.#engine.check, socket.remoteAddress, description => {
       logger.info('Connection closed: its user lost a permission', {
         user: access.user,
         address: socket.remoteAddress
@@ -396,14 +338,14 @@ export class AmqpGateway {
       closed()
     })
     const container = createContainer({
-      id: `ledgermq-${this.#backend.clientId}`,
-      require_sasl: this.#access !== null,
+      id: `ledgermq-${this.#engine.backend.clientId}`,
+      require_sasl: this.#engine.check !== null,
       receiver_options: { autoaccept: false, credit_window: 0 },
       sender_options: { treat_modified_as_released: false }
     })
     const mechanisms = sasl.server_mechanisms()
     mechanisms.enable_plain((user, password) => access.login(user ?? '', password ?? ''))
-    if (this.#access === null) mechanisms.enable_anonymous()
+    if (this.#engine.check === null) mechanisms.enable_anonymous()
     container.sasl_server_mechanisms = Object.assign(Object.create(null), mechanisms)
     const connection = container.create_connection({
       max_frame_size: FRAME_BYTES_MAX,

@@ -195,15 +195,6 @@ export function groupOf({ properties }: ReceivedMessage): string | null {
   return properties.get(MessageProperty.SHARDING_KEY) ?? null
 }
 
-/** Returns where the message was stored first: one that a gateway gave back is stored again. */
-export function placeOf(message: ReceivedMessage): { storedMs: number; position: number } {
-  const [storedMs = 0, position = 0] =
-    message.properties.get(FIRST_PLACE)?.split(' ').map(Number) ?? []
-  return storedMs > 0 && position >= 0
-    ? { storedMs, position }
-    : { storedMs: message.storeTimestamp, position: message.commitLogOffset }
-}
-
 /** Returns whether the message's time has ended. */
 export function isExpired({ properties }: ReceivedMessage, nowMs: number): boolean {
   const expires = properties.get(Name.expires)

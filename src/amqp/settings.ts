@@ -1,8 +1,7 @@
 import { z } from 'zod'
-import { parsePropertiesFile } from '../protocol/index.ts'
+import { gatewayForm, parseSettings, portSetting } from '../gateway/index.ts'
 import { addressOf } from './addresses.ts'
 
-const port = z.coerce.number().int().min(0).max(65_535)
 const ADDRESS = /^(.+):(\d+)$/
 /** Beginning of the keys with the pauses of one queue or topic. */
 const PAUSES_OF = 'redeliveryPausesMs.'
@@ -13,16 +12,10 @@ const pauses = z
   .transform(text => text.split(',').map(Number))
   .pipe(z.array(z.number().int().min(0).max(DAY_MS)))
 
-/** Keys of `conf/amqp.conf`. Port 0 is any free one. */
-const form = z.object({
-  namesrvAddr: z.string().optional(),
-  /** Address to listen on; empty for all. */
-  bindAddress: z.string().default(''),
+/** Keys of `conf/amqp.conf`. */
+const form = gatewayForm.extend({
   /** Takes connections with and without TLS. */
-  amqpPort: port.default(5_672),
-  /** The gateway's own account, if brokers require one; clients are then authenticated too. */
-  accessKey: z.string().optional(),
-  secretKey: z.string().optional(),
+  amqpPort: portSetting.default(5_672),
   /** Largest message in bytes. */
   messageBytesMax: z.coerce
     .number()
@@ -60,17 +53,12 @@ export function parseAmqpSettings(text: string): {
   /** Keys without an effect. */
   ignored: readonly string[]
 } {
-  const { entries } = parsePropertiesFile(text)
-  const read = form.safeParse(Object.fromEntries(entries))
-  if (!read.success) {
-    const [issue] = read.error.issues
-    throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
-  }
+  const { settings, others } = parseSettings(form, text)
   const pausesMsByTopic = new Map<string, readonly number[]>()
   const ignored: string[] = []
-  for (const [key, value] of entries) {
+  for (const [key, value] of others) {
     if (!key.startsWith(PAUSES_OF)) {
-      if (!Object.hasOwn(form.shape, key)) ignored.push(key)
+      ignored.push(key)
       continue
     }
     const address = addressOf(key.slice(PAUSES_OF.length), null)
@@ -79,5 +67,5 @@ export function parseAmqpSettings(text: string): {
     if (!own.success) throw new Error(`${key}: ${own.error.issues[0]?.message}`)
     pausesMsByTopic.set(address.rocketTopic, own.data)
   }
-  return { settings: { ...read.data, pausesMsByTopic }, ignored }
+  return { settings: { ...settings, pausesMsByTopic }, ignored }
 }

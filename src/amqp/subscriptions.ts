@@ -1,11 +1,9 @@
-import type { GatewayStorage } from '../gateway/index.ts'
+import type { Feed, GatewayStorage, Subscribed } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 import { UNAUTHORIZED } from './access.ts'
 import { subscriptionGroup } from './addresses.ts'
-import type { Feed } from './feed.ts'
 import { LinkError } from './linkError.ts'
-import type { Subscribed } from './origins.ts'
 
 /** Namespace of the durable subscriptions, by their key. */
 const SPACE = `${GATEWAY_SPACE}jms-subscriptions`

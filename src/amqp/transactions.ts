@@ -1,8 +1,8 @@
 import { batchAckBody } from '../client/parts.ts'
-import type { StoredTogether } from '../gateway/index.ts'
+import type { Feed, Item, StoredTogether } from '../gateway/index.ts'
+import { isPopped } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { BatchAckMessageRequestBody, type GatewayMessage } from '../protocol/index.ts'
-import type { Feed, Item } from './feed.ts'
 import {
   type Delivery,
   Descriptor,
@@ -12,7 +12,6 @@ import {
   types
 } from './library.ts'
 import { describedBody } from './message.ts'
-import { isPopped } from './origins.ts'
 import type { Settling } from './settling.ts'
 
 /** Bytes of a transaction's messages, above which it can't be committed. */

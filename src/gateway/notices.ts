@@ -22,6 +22,8 @@ export interface GatewayNoticesOptions {
   /** Known to gateways only; empty without access control. */
   readonly secret: string
   readonly clock: Clock
+  /** Stores a signed notice in the topic. */
+  store(signed: string): void
 }
 
 /**
@@ -30,25 +32,24 @@ export interface GatewayNoticesOptions {
  * time than the one before.
  */
 export class GatewayNotices<Notice extends object> {
-  readonly #id: string
-  readonly #topic: string
-  readonly #secret: string
-  readonly #clock: Clock
+  readonly #options: GatewayNoticesOptions
   #lastMs = 0
   /** Time of each gateway's last notice, those with the newest at the end. */
   readonly #heard = new Map<string, number>()
 
-  constructor({ id, topic, secret, clock }: GatewayNoticesOptions) {
-    this.#id = id
-    this.#topic = topic
-    this.#secret = secret
-    this.#clock = clock
+  constructor(options: GatewayNoticesOptions) {
+    this.#options = options
+  }
+
+  /** Tells all gateways that read the topic. */
+  tell(notice: Notice): void {
+    this.#options.store(this.sign(notice))
   }
 
   /** Returns the notice as it is stored. */
   sign(notice: Notice): string {
-    this.#lastMs = Math.max(this.#lastMs + 1, Math.round(this.#clock.wallMs()))
-    const text = JSON.stringify({ ...notice, from: this.#id, sentMs: this.#lastMs })
+    this.#lastMs = Math.max(this.#lastMs + 1, Math.round(this.#options.clock.wallMs()))
+    const text = JSON.stringify({ ...notice, from: this.#options.id, sentMs: this.#lastMs })
     return `${this.#proofOf(text).toString('hex')} ${text}`
   }
 
@@ -65,8 +66,8 @@ export class GatewayNotices<Notice extends object> {
       throw new Error('a notice is not from a gateway with the same account')
     const notice = JSON.parse(text) as Notice & Sent
     const { from, sentMs } = notice
-    if (from === this.#id) return null
-    const ageMs = Math.round(this.#clock.wallMs()) - sentMs
+    if (from === this.#options.id) return null
+    const ageMs = Math.round(this.#options.clock.wallMs()) - sentMs
     if (!(Math.abs(ageMs) <= AGE_MAX_MS))
       throw new Error(`a notice is ${ageMs} ms old: it is a copy, or the gateways' clocks differ`)
     if (sentMs <= (this.#heard.get(from) ?? 0)) throw new Error('a notice was stored again')
@@ -80,6 +81,7 @@ export class GatewayNotices<Notice extends object> {
   }
 
   #proofOf(text: string): Buffer {
-    return createHmac('sha256', this.#secret).update(`${this.#topic}\n${text}`).digest()
+    const { secret, topic } = this.#options
+    return createHmac('sha256', secret).update(`${topic}\n${text}`).digest()
   }
 }

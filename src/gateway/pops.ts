@@ -61,7 +61,7 @@ export class GatewayPops {
   readonly #attempts = new WeakMap<PopTarget, string>()
   /** Broker groups that were asked for messages. */
   readonly #asked = new Set<string>()
-  /** Those that have messages whose fate is open. */
+  /** Readers with unacknowledged messages. */
   readonly #holders = new Set<object>()
   #reporting: Timer | null = null
   #isStopping: boolean = false
@@ -115,6 +115,7 @@ export class GatewayPops {
     })
     // The reader may be closed before they are here, and then gives them back.
     this.#await(popping.catch(() => {}))
+    popping.catch(() => this.#backend.routes.refresh(target.topic)).catch(() => {})
     return popping
   }
 

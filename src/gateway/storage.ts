@@ -107,8 +107,8 @@ export class GatewayStorage {
   #reading: Reading[] = []
   #sequence = 0
   /**
-   * Number of the first ones in `#sending` that waited behind a late request: their clients may have gone
-   * elsewhere.
+   * Number of sends that were queued while a request timed out. Their clients may have repeated them
+   * through another gateway, so the broker looks for duplicates.
    */
   #late = 0
   #isSending: boolean = false
@@ -144,8 +144,7 @@ export class GatewayStorage {
 
   /** Finds out whether the group is foreign. Resolves when its leader has answered. */
   async probe(): Promise<void> {
-    const body = GatewayQuestion.encode({ space: GATEWAY_SPACE, keys: [''] })
-    await this.#ask(GATEWAY_READ, () => body)
+    await this.#readPart({ space: GATEWAY_SPACE, keys: [''] })
   }
 
   /** Whether publishers should wait. */
@@ -225,7 +224,7 @@ export class GatewayStorage {
     let after: string | undefined
     let begunIn = 0
     for (;;) {
-      const { values, more, term } = await this.#readPart({ space, keys: [], after })
+      const { values, more, term } = await this.#readPart({ space, after })
       if (after === undefined) begunIn = term
       else if (term !== begunIn) {
         after = undefined
@@ -235,6 +234,12 @@ export class GatewayStorage {
       if (!more) return
       after = values.at(-1)?.key
     }
+  }
+
+  /** Resolves to those of the gateways, by client id, that the group's leader takes for dead. */
+  async dead(gateways: readonly string[]): Promise<readonly string[]> {
+    if (gateways.length === 0) return []
+    return (await this.#readPart({ space: GATEWAY_SPACE, gateways: [...gateways] })).dead
   }
 
   close(): void {
@@ -264,8 +269,8 @@ export class GatewayStorage {
     this.#isReading = false
   }
 
-  async #readPart(question: GatewayQuestion): Promise<GatewayValues> {
-    const body = GatewayQuestion.encode(question)
+  async #readPart(question: Partial<GatewayQuestion>): Promise<GatewayValues> {
+    const body = GatewayQuestion.encode(GatewayQuestion.of(question))
     const answer = await this.#ask(GATEWAY_READ, () => body)
     if (this.isForeign) return GatewayValues.of()
     return readBody(GatewayValues, answer, this.brokerName)

@@ -1,184 +1,170 @@
-import { type MessageQueue, queueKey, type ReceivedMessage } from '../client/index.ts'
+import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
 import {
   type ClientInstance,
-  pause,
+  LEADER_WITHIN_MS,
+  type PullResult,
+  patiently,
   pull,
   type Subscription,
+  subscriptionStart,
   tagSubscription
 } from '../client/parts.ts'
-import { reasonOf } from '../platform/index.ts'
+import { pause, reasonOf } from '../platform/index.ts'
+import { GATEWAY_GROUP } from '../protocol/index.ts'
 
-/** Group for reading without a group. Brokers know its kind without a configuration. */
-export const READING_GROUP = 'CID_RMQ_SYS_AMQP'
 /** Time for which a broker holds a pull without messages, ms. */
-const WAIT_MS = 15_000
-const MESSAGES_PER_PULL = 256
-const RETRY_MS = 200
-
-/** Tag of readers that want all messages. */
-const ALL = ''
-
-type Resolve = (messages: readonly ReceivedMessage[]) => void
+const SUSPEND_MS = 15_000
+const MESSAGES_PER_PULL = 1_024
+/** Messages that are read behind a single wanted one: its reader often wants them next. */
+const READ_AHEAD = 32
+const RETRY_MS = 100
 
 /**
- * Waits for new messages of queues, with one pull for each queue, however many read it: a broker holds
- * a limited number. Readers that are behind pull by themselves.
+ * Resolves to the offset at which a subscription begins, see `Added.sinceMs`. Rejects with a
+ * ClientError if no leader tells it in time.
  */
-export class Tails {
-  readonly backend: ClientInstance
-  readonly #tails = new Map<string, Tail>()
-
-  constructor(backend: ClientInstance) {
-    this.backend = backend
-  }
-
-  /** Returns the tail of a queue; it lasts while somebody waits there. */
-  of(queue: MessageQueue): Tail {
-    const key = queueKey(queue)
-    let tail = this.#tails.get(key)
-    if (tail === undefined) {
-      tail = new Tail(this.backend, queue, () => this.#tails.delete(key))
-      this.#tails.set(key, tail)
-    }
-    return tail
-  }
-
-  /** Ends the wait of a reader, if it waits. */
-  leave(queue: MessageQueue, reader: TailReader): void {
-    this.#tails.get(queueKey(queue))?.leave(reader)
-  }
+export function beginOf(
+  backend: ClientInstance,
+  queue: MessageQueue,
+  sinceMs: number | null,
+  withinMs = LEADER_WITHIN_MS
+): Promise<number> {
+  return patiently(backend, queue.topic, withinMs, () => subscriptionStart(backend, queue, sinceMs))
 }
 
-/** The end of a queue, where readers wait. */
-class Tail {
+/**
+ * Reads a queue once for all its readers at this gateway: a broker holds a limited number of pulls.
+ * Readers that are behind `position` read the past, and hold nobody up.
+ */
+export class Tail {
+  readonly queue: MessageQueue
+  /** Offset of the next new message. The owner moves it when it has passed messages on. */
+  position: number
   readonly #backend: ClientInstance
-  readonly #queue: MessageQueue
-  readonly #ended: () => void
   readonly #all: Subscription
-  readonly #waiting = new Map<string, Map<TailReader, Resolve>>()
-  /** Offset of the pull under way; null if there is none. */
-  #position: number | null = null
+  /** Monotonic time since which reads fail, ms; null if the last one succeeded. */
+  #failingMs: number | null = null
+  /** Callers of `messageAt` by offset, and the messages of its last pull. */
+  readonly #wanted = new Map<number, ((message: ReceivedMessage | null) => void)[]>()
+  #page = new Map<number, ReceivedMessage>()
+  #isClosed: boolean = false
 
-  constructor(backend: ClientInstance, queue: MessageQueue, ended: () => void) {
+  constructor(backend: ClientInstance, queue: MessageQueue, position: number) {
     this.#backend = backend
-    this.#queue = queue
-    this.#ended = ended
+    this.queue = queue
+    this.position = position
     this.#all = tagSubscription(queue.topic, '*', 0)
   }
 
-  /** Resolves to new messages for the reader; null if it is behind. */
-  wait(reader: TailReader): Promise<readonly ReceivedMessage[]> | null {
-    if (this.#position !== null && reader.offset < this.#position) return null
-    return new Promise(resolve => {
-      const others = this.#waiting.get(reader.tag)
-      if (others === undefined) this.#waiting.set(reader.tag, new Map([[reader, resolve]]))
-      else others.set(reader, resolve)
-      if (this.#position === null) void this.#follow(reader.offset)
-    })
+  get isClosed(): boolean {
+    return this.#isClosed || this.#backend.closed
   }
 
-  leave(reader: TailReader): void {
-    this.#take(reader)?.([])
-  }
-
-  #take(reader: TailReader): Resolve | undefined {
-    const others = this.#waiting.get(reader.tag)
-    const resolve = others?.get(reader)
-    others?.delete(reader)
-    if (others?.size === 0) this.#waiting.delete(reader.tag)
-    return resolve
-  }
-
-  async #follow(begin: number): Promise<void> {
-    const { platform, logger } = this.#backend
-    this.#position = begin
-    while (this.#waiting.size > 0) {
-      try {
-        const { messages, nextOffset } = await pull(this.#backend, {
-          group: READING_GROUP,
-          queue: this.#queue,
-          offset: this.#position,
-          maxMessages: MESSAGES_PER_PULL,
-          subscription: this.#all,
-          suspendMs: WAIT_MS
-        })
-        // The topic was deleted and made again.
-        if (nextOffset < this.#position) this.#moveBack(nextOffset)
-        this.#position = nextOffset
-        this.#arrived(messages, nextOffset)
-      } catch (error) {
-        if (this.#waiting.size === 0) break
-        logger.debug('A queue cannot be read, trying again', { reason: reasonOf(error) })
-        await pause(platform.clock, RETRY_MS)
-      }
-    }
-    this.#position = null
-    this.#ended()
-  }
-
-  #moveBack(offset: number): void {
-    for (const readers of this.#waiting.values())
-      for (const reader of readers.keys()) reader.offset = offset
-  }
-
-  #arrived(messages: readonly ReceivedMessage[], nextOffset: number): void {
-    const wanted = new Map<TailReader, ReceivedMessage[]>()
-    const offer = (message: ReceivedMessage, tag: string): void => {
-      for (const reader of this.#waiting.get(tag)?.keys() ?? []) {
-        if (message.queueOffset < reader.offset) continue
-        const others = wanted.get(reader)
-        if (others === undefined) wanted.set(reader, [message])
-        else others.push(message)
-      }
-    }
-    for (const message of messages) {
-      offer(message, ALL)
-      if (message.tag !== null && message.tag !== ALL) offer(message, message.tag)
-    }
-    for (const [reader, found] of wanted) {
-      reader.offset = Math.max(reader.offset, nextOffset)
-      this.#take(reader)!(found)
-    }
-  }
-}
-
-/** Reads a queue from an offset on, without an end. */
-export class TailReader {
-  /** Offset of the next message. */
-  offset: number
-  /** The one tag of the subscription. */
-  readonly tag: string
-  readonly #tails: Tails
-  readonly #queue: MessageQueue
-  readonly #subscription: Subscription
-
-  constructor(tails: Tails, queue: MessageQueue, offset: number, subscription: Subscription) {
-    this.#tails = tails
-    this.#queue = queue
-    this.offset = offset
-    this.#subscription = subscription
-    this.tag = [...subscription.tags][0] ?? ALL
-  }
-
-  /** Resolves to new messages, or to none. Rejects with a ClientError. */
-  async read(): Promise<readonly ReceivedMessage[]> {
-    const { backend } = this.#tails
-    const waiting = this.#tails.of(this.#queue).wait(this)
-    if (waiting !== null) return waiting
-    const { messages, nextOffset } = await pull(backend, {
-      group: READING_GROUP,
-      queue: this.#queue,
-      offset: this.offset,
-      maxMessages: MESSAGES_PER_PULL,
-      subscription: this.#subscription
-    })
-    // A broker that does not have the end yet would be asked without a pause.
-    if (nextOffset === this.offset) await pause(backend.platform.clock, RETRY_MS)
-    this.offset = nextOffset
-    return messages
+  /** Time for which all reads have failed, ms. */
+  get failedForMs(): number {
+    if (this.#failingMs === null) return 0
+    return this.#backend.platform.clock.monotonicMs() - this.#failingMs
   }
 
   close(): void {
-    this.#tails.leave(this.#queue, this)
+    this.#isClosed = true
+  }
+
+  /** Waits for messages at `position`. Resolves to null after a pause if that fails. */
+  readNew(): Promise<PullResult | null> {
+    // A held pull would not show for long that the queue can be read again.
+    const suspendMs = this.#failingMs === null ? SUSPEND_MS : 0
+    return this.#once(() => this.#pull(this.position, MESSAGES_PER_PULL, this.#all, suspendMs))
+  }
+
+  /** Reads messages before `position`. Resolves to null after a pause if that fails. */
+  readOld(
+    offset: number,
+    subscription = this.#all,
+    maxMessages = MESSAGES_PER_PULL
+  ): Promise<PullResult | null> {
+    return this.#once(async () => {
+      const result = await this.#pull(offset, maxMessages, subscription, 0)
+      // While there is no leader, the member that answers may not have them yet.
+      if (result.nextOffset === offset && offset < this.position)
+        throw new Error(`the queue seems to end at ${offset}, before ${this.position}`)
+      return result
+    })
+  }
+
+  /** Resolves to one old message; null if it was deleted. Callers share their pulls. */
+  async messageAt(offset: number): Promise<ReceivedMessage | null> {
+    return (
+      this.#page.get(offset) ??
+      new Promise(resolve => {
+        const others = this.#wanted.get(offset)
+        if (others !== undefined) others.push(resolve)
+        else if (this.#wanted.set(offset, [resolve]).size === 1) void this.#readWanted()
+      })
+    )
+  }
+
+  /** Resolves to the offset of the first message stored since that wall-clock time, ms. */
+  async offsetAt(timeMs: number): Promise<number> {
+    const ask = (): Promise<number> => subscriptionStart(this.#backend, this.queue, timeMs)
+    return (await this.#insist(() => this.#once(ask))) ?? 0
+  }
+
+  /** Reads the wanted messages in ascending order, close ones with one pull, until none is left. */
+  async #readWanted(): Promise<void> {
+    while (this.#wanted.size > 0) {
+      const offsets = Float64Array.from(this.#wanted.keys()).sort()
+      for (const [at, first] of offsets.entries()) {
+        if (!this.#wanted.has(first)) continue
+        let end = first + READ_AHEAD
+        for (let i = at; offsets[i]! <= end && end - first < MESSAGES_PER_PULL; i++)
+          end = offsets[i]! + READ_AHEAD
+        const count = Math.min(end - first, MESSAGES_PER_PULL)
+        const result = await this.#insist(() => this.readOld(first, this.#all, count))
+        this.#page = new Map(result?.messages.map(message => [message.queueOffset, message]))
+        for (const offset of [first, ...this.#page.keys()]) {
+          for (const resolve of this.#wanted.get(offset) ?? [])
+            resolve(this.#page.get(offset) ?? null)
+          this.#wanted.delete(offset)
+        }
+      }
+    }
+  }
+
+  #pull(
+    offset: number,
+    maxMessages: number,
+    subscription: Subscription,
+    suspendMs: number
+  ): Promise<PullResult> {
+    const options = { group: GATEWAY_GROUP, queue: this.queue, offset, maxMessages }
+    return pull(this.#backend, { ...options, subscription, suspendMs })
+  }
+
+  /** Repeats a call until it has a result. Resolves to null if the tail is closed before. */
+  async #insist<T>(call: () => Promise<T | null>): Promise<T | null> {
+    for (;;) {
+      const result = await call()
+      if (result !== null || this.isClosed) return result
+    }
+  }
+
+  async #once<T>(call: () => Promise<T>): Promise<T | null> {
+    const { platform, routes, logger } = this.#backend
+    try {
+      const result = await call()
+      this.#failingMs = null
+      return result
+    } catch (error) {
+      if (this.#isClosed) return null
+      this.#failingMs ??= platform.clock.monotonicMs()
+      logger.debug('A queue cannot be read, trying again', {
+        ...this.queue,
+        reason: reasonOf(error)
+      })
+      await pause(platform.clock, RETRY_MS)
+      await routes.refresh(this.queue.topic).catch(() => null)
+      return null
+    }
   }
 }

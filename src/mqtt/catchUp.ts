@@ -26,15 +26,11 @@ export class CatchUp<Reader> {
   /** Queues in which each reader is late. */
   readonly #sources = new Map<Reader, Set<Missed<Reader>>>()
   /** Late readers that have room. */
-  readonly #awake = new Set<Reader>()
+  readonly awake = new Set<Reader>()
   #isRunning: boolean = false
 
   isLate(reader: Reader): boolean {
     return this.#sources.size > 0 && this.#sources.has(reader)
-  }
-
-  hasRoom(reader: Reader): boolean {
-    return this.#awake.has(reader)
   }
 
   add(reader: Reader, source: Missed<Reader>): void {
@@ -46,29 +42,29 @@ export class CatchUp<Reader> {
     const sources = this.#sources.get(reader)
     if (sources?.delete(source) !== true || sources.size > 0) return
     this.#sources.delete(reader)
-    this.#awake.delete(reader)
+    this.awake.delete(reader)
   }
 
   pause(reader: Reader): void {
-    this.#awake.delete(reader)
+    this.awake.delete(reader)
   }
 
   resume(reader: Reader): void {
     if (!this.#sources.has(reader)) return
-    this.#awake.add(reader)
+    this.awake.add(reader)
     if (!this.#isRunning) void this.#run()
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    while (this.#awake.size > 0) this.#serve(await this.#read())
+    while (this.awake.size > 0) this.#serve(await this.#read())
     this.#isRunning = false
   }
 
   /** Reads each queue from the first offset that a reader with room has missed. */
   async #read(): Promise<ReadonlyMap<Missed<Reader>, Part>> {
     const earliest = new Map<Missed<Reader>, number>()
-    for (const reader of this.#awake)
+    for (const reader of this.awake)
       for (const source of this.#sources.get(reader)!)
         earliest.set(
           source,
@@ -85,7 +81,7 @@ export class CatchUp<Reader> {
   }
 
   #serve(parts: ReadonlyMap<Missed<Reader>, Part>): void {
-    const limits = new Map([...this.#awake].map(reader => [reader, this.#limitOf(reader, parts)]))
+    const limits = new Map([...this.awake].map(reader => [reader, this.#limitOf(reader, parts)]))
     const missed = [...parts].flatMap(([source, part]) =>
       part.messages
         .filter(({ queueOffset }) => queueOffset < source.position)
@@ -100,12 +96,11 @@ export class CatchUp<Reader> {
           source.positionOf(reader) >= part.offset
       )
     for (const [reader, limit] of limits) {
-      if (!this.#awake.has(reader)) continue
+      if (!this.awake.has(reader)) continue
       for (const source of this.#sources.get(reader)!) {
         const part = parts.get(source)
         if (part === undefined || source.positionOf(reader) < part.offset) continue
-        const left = part.messages.find(({ commitLogOffset }) => commitLogOffset > limit)
-        source.advance(reader, left?.queueOffset ?? part.nextOffset)
+        source.advance(reader, offsetAfter(part, limit))
       }
     }
   }
@@ -123,4 +118,15 @@ export class CatchUp<Reader> {
     }
     return limit
   }
+}
+
+/** Returns the offset of the part's first message behind a position of the log. */
+function offsetAfter({ messages, nextOffset }: Part, position: number): number {
+  let at = 0
+  for (let end = messages.length; at < end; ) {
+    const middle = (at + end) >>> 1
+    if (messages[middle]!.commitLogOffset > position) end = middle
+    else at = middle + 1
+  }
+  return messages[at]?.queueOffset ?? nextOffset
 }

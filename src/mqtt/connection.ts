@@ -209,7 +209,7 @@ export class Connection implements PacketReceiver, Reception {
     if (reasonCode !== null && this.version === 5) this.send({ cmd: 'disconnect', reasonCode })
     this.flush()
     this.#isClosed = true
-    // Its will does not wait until the client closes its side.
+    // Publish the will now, not when the socket closes.
     this.#handler?.ended()
     this.socket.end()
     // A paused socket would not notice that the client closes its side.

@@ -1,4 +1,4 @@
-import { NameServerAdmin, type TopicRoute } from '../client/index.ts'
+import { NameServerAdmin } from '../client/index.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
 import { replyTopic, retainedSpace } from '../protocol/index.ts'
 import { CatchUp } from './catchUp.ts'
@@ -8,7 +8,7 @@ import type { MqttMessage } from './message.ts'
 import { firstLevelOf, rocketTopicOf } from './names.ts'
 import type { Lane, Source } from './source.ts'
 
-/** Interval at which missing topics are looked for, ms. Gateways also tell each other. */
+/** Interval at which new topics are looked for, ms. Gateways also tell each other. */
 const LOOK_MS = 1_000
 /** Interval at which unused topics are closed and expired messages removed, ms. */
 const SWEEP_MS = 60_000
@@ -38,10 +38,6 @@ export class Feeds<Reader> {
       clock.every(LOOK_MS, () => void this.#look()),
       clock.every(SWEEP_MS, () => this.#sweep())
     ]
-    host.backend.routes.onChange(route => {
-      const feed = this.#feeds.get(route.topic)
-      if (feed?.exists === true) feed.adopt(route, true)
-    })
   }
 
   close(): void {
@@ -84,7 +80,8 @@ export class Feeds<Reader> {
   async add(filter: string): Promise<boolean> {
     if (beginsWithWildcard(filter)) {
       this.#wildcards += 1
-      this.#all ??= this.#topics().then(topics => this.#addAll(topics, false))
+      if (this.#all === null) this.#lookedMs = this.#host.backend.platform.clock.wallMs()
+      this.#all ??= this.#topics().then(topics => this.#addAll(topics, null))
       try {
         await this.#all
       } catch (error) {
@@ -93,12 +90,14 @@ export class Feeds<Reader> {
         throw error
       }
     } else {
-      const feed = this.#open(rocketTopicOf(filter), false)
+      const known = this.#feeds.get(rocketTopicOf(filter))
+      const feed = known ?? this.#open(rocketTopicOf(filter), null)
       if (feed === null) return false
       feed.users += 1
-      await feed.searched
+      // The topic may exist by now. Its old messages are for earlier subscribers only.
+      await known?.followed.look()
     }
-    await Promise.all([...this.of(filter)].map(feed => feed.ready))
+    await Promise.all([...this.of(filter)].map(({ followed }) => followed.ready()))
     return true
   }
 
@@ -115,40 +114,27 @@ export class Feeds<Reader> {
       if (feed === undefined) return
       feed.users -= 1
       // Once the topic exists, it would be read from this feed's beginning on.
-      if (feed.users === 0 && !feed.exists) this.#close(feed)
+      if (feed.users === 0 && !feed.followed.exists) this.#close(feed)
       return
     }
     this.#wildcards -= 1
     if (this.#wildcards === 0) this.#all = null
   }
 
-  /** Somebody published to this topic for the first time. */
+  /** Reads a topic that a message has just created, if wildcards need it. */
   made(topic: string): void {
-    const feed = this.#feeds.get(topic)
-    if (feed === undefined ? this.#wildcards > 0 : !feed.exists) this.#open(topic, true)
+    if (this.#wildcards > 0 && !this.#feeds.has(topic)) this.#open(topic, this.#lookedMs)
   }
 
   /** Returns null if too many topics are read. */
-  #open(topic: string, isNew: boolean): Feed<Reader> | null {
-    let feed = this.#feeds.get(topic)
-    if (feed === undefined) {
-      if (this.#feeds.size >= FEEDS_MAX) this.#closeUnused()
-      if (this.#feeds.size >= FEEDS_MAX) {
-        this.#host.backend.logger.error('Too many topics: one is not read', { topic })
-        return null
-      }
-      const { clock } = this.#host.backend.platform
-      feed = new Feed(topic, this.#host, isNew ? this.#lookedMs : clock.wallMs(), name =>
-        this.#laneOf(name)
-      )
-      this.#feeds.set(topic, feed)
-      const known = this.#host.backend.routes.known(topic)
-      if (known === null) feed.searched = this.#find(feed, isNew)
-      else feed.adopt(known, isNew)
-    } else if (!feed.exists) {
-      // Its first subscribers were there before the topic: they get all of it.
-      feed.searched = Promise.all([feed.searched, this.#find(feed, true)])
+  #open(topic: string, madeMs: number | null): Feed<Reader> | null {
+    if (this.#feeds.size >= FEEDS_MAX) this.#closeUnused()
+    if (this.#feeds.size >= FEEDS_MAX) {
+      this.#host.backend.logger.error('Too many topics: one is not read', { topic })
+      return null
     }
+    const feed = new Feed(topic, this.#host, madeMs, name => this.#laneOf(name))
+    this.#feeds.set(topic, feed)
     return feed
   }
 
@@ -165,12 +151,10 @@ export class Feeds<Reader> {
 
   /** Resolves to a topic's queues that subscribers need, also if it was made a moment ago. */
   async #sourcesAt(topic: string, brokerName: string): Promise<readonly Source<Reader>[]> {
-    const feed = this.#feeds.get(topic)
-    if (feed === undefined) {
-      if (this.#wildcards > 0 && (await this.#route(topic)) !== null)
-        await this.#addAll([topic], true)
-    } else await feed.searched
-    if (this.#feeds.get(topic)?.exists === false) await this.#open(topic, true)?.searched
+    if (this.#wildcards > 0 && !this.#feeds.has(topic)) {
+      const route = await this.#host.backend.routes.refresh(topic).catch(() => null)
+      if (route !== null) this.#addAll([topic], this.#lookedMs)
+    }
     return (await this.#feeds.get(topic)?.sourcesAt(brokerName)) ?? []
   }
 
@@ -194,25 +178,8 @@ export class Feeds<Reader> {
     this.#feeds.delete(feed.topic)
   }
 
-  async #find(feed: Feed<Reader>, isNew: boolean): Promise<void> {
-    const route = await this.#route(feed.topic)
-    if (route !== null && !feed.exists) feed.adopt(route, isNew)
-  }
-
-  async #route(topic: string): Promise<TopicRoute | null> {
-    try {
-      return await this.#host.backend.routes.refresh(topic)
-    } catch (error) {
-      this.#host.backend.logger.warn('The route of a topic is unknown, trying again', {
-        topic,
-        reason: reasonOf(error)
-      })
-      return null
-    }
-  }
-
   /** Reads all topics that a filter with a wildcard at its beginning includes. */
-  async #addAll(topics: readonly string[], isNew: boolean): Promise<void> {
+  #addAll(topics: readonly string[], madeMs: number | null): void {
     const ofSystem = new Set(
       this.#host.backend.routes
         .brokers()
@@ -220,26 +187,21 @@ export class Feeds<Reader> {
     )
     const isWanted = (topic: string): boolean =>
       !this.#feeds.has(topic) && !ofSystem.has(topic) && rocketTopicOf(topic) === topic
-    const feeds = topics.filter(isWanted).map(topic => this.#open(topic, isNew))
-    await Promise.all(feeds.map(feed => feed?.searched))
+    for (const topic of topics) if (isWanted(topic)) this.#open(topic, madeMs)
   }
 
   #topics(): Promise<readonly string[]> {
     return new NameServerAdmin(this.#host.backend).topics()
   }
 
-  /** Looks for topics that did not exist yet. */
+  /** Looks for new topics, which filters with a wildcard at their beginning need. */
   async #look(): Promise<void> {
-    const missing = [...this.#feeds.values()].filter(feed => !feed.exists)
-    if (this.#isLooking || (missing.length === 0 && this.#wildcards === 0)) return
+    if (this.#isLooking || this.#wildcards === 0) return
     this.#isLooking = true
     try {
       const lookedMs = this.#host.backend.platform.clock.wallMs()
       const topics = await this.#topics()
-      const made = new Set(topics)
-      const found = missing.filter(feed => made.has(feed.topic))
-      await Promise.all(found.map(feed => this.#open(feed.topic, true)?.searched))
-      if (this.#wildcards > 0) await this.#addAll(topics, true)
+      if (this.#wildcards > 0) this.#addAll(topics, this.#lookedMs)
       this.#lookedMs = lookedMs
     } catch (error) {
       const reason = reasonOf(error)

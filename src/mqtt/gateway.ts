@@ -1,17 +1,14 @@
-import type { ClientInstance } from '../client/parts.ts'
 import {
-  type AccessCheck,
-  GatewayNotices,
-  GatewayStorages,
-  gatewayBackend
+  Engine,
+  type GatewayNotices,
+  type GatewayOptions,
+  type GatewayStorages
 } from '../gateway/index.ts'
 import {
-  clientConnectionsMax,
   type Listener,
-  type Logger,
   listenForWebSockets,
   type Network,
-  type Platform,
+  reasonOf,
   type Socket,
   type Timer,
   type TlsSettings
@@ -22,8 +19,8 @@ import { Connection, Outputs } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { Conversation } from './conversation.ts'
 import { Feeds } from './feeds.ts'
-import { GATEWAY_TOPIC } from './names.ts'
-import { Notices } from './notices.ts'
+import { storedProperties } from './message.ts'
+import { GATEWAY_TOPIC, NOTICE_TOPIC } from './names.ts'
 import { Publisher } from './publisher.ts'
 import { Reason } from './reasons.ts'
 import { Router } from './router.ts'
@@ -35,15 +32,14 @@ import { Shares } from './shares.ts'
 /** Interval at which silent clients are looked for, ms. */
 const CHECK_MS = 1_000
 
-export interface MqttGatewayOptions {
-  readonly nameServers: string
-  readonly settings: MqttSettings
-  readonly platform: Platform
+/** Message between gateways: `owner` is to give up a client's session, or a topic may be new. */
+type Notice = { readonly release: string; readonly owner: string } | { readonly made: string }
+
+export interface MqttGatewayOptions extends GatewayOptions<MqttSettings> {
   /** Network whose ports take TLS only. */
   readonly secure: Network
   /** TLS of the port for WebSockets. */
   readonly tls: TlsSettings
-  readonly logger: Logger
 }
 
 /**
@@ -52,13 +48,10 @@ export interface MqttGatewayOptions {
  */
 export class MqttGateway {
   readonly #options: MqttGatewayOptions
-  readonly #backend: ClientInstance
-  readonly #check: AccessCheck | null
+  readonly #engine: Engine
   readonly #connections = new Set<Connection>()
-  readonly #connectionsMax: number
   readonly #reader: PacketReader
   readonly #outputs: Outputs
-  #storages: GatewayStorages | null = null
   #context: GatewayContext | null = null
   #listeners: Listener[] = []
   #checking: Timer | null = null
@@ -66,16 +59,13 @@ export class MqttGateway {
   /** Shared: a closure for each connection would take memory while it is idle. */
   readonly #closed = (connection: Connection): void => {
     this.#connections.delete(connection)
-    this.#storages?.forget(connection)
+    this.#context?.storages.forget(connection)
   }
 
   constructor(options: MqttGatewayOptions) {
     this.#options = options
-    const { nameServers, platform, logger, settings } = options
-    const { backend, check } = gatewayBackend({ nameServers, platform, logger, settings })
-    this.#backend = backend
-    this.#check = check
-    this.#connectionsMax = clientConnectionsMax(platform.host, 0)
+    const { platform, settings } = options
+    this.#engine = new Engine(options, GATEWAY_TOPIC)
     this.#reader = new PacketReader(settings.packetBytesMax)
     this.#outputs = new Outputs(platform.clock)
   }
@@ -102,15 +92,13 @@ export class MqttGateway {
   /** Rejects if a port is taken, or if no broker is there. */
   async start(): Promise<void> {
     const { settings, platform, secure } = this.#options
-    this.#storages = await GatewayStorages.open(this.#backend, GATEWAY_TOPIC)
-    const context = this.#join(this.#storages)
+    const context = this.#join(await this.#engine.start())
+    const accept = (socket: Socket): void => this.#accept(context, socket)
     this.#context = context
     await context.feeds.add(GATEWAY_TOPIC)
     await context.sessions.gateways.start()
     const listen = async (network: Network, port: number): Promise<void> => {
-      const host = settings.bindAddress === '' ? {} : { host: settings.bindAddress }
-      const options = { ...host, port, tls: true }
-      this.#listeners.push(await network.listen(options, socket => this.#accept(context, socket)))
+      this.#listeners.push(await this.#engine.listen(network, port, accept))
     }
     await listen(platform.network, settings.mqttPort)
     await listen(secure, settings.mqttTlsPort)
@@ -120,11 +108,11 @@ export class MqttGateway {
           host: settings.bindAddress === '' ? undefined : settings.bindAddress,
           port: settings.mqttWebSocketPort,
           tls: this.#options.tls,
-          connectionsMax: this.#connectionsMax,
+          connectionsMax: this.#engine.connectionsMax,
           subprotocols: ['mqtt', 'mqttv3.1'],
           messageBytesMax: settings.packetBytesMax
         },
-        socket => this.#accept(context, socket)
+        accept
       )
     )
     this.#checking = platform.clock.every(CHECK_MS, () => {
@@ -146,44 +134,46 @@ export class MqttGateway {
     this.#checking?.cancel()
     const closed = Promise.all(this.#listeners.map(listener => listener.close()))
     for (const connection of this.#connections) connection.endReading()
-    await this.#storages?.flushed()
+    await this.#engine.flushed()
     await this.#context?.sessions.close()
     this.#context?.access.close()
     for (const connection of this.#connections) connection.close(Reason.SERVER_SHUTTING_DOWN)
     await closed
     this.#context?.feeds.close()
-    await this.#context?.shares.settled()
-    this.#storages?.close()
-    await this.#backend.close()
+    await this.#engine.close()
   }
 
   /** Builds the parts, which refer to each other. */
   #join(storages: GatewayStorages): GatewayContext {
-    const backend = this.#backend
+    const { backend, check, routes } = this.#engine
     const { settings, platform, logger } = this.#options
-    const access = new Access(this.#check, platform.clock)
+    const access = new Access(check, platform.clock)
     const router = new Router(access)
-    const shares = new Shares(backend, storages.home)
+    const shares = new Shares(this.#engine, storages.home)
     const made = (topic: string): void => {
       feeds.made(topic)
-      shares.made(topic)
+      routes.made(topic)
     }
-    const { clock } = platform
-    const { clientId: id } = backend
-    const secret = settings.secretKey ?? ''
-    const notices = new Notices({
-      home: storages.home,
-      notices: new GatewayNotices({ id, topic: GATEWAY_TOPIC, secret, clock }),
-      clock,
-      logger,
-      released: (clientId, owner) => sessions.release(clientId, owner),
-      made: topic => made(topic)
-    })
+    const notices: GatewayNotices<Notice> = this.#engine.notices(
+      storedProperties(NOTICE_TOPIC, GATEWAY_TOPIC, { clientId: '' }, { qos: 1, retain: false })
+    )
+    const heard = (signed: Buffer): void => {
+      try {
+        const notice = notices.read(signed.toString('utf8'))
+        if (notice === null) return
+        if ('release' in notice) sessions.release(notice.release, notice.owner)
+        else made(notice.made)
+      } catch (error) {
+        logger.warn('A notice of another gateway is ignored', { reason: reasonOf(error) })
+      }
+    }
     const feeds = new Feeds<Session>({
       backend,
       storages,
+      routes,
       arrived: (source, offset, message) => {
-        if (notices.take(source.queue.topic, message)) return
+        if (message.topic === NOTICE_TOPIC && source.queue.topic === GATEWAY_TOPIC)
+          return heard(message.payload)
         if (message.retain) feeds.keep(source.queue.topic, message)
         router.arrived(source, offset, message)
       },
@@ -195,7 +185,7 @@ export class MqttGateway {
       storages,
       made: topic => {
         made(topic)
-        notices.made(topic)
+        notices.tell({ made: topic })
       }
     })
     const sessions = new Sessions({
@@ -207,7 +197,7 @@ export class MqttGateway {
       access,
       shares,
       expiryMaxSeconds: settings.sessionExpiryMaxSeconds,
-      askFor: (clientId, owner) => notices.askFor(clientId, owner)
+      askFor: (clientId, owner) => notices.tell({ release: clientId, owner })
     })
     const parts = { access, feeds, router, publisher, sessions, shares, storages }
     return { settings, platform, logger, ...parts }
@@ -215,7 +205,7 @@ export class MqttGateway {
 
   #accept(context: GatewayContext, socket: Socket): void {
     const { platform, logger } = this.#options
-    if (this.#connections.size >= this.#connectionsMax) {
+    if (this.#connections.size >= this.#engine.connectionsMax) {
       socket.destroy()
       return
     }

@@ -1,13 +1,7 @@
 import type { IPublishPacket } from 'mqtt-packet'
 import type { ClientInstance } from '../client/parts.ts'
 import type { GatewayStorage, GatewayStorages, Refusal, StoreWaiter } from '../gateway/index.ts'
-import {
-  encodeHost,
-  GATEWAY_SPACE,
-  type GatewayChange,
-  javaHash,
-  retainedSpace
-} from '../protocol/index.ts'
+import { GATEWAY_SPACE, type GatewayChange, javaHash, retainedSpace } from '../protocol/index.ts'
 import { storedProperties } from './message.ts'
 import { rocketTopicOf } from './names.ts'
 import { retainedChange } from './retained.ts'
@@ -47,8 +41,6 @@ export interface PublisherHost {
   /** Called when a message may have created its RocketMQ topic. */
   made(rocketTopic: string): void
 }
-
-export const NO_HOST = encodeHost('0.0.0.0', 0)
 
 /** Most topics that are remembered as missing. */
 const MISSING_MAX = 10_000

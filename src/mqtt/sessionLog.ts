@@ -1,7 +1,6 @@
-import type { GatewayStorages } from '../gateway/index.ts'
+import type { GatewayStorages, Peers } from '../gateway/index.ts'
 import { GATEWAY_SPACE, javaHash } from '../protocol/index.ts'
 import type { Feeds } from './feeds.ts'
-import type { Gateways } from './gateways.ts'
 import { RECEIVED_SPACE } from './publisher.ts'
 import { recordOf } from './recordOf.ts'
 import { sourcesOf } from './restore.ts'
@@ -14,7 +13,7 @@ const SESSIONS_SPACE = `${GATEWAY_SPACE}sessions`
 export interface SessionLogHost {
   readonly storages: GatewayStorages
   readonly feeds: Feeds<Session>
-  readonly gateways: Gateways
+  readonly gateways: Peers
   /** Another gateway has the session. */
   lost(session: Session): void
   /** The session is too large for the log, and ends. */

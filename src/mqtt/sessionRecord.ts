@@ -1,5 +1,5 @@
 import type { QoS } from 'mqtt-packet'
-import type { Positions } from './gateways.ts'
+import type { Positions } from '../gateway/index.ts'
 import type { Subscription } from './subscription.ts'
 import type { Will } from './will.ts'
 
@@ -17,7 +17,7 @@ export interface SessionRecord {
   readonly leftMs: number | null
   readonly will: StoredWill | null
   readonly subscriptions: readonly Subscription[]
-  /** The gateway's checkpoint in which this was stored, see `Gateways.positionsOf`. */
+  /** The gateway's checkpoint in which this was stored, see `Peers.positionsOf`. */
   readonly round: number
   /** Offset by queue, up to which all messages were acknowledged or are listed below. */
   readonly positions: Positions

@@ -1,11 +1,11 @@
 import type { IConnectPacket } from 'mqtt-packet'
 import { type ClientInstance, pause } from '../client/parts.ts'
-import type { GatewayStorages } from '../gateway/index.ts'
+import { type GatewayStorages, Peers, type Positions } from '../gateway/index.ts'
 import { type Timer, Turns } from '../platform/index.ts'
+import { GATEWAY_SPACE } from '../protocol/index.ts'
 import type { Access } from './access.ts'
 import type { Account } from './account.ts'
 import type { Feeds } from './feeds.ts'
-import { Gateways, type Positions } from './gateways.ts'
 import { rocketTopicOf } from './names.ts'
 import type { Publisher } from './publisher.ts'
 import { restore, sourcesOf } from './restore.ts'
@@ -66,7 +66,7 @@ export function expiryOf({ protocolVersion, clean, properties }: IConnectPacket)
  * of its gateway; only that one serves it, and whoever takes it over changes the name first.
  */
 export class Sessions implements SessionHost {
-  readonly gateways: Gateways
+  readonly gateways: Peers
   readonly #host: SessionsHost
   readonly #sessions = new Map<string, Session>()
   /** Changes of sessions that are being opened, ended or given up, by client id. */
@@ -78,7 +78,8 @@ export class Sessions implements SessionHost {
 
   constructor(host: SessionsHost) {
     this.#host = host
-    this.gateways = new Gateways({
+    this.gateways = new Peers({
+      space: `${GATEWAY_SPACE}gateways`,
       backend: host.backend,
       storages: host.storages,
       checkpoint: () => this.#checkpoint(),
@@ -338,7 +339,7 @@ export class Sessions implements SessionHost {
     const newer = this.gateways.positionsOf(owner, round)
     // Its former gateway knew all queues of that time.
     const sinceMs = record.sinceMs ?? this.gateways.timeOf(owner) ?? record.leftMs ?? this.#nowMs()
-    // All count as late: the positions of this gateway are not the session's yet.
+    // Give the session a position of its own in every queue: this gateway may be further ahead.
     return { ...record, sinceMs, positions: {}, late: { ...positions, ...newer, ...late } }
   }
 

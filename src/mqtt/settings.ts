@@ -1,22 +1,15 @@
 import { z } from 'zod'
-import { parsePropertiesFile } from '../protocol/index.ts'
+import { gatewayForm, parseSettings, portSetting } from '../gateway/index.ts'
 import { NEVER_SECONDS } from './session.ts'
 
-const port = z.coerce.number().int().min(0).max(65_535)
 const whole = (min: number, max: number) => z.coerce.number().int().min(min).max(max)
 
-/** Keys of `conf/mqtt.conf`. Port 0 is any free one. */
-const form = z.object({
-  namesrvAddr: z.string().optional(),
-  /** Address to listen on; empty for all. */
-  bindAddress: z.string().default(''),
-  mqttPort: port.default(1_883),
+/** Keys of `conf/mqtt.conf`. */
+const form = gatewayForm.extend({
+  mqttPort: portSetting.default(1_883),
   /** Takes TLS only; the other ports take both. */
-  mqttTlsPort: port.default(8_883),
-  mqttWebSocketPort: port.default(8_083),
-  /** The gateway's own account, if brokers require one; clients are then authenticated too. */
-  accessKey: z.string().optional(),
-  secretKey: z.string().optional(),
+  mqttTlsPort: portSetting.default(8_883),
+  mqttWebSocketPort: portSetting.default(8_083),
   /** Largest packet in bytes. Brokers store messages up to their `maxMessageSize`. */
   packetBytesMax: whole(1_024, 0xfff_ffff).default(4 * 1024 * 1024),
   /** QoS 1 and 2 messages that a client may send without an answer. */
@@ -45,12 +38,6 @@ export function parseMqttSettings(text: string): {
   /** Keys without an effect. */
   ignored: readonly string[]
 } {
-  const { entries } = parsePropertiesFile(text)
-  const read = form.safeParse(Object.fromEntries(entries))
-  if (!read.success) {
-    const [issue] = read.error.issues
-    throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
-  }
-  const ignored = [...entries.keys()].filter(key => !Object.hasOwn(form.shape, key))
-  return { settings: read.data, ignored }
+  const { settings, others } = parseSettings(form, text)
+  return { settings, ignored: others.map(([key]) => key) }
 }

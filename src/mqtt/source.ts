@@ -1,23 +1,10 @@
-import {
-  type ClientInstance,
-  type PullResult,
-  patiently,
-  pause,
-  pull,
-  type ReceivedMessage,
-  subscriptionStart,
-  tagSubscription
-} from '../client/parts.ts'
-import { reasonOf } from '../platform/index.ts'
-import { GATEWAY_GROUP, type MessageQueue } from '../protocol/index.ts'
+import type { ClientInstance, ReceivedMessage } from '../client/parts.ts'
+import { beginOf, Tail } from '../gateway/index.ts'
+import type { MessageQueue } from '../protocol/index.ts'
 import type { CatchUp, Part } from './catchUp.ts'
 import { type Merge, ORDER_WITHIN_MS } from './merge.ts'
 import { type MqttMessage, readMessage } from './message.ts'
 
-/** Time that a broker holds a pull without messages, ms. */
-const SUSPEND_MS = 15_000
-const MESSAGES_PER_PULL = 1_024
-const RETRY_MS = 100
 /** Longest wait of a new subscriber for a source that is behind, ms. */
 const CATCH_UP_WITHIN_MS = 2_000
 
@@ -30,7 +17,7 @@ export interface Lane<Reader> {
 /** Reader that has missed messages, and where it continues. */
 interface Late {
   offset: number
-  /** Offset at which a subscription begins that is newer than the reader's delay, by filter. */
+  /** First offset for each filter that was subscribed while the reader lagged. */
   begins: Map<string, number> | null
 }
 
@@ -52,40 +39,42 @@ export interface SourceHost<Reader> {
 }
 
 /**
- * Reads a RocketMQ queue once for all subscribers of this gateway. A reader that cannot follow has
- * a position of its own and holds nobody up; late readers are served together.
+ * Passes a queue's messages to this gateway's subscribers, in order with those of other queues. A
+ * reader that cannot follow has a position of its own; late readers are served together.
  */
-export class Source<Reader> {
-  readonly queue: MessageQueue
+export class Source<Reader> extends Tail {
   /** Name in stored sessions. */
   readonly key: string
   readonly #host: SourceHost<Reader>
   readonly #lane: Lane<Reader>
   readonly #late = new Map<Reader, Late>()
-  /** Offset of the next message for readers that are not late. */
-  position: number
-  /** Messages of the last `fetch`, by offset. */
-  #fetched = new Map<number, MqttMessage>()
-  /** Monotonic time since which reads fail, ms; null if the last one succeeded. */
-  #failingMs: number | null = null
+  /** Counts the readers that have stopped being late. */
+  returns = 0
   /** Subscribers that wait for `position` to reach an offset. */
   readonly #awaited = new Set<{ readonly offset: number; readonly reached: () => void }>()
-  #closed: boolean = false
 
   constructor(queue: MessageQueue, position: number, host: SourceHost<Reader>, lane: Lane<Reader>) {
+    super(host.backend, queue, position)
     this.#lane = lane
-    this.queue = queue
     this.key = `${queue.topic} ${queue.brokerName} ${queue.queueId}`
-    this.position = position
     this.#host = host
   }
 
-  start(): void {
-    void this.#follow()
+  /** Passes on new messages until the source is closed. */
+  async follow(): Promise<void> {
+    while (!this.isClosed) {
+      const result = await this.readNew()
+      if (result === null) continue
+      await this.#lane.merge.pass(this, result.messages)
+      if (this.isClosed) return
+      this.position = result.nextOffset
+      this.#lane.merge.moved()
+      for (const { offset, reached } of this.#awaited) if (offset <= this.position) reached()
+    }
   }
 
-  close(): void {
-    this.#closed = true
+  override close(): void {
+    super.close()
     for (const reader of this.#late.keys()) this.forget(reader)
     this.#lane.merge.moved()
     for (const { reached } of this.#awaited) reached()
@@ -93,8 +82,12 @@ export class Source<Reader> {
 
   /** Whether other queues no longer wait for this one. */
   get isStuck(): boolean {
-    if (this.#closed || this.#failingMs === null) return this.#closed
-    return this.#host.backend.platform.clock.monotonicMs() - this.#failingMs > ORDER_WITHIN_MS
+    return this.isClosed || this.failedForMs > ORDER_WITHIN_MS
+  }
+
+  /** Readers that are late in a queue of this broker group, and have room. */
+  get catchingUp(): ReadonlySet<Reader> {
+    return this.#lane.catchUp.awake
   }
 
   isLate(reader: Reader): boolean {
@@ -108,7 +101,7 @@ export class Source<Reader> {
 
   /** Lets the reader continue at `offset`, at once or when it calls `resume`. */
   continueAt(reader: Reader, offset: number, isPaused: boolean): void {
-    if (offset >= this.position || this.#closed) {
+    if (offset >= this.position || this.isClosed) {
       this.forget(reader)
       return
     }
@@ -148,7 +141,7 @@ export class Source<Reader> {
   /** Whether a late reader with room waits for this offset, for a subscription that is older. */
   hasMissed(reader: Reader, filter: string, offset: number): boolean {
     const late = this.#late.get(reader)
-    if (late === undefined || !this.#lane.catchUp.hasRoom(reader)) return false
+    if (late === undefined || !this.catchingUp.has(reader)) return false
     return offset >= late.offset && offset >= (late.begins?.get(filter) ?? 0)
   }
 
@@ -158,19 +151,14 @@ export class Source<Reader> {
   }
 
   forget(reader: Reader): void {
-    if (this.#late.delete(reader)) this.#lane.catchUp.remove(reader, this)
+    if (!this.#late.delete(reader)) return
+    this.returns += 1
+    this.#lane.catchUp.remove(reader, this)
   }
 
   /** Resolves to the offset after the last stored message; 0 if no leader tells it in time. */
   end(): Promise<number> {
-    const { backend } = this.#host
-    const ask = (): Promise<number> => subscriptionStart(backend, this.queue, null)
-    return patiently(backend, this.queue.topic, ORDER_WITHIN_MS, ask).catch(() => 0)
-  }
-
-  /** Resolves to the offset of the first message stored at that wall-clock time or later, ms. */
-  offsetAt(timeMs: number): Promise<number> {
-    return this.#patiently(() => subscriptionStart(this.#host.backend, this.queue, timeMs), 0)
+    return beginOf(this.#host.backend, this.queue, null, ORDER_WITHIN_MS).catch(() => 0)
   }
 
   /**
@@ -179,7 +167,7 @@ export class Source<Reader> {
    */
   async caughtUp(): Promise<void> {
     const { backend } = this.#host
-    const end = await subscriptionStart(backend, this.queue, null).catch(() => 0)
+    const end = await beginOf(backend, this.queue, null, 0).catch(() => 0)
     if (end <= this.position) return
     await new Promise<void>(resolve => {
       const reached = (): void => {
@@ -195,26 +183,8 @@ export class Source<Reader> {
 
   /** Returns a single message; null if it was deleted. */
   async fetch(offset: number): Promise<MqttMessage | null> {
-    const known = this.#fetched.get(offset)
-    if (known !== undefined) return known
-    const { messages } = await this.#patiently(() => this.#pullPast(offset), NOTHING)
-    this.#fetched = new Map(messages.map(each => [each.queueOffset, readMessage(each)]))
-    return this.#fetched.get(offset) ?? null
-  }
-
-  async #follow(): Promise<void> {
-    while (!this.#closed) {
-      const result = await this.#patiently(
-        // A pull that is held would not show for long that the queue can be read again.
-        () => this.#pull(this.position, this.#failingMs === null ? SUSPEND_MS : 0),
-        NOTHING
-      )
-      await this.#lane.merge.pass(this, result.messages)
-      if (this.#closed) return
-      this.position = result.nextOffset
-      this.#lane.merge.moved()
-      for (const { offset, reached } of this.#awaited) if (offset <= this.position) reached()
-    }
+    const stored = await this.messageAt(offset)
+    return stored === null ? null : readMessage(stored)
   }
 
   /** Passes a message on. Its failure must not end the reading of all others. */
@@ -229,7 +199,7 @@ export class Source<Reader> {
 
   /** Passes on a new message. */
   pass(stored: ReceivedMessage): void {
-    if (this.#closed) return
+    if (this.isClosed) return
     this.position = stored.queueOffset + 1
     this.#handle(() => this.#host.arrived(this, stored.queueOffset, readMessage(stored)))
   }
@@ -241,7 +211,7 @@ export class Source<Reader> {
     const wants = (reader: Reader): boolean => {
       const late = this.#late.get(reader)
       if (late === undefined || late.offset > at) return false
-      if (!catchUp.hasRoom(reader) || !isServed(reader)) return false
+      if (!catchUp.awake.has(reader) || !isServed(reader)) return false
       // A session that is stored while it takes the message must not get it again.
       late.offset = at + 1
       return true
@@ -257,67 +227,10 @@ export class Source<Reader> {
 
   /** Reads messages that this source has passed. Resolves to null after a pause if that fails. */
   async readPast(offset: number): Promise<Part | null> {
-    const result = await this.#once(() => this.#pullPast(offset))
+    const result = await this.readOld(offset)
     if (result === null) return null
     const { messages, nextOffset } = result
     // A queue that was made anew has nothing left of what was missed.
     return { offset, messages, nextOffset: nextOffset > offset ? nextOffset : this.position }
   }
-
-  #pull(offset: number, suspendMs: number): Promise<PullResult> {
-    return pull(this.#host.backend, {
-      group: GATEWAY_GROUP,
-      queue: this.queue,
-      offset,
-      maxMessages: MESSAGES_PER_PULL,
-      subscription: tagSubscription(this.queue.topic, '*', 0),
-      suspendMs
-    })
-  }
-
-  /**
-   * Reads messages that this source has passed. While there is no leader, the member that answers
-   * may not know them yet: it says that there is nothing new.
-   */
-  async #pullPast(offset: number): Promise<PullResult> {
-    const result = await this.#pull(offset, 0)
-    if (result.nextOffset === offset && offset < this.position)
-      throw new Error(`the queue seems to end at ${offset}, before ${this.position}`)
-    return result
-  }
-
-  /** Repeats a call until it succeeds. Resolves to `atEnd` if the source is closed. */
-  async #patiently<T>(call: () => Promise<T>, atEnd: T): Promise<T> {
-    for (;;) {
-      const result = await this.#once(call)
-      if (result !== null || this.#closed) return result ?? atEnd
-    }
-  }
-
-  /** Resolves to null if the call fails, after a pause. */
-  async #once<T>(call: () => Promise<T>): Promise<T | null> {
-    const { platform, routes, logger } = this.#host.backend
-    try {
-      const result = await call()
-      this.#failingMs = null
-      return result
-    } catch (error) {
-      if (this.#closed) return null
-      this.#failingMs ??= platform.clock.monotonicMs()
-      const reason = reasonOf(error)
-      logger.debug('A queue cannot be read, trying again', { queue: this.key, reason })
-      await pause(platform.clock, RETRY_MS)
-      await routes.refresh(this.queue.topic).catch(() => null)
-      return null
-    }
-  }
-}
-
-const NOTHING: PullResult = {
-  status: 'noNewMessage',
-  messages: [],
-  nextOffset: 0,
-  minOffset: 0,
-  maxOffset: 0,
-  suggestedBrokerId: 0
 }

@@ -1,15 +1,19 @@
 import t, { type Test } from 'tap'
 import { Exchange, type Notice, type Passed } from '../../src/amqp/exchange.ts'
-import type { Feed } from '../../src/amqp/feed.ts'
 import type { PoppedMessage } from '../../src/client/parts.ts'
+import type { Feed } from '../../src/gateway/index.ts'
 import { GatewayNotices } from '../../src/gateway/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 
 const { clock } = platform
 
-function noticesOf(id: string, secret = 'of the gateways'): GatewayNotices<Notice> {
-  return new GatewayNotices({ id, topic: 'T', secret, clock })
+function noticesOf(
+  id: string,
+  secret = 'of the gateways',
+  store = (_: string): unknown => null
+): GatewayNotices<Notice> {
+  return new GatewayNotices({ id, topic: 'T', secret, clock, store })
 }
 
 const you = noticesOf('you')
@@ -33,10 +37,11 @@ function start(t: Pick<Test, 'teardown'>) {
   }
   const exchange = new Exchange({
     id: 'me',
-    notices: noticesOf('me'),
+    notices: noticesOf('me', undefined, notice =>
+      told.push(JSON.parse(notice.slice(notice.indexOf(' '))))
+    ),
     clock,
     logger: silentLogger,
-    tell: notice => told.push(JSON.parse(notice.slice(notice.indexOf(' ')))),
     feedOf: () => feed as unknown as Feed,
     read: async ({ handle }: Passed) => {
       if (handle === 'lost') throw new Error('it was deleted')

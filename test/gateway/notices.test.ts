@@ -9,7 +9,7 @@ interface Notice {
 function gateway(id: string, more: { topic?: string; secret?: string; lateMs?: number } = {}) {
   const { topic = 'Notices', secret = 's', lateMs = 0 } = more
   const clock = { ...platform.clock, wallMs: () => platform.clock.wallMs() + lateMs }
-  return new GatewayNotices<Notice>({ id, topic, secret, clock })
+  return new GatewayNotices<Notice>({ id, topic, secret, clock, store: () => {} })
 }
 
 t.test('a notice reaches the other gateways once', async t => {

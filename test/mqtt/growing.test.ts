@@ -1,5 +1,5 @@
 import t from 'tap'
-import { GatewayStorages } from '../../src/gateway/index.ts'
+import { GatewayPops, GatewayStorages, Routes } from '../../src/gateway/index.ts'
 import { Feeds } from '../../src/mqtt/feeds.ts'
 import { Session } from '../../src/mqtt/session.ts'
 import { groupOfShare, Shares } from '../../src/mqtt/shares.ts'
@@ -23,16 +23,18 @@ t.test('a broker group that comes later is read too, without its old messages', 
 
   const backend = backendOf(t, a)
   const storages = await GatewayStorages.open(backend, 'MQTT_GATEWAY')
+  const routes = new Routes(backend)
   const read: string[] = []
   const feeds = new Feeds<Session>({
     backend,
     storages,
+    routes,
     arrived: (_source, _offset, { payload }) => read.push(String(payload)),
     missed: () => {}
   })
   t.equal(await feeds.add('Plant/#'), true)
 
-  const shares = new Shares(backend, storages.home)
+  const shares = new Shares({ backend, routes, pops: new GatewayPops(backend) }, storages.home)
   const taken: string[] = []
   const session = new Session('worker', {
     save: async () => {},
@@ -65,7 +67,7 @@ t.test('a broker group that comes later is read too, without its old messages', 
   await until(() => read.length > 0 && taken.length > 0)
   t.strictSame([read, taken], [['new'], ['new']])
   feeds.close()
-  await shares.close()
+  shares.close()
   storages.close()
 })
 
@@ -103,6 +105,7 @@ t.test('a late session is past the message that it takes', async t => {
   const feeds = new Feeds<string>({
     backend,
     storages,
+    routes: new Routes(backend),
     arrived: () => {},
     missed: (source, offset, _message, wants) => {
       if (wants('reader')) taken.push([offset, source.positionOf('reader')])

@@ -1,7 +1,7 @@
 import t from 'tap'
+import type { Peers } from '../../src/gateway/index.ts'
 import type { Account } from '../../src/mqtt/account.ts'
 import type { Feeds } from '../../src/mqtt/feeds.ts'
-import type { Gateways } from '../../src/mqtt/gateways.ts'
 import type { MqttMessage } from '../../src/mqtt/message.ts'
 import { Session } from '../../src/mqtt/session.ts'
 import { SessionLog, type SessionLogHost } from '../../src/mqtt/sessionLog.ts'
@@ -29,7 +29,7 @@ function gateway(id: string, brokers: Brokers) {
   const log = new SessionLog({
     storages: { home: brokers } as unknown as SessionLogHost['storages'],
     feeds: {} as Feeds<Session>,
-    gateways: { id, round: 1 } as Gateways,
+    gateways: { id, round: 1 } as Peers,
     lost: session => lost.push(session),
     tooLarge: () => {}
   })

@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib'
 import {
   GATEWAY_READ,
   GATEWAY_SPACE,
@@ -7,18 +8,19 @@ import {
   response
 } from '../../protocol/index.ts'
 import type { Handler } from '../dispatch/handler.ts'
+import type { PopService } from '../pop/index.ts'
 import { wholeLog } from './wholeLog.ts'
 
 /** Size of an answer above which the rest is left for the next one, characters. */
 const ANSWER_LENGTH = 2 * 1024 * 1024
 
-/** GATEWAY_READ: returns values that gateways have stored. */
-export const gatewayRead: Handler = {
+/** GATEWAY_READ: returns values that gateways have stored, and which gateways are dead. */
+export const gatewayRead = (pops: PopService): Handler => ({
   code: GATEWAY_READ,
   needsLeader: true,
   repeatable: true,
   async handle({ body }, _caller, broker) {
-    const { space, keys, after } = GatewayQuestion.decode(body)
+    const { space, keys, after, gateways } = GatewayQuestion.decode(body)
     if (!space.startsWith(GATEWAY_SPACE))
       return response(ResponseCode.NO_PERMISSION, `gateways only read values in ${GATEWAY_SPACE}…`)
     await wholeLog(broker)
@@ -38,7 +40,8 @@ export const gatewayRead: Handler = {
       begun ||= key === after
     }
     answer.more = length > ANSWER_LENGTH
+    answer.dead = gateways.filter(name => pops.gateways.isDead(crc32(name)))
     answer.term = store.raft.term
     return response(ResponseCode.SUCCESS, null, null, GatewayValues.encode(answer))
   }
-}
+})

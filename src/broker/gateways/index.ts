@@ -14,5 +14,5 @@ export function gatewayHandlers(
   path: SendPath,
   pops: PopService
 ): readonly Handler[] {
-  return [gatewayStore(path, pops, new Rooms(broker)), gatewayRead]
+  return [gatewayStore(path, pops, new Rooms(broker)), gatewayRead(pops)]
 }

@@ -5,7 +5,7 @@ import type { TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 
 const LOOK_MS = 1_000
-/** Silence after which a gateway is dead, ms; it reports every second. */
+/** Silence after which a gateway is dead, ms; each of its requests counts as a report. */
 const SILENT_MS = 10_000
 /** The same if its connection has ended. */
 const GONE_MS = 3_000
@@ -21,9 +21,8 @@ interface Report {
 }
 
 /**
- * Gives out again at once what a dead gateway had popped for its clients. Otherwise, it would wait
- * for the end of its invisible time, which gateways make long: they renew it for as long as clients
- * need.
+ * Decides which gateways are dead, for all protocols, and gives out again at once what such a one had
+ * popped. Otherwise, it would wait for the end of its invisible time, which gateways make long.
  */
 export class Gateways {
   readonly #broker: BrokerContext
@@ -32,6 +31,8 @@ export class Gateways {
   readonly #reports = new Map<number, Report>()
   #timer: Timer | null = null
   #lookedMs = 0
+  /** Monotonic time since which this leader listens for reports, ms. */
+  #startedMs = 0
 
   /** `release` gives out again what a gateway has. */
   constructor(broker: BrokerContext, release: (gateway: number) => void) {
@@ -45,6 +46,7 @@ export class Gateways {
     const { platform, store } = this.#broker
     const atMs = platform.clock.monotonicMs()
     this.#lookedMs = atMs
+    this.#startedMs = atMs
     for (const { gateway } of store.tables.pops.all())
       if (gateway !== undefined) this.#reports.set(gateway, { atMs, connection: null })
     for (const { keys } of store.tables.keyed.all())
@@ -65,6 +67,16 @@ export class Gateways {
     const atMs = this.#broker.platform.clock.monotonicMs()
     const isStopping = stops || this.#reports.get(gateway)?.isStopping === true
     this.#reports.set(gateway, { atMs, connection, isStopping })
+  }
+
+  /**
+   * Returns whether other gateways may take over its sessions. A lost connection does not shorten
+   * the time: a mistake would disconnect all its clients.
+   */
+  isDead(gateway: number): boolean {
+    const atMs = this.#reports.get(gateway)?.atMs ?? this.#startedMs
+    // The time of the last look leaves out a pause of this node that has just ended.
+    return this.#timer !== null && this.#lookedMs - atMs >= SILENT_MS
   }
 
   /**
@@ -91,6 +103,7 @@ export class Gateways {
     // This node did nothing meanwhile, not even read reports.
     const pausedMs = nowMs - this.#lookedMs - LOOK_MS
     this.#lookedMs = nowMs
+    if (pausedMs > LOOK_MS) this.#startedMs += pausedMs
     for (const [gateway, report] of this.#reports) {
       if (pausedMs > LOOK_MS) report.atMs += pausedMs
       const silentMs = nowMs - report.atMs

@@ -104,7 +104,9 @@ export const GatewayQuestion = bean('GatewayQuestion', {
   /** Keys to read; if there are none, all values are read, in parts. */
   keys: list(text()),
   /** Last key of the part before; missing for the first. */
-  after: optional(text())
+  after: optional(text()),
+  /** Names of gateways, as in `GatewayHead`, of which the answer lists the dead ones. */
+  gateways: list(text())
 })
 export type GatewayQuestion = Of<typeof GatewayQuestion>
 
@@ -117,7 +119,9 @@ export const GatewayValues = bean('GatewayValues', {
   /** Whether there was no room for the values behind the last one. */
   more: boolean(),
   /** Term of the leader that answers: each has an order of its own. */
-  term: integer()
+  term: integer(),
+  /** Those of the question's gateways that this leader has not heard for ten seconds. */
+  dead: list(text())
 })
 export type GatewayValues = Of<typeof GatewayValues>
 

@@ -1,12 +1,29 @@
 import t from 'tap'
-import type { Origin, OriginPart } from '../../src/amqp/feed.ts'
-import { GroupOrigin, ReadingOrigin } from '../../src/amqp/origins.ts'
-import { tagSubscription } from '../../src/client/parts.ts'
+import { type ClientInstance, tagSubscription } from '../../src/client/parts.ts'
 import { CLOCK_SLACK_MS } from '../../src/client/read/startOffset.ts'
-import { GatewayPops, TailReader, Tails } from '../../src/gateway/index.ts'
+import {
+  GatewayPops,
+  GroupOrigin,
+  type Origin,
+  type OriginPart,
+  ReadingOrigin,
+  Routes,
+  Tails
+} from '../../src/gateway/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'
+
+const WISH = { isSearching: false }
+
+function engineOf(backend: ClientInstance) {
+  return {
+    backend,
+    routes: new Routes(backend),
+    pops: new GatewayPops(backend),
+    tails: new Tails(backend)
+  }
+}
 
 t.test('subscriptions get no old messages of a broker group that comes later', async t => {
   const a = await startCluster(t, 1, { brokerName: 'a' })
@@ -19,17 +36,16 @@ t.test('subscriptions get no old messages of a broker group that comes later', a
   await old.send({ topic: 'News', body: 'old' }, { queue })
 
   // Its clock is a minute ahead.
-  const backend = backendOf(t, a)
-  const pops = new GatewayPops(backend)
+  const engine = engineOf(backendOf(t, a))
   const { clock } = platform
   const oldMs = clock.wallMs()
   await until(() => clock.wallMs() > oldMs + 1)
   // It may deliver what was sent shortly before.
   const sinceMs = oldMs + 1 + CLOCK_SLACK_MS
   const group = (name: string, subscribed: number | 'now'): Origin =>
-    new GroupOrigin(backend, pops, { group: name, topic: 'News', subscribed })
-  const origins = [
-    new ReadingOrigin(new Tails(backend), tagSubscription('News', '*', 0)),
+    new GroupOrigin(engine, { group: name, topic: 'News', subscribed })
+  const origins: Origin[] = [
+    new ReadingOrigin(engine, tagSubscription('News', '*', 0)),
     group('JMS-new', 'now'),
     group('JMS-durable', sinceMs)
   ]
@@ -45,13 +61,13 @@ t.test('subscriptions get no old messages of a broker group that comes later', a
   parts.push([])
   await later.open(part => parts.at(-1)!.push(part))
   for (const [i, [, part]] of parts.entries()) {
-    const messages = (await part!.read()) ?? []
+    const messages = (await part!.read(WISH)) ?? []
     t.strictSame(
       messages.map(({ body }) => String(body)),
       ['new']
     )
     for (const message of messages)
-      origins[i]!.accepted({
+      origins[i]!.accepted?.({
         message,
         priority: 0,
         group: null,
@@ -61,8 +77,8 @@ t.test('subscriptions get no old messages of a broker group that comes later', a
         stamp: 0
       })
   }
-  for (const origin of origins) origin.close()
-  await pops.settled()
+  for (const origin of origins) origin.close?.()
+  await engine.pops.settled()
 })
 
 t.test('a broker group that comes while a subscription begins is read', async t => {
@@ -84,7 +100,7 @@ t.test('a broker group that comes while a subscription begins is read', async t 
     }
     return call(address, code, ...rest)
   }
-  const origin = new ReadingOrigin(new Tails(backend), tagSubscription('News', '*', 0))
+  const origin = new ReadingOrigin(engineOf(backend), tagSubscription('News', '*', 0))
   const parts: OriginPart[] = []
   await origin.open(part => parts.push(part))
   await until(() => parts.length === 2)
@@ -122,10 +138,10 @@ t.test('temporary queues wait with one pull, and miss nothing', async t => {
   const got: string[][] = []
   const readers = Array.from({ length: 100 }, (_, i) => {
     got.push([])
-    return new TailReader(tails, queue, 0, tagSubscription('Replies', `t${i}`, 0))
+    return { queue, offset: 0, tag: `t${i}`, subscription: tagSubscription('Replies', `t${i}`, 0) }
   })
   const read = async (i: number): Promise<void> => {
-    for (const { body } of await readers[i]!.read()) got[i]!.push(String(body))
+    for (const { body } of await tails.read(readers[i]!)) got[i]!.push(String(body))
   }
   const first = readers.map((_, i) => read(i))
   await until(() => waiting > 0)
@@ -138,6 +154,6 @@ t.test('temporary queues wait with one pull, and miss nothing', async t => {
   await first[8]
   while (got[7]!.length < 3) await read(7)
   t.strictSame([got[7], got[8], got[9]], [['a', 'b', 'c'], ['d'], []])
-  for (const reader of readers) reader.close()
+  for (const reader of readers) tails.leave(reader)
   await Promise.all(first)
 })

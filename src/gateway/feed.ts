@@ -1,8 +1,6 @@
 import type { ReceivedMessage } from '../client/index.ts'
-import { pause } from '../client/parts.ts'
-import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
-import { javaHash } from '../protocol/index.ts'
-import { groupOf, placeOf, priorityOf } from './message.ts'
+import { type Clock, type Logger, pause, reasonOf, type Timer } from '../platform/index.ts'
+import { FIRST_PLACE, javaHash } from '../protocol/index.ts'
 
 /** Messages that a feed holds for its consumers, above which it reads no more. */
 const READY_MAX = 1_000
@@ -40,40 +38,47 @@ export interface Item {
 /** Source of a feed's messages, in parts that are read side by side. */
 export interface Origin {
   /** Whether all parts have an end, as for a browser. */
-  readonly ends: boolean
+  readonly ends?: boolean
   /** Calls `add` for each part, also for those that appear later. */
   open(add: (part: OriginPart) => void): Promise<void>
-  close(): void
-  accepted(item: Item): void
-  /** Nobody here takes the message any more. */
-  givenBack(item: Item): void
-  /** The message failed too often, or its consumer refused it. */
-  dead(item: Item): void
-  /** Another gateway has the message now. */
-  passedOn(item: Item): void
-  /** Messages are here that another gateway has passed on. */
-  taken(messages: readonly ReceivedMessage[]): void
+  close?(): void
+  accepted?(item: Item): void
+  /** Takes back a message that no consumer here will get. */
+  givenBack?(item: Item): void
+  /** Takes a message that failed too often, or that its consumer refused. */
+  dead?(item: Item): void
+  /** Leaves a message to another gateway. */
+  passedOn?(item: Item): void
+  /** Takes over messages that another gateway has passed on. */
+  taken?(messages: readonly ReceivedMessage[]): void
+}
+
+export interface Wish {
+  /** Whether most of the messages will be unwanted. */
+  readonly isSearching: boolean
+  /** Missing if the feed reads ahead. */
+  readonly countMax?: number | undefined
 }
 
 export interface OriginPart {
   /**
    * Resolves to new messages, after a while also to none; null at the end of a part that has one.
-   * Without an end, fewer than `READ_FULL` mean that no others were there. `isSearching`: most
-   * of them will be unwanted.
+   * Without an end, fewer than `READ_FULL` mean that no others were there.
    */
-  read(isSearching?: boolean): Promise<readonly ReceivedMessage[] | null>
+  read(wish: Wish): Promise<readonly ReceivedMessage[] | null>
 }
 
+/** A client that takes messages of a feed. */
 export interface Consumer {
   readonly wants: boolean
   /** Text of the client; empty for none. */
   readonly selector: string
-  /** Stamp up to which the messages that wait do not match; kept by the feed. */
+  /** This consumer has rejected all waiting messages up to this stamp. The feed sets it. */
   seen: number
   matches(message: ReceivedMessage): boolean
   take(item: Item): void
-  /** The feed has nothing for it at present. */
-  idle(): void
+  /** Answers `Feed.drain`. */
+  idle?(): void
 }
 
 export interface FeedOptions {
@@ -85,6 +90,15 @@ export interface FeedOptions {
   readonly deliveriesMax: number
   /** Pauses after the first, second, … failed delivery, ms; the last one holds for later ones. */
   readonly pausesMs?: readonly number[]
+  /** Returns a message's priority; higher ones go first. Default: the same for all. */
+  readonly priorityOf?: (message: ReceivedMessage) => number
+  /** Returns the name of a message's group, which stays with one consumer; null for none. */
+  readonly groupOf?: (message: ReceivedMessage) => string | null
+  /**
+   * Returns how many messages the consumers would take at once. With it, the feed does not read
+   * ahead, and leaves further messages to other gateways.
+   */
+  readonly roomOfConsumers?: () => number
   /** Returns whether the gateway has memory for more messages that no selector wants. */
   readonly maySearch?: () => boolean
   /** Called when new messages wait that none of the consumers selects. */
@@ -149,15 +163,15 @@ export class Feed {
     this.#isClosed = true
     this.#isOver = isOver
     this.#wakeAll()
-    this.#origin.close()
+    this.#origin.close?.()
     for (const timer of this.#paused.values()) timer.cancel()
     for (const item of this.#ready) this.#leave(item)
     this.#ready = []
   }
 
   #leave(item: Item): void {
-    if (this.#isOver) this.#origin.accepted(item)
-    else this.#origin.givenBack(item)
+    if (this.#isOver) this.#origin.accepted?.(item)
+    else this.#origin.givenBack?.(item)
   }
 
   join(consumer: Consumer): void {
@@ -178,11 +192,11 @@ export class Feed {
   }
 
   accepted(item: Item): void {
-    this.#origin.accepted(item)
+    this.#origin.accepted?.(item)
   }
 
   dead(item: Item): void {
-    this.#origin.dead(item)
+    this.#origin.dead?.(item)
   }
 
   /** A consumer did not take the messages; `hasFailed` if it had seen them. */
@@ -213,7 +227,7 @@ export class Feed {
 
   /** Returns whether the message waits here again. */
   #putBack(item: Item): boolean {
-    if (item.failures >= this.#options.deliveriesMax) this.#origin.dead(item)
+    if (item.failures >= this.#options.deliveriesMax) this.#origin.dead?.(item)
     else if (this.#isClosed) this.#leave(item)
     else {
       this.#insert(item)
@@ -265,7 +279,7 @@ export class Feed {
         continue
       }
       this.#readyBytes -= item.message.storeSizeBytes
-      if (taker === undefined) this.#origin.accepted(item)
+      if (taker === undefined) this.#origin.accepted?.(item)
       else {
         // Others have their turn with the next message.
         this.consumers.delete(taker)
@@ -337,7 +351,7 @@ export class Feed {
     this.#checked.count = 0
     for (const item of passed) {
       this.#readyBytes -= item.message.storeSizeBytes
-      this.#origin.passedOn(item)
+      this.#origin.passedOn?.(item)
     }
     this.#wakeAll()
     return [...passed]
@@ -345,7 +359,7 @@ export class Feed {
 
   /** Takes messages that another gateway has passed on. */
   take(messages: readonly ReceivedMessage[]): void {
-    this.#origin.taken(messages)
+    this.#origin.taken?.(messages)
     this.#arrived(messages)
   }
 
@@ -359,15 +373,16 @@ export class Feed {
     for (;;) {
       this.offer()
       const nowMs = clock.monotonicMs()
-      const isRead = this.#origin.ends
-        ? this.#reads.size === 0
-        : [...this.#reads.values()].every(
-            ({ begunMs, endSeenMs }) => endSeenMs >= sinceMs || nowMs - begunMs > NOTHING_MS
-          )
+      const isRead =
+        this.#origin.ends === true
+          ? this.#reads.size === 0
+          : [...this.#reads.values()].every(
+              ({ begunMs, endSeenMs }) => endSeenMs >= sinceMs || nowMs - begunMs > NOTHING_MS
+            )
       if (!consumer.wants || isRead || this.#isClosed) break
       await pause(clock, 10)
     }
-    consumer.idle()
+    consumer.idle?.()
   }
 
   #insert(item: Item): void {
@@ -414,18 +429,23 @@ export class Feed {
   }
 
   async #follow(part: OriginPart): Promise<void> {
-    const { clock, logger } = this.#options
+    const { clock, logger, roomOfConsumers } = this.#options
     let endSeenMs = Number.NEGATIVE_INFINITY
     this.#reads.set(part, { begunMs: clock.monotonicMs(), endSeenMs })
     while (!this.#isClosed) {
-      if (this.consumers.size === 0 || this.#isFull) {
+      const room = roomOfConsumers?.()
+      const countMax = room === undefined ? undefined : room - this.#ready.length
+      if (this.consumers.size === 0 || this.#isFull || (countMax ?? 1) <= 0) {
+        // Clients also get room when messages of other feeds end, which nobody tells this one.
+        const timer = room === undefined ? null : clock.after(RETRY_MS, () => this.offer())
         await new Promise<void>(resolve => this.#wake.push(resolve))
+        timer?.cancel()
         continue
       }
       const begunMs = clock.monotonicMs()
       this.#reads.set(part, { begunMs, endSeenMs })
       try {
-        const messages = await part.read(this.#isSearching)
+        const messages = await part.read({ isSearching: this.#isSearching, countMax })
         if (messages === null) break
         if (messages.length < READ_FULL) endSeenMs = begunMs
         this.#arrived(messages)
@@ -439,13 +459,14 @@ export class Feed {
   }
 
   #arrived(messages: readonly ReceivedMessage[]): void {
+    const { groupOf, priorityOf } = this.#options
     for (const message of messages) {
       const { reconsumeTimes: failures } = message
-      const name = groupOf(message)
+      const name = groupOf?.(message) ?? null
       const group = name === null ? null : javaHash(name) & (GROUPS - 1)
       const item = {
         message,
-        priority: priorityOf(message),
+        priority: priorityOf?.(message) ?? 0,
         group,
         ...placeOf(message),
         failures,
@@ -454,7 +475,7 @@ export class Feed {
       if (this.#isClosed) this.#leave(item)
       else this.#insert(item)
     }
-    if (messages.length > 0) this.offer()
+    this.offer()
   }
 
   #wakeAll(): void {
@@ -462,6 +483,15 @@ export class Feed {
     this.#wake = []
     for (const wake of waiting) wake()
   }
+}
+
+/** Returns where the message was stored first: one that a gateway gave back is stored again. */
+function placeOf(message: ReceivedMessage): { storedMs: number; position: number } {
+  const [storedMs = 0, position = 0] =
+    message.properties.get(FIRST_PLACE)?.split(' ').map(Number) ?? []
+  return storedMs > 0 && position >= 0
+    ? { storedMs, position }
+    : { storedMs: message.storeTimestamp, position: message.commitLogOffset }
 }
 
 function isBefore(a: Item, b: Item): boolean {

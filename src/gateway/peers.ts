@@ -1,18 +1,12 @@
-import { type ClientInstance, pause } from '../client/parts.ts'
-import type { GatewayStorages } from '../gateway/index.ts'
-import { reasonOf, type Timer } from '../platform/index.ts'
+import type { ClientInstance } from '../client/parts.ts'
+import { pause, reasonOf, type Timer } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
+import type { GatewayStorages } from './storages.ts'
 
-/** Namespace of the living gateways. */
-const GATEWAYS_SPACE = `${GATEWAY_SPACE}gateways`
 /** Requests of each gateway, see `gatewayStore` of the broker. */
 const SEQUENCES_SPACE = `${GATEWAY_SPACE}sequences`
 const BEAT_MS = 2_000
-/** Silence after which another gateway takes over the sessions, ms. */
-const DEAD_MS = 10_000
-/** Time without a look at the others, after which their silence counts anew, ms. */
-const BLIND_MS = 5_000
-/** End of the version of a gateway that has stopped in order. */
+/** Suffix of a heartbeat's version: the gateway has shut down cleanly. */
 const STOPPED = '!'
 const STOP_LOOK_MS = 10
 
@@ -28,19 +22,23 @@ interface Round {
   /** Wall-clock time, ms; missing from older gateways. */
   readonly atMs?: number | undefined
   readonly positions: Positions
+  /** Client id of the gateway that is taking over its sessions. */
+  readonly heir?: string
 }
 
 interface Beat extends Round {
   readonly version: string
-  /** Monotonic time at which it was first seen, ms. */
-  readonly seenMs: number
-  /** Whether the gateway has let a request of this one go unanswered since then. */
+  /** Whether the leader takes the gateway for dead; its heir, if it has one. */
+  readonly isDead: boolean
+  /** Whether the gateway has let a request of this one go unanswered since this heartbeat. */
   isSilent: boolean
 }
 
-export interface GatewaysHost {
+export interface PeersHost {
   readonly backend: ClientInstance
   readonly storages: GatewayStorages
+  /** Namespace of the heartbeats of this protocol's gateways. */
+  readonly space: string
   /** Stores all changed sessions, and resolves to the positions from before. */
   checkpoint(): Promise<Positions>
   /** Takes over all sessions of a dead gateway. */
@@ -49,26 +47,24 @@ export interface GatewaysHost {
   lost(): void
 }
 
-/** The gateways that share the sessions: each says regularly that it lives. */
-export class Gateways {
+/**
+ * The gateways that share a protocol's sessions. Each stores a heartbeat with its positions. The
+ * brokers' leader decides who is dead (`src/broker/pop/gateways.ts`), and one of the others takes over.
+ */
+export class Peers {
   /** This gateway's name. */
   id: string
   /** Number of checkpoints that have begun. */
   round = 0
-  readonly #host: GatewaysHost
-  readonly #others = new Map<string, Beat>()
+  readonly #host: PeersHost
+  #others = new Map<string, Beat>()
   #version = 0
   #lives = 0
-  #last: Round = { round: 0, positions: {} }
   #timer: Timer | null = null
   #isBeating: boolean = false
-  /** Reports that are under way. */
-  #saying = 0
   #isLooking: boolean = false
-  /** Monotonic time of the last look at the others, ms. */
-  #lookedMs = 0
 
-  constructor(host: GatewaysHost) {
+  constructor(host: PeersHost) {
     this.#host = host
     this.id = this.#newId()
   }
@@ -92,8 +88,7 @@ export class Gateways {
 
   isAlive(gateway: string): boolean {
     const beat = this.#others.get(gateway)
-    if (beat === undefined || beat.version.endsWith(STOPPED)) return false
-    return this.#host.backend.platform.clock.monotonicMs() - beat.seenMs < DEAD_MS
+    return beat !== undefined && beat.heir === undefined && !hasEnded(beat)
   }
 
   /** Whether it is worth while to wait for an answer of the gateway. */
@@ -122,11 +117,7 @@ export class Gateways {
   }
 
   async #run(): Promise<void> {
-    if (this.#isBeating) {
-      // To store many sessions may take longer than this gateway may be silent.
-      if (this.#saying === 0) await this.#warned(() => this.#say(this.#last))
-      return
-    }
+    if (this.#isBeating) return
     this.#isBeating = true
     await this.#warned(() => this.#beat())
     this.#isBeating = false
@@ -136,12 +127,13 @@ export class Gateways {
   /** Finds dead gateways, and takes over their sessions. */
   async #succeed(): Promise<void> {
     if (this.#isLooking) return
-    // To take over many sessions may take longer than this gateway may be silent.
     this.#isLooking = true
     await this.#warned(async () => {
       await this.#look()
+      // This gateway is the heir if its last attempt failed.
       for (const [gateway, beat] of this.#others)
-        if (!this.isAlive(gateway)) await this.#bury(gateway, beat)
+        if (hasEnded(beat) || beat.heir === this.#host.backend.clientId)
+          await this.#bury(gateway, beat)
     })
     this.#isLooking = false
   }
@@ -158,20 +150,13 @@ export class Gateways {
   async #beat(end = ''): Promise<void> {
     const round = ++this.round
     const atMs = Math.round(this.#host.backend.platform.clock.wallMs())
-    this.#last = { round, atMs, positions: await this.#host.checkpoint() }
-    await this.#say(this.#last, end)
-  }
-
-  async #say(round: Round, end = ''): Promise<void> {
+    const positions = await this.#host.checkpoint()
     const version = this.#version === 0 ? '' : String(this.#version)
     this.#version += 1
-    const value = `${this.#version}${end} ${JSON.stringify(round)}`
-    const change = { space: GATEWAYS_SPACE, key: this.id, value, version }
-    this.#saying += 1
-    const conflict = await this.#host.storages.home.change(change).finally(() => {
-      this.#saying -= 1
-    })
-    if (conflict === null || change.key !== this.id) return
+    const value = `${this.#version}${end} ${JSON.stringify({ round, atMs, positions })}`
+    const { space, storages } = this.#host
+    const conflict = await storages.home.change({ space, key: this.id, value, version })
+    if (conflict === null) return
     this.#host.backend.logger.error('Other gateways took over all sessions: starting anew', {
       gateway: this.id
     })
@@ -180,35 +165,35 @@ export class Gateways {
     this.#host.lost()
   }
 
-  /** Reads the reports of the others. */
+  /** Reads the heartbeats of the others, and asks the leader who is dead. */
   async #look(): Promise<void> {
-    const { storages, backend } = this.#host
-    const { home } = storages
-    const present = new Map<string, string>()
-    await home.readAll(GATEWAYS_SPACE, (gateway, value) => present.set(gateway, value))
-    present.delete(this.id)
-    const nowMs = backend.platform.clock.monotonicMs()
-    // While the brokers had no leader, the others could not say that they live.
-    const wasBlind = nowMs - this.#lookedMs > BLIND_MS
-    this.#lookedMs = nowMs
-    for (const [gateway, value] of present) {
+    const { storages, space } = this.#host
+    const present = new Map<string, Round & { version: string }>()
+    await storages.home.readAll(space, (gateway, value) => {
       const version = value.slice(0, value.indexOf(' '))
-      const known = this.#others.get(gateway)
-      if (known?.version === version && !wasBlind) continue
-      const said = JSON.parse(value.slice(version.length + 1)) as Round
-      this.#others.set(gateway, { ...said, version, seenMs: nowMs, isSilent: false })
-    }
-    for (const gateway of this.#others.keys())
-      if (!present.has(gateway)) this.#others.delete(gateway)
+      present.set(gateway, { ...(JSON.parse(value.slice(version.length)) as Round), version })
+    })
+    present.delete(this.id)
+    const keepers = [...present].map(([gateway, { heir }]) => heir ?? requesterOf(gateway))
+    const dead = await storages.home.dead(keepers)
+    const before = this.#others
+    this.#others = new Map(
+      [...present].map(([gateway, said], at) => {
+        const known = before.get(gateway)
+        const isSilent = known?.version === said.version && known.isSilent
+        return [gateway, { ...said, isSilent, isDead: dead.includes(keepers[at]!) }]
+      })
+    )
   }
 
   async #bury(gateway: string, { version, round, atMs, positions }: Beat): Promise<void> {
-    const { storages, backend } = this.#host
+    const { storages, backend, space } = this.#host
     const { home } = storages
     // The first gateway to change the version does it. The dead one notices if it still lives.
     const next = `${version}+`
-    const value = `${next} ${JSON.stringify({ round, atMs, positions } satisfies Round)}`
-    const place = { space: GATEWAYS_SPACE, key: gateway }
+    const said: Round = { round, atMs, positions, heir: backend.clientId }
+    const value = `${next} ${JSON.stringify(said)}`
+    const place = { space, key: gateway }
     if ((await home.change({ ...place, value, version })) !== null) return
     backend.logger.warn('A gateway is dead, taking over its sessions', { gateway })
     await this.#host.adopt(gateway)
@@ -228,6 +213,10 @@ export class Gateways {
     this.#lives += 1
     return `${this.#host.backend.clientId} ${this.#lives}`
   }
+}
+
+function hasEnded({ isDead, version }: Beat): boolean {
+  return isDead || version.endsWith(STOPPED)
 }
 
 /** Returns the name under which a gateway stores messages. */

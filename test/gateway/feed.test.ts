@@ -1,4 +1,7 @@
 import t from 'tap'
+import { parseAmqpSettings } from '../../src/amqp/index.ts'
+import { groupOf } from '../../src/amqp/message.ts'
+import type { ReceivedMessage } from '../../src/client/index.ts'
 import {
   type Consumer,
   Feed,
@@ -6,9 +9,7 @@ import {
   type Item,
   type Origin,
   type OriginPart
-} from '../../src/amqp/feed.ts'
-import { parseAmqpSettings } from '../../src/amqp/index.ts'
-import type { ReceivedMessage } from '../../src/client/index.ts'
+} from '../../src/gateway/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
@@ -65,7 +66,7 @@ async function fed(count: number, more: Partial<FeedOptions>, selects = (_: numb
   }
   const clock = new FakeClock()
   const options = { clock, logger: silentLogger, skipsUnwanted: false, deliveriesMax: 16 }
-  const feed = new Feed(origin as unknown as Origin, { ...options, ...more })
+  const feed = new Feed(origin as unknown as Origin, { ...options, groupOf, ...more })
   const taken: Item[] = []
   feed.join({
     ...{ wants: true, selector: 'some', seen: 0, idle: () => {} },

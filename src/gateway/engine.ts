@@ -1,0 +1,98 @@
+import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
+import {
+  clientConnectionsMax,
+  type Listener,
+  type Logger,
+  type Network,
+  type Platform,
+  type Socket
+} from '../platform/index.ts'
+import { encodeHost } from '../protocol/index.ts'
+import { AccessCheck } from './access.ts'
+import { GatewayNotices } from './notices.ts'
+import { GatewayPops } from './pops.ts'
+import { Tails } from './readingOrigin.ts'
+import { Routes } from './routes.ts'
+import type { GatewaySettings } from './settings.ts'
+import { GatewayStorages } from './storages.ts'
+
+/** Born host of messages that no client has sent. */
+export const NO_HOST = encodeHost('0.0.0.0', 0)
+
+export interface GatewayOptions<Settings extends GatewaySettings = GatewaySettings> {
+  readonly nameServers: string
+  readonly settings: Settings
+  readonly platform: Platform
+  readonly logger: Logger
+}
+
+/** The brokers as a protocol sees them. Each gateway has one; `index.ts` says how to use it. */
+export class Engine {
+  readonly backend: ClientInstance
+  /** null if the gateway has no account: the brokers have no access control then. */
+  readonly check: AccessCheck | null
+  readonly routes: Routes
+  readonly pops: GatewayPops
+  readonly tails: Tails
+  /** Most connections of clients, by the process's limit of open files. */
+  readonly connectionsMax: number
+  readonly #settings: GatewaySettings
+  readonly #topic: string
+  #storages: GatewayStorages | null = null
+
+  /** `topic`: the protocol's own one. Its broker group keeps what the gateways share. */
+  constructor({ nameServers, settings, platform, logger }: GatewayOptions, topic: string) {
+    const { accessKey, secretKey } = settings
+    const account =
+      accessKey === undefined || secretKey === undefined ? {} : { accessKey, secretKey }
+    const options = resolveOptions({ nameServers, platform, logger, ...account })
+    const backend = new ClientInstance(options, { producerGroups: [], consumer: null })
+    this.backend = backend
+    this.check =
+      accessKey === undefined ? null : new AccessCheck(new AnyBroker(backend), platform.clock)
+    this.routes = new Routes(backend)
+    this.pops = new GatewayPops(backend)
+    this.tails = new Tails(backend)
+    this.connectionsMax = clientConnectionsMax(platform.host, 0)
+    this.#settings = settings
+    this.#topic = topic
+  }
+
+  /** Waits until a broker is there. Rejects with a ClientError if it refuses the gateway. */
+  async start(): Promise<GatewayStorages> {
+    this.#storages = await GatewayStorages.open(this.backend, this.#topic)
+    return this.#storages
+  }
+
+  /** Rejects if the port is taken. */
+  listen(network: Network, port: number, accept: (socket: Socket) => void): Promise<Listener> {
+    const { bindAddress: host } = this.#settings
+    return network.listen({ ...(host === '' ? {} : { host }), port, tls: true }, accept)
+  }
+
+  /** Returns notices that are stored in the protocol's topic, with these encoded properties. */
+  notices<Notice extends object>(properties: Buffer): GatewayNotices<Notice> {
+    const { clientId: id, platform } = this.backend
+    const { clock } = platform
+    const topic = this.#topic
+    const store = (signed: string): void => {
+      const born = { bornTimestamp: Math.round(clock.wallMs()), bornHost: NO_HOST }
+      const message = { topic, spread: 0, ...born, properties, body: Buffer.from(signed) }
+      this.#storages?.home.send(message, [], null)
+    }
+    return new GatewayNotices({ id, topic, secret: this.#settings.secretKey ?? '', clock, store })
+  }
+
+  /** Resolves when all messages that were sent before are stored. */
+  async flushed(): Promise<void> {
+    await this.#storages?.flushed()
+  }
+
+  /** Resolves when the brokers know the fate of all popped messages. Close the feeds before. */
+  async close(): Promise<void> {
+    await this.pops.settled()
+    this.#storages?.close()
+    this.check?.close()
+    await this.backend.close()
+  }
+}

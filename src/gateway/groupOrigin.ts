@@ -1,0 +1,180 @@
+import type { ReceivedMessage } from '../client/index.ts'
+import type { PoppedMessage, PopTarget } from '../client/parts.ts'
+import type { Timer } from '../platform/index.ts'
+import { decodePopHandle, RetryMark } from '../protocol/index.ts'
+import type { Item, Origin, OriginPart, Wish } from './feed.ts'
+import { type GatewayPops, INVISIBLE_MS } from './pops.ts'
+import type { FollowedTopic, Routes } from './routes.ts'
+
+/** Time until another gateway gets a message that nobody took here, ms. */
+const AGAIN_MS = 1
+/** Messages that came back and are read together, to be put into their old order. */
+const RETURNED_MAX = 10_000
+const RETURNED_BYTES_MAX = 64 * 1024 * 1024
+/** Pops at a time while a selector searches: each waits for a commit. */
+const SEARCHING_POPS = 8
+/** Invisible time of their messages, ms. Most of them stay for long, and renewals cost an entry. */
+const SEARCHED_INVISIBLE_MS = 600_000
+/** Interval at which messages are renewed, see `GatewayPops.renew`, ms. */
+const RENEW_MS = 20_000
+/** Most messages with a longer invisible time that are renewed at once. */
+const LONG_RENEWALS_MAX = 10_000
+
+export function isPopped(message: ReceivedMessage): message is PoppedMessage {
+  return 'handle' in message
+}
+
+/** Begin of a subscription: wall-clock time, ms; `now` for one that gets what is sent from now on. */
+export type Subscribed = number | 'now'
+
+export interface Membership {
+  readonly group: string
+  readonly topic: string
+  /** null for the consumers of a queue, who get everything. */
+  readonly subscribed: Subscribed | Promise<Subscribed> | null
+}
+
+interface Held {
+  readonly message: PoppedMessage
+  readonly invisibleMs: number
+  /** Upper bound of the time since the pop or the last renewal, ms. */
+  ageMs: number
+}
+
+/**
+ * Messages that a consumer group shares: the one place where gateways pop. They stay hidden from
+ * other consumers until they are acknowledged or given back, however long clients keep them.
+ */
+export class GroupOrigin implements Origin {
+  readonly #pops: GatewayPops
+  readonly #routes: Routes
+  readonly #membership: Membership
+  readonly #group: string
+  /** Unacknowledged messages by their handle. */
+  readonly #held = new Map<string, Held>()
+  readonly #renewing: Timer
+  #followed: FollowedTopic | null = null
+  #isClosed: boolean = false
+
+  constructor({ pops, routes }: { pops: GatewayPops; routes: Routes }, membership: Membership) {
+    this.#pops = pops
+    this.#routes = routes
+    this.#membership = membership
+    this.#group = membership.group
+    this.#renewing = pops.clock.every(RENEW_MS, () => this.#renew())
+  }
+
+  /** Number of unacknowledged messages. */
+  get size(): number {
+    return this.#held.size
+  }
+
+  open(add: (part: OriginPart) => void): Promise<void> {
+    const { group, topic } = this.#membership
+    this.#followed = this.#routes.follow(topic, async ({ queues, brokerNames, sinceMs }) => {
+      const subscribed = await this.#membership.subscribed
+      const beginMs = subscribed === 'now' ? sinceMs : subscribed
+      if (subscribed !== null)
+        await Promise.all(queues.map(queue => this.#pops.place(group, queue, beginMs)))
+      for (const brokerName of brokerNames) {
+        const targets = Array.from({ length: SEARCHING_POPS }, () => ({ topic, brokerName }))
+        add({ read: wish => this.#read(targets, wish) })
+      }
+    })
+    return this.#followed.opened
+  }
+
+  /** Resolves when the group gets what is sent from then on, however long that takes. */
+  async ready(): Promise<void> {
+    await this.#followed?.ready()
+  }
+
+  /** Pops no more. Renewals go on while clients have messages. */
+  close(): void {
+    this.#isClosed = true
+    this.#followed?.close()
+    if (this.#held.size === 0) this.#renewing.cancel()
+  }
+
+  /** Messages that came back are popped first, in any order: they are returned together. */
+  async #read(targets: readonly PopTarget[], wish: Wish): Promise<readonly ReceivedMessage[]> {
+    const { isSearching, countMax = RETURNED_MAX } = wish
+    const all: PoppedMessage[] = []
+    const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : INVISIBLE_MS
+    let bytes = 0
+    for (
+      let hasReturned = true;
+      hasReturned && all.length < countMax && bytes < RETURNED_BYTES_MAX;
+    ) {
+      const results = await Promise.allSettled(
+        targets
+          .slice(0, isSearching ? undefined : 1)
+          .map(target => this.#pops.pop(this.#group, target, countMax - all.length, invisibleMs))
+      )
+      hasReturned = false
+      for (const result of results) {
+        if (result.status === 'rejected') continue
+        const [first] = result.value
+        hasReturned ||= first !== undefined && decodePopHandle(first.handle).mark !== RetryMark.none
+        for (const message of result.value) {
+          this.#hold(message, invisibleMs)
+          bytes += message.storeSizeBytes
+          all.push(message)
+        }
+      }
+      if (this.#isClosed) return all
+      if (all.length === 0 && results[0]?.status === 'rejected') throw results[0].reason
+    }
+    if (all.length === 0) await this.#pops.notified(this.#group, targets[0]!)
+    return all
+  }
+
+  accepted(item: Item): void {
+    this.#pops.acknowledge(this.#group, this.passedOn(item))
+  }
+
+  givenBack(item: Item): void {
+    const failures = item.failures - item.message.reconsumeTimes
+    this.#pops.giveBack(this.#group, this.passedOn(item), AGAIN_MS, failures)
+  }
+
+  dead(item: Item): void {
+    this.#pops.bury(this.#group, this.passedOn(item))
+  }
+
+  /** Stops renewing the message, and returns it. */
+  passedOn(item: Item): PoppedMessage {
+    const message = item.message as PoppedMessage
+    this.#held.delete(message.handle)
+    if (this.#held.size > 0) return message
+    this.#pops.holdsNone(this)
+    if (this.#isClosed) this.#renewing.cancel()
+    return message
+  }
+
+  taken(messages: readonly ReceivedMessage[]): void {
+    for (const message of messages.filter(isPopped)) {
+      this.#hold(message, INVISIBLE_MS)
+      // Otherwise it would come again as soon as the other gateway ends.
+      this.#pops.renew(this.#group, message)
+    }
+  }
+
+  #hold(message: PoppedMessage, invisibleMs: number): void {
+    if (this.#held.size === 0) this.#pops.holds(this)
+    this.#held.set(message.handle, { message, invisibleMs, ageMs: 0 })
+  }
+
+  /** Renews the messages whose invisible time is over by a third. */
+  #renew(): void {
+    let long = 0
+    for (const held of this.#held.values()) {
+      const { message, invisibleMs } = held
+      held.ageMs += RENEW_MS
+      if (3 * held.ageMs < invisibleMs) continue
+      if (invisibleMs > INVISIBLE_MS && ++long > LONG_RENEWALS_MAX) continue
+      held.ageMs = 0
+      this.#pops.renew(this.#group, message, invisibleMs)
+    }
+  }
+}

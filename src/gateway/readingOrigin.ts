@@ -1,0 +1,131 @@
+import { type MessageQueue, queueKey, type ReceivedMessage } from '../client/index.ts'
+import type { ClientInstance, Subscription } from '../client/parts.ts'
+import type { Origin, OriginPart } from './feed.ts'
+import type { FollowedTopic, Routes } from './routes.ts'
+import { beginOf, Tail } from './tail.ts'
+
+/** Tag of readers that want all messages. */
+const ALL = ''
+
+/** A subscriber's place in one queue. */
+interface Reader {
+  readonly queue: MessageQueue
+  readonly subscription: Subscription
+  /** The one tag of the subscription. */
+  readonly tag: string
+  /** Offset of the next message. */
+  offset: number
+}
+
+interface Waiting {
+  readonly tail: Tail
+  readonly byTag: Map<string, Map<Reader, (messages: readonly ReceivedMessage[]) => void>>
+}
+
+interface ReadingParts {
+  readonly backend: ClientInstance
+  readonly routes: Routes
+  readonly tails: Tails
+}
+
+/** All messages of a topic, or of one of its tags, from now on. Brokers keep no position for it. */
+export class ReadingOrigin implements Origin {
+  readonly #parts: ReadingParts
+  readonly #subscription: Subscription
+  readonly #readers: Reader[] = []
+  #followed: FollowedTopic | null = null
+
+  constructor(parts: ReadingParts, subscription: Subscription) {
+    this.#parts = parts
+    this.#subscription = subscription
+  }
+
+  open(add: (part: OriginPart) => void): Promise<void> {
+    const { backend, routes, tails } = this.#parts
+    const subscription = this.#subscription
+    const tag = [...subscription.tags][0] ?? ALL
+    this.#followed = routes.follow(subscription.topic, async ({ queues, sinceMs }) => {
+      const offsets = await Promise.all(queues.map(queue => beginOf(backend, queue, sinceMs)))
+      for (const [at, queue] of queues.entries()) {
+        const reader = { queue, subscription, tag, offset: offsets[at]! }
+        this.#readers.push(reader)
+        add({ read: () => tails.read(reader) })
+      }
+    })
+    return this.#followed.opened
+  }
+
+  close(): void {
+    this.#followed?.close()
+    for (const reader of this.#readers) this.#parts.tails.leave(reader)
+  }
+}
+
+/** The tails at which readers wait. Each lasts while somebody waits there. */
+export class Tails {
+  readonly #backend: ClientInstance
+  readonly #byQueue = new Map<string, Waiting>()
+
+  constructor(backend: ClientInstance) {
+    this.#backend = backend
+  }
+
+  /** Resolves to the reader's next messages, or to none. */
+  async read(reader: Reader): Promise<readonly ReceivedMessage[]> {
+    const { queue, offset, tag } = reader
+    const known = this.#byQueue.get(queueKey(queue))
+    if (known !== undefined && offset < known.tail.position) {
+      const result = await known.tail.readOld(offset, reader.subscription)
+      reader.offset = result?.nextOffset ?? offset
+      return result?.messages ?? []
+    }
+    const waiting = known ?? { tail: new Tail(this.#backend, queue, offset), byTag: new Map() }
+    return new Promise(resolve => {
+      waiting.byTag.set(tag, (waiting.byTag.get(tag) ?? new Map()).set(reader, resolve))
+      if (known === undefined) void this.#follow(waiting)
+    })
+  }
+
+  /** Ends the reader's wait with these messages, if it waits. */
+  leave(reader: Reader, messages: readonly ReceivedMessage[] = []): void {
+    const byTag = this.#byQueue.get(queueKey(reader.queue))?.byTag
+    const others = byTag?.get(reader.tag)
+    others?.get(reader)?.(messages)
+    if (others?.delete(reader) === true && others.size === 0) byTag!.delete(reader.tag)
+  }
+
+  async #follow(waiting: Waiting): Promise<void> {
+    const { tail, byTag } = waiting
+    this.#byQueue.set(queueKey(tail.queue), waiting)
+    while (byTag.size > 0 && !tail.isClosed) {
+      const result = await tail.readNew()
+      if (result !== null) this.#arrived(waiting, result.messages, result.nextOffset)
+    }
+    this.#byQueue.delete(queueKey(tail.queue))
+  }
+
+  #arrived({ tail, byTag }: Waiting, messages: readonly ReceivedMessage[], next: number): void {
+    // The topic was deleted and made again.
+    if (next < tail.position)
+      for (const readers of byTag.values())
+        for (const reader of readers.keys()) reader.offset = next
+    tail.position = next
+    const wanted = new Map<Reader, ReceivedMessage[]>()
+    const offer = (message: ReceivedMessage, tag: string): void => {
+      for (const reader of byTag.get(tag)?.keys() ?? []) {
+        if (message.queueOffset < reader.offset) continue
+        const others = wanted.get(reader)
+        if (others === undefined) wanted.set(reader, [message])
+        else others.push(message)
+      }
+    }
+    for (const message of messages) {
+      offer(message, ALL)
+      if (message.tag !== null && message.tag !== ALL) offer(message, message.tag)
+    }
+    for (const [reader, found] of wanted) {
+      reader.offset = Math.max(reader.offset, next)
+      this.leave(reader, found)
+    }
+  }
+}

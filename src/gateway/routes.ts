@@ -1,0 +1,185 @@
+import {
+  type MessageQueue,
+  NameServerAdmin,
+  queueKey,
+  subscribeGroups,
+  subscribeQueues,
+  type TopicRoute
+} from '../client/index.ts'
+import type { ClientInstance } from '../client/parts.ts'
+import { pause, reasonOf, type Timer } from '../platform/index.ts'
+
+/** Interval at which topics that do not exist yet are looked for, ms. */
+const LOOK_MS = 500
+/** Missing topics that are asked for one by one. For more, the list of all topics is cheaper. */
+const ASKED_MAX = 16
+const RETRY_MS = 1_000
+
+/** Readable parts of a topic that are new to its follower. */
+export interface Added {
+  readonly queues: readonly MessageQueue[]
+  readonly brokerNames: readonly string[]
+  /**
+   * Wall-clock time from which on their messages count, ms: a broker group that was away has old
+   * ones, too. null if the topic had these parts at first, so that reading begins at their ends.
+   */
+  readonly sinceMs: number | null
+}
+
+/** Begins to read. It is called again after a pause if it rejects. */
+type Found = (added: Added) => Promise<void>
+
+/** Follows the routes of topics, which may not exist yet. */
+export class Routes {
+  readonly #backend: ClientInstance
+  readonly #followed = new Map<string, Set<FollowedTopic>>()
+  #timer: Timer | null = null
+  #isLooking: boolean = false
+
+  constructor(backend: ClientInstance) {
+    this.#backend = backend
+    backend.routes.onChange(route => {
+      for (const each of this.#followed.get(route.topic) ?? []) each.changed(route)
+    })
+  }
+
+  /**
+   * Calls `found` for the topic's queues, and for all that appear later. `madeMs`: wall-clock time
+   * at which the topic was still missing, if its reader wants all messages since then.
+   */
+  follow(topic: string, found: Found, madeMs: number | null = null): FollowedTopic {
+    const others = this.#followed.get(topic) ?? new Set()
+    const followed: FollowedTopic = new FollowedTopic(this.#backend, topic, found, madeMs, () => {
+      if (others.delete(followed) && others.size === 0) this.#followed.delete(topic)
+      if (this.#followed.size > 0) return
+      this.#timer?.cancel()
+      this.#timer = null
+    })
+    this.#followed.set(topic, others.add(followed))
+    this.#timer ??= this.#backend.platform.clock.every(LOOK_MS, () => void this.#look())
+    return followed
+  }
+
+  /** Looks for a topic at once, because a message may have created it. */
+  made(topic: string): void {
+    for (const each of this.#followed.get(topic) ?? []) void each.look()
+  }
+
+  async #look(): Promise<void> {
+    const { routes, logger, closed } = this.#backend
+    if (closed) return this.#timer?.cancel()
+    // The lookup also keeps a known route in the cache, which updates it.
+    let missing = [...this.#followed.keys()].filter(topic => routes.known(topic) === null)
+    if (this.#isLooking) return
+    this.#isLooking = true
+    try {
+      if (missing.length > ASKED_MAX) {
+        const present = new Set(await new NameServerAdmin(this.#backend).topics())
+        missing = missing.filter(topic => present.has(topic))
+      }
+      await Promise.all(missing.map(topic => routes.refresh(topic)))
+    } catch (error) {
+      logger.warn('Topics could not be looked for, trying again', { reason: reasonOf(error) })
+    }
+    this.#isLooking = false
+  }
+}
+
+/** One reader's view of a topic. */
+export class FollowedTopic {
+  /** Resolves like `ready`, but rejects as soon as `found` fails for the first route. */
+  readonly opened: Promise<void>
+  /** Broker groups that were passed to `found`. */
+  readonly brokerNames = new Set<string>()
+  readonly #queues = new Set<string>()
+  readonly #backend: ClientInstance
+  readonly #topic: string
+  readonly #found: Found
+  readonly #forget: () => void
+  readonly #sinceMs: number
+  readonly #searched: Promise<unknown>
+  #taken: Promise<unknown> = Promise.resolve()
+  #state: 'searching' | 'missing' | 'found' | 'closed' = 'searching'
+
+  constructor(
+    backend: ClientInstance,
+    topic: string,
+    found: Found,
+    madeMs: number | null,
+    forget: () => void
+  ) {
+    this.#backend = backend
+    this.#topic = topic
+    this.#found = found
+    this.#forget = forget
+    this.#sinceMs = madeMs ?? backend.platform.clock.wallMs()
+    const searched = this.#route()
+    this.#searched = searched
+    this.opened = searched.then(async route => {
+      if (this.#state === 'closed') return
+      this.#state = 'missing'
+      if (route !== null) await this.#adopt(route, madeMs)
+    })
+    this.opened.catch(() => {})
+  }
+
+  get exists(): boolean {
+    return this.#state === 'found'
+  }
+
+  /** Resolves when `found` has taken all known queues, however long that takes. Never rejects. */
+  async ready(): Promise<void> {
+    await this.#searched
+    await this.#taken
+  }
+
+  /** Resolves when it is known whether the topic exists now. Never rejects. */
+  async look(): Promise<void> {
+    await this.#searched
+    const route = this.#state === 'missing' ? await this.#route() : null
+    if (route !== null) this.changed(route)
+  }
+
+  changed(route: TopicRoute): void {
+    if (this.#state === 'missing' || this.exists) this.#adopt(route, this.#sinceMs).catch(() => {})
+  }
+
+  close(): void {
+    this.#state = 'closed'
+    this.#forget()
+  }
+
+  #route(): Promise<TopicRoute | null> {
+    const { routes } = this.#backend
+    return routes.refresh(this.#topic).catch(() => routes.known(this.#topic))
+  }
+
+  /** Returns the first attempt of `found`. */
+  #adopt(route: TopicRoute, sinceMs: number | null): Promise<void> {
+    this.#state = 'found'
+    const queues = subscribeQueues(route).filter(queue => !this.#queues.has(queueKey(queue)))
+    const brokerNames = subscribeGroups(route).filter(name => !this.brokerNames.has(name))
+    if (queues.length + brokerNames.length === 0) return Promise.resolve()
+    for (const queue of queues) this.#queues.add(queueKey(queue))
+    for (const name of brokerNames) this.brokerNames.add(name)
+    const added = { queues, brokerNames, sinceMs }
+    const attempt = this.#found(added)
+    this.#taken = Promise.all([this.#taken, this.#insist(attempt, added)])
+    return attempt
+  }
+
+  async #insist(first: Promise<void>, added: Added): Promise<void> {
+    const { logger, platform } = this.#backend
+    const isOver = (): boolean => this.#state === 'closed' || this.#backend.closed
+    for (let attempt = first; ; attempt = this.#found(added))
+      try {
+        return await attempt
+      } catch (error) {
+        if (isOver()) return
+        const reason = reasonOf(error)
+        logger.warn('A topic cannot be read, trying again', { topic: this.#topic, reason })
+        await pause(platform.clock, RETRY_MS)
+        if (isOver()) return
+      }
+  }
+}

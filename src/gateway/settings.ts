@@ -1,0 +1,32 @@
+import { z } from 'zod'
+import { parsePropertiesFile } from '../protocol/index.ts'
+
+/** Port 0 is any free one. */
+export const portSetting = z.coerce.number().int().min(0).max(65_535)
+
+/** Keys that the file of every gateway has. */
+export const gatewayForm = z.object({
+  namesrvAddr: z.string().optional(),
+  /** Address to listen on; empty for all. */
+  bindAddress: z.string().default(''),
+  /** The gateway's own account, if brokers require one; clients are then authenticated too. */
+  accessKey: z.string().optional(),
+  secretKey: z.string().optional()
+})
+
+export type GatewaySettings = z.output<typeof gatewayForm>
+
+/** Parses a gateway's file. `others`: entries that the form lacks. Throws for an invalid value. */
+export function parseSettings<Form extends z.ZodObject>(
+  form: Form,
+  text: string
+): { settings: z.output<Form>; others: readonly (readonly [string, string])[] } {
+  const { entries } = parsePropertiesFile(text)
+  const read = form.safeParse(Object.fromEntries(entries))
+  if (!read.success) {
+    const [issue] = read.error.issues
+    throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
+  }
+  const others = [...entries].filter(([key]) => !Object.hasOwn(form.shape, key))
+  return { settings: read.data, others }
+}
