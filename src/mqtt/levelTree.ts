@@ -102,11 +102,12 @@ function visitTopics<Value>(
 
 /** Whether a topic filter matches a topic. */
 export function matches(filter: string, topic: string): boolean {
-  let found = false
-  const tree = new LevelTree<true>()
-  tree.set(filter, true)
-  tree.matchTopic(topic, () => {
-    found = true
-  })
-  return found
+  const wanted = filter.split('/')
+  const levels = topic.split('/')
+  if (topic.startsWith('$') && wanted[0] !== levels[0]) return false
+  for (const [at, level] of wanted.entries()) {
+    if (level === '#') return true
+    if (at === levels.length || (level !== '+' && level !== levels[at])) return false
+  }
+  return wanted.length === levels.length
 }

@@ -13,9 +13,33 @@ export interface ReadAccess {
   ask(session: Session, rocketTopic: string): Promise<unknown>
 }
 
+/** Subscribers of one filter from which on it pays to keep a list of those that are not late. */
+const MANY = 64
+
+/** The sessions with one filter. */
+class Subscribers extends Map<Session, Subscription> {
+  #onTime: WeakMap<Source<Session>, { returns: number; sessions: Session[] }> | null = null
+
+  /** Returns at least those that are not late: a message for a fleet must not visit all who are away. */
+  onTime(source: Source<Session>): Iterable<Session> {
+    if (this.size < MANY) return this.keys()
+    this.#onTime ??= new WeakMap()
+    const { returns } = source
+    const known = this.#onTime.get(source)
+    const before = known?.returns === returns ? known.sessions : [...this.keys()]
+    const sessions = before.filter(session => !source.isLate(session))
+    this.#onTime.set(source, { returns, sessions })
+    return sessions
+  }
+
+  changed(): void {
+    this.#onTime = null
+  }
+}
+
 /** Finds the sessions that want a message. */
 export class Router {
-  readonly #filters = new LevelTree<Map<Session, Subscription>>()
+  readonly #filters = new LevelTree<Subscribers>()
   readonly #access: ReadAccess
 
   constructor(access: ReadAccess) {
@@ -24,13 +48,14 @@ export class Router {
 
   add(session: Session, subscription: Subscription): void {
     const { filter } = subscription
-    const subscribers = this.#filters.get(filter) ?? new Map<Session, Subscription>()
+    const subscribers = this.#filters.get(filter) ?? new Subscribers()
     if (subscribers.size === 0) this.#filters.set(filter, subscribers)
-    subscribers.set(session, subscription)
+    subscribers.set(session, subscription).changed()
   }
 
   remove(session: Session, filter: string): void {
     const subscribers = this.#filters.get(filter)
+    subscribers?.changed()
     if (subscribers?.delete(session) === true && subscribers.size === 0)
       this.#filters.delete(filter)
   }
@@ -81,14 +106,21 @@ export class Router {
   ): ReadonlyMap<Session, Grant> {
     const found = new Map<Session, Grant>()
     this.#filters.matchTopic(message.topic, subscribers => {
-      for (const [session, subscription] of subscribers)
+      const sessions =
+        missedAt === null
+          ? subscribers.onTime(source)
+          : (source.catchingUp.size < subscribers.size ? source.catchingUp : subscribers).keys()
+      for (const session of sessions) {
+        const subscription = subscribers.get(session)
         if (
+          subscription !== undefined &&
           !(subscription.noLocal && session.clientId === message.publisher) &&
           (missedAt === null
             ? !source.isLate(session)
             : source.hasMissed(session, subscription.filter, missedAt))
         )
           found.set(session, joinGrants(found.get(session), subscription))
+      }
     })
     return found
   }
