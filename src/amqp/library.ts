@@ -14,6 +14,9 @@ import {
   SentTransfer,
   type TransferFields
 } from './hotFrames.ts'
+import { checkLibrary } from './libraryGuard.ts'
+
+checkLibrary()
 
 /** An encoded value with its type. */
 export interface Typed {
@@ -349,8 +352,8 @@ class WholeDelivery implements Delivery {
 }
 
 /**
- * Does what the library does with a transfer, except for its event. Returns null without a change if
- * the frame is only a part of a message, or the first one of the session.
+ * Accepts a single-frame transfer without emitting rhea's `message` event. Returns null without a
+ * change if the frame is only a part of a message, or the first one of the session.
  */
 export function receiveWhole(link: Link, frame: Transfer): Delivery | null {
   const { incoming } = link.session

@@ -1,6 +1,18 @@
+// @ts-expect-error: without types
+import Session from 'rhea/lib/session.js'
 import t from 'tap'
 import { types } from '../../src/amqp/library.ts'
+import { checkLibrary, checkParts } from '../../src/amqp/libraryGuard.ts'
 import { Unsettled } from '../../src/amqp/unsettled.ts'
+
+t.test('a library with other private parts is refused, and they are named', async t => {
+  checkParts({ session: Session })
+  const changed = Object.getOwnPropertyDescriptors(Session.prototype)
+  changed['on_transfer'] = { value() {} }
+  const session = { prototype: Object.create(null, changed) }
+  t.throws(() => checkParts({ session }), /differs from 3.0.5 in session \(/)
+  t.throws(checkLibrary, /in reader .*, frames .*, message .*, terminus /, 'as the gateway left it')
+})
 
 t.test('a frame has no more values than bytes', async t => {
   const read = (hex: string): unknown =>
