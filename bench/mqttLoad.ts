@@ -1,19 +1,23 @@
 /**
  * Load for any MQTT 3.1.1 server:
  *
- *   node build/bench/mqttLoad.js PORT [SECONDS] [PUBLISHERS] [WINDOW] [BYTES] [RATE]
+ *   node build/bench/mqttLoad.js PORT [SECONDS] [PUBLISHERS] [WINDOW] [BYTES] [RATE] [PID]
  *   node build/bench/mqttLoad.js PORT[,PORT ...] idle CONNECTIONS PID [SECONDS]
+ *   node build/bench/mqttLoad.js PORT away SESSIONS PID [RETURNING] [BROADCASTS]
  *
  * The first form publishes with QoS 1 to one subscriber with QoS 1, with WINDOW open messages for
  * each publisher, or RATE messages a second in all. It prints messages a second and how long
  * PUBACK and delivery took. The second form opens idle connections with one subscription each,
  * which ping twice a minute, and prints how much the memory of process PID has grown. For SECONDS,
- * it then connects those that are lost to the other ports.
+ * it then connects those that are lost to the other ports. The third form leaves sessions without a
+ * connection, publishes BROADCASTS messages for all and one for each, and lets RETURNING of them come
+ * back at once. `mqtt.sh` starts the servers for all three.
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import process from 'node:process'
 import { setTimeout as pause } from 'node:timers/promises'
+import { cpuSeconds, peakMb, residentMb } from './processes.ts'
 
 const [, , places = '1883', first = '5', ...more] = process.argv
 const ports = places.split(',').map(Number)
@@ -22,6 +26,8 @@ const KEEP_ALIVE_SECONDS = 60
 const PING_MS = 30_000
 const PING_STEP_MS = 100
 const IDLE_RETRY_MS = 2_000
+/** Clients that make their sessions at the same time. */
+const MAKING = 500
 
 function text(value: string): Buffer {
   const bytes = Buffer.from(value)
@@ -65,28 +71,41 @@ function read(socket: Socket, receive: (type: number, body: Buffer) => void): vo
 
 async function open(
   clientId: string,
-  receive: (type: number, body: Buffer) => void,
+  receive: (type: number, body: Buffer, socket: Socket) => void,
   localAddress = '127.0.0.1',
-  port = ports[0]!
+  port = ports[0]!,
+  isClean = true
 ): Promise<Socket> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true, localAddress })
   const connected = new Promise<void>((resolve, reject) => {
     socket.once('error', reject)
     socket.once('close', () => reject(new Error('closed')))
     read(socket, (type, body) => {
-      if (type === 0x20) resolve()
-      else receive(type, body)
+      if (type !== 0x20) receive(type, body, socket)
+      else if (body[1] === 0) resolve()
+      else reject(new Error(`refused with code ${body[1]}`))
     })
   })
   socket.write(
-    packet(0x10, text('MQTT'), Buffer.from([4, 2, 0, KEEP_ALIVE_SECONDS]), text(clientId))
+    packet(
+      0x10,
+      text('MQTT'),
+      Buffer.from([4, isClean ? 2 : 0, 0, KEEP_ALIVE_SECONDS]),
+      text(clientId)
+    )
   )
   await connected
   return socket
 }
 
-function subscription(topic: string): Buffer {
-  return packet(0x82, Buffer.from([0, 1]), text(topic), Buffer.from([1]))
+function subscription(...filters: string[]): Buffer {
+  const wanted = filters.flatMap(filter => [text(filter), Buffer.from([1])])
+  return packet(0x82, Buffer.from([0, 1]), ...wanted)
+}
+
+/** Returns a client's address. The system finds free ports slowly when half of 28 000 are taken. */
+function addressOf(client: number): string {
+  return `127.${process.pid % 250}.${(process.pid >> 8) % 250}.${2 + Math.trunc(client / 5_000)}`
 }
 
 function percentile(sorted: readonly number[], share: number): string {
@@ -94,7 +113,7 @@ function percentile(sorted: readonly number[], share: number): string {
 }
 
 async function load(): Promise<void> {
-  const [publishers = '8', window = '64', size = '256', rate = '0'] = more
+  const [publishers = '8', window = '64', size = '256', rate = '0', pid] = more
   const topic = `Load/${process.pid}`
   const deliveries: number[] = []
   const answers: number[] = []
@@ -146,6 +165,7 @@ async function load(): Promise<void> {
   await pause(2_000)
   isMeasured = true
   const before = { stored, received, ms: performance.now() }
+  const cpuBefore = pid === undefined ? 0 : cpuSeconds(pid)
   await pause(Number(first) * 1_000)
   const seconds = (performance.now() - before.ms) / 1_000
   isMeasured = false
@@ -153,10 +173,12 @@ async function load(): Promise<void> {
   answers.sort((a, b) => a - b)
   deliveries.sort((a, b) => a - b)
   const perSecond = (count: number): number => Math.round(count / seconds)
+  const cpu = pid === undefined ? 0 : cpuSeconds(pid) - cpuBefore
   console.log(
     `${perSecond(stored - before.stored)} stored/s, ${perSecond(received - before.received)} delivered/s; ` +
       `PUBACK p50 ${percentile(answers, 0.5)} p99 ${percentile(answers, 0.99)} ms; ` +
-      `delivery p50 ${percentile(deliveries, 0.5)} p99 ${percentile(deliveries, 0.99)} ms`
+      `delivery p50 ${percentile(deliveries, 0.5)} p99 ${percentile(deliveries, 0.99)} ms` +
+      (cpu > 0 ? `; ${((cpu * 1e6) / (stored - before.stored)).toFixed(1)} µs of CPU each` : '')
   )
   process.exit(0)
 }
@@ -175,13 +197,11 @@ async function idle(): Promise<void> {
   let lost = 0
   let lostMs = 0
   const add = async (i: number, place: number): Promise<void> => {
-    // The system finds free ports slowly when half of an address's 28 000 are taken.
-    const address = `127.${process.pid % 250}.${(process.pid >> 8) % 250}.${2 + Math.trunc(i / 10_000)}`
     try {
       const socket = await open(
         `idle-${process.pid}-${i}`,
         () => {},
-        address,
+        addressOf(i),
         ports[place % ports.length]
       )
       socket.write(subscription(`Idle/${process.pid}-${i}/#`))
@@ -213,9 +233,70 @@ async function idle(): Promise<void> {
   console.log(`${count} connections after ${since(begunMs)} s`)
   await pause(5_000)
   const grown = memoryKiB(pid) - before
-  console.log(`${(grown / count).toFixed(1)} KiB each`)
+  console.log(`${(grown / count).toFixed(1)} KiB each, ${peakMb(pid)} MiB at most`)
   await pause(Number(seconds) * 1_000)
   process.exit(0)
 }
 
-await (first === 'idle' ? idle() : load())
+async function away(): Promise<void> {
+  const [sessions = '1000', pid = '', back = '10000', all = '20'] = more
+  const count = Number(sessions)
+  const returning = Math.min(Number(back), count)
+  const broadcasts = Number(all)
+  const fleet = `Fleet/${process.pid}`
+  const device = (i: number, receive: Parameters<typeof open>[1]): Promise<Socket> =>
+    open(`away-${process.pid}-${i}`, receive, addressOf(i), ports[0], false)
+  const phase = async (name: string, run: () => Promise<unknown>): Promise<void> => {
+    const before = { ms: performance.now(), cpu: cpuSeconds(pid) }
+    await run()
+    const seconds = ((performance.now() - before.ms) / 1_000).toFixed(1)
+    const cpu = (cpuSeconds(pid) - before.cpu).toFixed(1)
+    const memory = `${residentMb(pid)} MiB, ${peakMb(pid)} at most`
+    console.log(`${name}: ${seconds} s, ${cpu} s of CPU, ${memory}`)
+  }
+  let acknowledged = (): void => {}
+  const publisher = await open(`pub-${process.pid}`, type => type === 0x40 && acknowledged())
+  const publish = (topics: readonly string[]): Promise<void> =>
+    new Promise(resolve => {
+      let left = topics.length
+      acknowledged = () => --left === 0 && resolve()
+      for (const [at, topic] of topics.entries())
+        publisher.write(packet(0x32, text(topic), Buffer.from([1, at]), Buffer.alloc(256)))
+    })
+  setInterval(() => publisher.write(Buffer.from([0xc0, 0])), PING_MS)
+  let next = 0
+  const make = async (): Promise<void> => {
+    for (let i = next++; i < count; i = next++) {
+      const socket = await device(i, (_suback, _body, own) => own.end(Buffer.from([0xe0, 0])))
+      socket.write(subscription(`${fleet}/${i}/#`, `${fleet}/all`))
+      await new Promise(resolve => socket.once('close', resolve))
+    }
+  }
+  await publish([`${fleet}/first`])
+  await phase(`${count} sessions made`, () => Promise.all(Array.from({ length: MAKING }, make)))
+  await phase(`${broadcasts} messages for all, one for each`, async () => {
+    const topics = Array.from({ length: count }, (_, i) => `${fleet}/${i}/set`)
+    const gap = Math.floor(count / broadcasts)
+    for (let i = broadcasts - 1; i >= 0; i--) topics.splice(i * gap, 0, `${fleet}/all`)
+    for (let at = 0; at < topics.length; at += 250) await publish(topics.slice(at, at + 250))
+    // The server may store the changed sessions later.
+    await pause(5_000)
+  })
+  const comeBack = (i: number): Promise<void> =>
+    new Promise((resolve, reject) => {
+      let left = broadcasts + 1
+      device(i, (_publish, body, socket) => {
+        const idAt = 2 + body.readUInt16BE(0)
+        socket.write(Buffer.from([0x40, 2, body[idAt]!, body[idAt + 1]!]))
+        if (--left === 0) resolve()
+      }).catch(reject)
+    })
+  await phase(`${returning} are back with all their messages`, () =>
+    Promise.all(
+      Array.from({ length: returning }, (_, i) => comeBack(Math.floor((i * count) / returning)))
+    )
+  )
+  process.exit(0)
+}
+
+await (first === 'idle' ? idle() : first === 'away' ? away() : load())
