@@ -20,6 +20,9 @@
 #   scripts/test-interop.sh --jms [CASE ...]
 #                                       Apache Qpid JMS 2.8.0 and 1.13.0: test/interop/jms; needs a JDK and Maven, takes four minutes.
 #                                       The case "speed" prints messages a second
+#   scripts/test-interop.sh --restart --mqtt|--hivemq|--jms [CASE ...]
+#                                       the same, but the gateway is restarted after half of the cases. HiveMQ's client and
+#                                       Qpid JMS also send and receive through a restart; Paho's test clients cannot reconnect
 #   scripts/test-interop.sh --streams   a word count with RocketMQ Streams 1.1.0, with a restart in between: test/interop/streams;
 #                                       needs a JDK and Maven, takes two minutes
 #   scripts/test-interop.sh --suite 4.9.7|5.3.3 [CLASS ...]
@@ -35,6 +38,15 @@
 set -eu
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+if [ "${1:-}" = --restart ]; then
+  shift
+  case "${1:-}" in
+    --mqtt | --hivemq) gateway=mqtt ;;
+    --jms) gateway=amqp ;;
+    *) echo "--restart needs --mqtt, --hivemq or --jms." >&2 && exit 2 ;;
+  esac
+  export RESTART_GATEWAY="'$PWD/scripts/fast-try.sh' restart $gateway >&2"
+fi
 kit="${INTEROP_KIT:-../shared/interop}"
 if [[ "${1:-}" =~ ^--(own|acl|access|pop|jms|hivemq|lite|streams|suite)$ ]]; then
   if ! command -v java >/dev/null 2>&1 || ! command -v mvn >/dev/null 2>&1; then

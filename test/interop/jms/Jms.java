@@ -42,6 +42,7 @@ public class Jms {
         test(wanted, "redelivery", Jms::redelivery);
         test(wanted, "transacted", Jms::transacted);
         test(wanted, "selector", Jms::selector);
+        if (System.getenv("RESTART_GATEWAY") != null) test(wanted, "restart", Jms::restart);
         test(wanted, "operators", Jms::operators);
         test(wanted, "several", Jms::several);
         test(wanted, "individual", Jms::individual);
@@ -738,6 +739,30 @@ public class Jms {
             equal(got.getJMSType(), "order");
         } finally {
             producer.shutdown();
+        }
+    }
+
+    /** A queue and a durable subscription get every message once and in order through a restart. */
+    private static void restart(Connection unused) throws Exception {
+        String name = name();
+        String options = "failover.reconnectDelay=100&failover.maxReconnectAttempts=-1&jms.clientID=" + name;
+        try (Connection connection = new JmsConnectionFactory("failover:(" + url + ")?" + options).createConnection()) {
+            connection.start();
+            Session session = connection.createSession();
+            List<MessageConsumer> consumers = List.of(session.createConsumer(session.createQueue(name)),
+                session.createDurableConsumer(session.createTopic(name), "lasting"));
+            MessageProducer producer = session.createProducer(session.createQueue(name));
+            Process restart = null;
+            int count = 0;
+            for (int after = 0; after < 50; Thread.sleep(20)) {
+                if (count == 50) restart = new ProcessBuilder("sh", "-c", System.getenv("RESTART_GATEWAY")).inheritIO().start();
+                if (restart != null && !restart.isAlive()) after++;
+                producer.send(session.createTextMessage(String.valueOf(count++)));
+            }
+            equal(restart.exitValue(), 0);
+            for (MessageConsumer consumer : consumers)
+                for (int i = 0; i < count; i++) equal(textOf(consumer.receive(30_000)), String.valueOf(i));
+            equal(stored(name), (long) count);
         }
     }
 

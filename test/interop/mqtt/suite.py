@@ -5,6 +5,7 @@
 
 FOLDER is a clone of https://github.com/eclipse-paho/paho.mqtt.testing. Each case runs in a process of
 its own: the suite keeps its clients in global variables, and a failed case would spoil the next one.
+RESTART_GATEWAY in the environment is a command that runs after half of the cases.
 """
 import importlib
 import os
@@ -51,6 +52,9 @@ def run_all(folder, port, wanted):
     names = [name for name in names if not wanted or any(part in name for part in wanted)]
     print(f"1..{len(names)}")
     for number, name in enumerate(names, 1):
+        if number == len(names) // 2 + 1 and "RESTART_GATEWAY" in os.environ:
+            print("# the gateway restarts", flush=True)
+            subprocess.run(os.environ["RESTART_GATEWAY"], shell=True, check=True)
         command = [sys.executable, __file__, folder, str(port), "--one", name]
         try:
             done = subprocess.run(command, capture_output=True, text=True, timeout=CASE_SECONDS)

@@ -21,8 +21,10 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.IntStream;
 
@@ -46,6 +48,7 @@ public class Hive {
         test(wanted, "willDelay", Hive::willDelay);
         test(wanted, "retainHandling", Hive::retainHandling);
         test(wanted, "aliases", Hive::aliases);
+        if (System.getenv("RESTART_GATEWAY") != null) test(wanted, "restart", Hive::restart);
         test(wanted, "receiveMaximum", Hive::receiveMaximum);
         test(wanted, "overlap", Hive::overlap);
         test(wanted, "shared", Hive::shared);
@@ -323,10 +326,10 @@ public class Hive {
         int count = 2_000;
         try (Relay relay = new Relay(port)) {
             List<String> got = Collections.synchronizedList(new ArrayList<>());
-            Mqtt5AsyncClient receiver = lasting(relay, topic + "-to");
+            Mqtt5AsyncClient receiver = lasting(relay.port(), topic + "-to");
             receiver.publishes(MqttGlobalPublishFilter.ALL, message -> got.add(text(message)));
             receiver.subscribeWith().topicFilter(topic).qos(MqttQos.EXACTLY_ONCE).send().get(SOON, TimeUnit.SECONDS);
-            Mqtt5AsyncClient sender = lasting(relay, topic + "-from");
+            Mqtt5AsyncClient sender = lasting(relay.port(), topic + "-from");
             List<CompletableFuture<Mqtt5PublishResult>> sent = new ArrayList<>();
             for (int i = 0; i < count; i++) {
                 sent.add(sender.publishWith().topic(topic).qos(MqttQos.EXACTLY_ONCE).payload(("" + i).getBytes()).send());
@@ -342,9 +345,37 @@ public class Hive {
         }
     }
 
-    private static Mqtt5AsyncClient lasting(Relay relay, String clientId) throws Exception {
+    /** QoS 2 is exactly once and in order through a restart, and a shared subscription misses nothing. */
+    private static void restart(String topic) throws Exception {
+        List<String> got = Collections.synchronizedList(new ArrayList<>());
+        Set<String> shared = ConcurrentHashMap.newKeySet();
+        Mqtt5AsyncClient receiver = lasting(port, topic + "-to");
+        receiver.publishes(MqttGlobalPublishFilter.ALL, message -> got.add(text(message)));
+        receiver.subscribeWith().topicFilter(topic).qos(MqttQos.EXACTLY_ONCE).send().get(SOON, TimeUnit.SECONDS);
+        Mqtt5AsyncClient worker = lasting(port, topic + "-worker");
+        worker.publishes(MqttGlobalPublishFilter.ALL, message -> shared.add(text(message)));
+        worker.subscribeWith().topicFilter("$share/crew/" + topic).qos(MqttQos.AT_LEAST_ONCE).send().get(SOON, TimeUnit.SECONDS);
+        Mqtt5AsyncClient sender = lasting(port, topic + "-from");
+        List<CompletableFuture<Mqtt5PublishResult>> sent = new ArrayList<>();
+        Process restart = null;
+        for (int after = 0; after < 100; Thread.sleep(20)) {
+            if (sent.size() == 100) restart = new ProcessBuilder("sh", "-c", System.getenv("RESTART_GATEWAY")).inheritIO().start();
+            if (restart != null && !restart.isAlive()) after++;
+            sent.add(sender.publishWith().topic(topic).qos(MqttQos.EXACTLY_ONCE).payload(("" + sent.size()).getBytes()).send());
+        }
+        equal(restart.exitValue(), 0);
+        int count = sent.size();
+        for (CompletableFuture<Mqtt5PublishResult> each : sent) each.get(60, TimeUnit.SECONDS);
+        long end = System.currentTimeMillis() + 60_000;
+        while (Math.min(got.size(), shared.size()) < count && System.currentTimeMillis() < end) Thread.sleep(50);
+        equal(new ArrayList<>(got), IntStream.range(0, count).mapToObj(String::valueOf).toList());
+        equal(shared.size(), count);
+        for (Mqtt5AsyncClient client : List.of(sender, receiver, worker)) client.disconnect();
+    }
+
+    private static Mqtt5AsyncClient lasting(int port, String clientId) throws Exception {
         Mqtt5AsyncClient client = MqttClient.builder().useMqttVersion5().identifier(clientId)
-            .serverHost("127.0.0.1").serverPort(relay.port())
+            .serverHost("127.0.0.1").serverPort(port)
             .automaticReconnect().initialDelay(50, TimeUnit.MILLISECONDS).maxDelay(200, TimeUnit.MILLISECONDS).applyAutomaticReconnect()
             .buildAsync();
         client.connectWith().cleanStart(false).sessionExpiryInterval(600).send().get(SOON, TimeUnit.SECONDS);
