@@ -4,7 +4,7 @@ import type { Clock } from '../platform/index.ts'
 import { type Delivery, OtherOutcome, type Sender } from './library.ts'
 import { type Destination, encodeMessage, isExpired, lookupOf } from './message.ts'
 import type { parseSelector } from './selector.ts'
-import type { Transactions } from './transactions.ts'
+import type { AmqpTransactions } from './transactions.ts'
 
 /** Messages are settled at once if the client says so, as for a browser. */
 const PRE_SETTLED = 1
@@ -19,7 +19,7 @@ export interface ConsumerParts {
   readonly selects: ReturnType<typeof parseSelector> | null
   /** Address of the client if it wants none of its own messages (`noLocal`), else null. */
   readonly ownHost: string | null
-  readonly transactions: Transactions
+  readonly transactions: AmqpTransactions
   readonly clock: Clock
   /** Whether the client reads so slowly that it gets nothing more at present. */
   readonly isChoked: () => boolean

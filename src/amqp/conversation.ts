@@ -17,8 +17,9 @@ import type { GatewayContext } from './context.ts'
 import type { FrameSocket } from './frames.ts'
 import { isJms, sessionOf } from './jms.ts'
 import {
+  type AmqpConnection,
+  type AmqpSession,
   abandon,
-  type Connection,
   type Context,
   Descriptor,
   FORMAT_ENCODED,
@@ -26,7 +27,6 @@ import {
   type Receiver,
   receiveWhole,
   type Sender,
-  type Session,
   type Terminus
 } from './library.ts'
 import { LinkError } from './linkError.ts'
@@ -34,7 +34,7 @@ import { ProducerLink } from './producerLink.ts'
 import { parseSelector } from './selector.ts'
 import { Settling } from './settling.ts'
 import { belongsTo, type Joined } from './subscriptions.ts'
-import { Transactions } from './transactions.ts'
+import { AmqpTransactions } from './transactions.ts'
 import { UNSETTLED_MAX, Unsettled } from './unsettled.ts'
 
 const SESSIONS_MAX = 1_024
@@ -55,11 +55,11 @@ const PARTIAL_BYTES_MAX = 64 * 1024 * 1024
 export class Conversation {
   readonly #context: GatewayContext
   readonly #socket: FrameSocket
-  readonly #connection: Connection
+  readonly #connection: AmqpConnection
   readonly #access: Access
   readonly #host: Buffer
   readonly #settling: Settling
-  readonly #transactions: Transactions
+  readonly #transactions: AmqpTransactions
   readonly #consumers = new Map<Link, { consumer: ConsumerLink; leave: Joined['leave'] }>()
   readonly #producers = new WeakMap<Link, ProducerLink>()
   /** Temporary queues of this connection by address. */
@@ -74,7 +74,7 @@ export class Conversation {
 
   constructor(
     context: GatewayContext,
-    connection: Connection,
+    connection: AmqpConnection,
     socket: FrameSocket,
     access: Access
   ) {
@@ -85,7 +85,7 @@ export class Conversation {
     const { remoteAddress, remotePort } = socket.socket
     this.#host = encodeHost(remoteAddress, remotePort)
     this.#settling = new Settling(context.clock, socket)
-    this.#transactions = new Transactions({
+    this.#transactions = new AmqpTransactions({
       clock: context.clock,
       settling: this.#settling,
       openMax: SESSIONS_MAX,
@@ -119,7 +119,7 @@ export class Conversation {
     this.#temporary.clear()
   }
 
-  #sessionOpened(session: Session): void {
+  #sessionOpened(session: AmqpSession): void {
     if (session.local.channel >= SESSIONS_MAX) {
       this.#socket.destroy()
       return

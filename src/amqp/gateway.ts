@@ -21,7 +21,7 @@ import { Conversation } from './conversation.ts'
 import { Exchange, NOTICE_TAG } from './exchange.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
 import { isJms } from './jms.ts'
-import { type Connection, createContainer, sasl, types } from './library.ts'
+import { type AmqpConnection, createContainer, sasl, types } from './library.ts'
 import { groupOf, priorityOf, storedProperties } from './message.ts'
 import type { AmqpSettings } from './settings.ts'
 import { type Joined, Subscriptions } from './subscriptions.ts'
@@ -414,7 +414,7 @@ export class AmqpGateway {
 }
 
 /** Refuses a second connection with the same client id, in the way that Qpid JMS understands. */
-function refuseTwin(connection: Connection): void {
+function refuseTwin(connection: AmqpConnection): void {
   connection.local.open.properties = { 'amqp:connection-establishment-failed': true }
   const error = types.wrap_error({
     condition: 'amqp:invalid-field',

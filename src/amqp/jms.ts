@@ -1,5 +1,5 @@
 import { capabilitiesOf } from './addresses.ts'
-import type { Connection } from './library.ts'
+import type { AmqpConnection } from './library.ts'
 
 /** Session in the link names of Qpid JMS: connection and number, the same at every gateway. */
 const SESSION = /^qpid-jms:sender:(.+?:\d+:\d+):\d+(?::|$)/
@@ -8,7 +8,7 @@ const SESSION = /^qpid-jms:sender:(.+?:\d+:\d+):\d+(?::|$)/
  * Returns whether a client's id and those of its messages are its own, as JMS demands (the mapping of JMS
  * to AMQP 1.0 has this capability for it).
  */
-export function isJms({ desired_capabilities: wishes }: Connection): boolean {
+export function isJms({ desired_capabilities: wishes }: AmqpConnection): boolean {
   return capabilitiesOf(wishes ?? null).includes('sole-connection-for-container')
 }
 

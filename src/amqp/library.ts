@@ -76,8 +76,8 @@ export interface Delivery {
 
 export interface Link extends EventEmitter {
   readonly name: string
-  readonly session: Session
-  readonly connection: Connection
+  readonly session: AmqpSession
+  readonly connection: AmqpConnection
   readonly source: Terminus | null
   readonly target: Terminus | null
   readonly desired_capabilities: string | readonly string[] | null
@@ -155,8 +155,8 @@ interface Incoming {
   update(delivery: Delivery, settled: boolean, state: Typed | undefined): void
 }
 
-export interface Session extends EventEmitter {
-  readonly connection: Connection
+export interface AmqpSession extends EventEmitter {
+  readonly connection: AmqpConnection
   readonly local: { readonly channel: number; readonly handles: object }
   readonly links: Readonly<Record<string, Link>>
   create_sender(name: string, options?: object): Sender
@@ -169,7 +169,7 @@ export interface Session extends EventEmitter {
   readonly outgoing: { deliveries: object }
 }
 
-export interface Connection extends EventEmitter {
+export interface AmqpConnection extends EventEmitter {
   readonly container_id: string
   readonly desired_capabilities: string | readonly string[] | null | undefined
   /** Largest frame that the peer takes, bytes; null or undefined if it has no limit. */
@@ -180,7 +180,7 @@ export interface Connection extends EventEmitter {
   }
   readonly heartbeat_in?: NodeJS.Timeout
   readonly heartbeat_out?: NodeJS.Timeout
-  accept(socket: EventEmitter): Connection
+  accept(socket: EventEmitter): AmqpConnection
   is_open(): boolean
   close(error?: { condition: string; description: string }): void
   /** Writes the frames that wait. */
@@ -190,8 +190,8 @@ export interface Connection extends EventEmitter {
 }
 
 export interface Context {
-  readonly connection: Connection
-  readonly session: Session
+  readonly connection: AmqpConnection
+  readonly session: AmqpSession
   readonly sender: Sender
   readonly receiver: Receiver
   readonly delivery: Delivery
@@ -208,7 +208,7 @@ type Mechanisms = Record<string, unknown> & {
 
 export interface Container extends EventEmitter {
   sasl_server_mechanisms: object
-  create_connection(options: object): Connection
+  create_connection(options: object): AmqpConnection
   create_container(options: object): Container
 }
 

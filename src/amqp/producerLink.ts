@@ -1,4 +1,4 @@
-import type { Refusal, StoreWaiter } from '../gateway/index.ts'
+import type { StoreRefusal, StoreWaiter } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
 import { type Address, addressOf } from './addresses.ts'
 import type { GatewayContext } from './context.ts'
@@ -7,7 +7,7 @@ import { type Delivery, messages, type Receiver } from './library.ts'
 import { LinkError } from './linkError.ts'
 import { readSent, type SentMessage, storedProperties } from './message.ts'
 import type { Settling } from './settling.ts'
-import type { Transaction, Transactions } from './transactions.ts'
+import type { AmqpTransactions, Transaction } from './transactions.ts'
 
 /** Messages that a producer may send without an answer. */
 const CREDIT = 1_000
@@ -20,7 +20,7 @@ export interface ProducerParts {
   readonly context: GatewayContext
   readonly socket: FrameSocket
   readonly settling: Settling
-  readonly transactions: Transactions
+  readonly transactions: AmqpTransactions
   /** Destination of all messages; null if each names its own. */
   readonly address: Address | null
   /** Chooses the queue, so that messages of one session stay in order. */
@@ -127,7 +127,7 @@ export class ProducerLink {
     this.#countAnswer()
   }
 
-  refused(delivery: Delivery, { reason }: Refusal): void {
+  refused(delivery: Delivery, { reason }: StoreRefusal): void {
     this.#refuse(delivery, null, 'amqp:precondition-failed', reason)
   }
 
@@ -163,7 +163,7 @@ class Answer implements StoreWaiter {
     this.#producer.stored(this.#delivery)
   }
 
-  refused(refusal: Refusal): void {
+  refused(refusal: StoreRefusal): void {
     this.#producer.refused(this.#delivery, refusal)
   }
 }

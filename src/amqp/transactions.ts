@@ -41,7 +41,7 @@ export interface TransactionHost {
 }
 
 /** The transactions of one connection, which sends and acknowledgements name by their id. */
-export class Transactions {
+export class AmqpTransactions {
   readonly #host: TransactionHost
   readonly #open = new Map<string, Transaction>()
   #last = 0

@@ -40,8 +40,8 @@ export { gatewayForm, parseSettings, portSetting } from './settings.ts'
 export {
   GatewayStorage,
   type Identity,
-  type Refusal,
   type StoredTogether,
+  type StoreRefusal,
   type StoreWaiter
 } from './storage.ts'
 export { GatewayStorages } from './storages.ts'

@@ -35,17 +35,17 @@ const RETRY_MS = 50
 const SAY_AGAIN_MS = 10_000
 
 /** Reason why brokers refused a message. */
-export interface Refusal {
+export interface StoreRefusal {
   readonly code: number
   readonly reason: string
 }
 
-const TOO_LARGE: Refusal = {
+const TOO_LARGE: StoreRefusal = {
   code: ResponseCode.MESSAGE_ILLEGAL,
   reason: 'the message is too large'
 }
 
-const FOREIGN: Refusal = {
+const FOREIGN: StoreRefusal = {
   code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED,
   reason: "the brokers are RocketMQ's own, which store nothing for gateways"
 }
@@ -54,7 +54,7 @@ const FOREIGN: Refusal = {
 export interface StoreWaiter {
   /** The message is committed. */
   stored(): void
-  refused(refusal: Refusal): void
+  refused(refusal: StoreRefusal): void
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Clock } from '../platform/index.ts'
 import { Account } from './account.ts'
 import { rocketTopicOf } from './names.ts'
 import type { ReadAccess } from './router.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import type { Will } from './will.ts'
 
 const rules = doorRules.mqtt
@@ -112,14 +112,14 @@ export class Access implements ReadAccess {
     return may
   }
 
-  known({ account }: Session, rocketTopic: string): boolean | null {
+  known({ account }: MqttSession, rocketTopic: string): boolean | null {
     // While the client is away, only positions are noted: `ask` decides when it is back.
     if (this.#check === null || account === null) return true
     return account.readable.get(rocketTopic) ?? null
   }
 
   /** Waits for a broker while the client is connected: a refusal would skip its messages. */
-  async ask(session: Session, rocketTopic: string): Promise<boolean> {
+  async ask(session: MqttSession, rocketTopic: string): Promise<boolean> {
     for (;;) {
       const { account } = session
       if (account === null || this.#isClosed) return true
@@ -134,7 +134,7 @@ export class Access implements ReadAccess {
    * Drops a will that it may no longer publish. Calls `lost` if its user is gone, or may no longer
    * read what it has read.
    */
-  watch(session: Session, account: Account, lost: () => void): (() => void) | null {
+  watch(session: MqttSession, account: Account, lost: () => void): (() => void) | null {
     const check = this.#check
     const { claimant, readable, writable, name } = account
     if (check === null || claimant === null) return null

@@ -1,7 +1,7 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
 import type { Clock } from '../platform/index.ts'
 import { encodePacket, type Version } from './codec.ts'
-import type { Connection } from './connection.ts'
+import type { MqttConnection } from './connection.ts'
 import type { MqttMessage, PublishProperties } from './message.ts'
 import type { Grant } from './outbox.ts'
 import { Reason } from './reasons.ts'
@@ -23,14 +23,14 @@ export interface ClientLimits {
 /** Sends messages to a connected client. */
 export class Client implements SessionLink {
   readonly receiveMaximum: number
-  readonly #connection: Connection
+  readonly #connection: MqttConnection
   readonly #version: Version
   readonly #packetBytesMax: number
   readonly #aliasesMax: number
   #aliases: Map<string, number> | null = null
   readonly #clock: Clock
 
-  constructor(connection: Connection, limits: ClientLimits, clock: Clock) {
+  constructor(connection: MqttConnection, limits: ClientLimits, clock: Clock) {
     this.#connection = connection
     this.#version = connection.version ?? 4
     this.receiveMaximum = limits.receiveMaximum

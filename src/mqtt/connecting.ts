@@ -1,12 +1,12 @@
 import type { IConnackPacket, IConnectPacket } from 'mqtt-packet'
 import type { Account } from './account.ts'
 import { Client } from './client.ts'
-import type { Connection } from './connection.ts'
+import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { areStorable, isStorable } from './message.ts'
 import { isSupported, isTopicName, NOT_UTF8 } from './names.ts'
 import { Reason, returnCode } from './reasons.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import { expiryOf } from './sessions.ts'
 import { willOf } from './will.ts'
 
@@ -15,7 +15,7 @@ const RECEIVE_MAXIMUM_DEFAULT = 65_535
 
 /** A client that was let in. */
 export interface Connected {
-  readonly session: Session
+  readonly session: MqttSession
   readonly client: Client
   readonly account: Account
   /** Whether the client is another server, which gets retained messages as such. */
@@ -25,7 +25,7 @@ export interface Connected {
 /** Handles CONNECT. Resolves to null if the client was refused. */
 export async function connect(
   gateway: GatewayContext,
-  connection: Connection,
+  connection: MqttConnection,
   packet: IConnectPacket
 ): Promise<Connected | null> {
   const { settings, access, sessions, platform } = gateway

@@ -40,13 +40,13 @@ export interface PacketHandler {
 /** Writes the output of all connections once a turn. */
 export class Outputs {
   readonly #clock: Clock
-  #connections: Connection[] = []
+  #connections: MqttConnection[] = []
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  add(connection: Connection): void {
+  add(connection: MqttConnection): void {
     if (this.#connections.push(connection) > 1) return
     this.#clock.turnEnd(() => {
       const connections = this.#connections
@@ -60,7 +60,7 @@ export class Outputs {
 const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
 
 /** A client's connection: packets in both directions, in their order. */
-export class Connection implements PacketReceiver, Reception {
+export class MqttConnection implements PacketReceiver, Reception {
   version: Version | null = null
   partial: PacketParser | null = null
   readonly socket: Socket

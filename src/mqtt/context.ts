@@ -1,10 +1,10 @@
 import type { GatewayStorages } from '../gateway/index.ts'
 import type { Logger, Platform } from '../platform/index.ts'
 import type { Access } from './access.ts'
-import type { Feeds } from './feeds.ts'
 import type { Publisher } from './publisher.ts'
+import type { ReadTopics } from './readTopics.ts'
 import type { Router } from './router.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import type { Sessions } from './sessions.ts'
 import type { MqttSettings } from './settings.ts'
 import type { Shares } from './shares.ts'
@@ -15,7 +15,7 @@ export interface GatewayContext {
   readonly platform: Platform
   readonly logger: Logger
   readonly access: Access
-  readonly feeds: Feeds<Session>
+  readonly readTopics: ReadTopics<MqttSession>
   readonly router: Router
   readonly publisher: Publisher
   readonly sessions: Sessions

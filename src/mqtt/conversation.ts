@@ -2,7 +2,7 @@ import type { IDisconnectPacket, Packet } from 'mqtt-packet'
 import { encodeHost } from '../protocol/index.ts'
 import { isRuled } from './access.ts'
 import { type Connected, connect } from './connecting.ts'
-import type { Connection, PacketHandler } from './connection.ts'
+import type { MqttConnection, PacketHandler } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { Publishing } from './publishing.ts'
 import { Reason } from './reasons.ts'
@@ -11,8 +11,8 @@ import { subscribe, unsubscribe } from './subscribing.ts'
 /** Handles the packets of a client in the order that MQTT prescribes. */
 export class Conversation implements PacketHandler {
   readonly #gateway: GatewayContext
-  readonly #connection: Connection
-  readonly #closed: (connection: Connection) => void
+  readonly #connection: MqttConnection
+  readonly #closed: (connection: MqttConnection) => void
   #connected: Connected | null = null
   #publishing: Publishing | null = null
   #hasBegun: boolean = false
@@ -20,8 +20,8 @@ export class Conversation implements PacketHandler {
 
   constructor(
     gateway: GatewayContext,
-    connection: Connection,
-    closed: (connection: Connection) => void
+    connection: MqttConnection,
+    closed: (connection: MqttConnection) => void
   ) {
     this.#gateway = gateway
     this.#connection = connection

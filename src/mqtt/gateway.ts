@@ -15,16 +15,16 @@ import {
 } from '../platform/index.ts'
 import { Access } from './access.ts'
 import { PacketReader } from './codec.ts'
-import { Connection, Outputs } from './connection.ts'
+import { MqttConnection, Outputs } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { Conversation } from './conversation.ts'
-import { Feeds } from './feeds.ts'
 import { storedProperties } from './message.ts'
 import { GATEWAY_TOPIC, NOTICE_TOPIC } from './names.ts'
 import { Publisher } from './publisher.ts'
+import { ReadTopics } from './readTopics.ts'
 import { Reason } from './reasons.ts'
 import { Router } from './router.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import { Sessions } from './sessions.ts'
 import type { MqttSettings } from './settings.ts'
 import { Shares } from './shares.ts'
@@ -49,7 +49,7 @@ export interface MqttGatewayOptions extends GatewayOptions<MqttSettings> {
 export class MqttGateway {
   readonly #options: MqttGatewayOptions
   readonly #engine: Engine
-  readonly #connections = new Set<Connection>()
+  readonly #connections = new Set<MqttConnection>()
   readonly #reader: PacketReader
   readonly #outputs: Outputs
   #context: GatewayContext | null = null
@@ -57,7 +57,7 @@ export class MqttGateway {
   #checking: Timer | null = null
   #stopping: Promise<void> | null = null
   /** Shared: a closure for each connection would take memory while it is idle. */
-  readonly #closed = (connection: Connection): void => {
+  readonly #closed = (connection: MqttConnection): void => {
     this.#connections.delete(connection)
     this.#context?.storages.forget(connection)
   }
@@ -95,7 +95,7 @@ export class MqttGateway {
     const context = this.#join(await this.#engine.start())
     const accept = (socket: Socket): void => this.#accept(context, socket)
     this.#context = context
-    await context.feeds.add(GATEWAY_TOPIC)
+    await context.readTopics.add(GATEWAY_TOPIC)
     await context.sessions.gateways.start()
     const listen = async (network: Network, port: number): Promise<void> => {
       this.#listeners.push(await this.#engine.listen(network, port, accept))
@@ -139,7 +139,7 @@ export class MqttGateway {
     this.#context?.access.close()
     for (const connection of this.#connections) connection.close(Reason.SERVER_SHUTTING_DOWN)
     await closed
-    this.#context?.feeds.close()
+    this.#context?.readTopics.close()
     await this.#engine.close()
   }
 
@@ -151,7 +151,7 @@ export class MqttGateway {
     const router = new Router(access)
     const shares = new Shares(this.#engine, storages.home)
     const made = (topic: string): void => {
-      feeds.made(topic)
+      readTopics.made(topic)
       routes.made(topic)
     }
     const notices: GatewayNotices<Notice> = this.#engine.notices(
@@ -167,14 +167,14 @@ export class MqttGateway {
         logger.warn('A notice of another gateway is ignored', { reason: reasonOf(error) })
       }
     }
-    const feeds = new Feeds<Session>({
+    const readTopics = new ReadTopics<MqttSession>({
       backend,
       storages,
       routes,
       arrived: (source, offset, message) => {
         if (message.topic === NOTICE_TOPIC && source.queue.topic === GATEWAY_TOPIC)
           return heard(message.payload)
-        if (message.retain) feeds.keep(source.queue.topic, message)
+        if (message.retain) readTopics.keep(source.queue.topic, message)
         router.arrived(source, offset, message)
       },
       missed: (source, offset, message, wants, full) =>
@@ -191,7 +191,7 @@ export class MqttGateway {
     const sessions = new Sessions({
       backend,
       storages,
-      feeds,
+      readTopics,
       router,
       publisher,
       access,
@@ -199,7 +199,7 @@ export class MqttGateway {
       expiryMaxSeconds: settings.sessionExpiryMaxSeconds,
       askFor: (clientId, owner) => notices.tell({ release: clientId, owner })
     })
-    const parts = { access, feeds, router, publisher, sessions, shares, storages }
+    const parts = { access, readTopics, router, publisher, sessions, shares, storages }
     return { settings, platform, logger, ...parts }
   }
 
@@ -210,7 +210,7 @@ export class MqttGateway {
       return
     }
     const parts = { reader: this.#reader, outputs: this.#outputs, logger, clock: platform.clock }
-    const connection = new Connection(socket, parts)
+    const connection = new MqttConnection(socket, parts)
     this.#connections.add(connection)
     connection.start(new Conversation(context, connection, this.#closed))
   }

@@ -1,6 +1,11 @@
 import type { IPublishPacket } from 'mqtt-packet'
 import type { ClientInstance } from '../client/parts.ts'
-import type { GatewayStorage, GatewayStorages, Refusal, StoreWaiter } from '../gateway/index.ts'
+import type {
+  GatewayStorage,
+  GatewayStorages,
+  StoreRefusal,
+  StoreWaiter
+} from '../gateway/index.ts'
 import { GATEWAY_SPACE, type GatewayChange, javaHash, retainedSpace } from '../protocol/index.ts'
 import { storedProperties } from './message.ts'
 import { rocketTopicOf } from './names.ts'
@@ -129,7 +134,7 @@ class FirstWaiter implements StoreWaiter {
     this.#waiter?.stored()
   }
 
-  refused(refusal: Refusal): void {
+  refused(refusal: StoreRefusal): void {
     this.#waiter?.refused(refusal)
   }
 }

@@ -1,8 +1,8 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
-import type { GatewayStorage, Refusal, StoreWaiter } from '../gateway/index.ts'
+import type { GatewayStorage, StoreRefusal, StoreWaiter } from '../gateway/index.ts'
 import type { GatewayChange } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
-import type { Connection } from './connection.ts'
+import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { Trail } from './merge.ts'
 import { areStorable } from './message.ts'
@@ -10,12 +10,12 @@ import { isTopicName, LOGGED_LENGTH, whyUnsupported } from './names.ts'
 import { idsText } from './packetIds.ts'
 import { type Destination, destinationOf, type Origin, RECEIVED_SPACE } from './publisher.ts'
 import { Reason, reasonOfRefusal } from './reasons.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 
 /** Stores what one client publishes. A PUBACK or PUBREC follows the commit. */
 export class Publishing {
   readonly #gateway: GatewayContext
-  readonly #connection: Connection
+  readonly #connection: MqttConnection
   readonly #connected: Connected
   readonly #origin: Origin
   readonly #trail = new Trail()
@@ -25,7 +25,12 @@ export class Publishing {
   /** QoS 1 messages without an answer. */
   #pending = 0
 
-  constructor(gateway: GatewayContext, connection: Connection, connected: Connected, host: Buffer) {
+  constructor(
+    gateway: GatewayContext,
+    connection: MqttConnection,
+    connected: Connected,
+    host: Buffer
+  ) {
     this.#gateway = gateway
     this.#connection = connection
     this.#connected = connected
@@ -185,7 +190,7 @@ export class Publishing {
 }
 
 /** Returns the change that notes which messages the client has not released. */
-function markOf({ received, clientId }: Session, storage: GatewayStorage): GatewayChange {
+function markOf({ received, clientId }: MqttSession, storage: GatewayStorage): GatewayChange {
   const ids = [...received].filter(([, each]) => each.storage === storage).map(([id]) => id)
   return {
     space: RECEIVED_SPACE,
@@ -209,7 +214,7 @@ class Confirmation implements StoreWaiter {
     this.#publishing.stored(this.#id, this.#qos)
   }
 
-  refused(refusal: Refusal): void {
+  refused(refusal: StoreRefusal): void {
     this.#publishing.refused(this.#id, this.#qos, reasonOfRefusal(refusal))
   }
 }

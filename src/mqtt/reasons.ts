@@ -1,4 +1,4 @@
-import type { Refusal } from '../gateway/index.ts'
+import type { StoreRefusal } from '../gateway/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 
 /** Reason codes of MQTT 5 (2.4). */
@@ -38,7 +38,7 @@ export function returnCode(reason: Reason): number {
 }
 
 /** Returns the reason for a message that brokers refused, one of those that PUBACK may have. */
-export function reasonOfRefusal({ code }: Refusal): Reason {
+export function reasonOfRefusal({ code }: StoreRefusal): Reason {
   if (code === ResponseCode.NO_PERMISSION) return Reason.NOT_AUTHORIZED
   if (code === ResponseCode.SYSTEM_BUSY) return Reason.QUOTA_EXCEEDED
   if (code === ResponseCode.MESSAGE_ILLEGAL) return Reason.IMPLEMENTATION_SPECIFIC

@@ -1,13 +1,13 @@
 import type { Delivery } from './outbox.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import { type SessionRecord, type StoredPlace, storedWill } from './sessionRecord.ts'
 import type { Source } from './source.ts'
 
 /** Returns a session as it is stored. `sources`: queues that its subscriptions need. */
 export function recordOf(
-  session: Session,
+  session: MqttSession,
   { owner, round }: Pick<SessionRecord, 'owner' | 'round'>,
-  sources: Iterable<Source<Session>>
+  sources: Iterable<Source<MqttSession>>
 ): SessionRecord {
   const { user, expirySeconds, leftMs, will } = session
   const base = { owner, user, expirySeconds, leftMs, will: will === null ? null : storedWill(will) }
@@ -35,6 +35,6 @@ export function recordOf(
   }
 }
 
-function placeOf({ source, offset, message, qos }: Delivery<Session>): StoredPlace {
+function placeOf({ source, offset, message, qos }: Delivery<MqttSession>): StoredPlace {
   return source === null ? [message?.topic ?? '', -1, qos] : [source.key, offset, qos]
 }

@@ -1,25 +1,28 @@
 import type { GatewayStorages } from '../gateway/index.ts'
-import type { Feeds } from './feeds.ts'
 import type { Delivery } from './outbox.ts'
 import { readIds } from './packetIds.ts'
 import { RECEIVED_SPACE } from './publisher.ts'
+import type { ReadTopics } from './readTopics.ts'
 import type { Router } from './router.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import type { SessionRecord, StoredPlace } from './sessionRecord.ts'
 import type { Source } from './source.ts'
 import type { Subscription } from './subscription.ts'
 
 export interface RestoreHost {
-  readonly feeds: Feeds<Session>
+  readonly readTopics: ReadTopics<MqttSession>
   readonly router: Router
   readonly storages: GatewayStorages
 }
 
 /** Returns the queues with messages for a session. */
-export function sourcesOf(feeds: Feeds<Session>, session: Session): Set<Source<Session>> {
-  const found = new Set<Source<Session>>()
+export function sourcesOf(
+  readTopics: ReadTopics<MqttSession>,
+  session: MqttSession
+): Set<Source<MqttSession>> {
+  const found = new Set<Source<MqttSession>>()
   for (const { filter, share } of session.subscriptions.values())
-    if (share === null) for (const source of feeds.sourcesOf(filter)) found.add(source)
+    if (share === null) for (const source of readTopics.sourcesOf(filter)) found.add(source)
   return found
 }
 
@@ -28,17 +31,17 @@ export function sourcesOf(feeds: Feeds<Session>, session: Session): Set<Source<S
  * it begins with the messages stored from `sinceMs` on (wall clock).
  */
 export async function restore(
-  { feeds, router, storages }: RestoreHost,
-  session: Session,
+  { readTopics, router, storages }: RestoreHost,
+  session: MqttSession,
   record: SessionRecord,
   sinceMs: number
 ): Promise<void> {
   for (const subscription of record.subscriptions)
     session.subscriptions.set(textOf(subscription), subscription)
   const own = record.subscriptions.filter(({ share }) => share === null)
-  const added = await Promise.all(own.map(({ filter }) => feeds.add(filter)))
+  const added = await Promise.all(own.map(({ filter }) => readTopics.add(filter)))
   if (added.includes(false)) {
-    for (const [at, { filter }] of own.entries()) if (added[at]) feeds.remove(filter)
+    for (const [at, { filter }] of own.entries()) if (added[at]) readTopics.remove(filter)
     session.subscriptions.clear()
     throw new Error('this gateway reads too many topics for the subscriptions of the session')
   }
@@ -47,11 +50,11 @@ export async function restore(
     if (marks === undefined) continue
     for (const id of readIds(marks)) session.received.set(id, { storage, isStored: true })
   }
-  const offsets = new Map<Source<Session>, number>()
+  const offsets = new Map<Source<MqttSession>, number>()
   // Further queues may appear while the brokers are asked.
   for (;;) {
-    const unknown: Source<Session>[] = []
-    for (const source of sourcesOf(feeds, session)) {
+    const unknown: Source<MqttSession>[] = []
+    for (const source of sourcesOf(readTopics, session)) {
       const known = offsets.get(source) ?? record.late[source.key]
       if (known === undefined) unknown.push(source)
       else offsets.set(source, known)
@@ -64,9 +67,9 @@ export async function restore(
   const deliveryTo = (
     [key, offset, qos]: StoredPlace,
     isReceived: boolean
-  ): Delivery<Session> | null => {
+  ): Delivery<MqttSession> | null => {
     const source = sources.get(key) ?? null
-    const message = offset < 0 ? feeds.retained(key) : null
+    const message = offset < 0 ? readTopics.retained(key) : null
     if (source === null && message === null && !isReceived) return null
     return { source, offset, message, grant: null, qos, isReceived }
   }

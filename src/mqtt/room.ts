@@ -1,5 +1,5 @@
 import type { GatewayStorage } from '../gateway/index.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 
 /**
  * Divides the brokers' room for sessions: at each gateway, no owner takes more than is still free.
@@ -7,7 +7,7 @@ import type { Session } from './session.ts'
  */
 export class Room {
   readonly #home: Pick<GatewayStorage, 'freeLength'>
-  readonly #sessions = new Map<Session, { readonly owner: string; readonly length: number }>()
+  readonly #sessions = new Map<MqttSession, { readonly owner: string; readonly length: number }>()
   readonly #byOwner = new Map<string, number>()
   /** Growth that the brokers have not counted yet. */
   #pending = 0
@@ -22,7 +22,7 @@ export class Room {
   }
 
   /** Counts a session with its new length, and returns the result of `storing` it. */
-  async count<T>(session: Session, length: number, storing: Promise<T>): Promise<T> {
+  async count<T>(session: MqttSession, length: number, storing: Promise<T>): Promise<T> {
     const growth = Math.max(0, length - (this.#sessions.get(session)?.length ?? 0))
     this.forget(session)
     const owner = session.user || session.address
@@ -37,7 +37,7 @@ export class Room {
   }
 
   /** Stops counting a session that this gateway no longer has. */
-  forget(session: Session): void {
+  forget(session: MqttSession): void {
     const known = this.#sessions.get(session)
     if (known === undefined) return
     this.#sessions.delete(session)

@@ -1,27 +1,27 @@
 import { LevelTree } from './levelTree.ts'
 import type { MqttMessage } from './message.ts'
 import type { Grant } from './outbox.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import type { Source } from './source.ts'
 import { joinGrants, type Subscription } from './subscription.ts'
 
 /** Permissions of clients to read RocketMQ topics. */
 export interface ReadAccess {
   /** null if it has to be asked for. */
-  known(session: Session, rocketTopic: string): boolean | null
+  known(session: MqttSession, rocketTopic: string): boolean | null
   /** Resolves when the answer is known. */
-  ask(session: Session, rocketTopic: string): Promise<unknown>
+  ask(session: MqttSession, rocketTopic: string): Promise<unknown>
 }
 
 /** Subscribers of one filter from which on it pays to keep a list of those that are not late. */
 const MANY = 64
 
 /** The sessions with one filter. */
-class Subscribers extends Map<Session, Subscription> {
-  #onTime: WeakMap<Source<Session>, { returns: number; sessions: Session[] }> | null = null
+class Subscribers extends Map<MqttSession, Subscription> {
+  #onTime: WeakMap<Source<MqttSession>, { returns: number; sessions: MqttSession[] }> | null = null
 
   /** Returns at least those that are not late: a message for a fleet must not visit all who are away. */
-  onTime(source: Source<Session>): Iterable<Session> {
+  onTime(source: Source<MqttSession>): Iterable<MqttSession> {
     if (this.size < MANY) return this.keys()
     this.#onTime ??= new WeakMap()
     const { returns } = source
@@ -46,14 +46,14 @@ export class Router {
     this.#access = access
   }
 
-  add(session: Session, subscription: Subscription): void {
+  add(session: MqttSession, subscription: Subscription): void {
     const { filter } = subscription
     const subscribers = this.#filters.get(filter) ?? new Subscribers()
     if (subscribers.size === 0) this.#filters.set(filter, subscribers)
     subscribers.set(session, subscription).changed()
   }
 
-  remove(session: Session, filter: string): void {
+  remove(session: MqttSession, filter: string): void {
     const subscribers = this.#filters.get(filter)
     subscribers?.changed()
     if (subscribers?.delete(session) === true && subscribers.size === 0)
@@ -61,7 +61,7 @@ export class Router {
   }
 
   /** Offers a new message to all sessions that are not late. */
-  arrived(source: Source<Session>, offset: number, message: MqttMessage): void {
+  arrived(source: Source<MqttSession>, offset: number, message: MqttMessage): void {
     for (const [session, grant] of this.#match(message, source, null))
       if (source.defers(session, offset)) session.changed()
       else if (!this.#offer(session, source, offset, message, grant))
@@ -70,11 +70,11 @@ export class Router {
 
   /** Offers a message to those late sessions that `wants` names. */
   missed(
-    source: Source<Session>,
+    source: Source<MqttSession>,
     offset: number,
     message: MqttMessage,
-    wants: (session: Session) => boolean,
-    full: (session: Session) => void
+    wants: (session: MqttSession) => boolean,
+    full: (session: MqttSession) => void
   ): void {
     for (const [session, grant] of this.#match(message, source, offset))
       if (wants(session) && !this.#offer(session, source, offset, message, grant)) full(session)
@@ -82,8 +82,8 @@ export class Router {
 
   /** Returns false if the session has to take the message later. */
   #offer(
-    session: Session,
-    source: Source<Session>,
+    session: MqttSession,
+    source: Source<MqttSession>,
     offset: number,
     message: MqttMessage,
     grant: Grant
@@ -101,10 +101,10 @@ export class Router {
    */
   #match(
     message: MqttMessage,
-    source: Source<Session>,
+    source: Source<MqttSession>,
     missedAt: number | null
-  ): ReadonlyMap<Session, Grant> {
-    const found = new Map<Session, Grant>()
+  ): ReadonlyMap<MqttSession, Grant> {
+    const found = new Map<MqttSession, Grant>()
     this.#filters.matchTopic(message.topic, subscribers => {
       const sessions =
         missedAt === null

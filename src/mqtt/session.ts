@@ -31,17 +31,17 @@ export interface SessionHost {
   /** See `OutboxHost`. */
   readonly awayPositionsMax?: number
   /** Stores the session. Resolves when that is done. */
-  save(session: Session): Promise<void>
+  save(session: MqttSession): Promise<void>
   /** The session has room for messages that it missed. */
-  roomy(session: Session): void
+  roomy(session: MqttSession): void
   /** A connection of the client has begun or ended. */
-  linked(session: Session): void
+  linked(session: MqttSession): void
   /** Resolves to whether the client may read a RocketMQ topic. */
-  mayRead(session: Session, rocketTopic: string): Promise<boolean>
+  mayRead(session: MqttSession, rocketTopic: string): Promise<boolean>
 }
 
 /** A client's state, which outlives its connections if the client wants that. */
-export class Session {
+export class MqttSession {
   readonly clientId: string
   readonly #host: SessionHost
   /** User who may continue the session. */
@@ -66,7 +66,7 @@ export class Session {
   isOver: boolean = false
   /** Stored state that is not in effect yet. */
   restored: SessionRecord | null = null
-  #outbox: Outbox<Session> | null = null
+  #outbox: Outbox<MqttSession> | null = null
 
   constructor(clientId: string, host: SessionHost) {
     this.clientId = clientId
@@ -85,9 +85,9 @@ export class Session {
   }
 
   /** Created for the first subscription: many devices only publish. */
-  get outbox(): Outbox<Session> {
+  get outbox(): Outbox<MqttSession> {
     if (this.#outbox === null) {
-      this.#outbox = new Outbox<Session>(this)
+      this.#outbox = new Outbox<MqttSession>(this)
       if (this.link !== null) this.#outbox.attach(this.link)
     }
     return this.#outbox
@@ -114,7 +114,7 @@ export class Session {
   }
 
   /** Returns false if there is no room. */
-  offer(source: Source<Session>, offset: number, message: MqttMessage, grant: Grant): boolean {
+  offer(source: Source<MqttSession>, offset: number, message: MqttMessage, grant: Grant): boolean {
     return this.outbox.offer(source, offset, message, grant)
   }
 

@@ -1,23 +1,23 @@
 import type { GatewayStorages, Peers } from '../gateway/index.ts'
 import { GATEWAY_SPACE, javaHash } from '../protocol/index.ts'
-import type { Feeds } from './feeds.ts'
 import { RECEIVED_SPACE } from './publisher.ts'
+import type { ReadTopics } from './readTopics.ts'
 import { recordOf } from './recordOf.ts'
 import { sourcesOf } from './restore.ts'
 import { Room } from './room.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import type { SessionRecord } from './sessionRecord.ts'
 
 const SESSIONS_SPACE = `${GATEWAY_SPACE}sessions`
 
 export interface SessionLogHost {
   readonly storages: GatewayStorages
-  readonly feeds: Feeds<Session>
+  readonly readTopics: ReadTopics<MqttSession>
   readonly gateways: Peers
   /** Another gateway has the session. */
-  lost(session: Session): void
+  lost(session: MqttSession): void
   /** The session is too large for the log, and ends. */
-  tooLarge(session: Session): void
+  tooLarge(session: MqttSession): void
 }
 
 export interface StoredSession {
@@ -29,9 +29,9 @@ export interface StoredSession {
 export class SessionLog {
   readonly room: Room
   readonly #host: SessionLogHost
-  readonly #saving = new Map<Session, { running: Promise<void>; next: Promise<void> | null }>()
+  readonly #saving = new Map<MqttSession, { running: Promise<void>; next: Promise<void> | null }>()
   /** Sessions that were given up. */
-  readonly #released = new WeakSet<Session>()
+  readonly #released = new WeakSet<MqttSession>()
 
   constructor(host: SessionLogHost) {
     this.#host = host
@@ -53,7 +53,7 @@ export class SessionLog {
   }
 
   /** Stores a session. Resolves when the state of this moment is in the log. */
-  save(session: Session): Promise<void> {
+  save(session: MqttSession): Promise<void> {
     const known = this.#saving.get(session)
     if (known === undefined) {
       const running = this.#store(session)
@@ -68,7 +68,7 @@ export class SessionLog {
     return known.next
   }
 
-  async #store(session: Session): Promise<void> {
+  async #store(session: MqttSession): Promise<void> {
     session.isChanged = false
     // One that was replaced here has nothing to say any more.
     const isLost =
@@ -81,7 +81,7 @@ export class SessionLog {
    * Stores a session for the gateway that takes it over. Later saves are void: they would name this
    * gateway again, which no longer delivers anything.
    */
-  async release(session: Session): Promise<void> {
+  async release(session: MqttSession): Promise<void> {
     this.#released.add(session)
     await this.put(session, '')
   }
@@ -91,11 +91,15 @@ export class SessionLog {
    * is null if the session was removed, as one that is too large is.
    */
   async put(
-    session: Session,
+    session: MqttSession,
     owner = this.#host.gateways.id
   ): Promise<{ readonly present: StoredSession | null } | null> {
-    const { gateways, feeds, storages } = this.#host
-    const record = recordOf(session, { owner, round: gateways.round }, sourcesOf(feeds, session))
+    const { gateways, readTopics, storages } = this.#host
+    const record = recordOf(
+      session,
+      { owner, round: gateways.round },
+      sourcesOf(readTopics, session)
+    )
     const { version } = session
     session.version = this.#versionAfter(version)
     const place = { space: SESSIONS_SPACE, key: session.clientId, version }
@@ -125,7 +129,7 @@ export class SessionLog {
     return `${Number.parseInt(version || '0', 10) + 1}-${writer}`
   }
 
-  async remove(session: Session): Promise<void> {
+  async remove(session: MqttSession): Promise<void> {
     await this.#saving.get(session)?.running
     const { clientId, version } = session
     await this.#host.storages.home.change({ space: SESSIONS_SPACE, key: clientId, version })

@@ -5,12 +5,12 @@ import { type Timer, Turns } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 import type { Access } from './access.ts'
 import type { Account } from './account.ts'
-import type { Feeds } from './feeds.ts'
 import { rocketTopicOf } from './names.ts'
 import type { Publisher } from './publisher.ts'
+import type { ReadTopics } from './readTopics.ts'
 import { restore, sourcesOf } from './restore.ts'
 import type { Router } from './router.ts'
-import { NEVER_SECONDS, Session, type SessionHost, type SessionLink } from './session.ts'
+import { MqttSession, NEVER_SECONDS, type SessionHost, type SessionLink } from './session.ts'
 import { SessionLog, type StoredSession } from './sessionLog.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Shares } from './shares.ts'
@@ -34,7 +34,7 @@ const AWAY_POSITIONS_MAX = 200_000
 export interface SessionsHost {
   readonly backend: ClientInstance
   readonly storages: GatewayStorages
-  readonly feeds: Feeds<Session>
+  readonly readTopics: ReadTopics<MqttSession>
   readonly router: Router
   readonly publisher: Publisher
   readonly access: Access
@@ -68,7 +68,7 @@ export function expiryOf({ protocolVersion, clean, properties }: IConnectPacket)
 export class Sessions implements SessionHost {
   readonly gateways: Peers
   readonly #host: SessionsHost
-  readonly #sessions = new Map<string, Session>()
+  readonly #sessions = new Map<string, MqttSession>()
   /** Changes of sessions that are being opened, ended or given up, by client id. */
   readonly #turns = new Turns()
   readonly #sweeping: Timer
@@ -90,7 +90,7 @@ export class Sessions implements SessionHost {
     })
     this.#log = new SessionLog({
       storages: host.storages,
-      feeds: host.feeds,
+      readTopics: host.readTopics,
       gateways: this.gateways,
       lost: session => this.#lose(session),
       tooLarge: session => {
@@ -140,7 +140,7 @@ export class Sessions implements SessionHost {
   }
 
   /** Returns whether there is room for another subscription of the session. */
-  mayGrow({ user, address }: Session): boolean {
+  mayGrow({ user, address }: MqttSession): boolean {
     return this.#log.room.admits(user || address)
   }
 
@@ -150,7 +150,7 @@ export class Sessions implements SessionHost {
    */
   open(
     wish: SessionWish,
-    connect: (session: Session, isPresent: boolean) => SessionLink
+    connect: (session: MqttSession, isPresent: boolean) => SessionLink
   ): Promise<boolean> {
     return this.#turns.run(wish.clientId, async () => {
       if (this.#isClosed) throw new Error('the gateway is stopping')
@@ -171,9 +171,9 @@ export class Sessions implements SessionHost {
 
   /** Continues a session that this gateway has, or replaces it. */
   async #reopen(
-    present: Session,
+    present: MqttSession,
     wish: SessionWish
-  ): Promise<{ session: Session; isPresent: boolean }> {
+  ): Promise<{ session: MqttSession; isPresent: boolean }> {
     const opened = this.#renewed(present, wish)
     const { session } = opened
     session.user = wish.account.name
@@ -185,7 +185,7 @@ export class Sessions implements SessionHost {
     return opened
   }
 
-  #renewed(present: Session, wish: SessionWish): { session: Session; isPresent: boolean } {
+  #renewed(present: MqttSession, wish: SessionWish): { session: MqttSession; isPresent: boolean } {
     const isPresent = !wish.clean && present.isDurable && present.user === wish.account.name
     const { link } = present
     if (link !== null) {
@@ -196,7 +196,7 @@ export class Sessions implements SessionHost {
     if (isPresent) return { session: present, isPresent }
     this.#forget(present)
     if (present.received.size > 0) this.#log.forgetReceived(wish.clientId)
-    const session = new Session(wish.clientId, this)
+    const session = new MqttSession(wish.clientId, this)
     session.version = present.version
     this.#sessions.set(wish.clientId, session)
     return { session, isPresent }
@@ -205,11 +205,11 @@ export class Sessions implements SessionHost {
   /**
    * Takes a session from the log or puts a new one there. Resolves to null if it is another user's.
    */
-  async #claim(wish: SessionWish): Promise<{ session: Session; isPresent: boolean } | null> {
+  async #claim(wish: SessionWish): Promise<{ session: MqttSession; isPresent: boolean } | null> {
     const { clientId } = wish
     let stored: StoredSession | null = null
     for (;;) {
-      const session = new Session(clientId, this)
+      const session = new MqttSession(clientId, this)
       session.user = wish.account.name
       session.address = wish.address
       session.expirySeconds = wish.expirySeconds
@@ -292,7 +292,7 @@ export class Sessions implements SessionHost {
    * A connection has ended. `isOrderly`: without a will. `expirySeconds` replaces that of the
    * session.
    */
-  left(session: Session, link: SessionLink, isOrderly: boolean, expirySeconds?: number): void {
+  left(session: MqttSession, link: SessionLink, isOrderly: boolean, expirySeconds?: number): void {
     if (session.link !== link || this.#isClosed) return
     session.detach(this.#nowMs())
     if (expirySeconds !== undefined) session.expirySeconds = expirySeconds
@@ -302,11 +302,11 @@ export class Sessions implements SessionHost {
     else this.#end(session)
   }
 
-  save(session: Session): Promise<void> {
+  save(session: MqttSession): Promise<void> {
     return this.#log.save(session)
   }
 
-  linked(session: Session): void {
+  linked(session: MqttSession): void {
     const { shares } = this.#host
     for (const subscription of session.subscriptions.values()) {
       if (subscription.share === null) continue
@@ -316,7 +316,7 @@ export class Sessions implements SessionHost {
   }
 
   /** Joins a share of an earlier connection again, unless the client may no longer read it. */
-  async #rejoin(session: Session, subscription: Subscription): Promise<void> {
+  async #rejoin(session: MqttSession, subscription: Subscription): Promise<void> {
     const { access, shares } = this.#host
     const { link } = session
     const topic = rocketTopicOf(subscription.filter)
@@ -325,12 +325,12 @@ export class Sessions implements SessionHost {
     if (may && isKept && session.link === link) await shares.join(session, subscription)
   }
 
-  mayRead(session: Session, rocketTopic: string): Promise<boolean> {
+  mayRead(session: MqttSession, rocketTopic: string): Promise<boolean> {
     return this.#host.access.ask(session, rocketTopic)
   }
 
-  roomy(session: Session): void {
-    for (const source of sourcesOf(this.#host.feeds, session)) source.resume(session)
+  roomy(session: MqttSession): void {
+    for (const source of sourcesOf(this.#host.readTopics, session)) source.resume(session)
   }
 
   /** Returns a session of another gateway with what that one said last of its positions. */
@@ -344,7 +344,7 @@ export class Sessions implements SessionHost {
   }
 
   /** If it fails, the log keeps the session, and the client's next connection tries again. */
-  async #restore(session: Session, record: SessionRecord): Promise<void> {
+  async #restore(session: MqttSession, record: SessionRecord): Promise<void> {
     try {
       await restore(this.#host, session, record, record.sinceMs ?? this.#nowMs())
     } catch (error) {
@@ -355,30 +355,30 @@ export class Sessions implements SessionHost {
   }
 
   /** Ends a session without a connection. */
-  #end(session: Session): void {
+  #end(session: MqttSession): void {
     this.#wills.leave(session, true, false)
     this.#forget(session)
     void this.#turns.run(session.clientId, () => this.#log.remove(session))
   }
 
   /** Another gateway has the session. */
-  #lose(session: Session): void {
+  #lose(session: MqttSession): void {
     const { link } = session
     session.detach(this.#nowMs())
     link?.takenOver()
     this.#forget(session)
   }
 
-  #forget(session: Session): void {
-    const { feeds, router } = this.#host
+  #forget(session: MqttSession): void {
+    const { readTopics, router } = this.#host
     session.isOver = true
     this.#log.room.forget(session)
     if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
-    for (const source of sourcesOf(this.#host.feeds, session)) source.forget(session)
+    for (const source of sourcesOf(this.#host.readTopics, session)) source.forget(session)
     for (const { filter, share } of session.subscriptions.values()) {
       if (share !== null) continue
       router.remove(session, filter)
-      feeds.remove(filter)
+      readTopics.remove(filter)
     }
     session.subscriptions.clear()
   }
@@ -400,8 +400,8 @@ export class Sessions implements SessionHost {
 
   async #checkpoint(): Promise<Positions> {
     const positions: Record<string, number> = {}
-    for (const feed of this.#host.feeds.all)
-      for (const source of feed.sources) positions[source.key] = source.position
+    for (const read of this.#host.readTopics.all)
+      for (const source of read.sources) positions[source.key] = source.position
     const changed = [...this.#sessions.values()].filter(session => session.isChanged)
     for (let at = 0; at < changed.length; at += SAVES_MAX)
       await Promise.all(changed.slice(at, at + SAVES_MAX).map(session => this.save(session)))
@@ -421,7 +421,7 @@ export class Sessions implements SessionHost {
       const stored = await this.#log.read(clientId)
       if (stored?.record.owner !== gateway || this.#sessions.has(clientId)) return
       const { record, version } = stored
-      const session = new Session(clientId, this)
+      const session = new MqttSession(clientId, this)
       session.version = version
       session.user = record.user
       session.expirySeconds = record.expirySeconds

@@ -11,7 +11,7 @@ import { groupProblem, SHARES_SPACE } from '../protocol/index.ts'
 import { matches } from './levelTree.ts'
 import { readMessage } from './message.ts'
 import { mqttTopicOf, rocketTopicOf } from './names.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import type { Subscription } from './subscription.ts'
 
 /** Most unacknowledged messages of a share at this gateway. */
@@ -22,7 +22,7 @@ type SharesEngine = Pick<Engine, 'backend' | 'pops' | 'routes'>
 /** The clients of this gateway that share a subscription. */
 interface Share {
   readonly feed: Feed
-  readonly members: Map<Session, Consumer>
+  readonly members: Map<MqttSession, Consumer>
   readonly begun: Promise<void>
 }
 
@@ -45,7 +45,7 @@ export class Shares {
   }
 
   /** Resolves when the group gets what is published from then on. */
-  join(session: Session, subscription: Subscription): Promise<void> {
+  join(session: MqttSession, subscription: Subscription): Promise<void> {
     const group = groupOfShare(subscription.share ?? '', subscription.filter)
     const share = this.#shares.get(group) ?? this.#open(group, rocketTopicOf(subscription.filter))
     this.#shares.set(group, share)
@@ -58,7 +58,7 @@ export class Shares {
     return begun
   }
 
-  leave(session: Session, { share: name, filter }: Subscription): void {
+  leave(session: MqttSession, { share: name, filter }: Subscription): void {
     const group = groupOfShare(name ?? '', filter)
     const share = this.#shares.get(group)
     const consumer = share?.members.get(session)
@@ -84,7 +84,7 @@ export class Shares {
       .read(SHARES_SPACE, group)
       .then(stored => (stored === undefined ? ('now' as const) : Number.parseInt(stored, 10)))
     const origin = new GroupOrigin(this.#engine, { group, topic, subscribed })
-    const members = new Map<Session, Consumer>()
+    const members = new Map<MqttSession, Consumer>()
     const roomOfConsumers = (): number => {
       let room = 0
       for (const { outbox } of members.keys()) room += outbox.room
@@ -101,7 +101,7 @@ export class Shares {
   }
 }
 
-function consumerOf({ outbox }: Session, subscription: Subscription, feed: Feed): Consumer {
+function consumerOf({ outbox }: MqttSession, subscription: Subscription, feed: Feed): Consumer {
   const { filter } = subscription
   const topic = rocketTopicOf(filter)
   return {

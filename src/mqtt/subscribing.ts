@@ -1,8 +1,7 @@
 import type { ISubscribePacket, ISubscription, IUnsubscribePacket } from 'mqtt-packet'
 import type { Connected } from './connecting.ts'
-import type { Connection } from './connection.ts'
+import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
-import { beginsWithWildcard } from './feeds.ts'
 import {
   isShared,
   isSupported,
@@ -12,6 +11,7 @@ import {
   splitShare,
   whyUnsupported
 } from './names.ts'
+import { beginsWithWildcard } from './readTopics.ts'
 import { Reason } from './reasons.ts'
 import { sourcesOf } from './restore.ts'
 import type { Subscription } from './subscription.ts'
@@ -21,7 +21,7 @@ const SUBSCRIPTIONS_MAX = 1_000
 /** Handles SUBSCRIBE: the answer says that subscriptions are in effect, and stored if they last. */
 export async function subscribe(
   gateway: GatewayContext,
-  connection: Connection,
+  connection: MqttConnection,
   connected: Connected,
   packet: ISubscribePacket
 ): Promise<void> {
@@ -61,12 +61,12 @@ export async function subscribe(
       await gateway.shares.join(session, subscription)
       // The next connection joins again.
       if (session.link === null) gateway.shares.leave(session, subscription)
-    } else if (isNew && !(await gateway.feeds.add(subscription.filter))) {
+    } else if (isNew && !(await gateway.readTopics.add(subscription.filter))) {
       granted.push(connection.version === 5 ? Reason.QUOTA_EXCEEDED : Reason.UNSPECIFIED)
       continue
     }
     if (session.isOver) {
-      if (subscription.share === null && isNew) gateway.feeds.remove(subscription.filter)
+      if (subscription.share === null && isNew) gateway.readTopics.remove(subscription.filter)
       return
     }
     session.subscriptions.set(wanted.topic, subscription)
@@ -78,19 +78,19 @@ export async function subscribe(
     if (rh === 0 || (rh === 1 && isNew)) retained.push(subscription)
   }
   // New subscriptions get nothing that was published before, unless it is retained.
-  await gateway.feeds.caughtUp(added)
+  await gateway.readTopics.caughtUp(added)
   if (session.isOver) return
   for (const filter of added)
-    for (const source of gateway.feeds.sourcesOf(filter)) source.subscribed(session, filter)
+    for (const source of gateway.readTopics.sourcesOf(filter)) source.subscribed(session, filter)
   for (const subscription of own) gateway.router.add(session, subscription)
   await session.save()
   connection.send({ cmd: 'suback', messageId, granted })
   for (const subscription of retained)
-    for (const feed of gateway.feeds.of(subscription.filter)) {
-      await gateway.access.ask(session, feed.topic)
+    for (const read of gateway.readTopics.of(subscription.filter)) {
+      await gateway.access.ask(session, read.topic)
       // The client may have come back meanwhile. If it is away, its outbox asks later.
-      if (gateway.access.known(session, feed.topic) !== true) continue
-      feed.retained.find(subscription.filter, message =>
+      if (gateway.access.known(session, read.topic) !== true) continue
+      read.retained.find(subscription.filter, message =>
         session.outbox.offerRetained(message, subscription)
       )
     }
@@ -131,8 +131,8 @@ async function accept(
 
 /** Handles UNSUBSCRIBE. */
 export async function unsubscribe(
-  { feeds, router, shares }: GatewayContext,
-  connection: Connection,
+  { readTopics, router, shares }: GatewayContext,
+  connection: MqttConnection,
   { session }: Connected,
   { unsubscriptions, messageId = 0 }: IUnsubscribePacket
 ): Promise<void> {
@@ -152,12 +152,12 @@ export async function unsubscribe(
     }
     const { filter } = subscription
     router.remove(session, filter)
-    const late = [...feeds.sourcesOf(filter)].filter(source => source.isLate(session))
+    const late = [...readTopics.sourcesOf(filter)].filter(source => source.isLate(session))
     if (late.length > 0) {
-      const needed = sourcesOf(feeds, session)
+      const needed = sourcesOf(readTopics, session)
       for (const source of late) if (!needed.has(source)) source.forget(session)
     }
-    feeds.remove(filter)
+    readTopics.remove(filter)
   }
   await session.save()
   connection.send({ cmd: 'unsuback', messageId, granted })

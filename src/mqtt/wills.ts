@@ -3,7 +3,7 @@ import { NO_HOST } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import type { Access } from './access.ts'
 import { destinationOf, type Publisher } from './publisher.ts'
-import type { Session } from './session.ts'
+import type { MqttSession } from './session.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Will } from './will.ts'
 
@@ -26,7 +26,7 @@ export class Wills {
   }
 
   /** Publishes the will unless it has to wait. `wasConnected`: a connection has just ended. */
-  leave(session: Session, isOver: boolean, wasConnected: boolean): void {
+  leave(session: MqttSession, isOver: boolean, wasConnected: boolean): void {
     const { will, clientId } = session
     if (will === null || !(isOver || (wasConnected && will.delaySeconds === 0))) return
     session.will = null

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { type Delivery, Descriptor, OtherOutcome, types } from '../../src/amqp/library.ts'
 import type { Settling } from '../../src/amqp/settling.ts'
-import { Transactions } from '../../src/amqp/transactions.ts'
+import { AmqpTransactions } from '../../src/amqp/transactions.ts'
 import type { Feed, Item } from '../../src/gateway/index.ts'
 import type { GatewayMessage } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
@@ -12,7 +12,7 @@ const delivery = { id: 1 } as Delivery
 t.test('a connection that ends during its commit rolls back, and no more', async t => {
   const transacted: unknown[] = []
   const returned: unknown[] = []
-  const transactions = new Transactions({
+  const transactions = new AmqpTransactions({
     clock: platform.clock,
     settling: { settle: () => {} } as unknown as Settling,
     openMax: 1,
@@ -50,7 +50,7 @@ t.test('a connection that ends during its commit rolls back, and no more', async
 t.test('the transactions of a connection together have a limit', async t => {
   const outcomes: string[] = []
   const settle = (_: unknown, outcome: string): void => void outcomes.push(outcome)
-  const transactions = new Transactions({
+  const transactions = new AmqpTransactions({
     clock: platform.clock,
     settling: { settle } as unknown as Settling,
     openMax: 100,

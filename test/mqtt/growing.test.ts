@@ -1,7 +1,7 @@
 import t from 'tap'
 import { GatewayPops, GatewayStorages, Routes } from '../../src/gateway/index.ts'
-import { Feeds } from '../../src/mqtt/feeds.ts'
-import { Session } from '../../src/mqtt/session.ts'
+import { ReadTopics } from '../../src/mqtt/readTopics.ts'
+import { MqttSession } from '../../src/mqtt/session.ts'
 import { groupOfShare, Shares } from '../../src/mqtt/shares.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'
@@ -25,18 +25,18 @@ t.test('a broker group that comes later is read too, without its old messages', 
   const storages = await GatewayStorages.open(backend, 'MQTT_GATEWAY')
   const routes = new Routes(backend)
   const read: string[] = []
-  const feeds = new Feeds<Session>({
+  const readTopics = new ReadTopics<MqttSession>({
     backend,
     storages,
     routes,
     arrived: (_source, _offset, { payload }) => read.push(String(payload)),
     missed: () => {}
   })
-  t.equal(await feeds.add('Plant/#'), true)
+  t.equal(await readTopics.add('Plant/#'), true)
 
   const shares = new Shares({ backend, routes, pops: new GatewayPops(backend) }, storages.home)
   const taken: string[] = []
-  const session = new Session('worker', {
+  const session = new MqttSession('worker', {
     save: async () => {},
     roomy: () => {},
     linked: () => {},
@@ -59,14 +59,14 @@ t.test('a broker group that comes later is read too, without its old messages', 
   const group = groupOfShare('crew', 'Plant/#')
   await until(
     () =>
-      [...feeds.of('Plant/#')].flatMap(feed => [...feed.sources]).length === 2 &&
+      [...readTopics.of('Plant/#')].flatMap(read => [...read.sources]).length === 2 &&
       b.leader().store.tables.consumerOffset(group, 'Plant', 0) === 1
   )
   const producer = await producerOf(t, a)
   await producer.send({ topic: 'Plant', body: 'new' }, { queue })
   await until(() => read.length > 0 && taken.length > 0)
   t.strictSame([read, taken], [['new'], ['new']])
-  feeds.close()
+  readTopics.close()
   shares.close()
   storages.close()
 })
@@ -102,7 +102,7 @@ t.test('a late session is past the message that it takes', async t => {
   const storages = await GatewayStorages.open(backend, 'MQTT_GATEWAY')
   /** Offsets of messages, and the reader's position while it took them. */
   const taken: [number, number][] = []
-  const feeds = new Feeds<string>({
+  const readTopics = new ReadTopics<string>({
     backend,
     storages,
     routes: new Routes(backend),
@@ -111,10 +111,10 @@ t.test('a late session is past the message that it takes', async t => {
       if (wants('reader')) taken.push([offset, source.positionOf('reader')])
     }
   })
-  t.equal(await feeds.add('Plant/#'), true)
+  t.equal(await readTopics.add('Plant/#'), true)
   const producer = await producerOf(t, cluster)
   for (const body of ['a', 'b', 'c']) await producer.send({ topic: 'Plant', body })
-  const [source] = [...feeds.sourcesOf('Plant/#')]
+  const [source] = [...readTopics.sourcesOf('Plant/#')]
   await until(() => source?.position === 3)
   source?.continueAt('reader', 0, false)
   await until(() => source?.isLate('reader') === false)
@@ -123,6 +123,6 @@ t.test('a late session is past the message that it takes', async t => {
     [1, 2],
     [2, 3]
   ])
-  feeds.close()
+  readTopics.close()
   storages.close()
 })

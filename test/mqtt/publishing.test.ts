@@ -2,7 +2,7 @@ import type { IPublishPacket } from 'mqtt-packet'
 import t from 'tap'
 import type { StoreWaiter } from '../../src/gateway/index.ts'
 import type { Connected } from '../../src/mqtt/connecting.ts'
-import type { Connection } from '../../src/mqtt/connection.ts'
+import type { MqttConnection } from '../../src/mqtt/connection.ts'
 import type { GatewayContext } from '../../src/mqtt/context.ts'
 import { Publishing } from '../../src/mqtt/publishing.ts'
 
@@ -27,7 +27,7 @@ t.test('refused topics do not let a client send more than it may', async t => {
   const connected = { session: { received: new Map() }, client: { confirm() {} } }
   const publishing = new Publishing(
     gateway as unknown as GatewayContext,
-    connection as unknown as Connection,
+    connection as unknown as MqttConnection,
     connected as unknown as Connected,
     Buffer.alloc(0)
   )

@@ -1,9 +1,9 @@
 import t from 'tap'
 import type { Peers } from '../../src/gateway/index.ts'
 import type { Account } from '../../src/mqtt/account.ts'
-import type { Feeds } from '../../src/mqtt/feeds.ts'
 import type { MqttMessage } from '../../src/mqtt/message.ts'
-import { Session } from '../../src/mqtt/session.ts'
+import type { ReadTopics } from '../../src/mqtt/readTopics.ts'
+import { MqttSession } from '../../src/mqtt/session.ts'
 import { SessionLog, type SessionLogHost } from '../../src/mqtt/sessionLog.ts'
 
 /** Sessions in the brokers' log, and all owners that the device's one has had. */
@@ -25,15 +25,15 @@ class Brokers {
 }
 
 function gateway(id: string, brokers: Brokers) {
-  const lost: Session[] = []
+  const lost: MqttSession[] = []
   const log = new SessionLog({
     storages: { home: brokers } as unknown as SessionLogHost['storages'],
-    feeds: {} as Feeds<Session>,
+    readTopics: {} as ReadTopics<MqttSession>,
     gateways: { id, round: 1 } as Peers,
     lost: session => lost.push(session),
     tooLarge: () => {}
   })
-  const session = new Session('device', {
+  const session = new MqttSession('device', {
     save: each => log.save(each),
     roomy: () => {},
     linked: () => {},

@@ -2,10 +2,10 @@ import { NameServerAdmin } from '../client/index.ts'
 import { reasonOf, type Timer } from '../platform/index.ts'
 import { replyTopic, retainedSpace } from '../protocol/index.ts'
 import { CatchUp } from './catchUp.ts'
-import { Feed, type FeedHost } from './feed.ts'
 import { Merge } from './merge.ts'
 import type { MqttMessage } from './message.ts'
 import { firstLevelOf, rocketTopicOf } from './names.ts'
+import { ReadTopic, type ReadTopicHost } from './readTopic.ts'
 import type { Lane, Source } from './source.ts'
 
 /** Interval at which new topics are looked for, ms. Gateways also tell each other. */
@@ -13,12 +13,12 @@ const LOOK_MS = 1_000
 /** Interval at which unused topics are closed and expired messages removed, ms. */
 const SWEEP_MS = 60_000
 /** Most RocketMQ topics that a gateway reads. */
-const FEEDS_MAX = 10_000
+const TOPICS_MAX = 10_000
 
 /** The RocketMQ topics that this gateway's subscribers need, each read once. */
-export class Feeds<Reader> {
-  readonly #host: FeedHost<Reader>
-  readonly #feeds = new Map<string, Feed<Reader>>()
+export class ReadTopics<Reader> {
+  readonly #host: ReadTopicHost<Reader>
+  readonly #byName = new Map<string, ReadTopic<Reader>>()
   /** By broker group. */
   readonly #lanes = new Map<string, Lane<Reader>>()
   /** Number of filters that begin with a wildcard: they need all topics. */
@@ -30,7 +30,7 @@ export class Feeds<Reader> {
   /** Wall-clock time of the last list of topics, ms. Topics that were missing there are new. */
   #lookedMs: number
 
-  constructor(host: FeedHost<Reader>) {
+  constructor(host: ReadTopicHost<Reader>) {
     this.#host = host
     const { clock } = host.backend.platform
     this.#lookedMs = clock.wallMs()
@@ -42,35 +42,35 @@ export class Feeds<Reader> {
 
   close(): void {
     for (const timer of this.#timers) timer.cancel()
-    for (const feed of this.#feeds.values()) feed.close()
+    for (const read of this.#byName.values()) read.close()
   }
 
-  get all(): Iterable<Feed<Reader>> {
-    return this.#feeds.values()
+  get all(): Iterable<ReadTopic<Reader>> {
+    return this.#byName.values()
   }
 
-  /** Returns the feeds with messages for the filter. */
-  *of(filter: string): Iterable<Feed<Reader>> {
-    if (beginsWithWildcard(filter)) yield* this.#feeds.values()
+  /** Returns the topics with messages for the filter. */
+  *of(filter: string): Iterable<ReadTopic<Reader>> {
+    if (beginsWithWildcard(filter)) yield* this.#byName.values()
     else {
-      const feed = this.#feeds.get(rocketTopicOf(filter))
-      if (feed !== undefined) yield feed
+      const read = this.#byName.get(rocketTopicOf(filter))
+      if (read !== undefined) yield read
     }
   }
 
   /** Returns the queues with messages for the filter. */
   *sourcesOf(filter: string): Iterable<Source<Reader>> {
-    for (const feed of this.of(filter)) yield* feed.sources
+    for (const read of this.of(filter)) yield* read.sources
   }
 
   /** Keeps a retained message that was read from a RocketMQ topic. */
   keep(rocketTopic: string, message: MqttMessage): void {
-    this.#feeds.get(rocketTopic)?.retained.put(message)
+    this.#byName.get(rocketTopic)?.retained.put(message)
   }
 
   /** Returns the retained message of an MQTT topic that is read; null if there is none. */
   retained(topic: string): MqttMessage | null {
-    return this.#feeds.get(rocketTopicOf(topic))?.retained.get(topic) ?? null
+    return this.#byName.get(rocketTopicOf(topic))?.retained.get(topic) ?? null
   }
 
   /**
@@ -90,10 +90,10 @@ export class Feeds<Reader> {
         throw error
       }
     } else {
-      const known = this.#feeds.get(rocketTopicOf(filter))
-      const feed = known ?? this.#open(rocketTopicOf(filter), null)
-      if (feed === null) return false
-      feed.users += 1
+      const known = this.#byName.get(rocketTopicOf(filter))
+      const read = known ?? this.#open(rocketTopicOf(filter), null)
+      if (read === null) return false
+      read.users += 1
       // The topic may exist by now. Its old messages are for earlier subscribers only.
       await known?.followed.look()
     }
@@ -103,18 +103,18 @@ export class Feeds<Reader> {
 
   /** Resolves when subscribers were offered everything that was stored before the call. */
   async caughtUp(filters: readonly string[]): Promise<void> {
-    const feeds = new Set(filters.flatMap(filter => [...this.of(filter)]))
-    await Promise.all([...feeds].map(feed => feed.caughtUp()))
+    const readTopics = new Set(filters.flatMap(filter => [...this.of(filter)]))
+    await Promise.all([...readTopics].map(read => read.caughtUp()))
   }
 
   /** Topics stay open for a while: other subscribers may want them. */
   remove(filter: string): void {
     if (!beginsWithWildcard(filter)) {
-      const feed = this.#feeds.get(rocketTopicOf(filter))
-      if (feed === undefined) return
-      feed.users -= 1
-      // Once the topic exists, it would be read from this feed's beginning on.
-      if (feed.users === 0 && !feed.followed.exists) this.#close(feed)
+      const read = this.#byName.get(rocketTopicOf(filter))
+      if (read === undefined) return
+      read.users -= 1
+      // Once the topic exists, it would be read from the time of this subscription on.
+      if (read.users === 0 && !read.followed.exists) this.#close(read)
       return
     }
     this.#wildcards -= 1
@@ -123,19 +123,19 @@ export class Feeds<Reader> {
 
   /** Reads a topic that a message has just created, if wildcards need it. */
   made(topic: string): void {
-    if (this.#wildcards > 0 && !this.#feeds.has(topic)) this.#open(topic, this.#lookedMs)
+    if (this.#wildcards > 0 && !this.#byName.has(topic)) this.#open(topic, this.#lookedMs)
   }
 
   /** Returns null if too many topics are read. */
-  #open(topic: string, madeMs: number | null): Feed<Reader> | null {
-    if (this.#feeds.size >= FEEDS_MAX) this.#closeUnused()
-    if (this.#feeds.size >= FEEDS_MAX) {
+  #open(topic: string, madeMs: number | null): ReadTopic<Reader> | null {
+    if (this.#byName.size >= TOPICS_MAX) this.#closeUnused()
+    if (this.#byName.size >= TOPICS_MAX) {
       this.#host.backend.logger.error('Too many topics: one is not read', { topic })
       return null
     }
-    const feed = new Feed(topic, this.#host, madeMs, name => this.#laneOf(name))
-    this.#feeds.set(topic, feed)
-    return feed
+    const read = new ReadTopic(topic, this.#host, madeMs, name => this.#laneOf(name))
+    this.#byName.set(topic, read)
+    return read
   }
 
   #laneOf(brokerName: string): Lane<Reader> {
@@ -151,18 +151,18 @@ export class Feeds<Reader> {
 
   /** Resolves to a topic's queues that subscribers need, also if it was made a moment ago. */
   async #sourcesAt(topic: string, brokerName: string): Promise<readonly Source<Reader>[]> {
-    if (this.#wildcards > 0 && !this.#feeds.has(topic)) {
+    if (this.#wildcards > 0 && !this.#byName.has(topic)) {
       const route = await this.#host.backend.routes.refresh(topic).catch(() => null)
       if (route !== null) this.#addAll([topic], this.#lookedMs)
     }
-    return (await this.#feeds.get(topic)?.sourcesAt(brokerName)) ?? []
+    return (await this.#byName.get(topic)?.sourcesAt(brokerName)) ?? []
   }
 
   #sweep(): void {
     this.#closeUnused()
     const { backend, storages } = this.#host
     const nowMs = backend.platform.clock.wallMs()
-    for (const { topic, retained } of this.#feeds.values())
+    for (const { topic, retained } of this.#byName.values())
       for (const { topic: key, bornMs } of retained.takeExpired(nowMs))
         for (const storage of storages.having(topic))
           storage.remove(retainedSpace(topic), key, String(bornMs))
@@ -170,12 +170,12 @@ export class Feeds<Reader> {
 
   #closeUnused(): void {
     if (this.#wildcards > 0) return
-    for (const feed of this.#feeds.values()) if (feed.users === 0) this.#close(feed)
+    for (const read of this.#byName.values()) if (read.users === 0) this.#close(read)
   }
 
-  #close(feed: Feed<Reader>): void {
-    feed.close()
-    this.#feeds.delete(feed.topic)
+  #close(read: ReadTopic<Reader>): void {
+    read.close()
+    this.#byName.delete(read.topic)
   }
 
   /** Reads all topics that a filter with a wildcard at its beginning includes. */
@@ -186,7 +186,7 @@ export class Feeds<Reader> {
         .flatMap(({ brokerName, cluster }) => [brokerName, cluster, replyTopic(cluster)])
     )
     const isWanted = (topic: string): boolean =>
-      !this.#feeds.has(topic) && !ofSystem.has(topic) && rocketTopicOf(topic) === topic
+      !this.#byName.has(topic) && !ofSystem.has(topic) && rocketTopicOf(topic) === topic
     for (const topic of topics) if (isWanted(topic)) this.#open(topic, madeMs)
   }
 

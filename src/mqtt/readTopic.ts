@@ -9,18 +9,18 @@ import { retainedSpace } from '../protocol/index.ts'
 import { Retained } from './retained.ts'
 import { type Lane, Source, type SourceHost } from './source.ts'
 
-export interface FeedHost<Reader> extends SourceHost<Reader> {
+export interface ReadTopicHost<Reader> extends SourceHost<Reader> {
   readonly storages: GatewayStorages
   readonly routes: Routes
 }
 
 /** A RocketMQ topic that is read for subscribers. */
-export class Feed<Reader> {
+export class ReadTopic<Reader> {
   readonly topic: string
   readonly retained: Retained
   readonly followed: FollowedTopic
   readonly sources: Source<Reader>[] = []
-  readonly #host: FeedHost<Reader>
+  readonly #host: ReadTopicHost<Reader>
   readonly #laneOf: (brokerName: string) => Lane<Reader>
   /** Filters that need it, besides those that begin with a wildcard. */
   users = 0
@@ -32,7 +32,7 @@ export class Feed<Reader> {
   /** `madeMs`: see `Routes.follow`. */
   constructor(
     topic: string,
-    host: FeedHost<Reader>,
+    host: ReadTopicHost<Reader>,
     madeMs: number | null,
     laneOf: (brokerName: string) => Lane<Reader>
   ) {
