@@ -8,6 +8,7 @@ import {
   type OriginPart,
   ReadingOrigin,
   Routes,
+  Tail,
   Tails
 } from '../../src/gateway/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
@@ -156,4 +157,51 @@ t.test('temporary queues wait with one pull, and miss nothing', async t => {
   t.strictSame([got[7], got[8], got[9]], [['a', 'b', 'c'], ['d'], []])
   for (const reader of readers) tails.leave(reader)
   await Promise.all(first)
+})
+
+t.test('readers of single old messages share their pulls', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  await cluster.topic('Fleet', 1)
+  const { brokerName } = cluster.leader().config.values
+  const queue = { topic: 'Fleet', brokerName, queueId: 0 }
+  const producer = await producerOf(t, cluster)
+  const offsets = Array.from({ length: 50 }, (_, offset) => offset)
+  for (const n of offsets) await producer.send({ topic: 'Fleet', body: String(n) }, { queue })
+  const backend = backendOf(t, cluster)
+  const { caller } = backend
+  const call = caller.call.bind(caller)
+  let pulls = 0
+  caller.call = (address, code, ...rest) => {
+    if (code === RequestCode.PULL_MESSAGE) pulls += 1
+    return call(address, code, ...rest)
+  }
+  const tail = new Tail(backend, queue, offsets.length)
+  const wanted = [...offsets, ...offsets].reverse()
+  const found = await Promise.all(wanted.map(offset => tail.messageAt(offset)))
+  t.strictSame(
+    found.map(message => Number(message?.body)),
+    wanted
+  )
+  t.equal(pulls, 2, 'one for the first reader, and one for all that came meanwhile')
+})
+
+t.test('a reader that fails at a new topic is called again', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  const routes = new Routes(backendOf(t, cluster))
+  const calls: unknown[] = []
+  const followed = routes.follow('Later', async ({ queues, sinceMs }) => {
+    if (calls.push([queues.length, sinceMs === null]) === 1) throw new Error('no leader')
+  })
+  await followed.opened
+  t.equal(followed.exists, false)
+  await cluster.topic('Later', 2)
+  await until(() => followed.exists)
+  await followed.ready()
+  followed.close()
+  t.strictSame(calls, [
+    [2, false],
+    [2, false]
+  ])
 })

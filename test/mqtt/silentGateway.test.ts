@@ -2,6 +2,7 @@ import t, { type Test } from 'tap'
 import { GatewayStorages } from '../../src/gateway/index.ts'
 import type { SessionRecord } from '../../src/mqtt/sessionRecord.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
+import { movedPlatform } from '../broker/helpers.ts'
 import { backendOf, type Cluster, startCluster } from '../client/cluster.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
@@ -85,3 +86,27 @@ t.test('nobody waits for a gateway whose session a third one has taken', async t
   t.equal((await connected).sessionPresent, true)
   storages.close()
 })
+
+t.test(
+  'a gateway that starts takes over at once from one that the leader knows to be dead',
+  async t => {
+    const platform = movedPlatform()
+    const cluster = await startCluster(t, 1, {}, { platform })
+    await cluster.settled()
+    const { storages, put } = await writer(t, cluster)
+    await put('gateways', record.owner, { round: 1, atMs: Date.now(), positions: {} })
+    await put('sessions', 'a', record)
+    // A larger step would be a pause of the leader, which does not count.
+    while ((await storages.home.dead(['dead'])).length === 0) platform.advance(900)
+    const backend = backendOf(t, cluster)
+    const living = await GatewayStorages.open(backend, 'MQTT_GATEWAY')
+    await living.home.change({ space: GATEWAY_SPACE, key: 'any' })
+    t.strictSame(await storages.home.dead(['dead', backend.clientId]), ['dead'])
+    const { port } = await startGateway(t, cluster.nameServer)
+    const client = new MqttClient(t, port, 4)
+    t.equal((await client.connect({ clientId: 'a', clean: false })).sessionPresent, true)
+    t.equal(notices(cluster), 0, 'nobody was asked for the session')
+    while ((await storages.home.read(`${GATEWAY_SPACE}gateways`, record.owner)) !== undefined);
+    for (const each of [storages, living]) each.close()
+  }
+)
