@@ -75,10 +75,15 @@ export function decodeProperties(
   const properties = new Map<string, string>()
   if (start === end) return properties
   const text = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString('utf8')
-  for (const piece of text.split('\u0002')) {
-    const nameEnd = piece.indexOf('\u0001')
-    if (nameEnd > 0 && nameEnd < piece.length - 1)
-      properties.set(piece.slice(0, nameEnd), piece.slice(nameEnd + 1))
+  // Without `split`, no list and no text for each pair is made.
+  for (let at = 0, nameEnd = -1; at < text.length; ) {
+    const found = text.indexOf('\u0002', at)
+    const pairEnd = found < 0 ? text.length : found
+    if (nameEnd < at) nameEnd = text.indexOf('\u0001', at)
+    if (nameEnd < 0) break
+    if (nameEnd > at && nameEnd < pairEnd - 1)
+      properties.set(text.slice(at, nameEnd), text.slice(nameEnd + 1, pairEnd))
+    at = pairEnd + 1
   }
   return properties
 }
