@@ -1,4 +1,11 @@
 import type { ReceivedMessage } from '../client/parts.ts'
+import { type Clock, pause } from '../platform/index.ts'
+
+/** Readers that come back within `GATHER_MS`, from which on more are expected. */
+const CROWD = 16
+const GATHER_MS = 50
+/** Longest wait for the rest of a crowd, ms. */
+const GATHER_MAX_MS = 2_000
 
 /** Messages of a queue that late readers have missed. */
 export interface Part {
@@ -27,7 +34,14 @@ export class CatchUp<Reader> {
   readonly #sources = new Map<Reader, Set<Missed<Reader>>>()
   /** Late readers that have room. */
   readonly awake = new Set<Reader>()
+  readonly #clock: Clock
+  /** Readers that have got room since the last round or pause began. */
+  #arrivals = 0
   #isRunning: boolean = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   isLate(reader: Reader): boolean {
     return this.#sources.size > 0 && this.#sources.has(reader)
@@ -51,13 +65,22 @@ export class CatchUp<Reader> {
 
   resume(reader: Reader): void {
     if (!this.#sources.has(reader)) return
+    if (!this.awake.has(reader)) this.#arrivals += 1
     this.awake.add(reader)
     if (!this.#isRunning) void this.#run()
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    while (this.awake.size > 0) this.#serve(await this.#read())
+    while (this.awake.size > 0) {
+      // Each newcomer sends the reading back to its position, so a crowd is better served at once.
+      for (let ms = 0; this.#arrivals >= CROWD && ms < GATHER_MAX_MS; ms += GATHER_MS) {
+        this.#arrivals = 0
+        await pause(this.#clock, GATHER_MS)
+      }
+      this.#arrivals = 0
+      this.#serve(await this.#read())
+    }
     this.#isRunning = false
   }
 

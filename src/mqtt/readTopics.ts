@@ -143,7 +143,7 @@ export class ReadTopics<Reader> {
     if (lane === undefined) {
       const { clock } = this.#host.backend.platform
       const merge = new Merge(clock, topic => this.#sourcesAt(topic, brokerName))
-      lane = { merge, catchUp: new CatchUp() }
+      lane = { merge, catchUp: new CatchUp(clock) }
       this.#lanes.set(brokerName, lane)
     }
     return lane

@@ -9,29 +9,39 @@ export function recordOf(
   { owner, round }: Pick<SessionRecord, 'owner' | 'round'>,
   sources: Iterable<Source<MqttSession>>
 ): SessionRecord {
-  const { user, expirySeconds, leftMs, will } = session
-  const base = { owner, user, expirySeconds, leftMs, will: will === null ? null : storedWill(will) }
+  const { user, expirySeconds, leftMs, isDurable } = session
+  const will = session.will === null ? null : storedWill(session.will)
   // The session was restored, but does not continue yet.
-  if (session.restored !== null)
+  if (session.restored !== null) {
+    const base = { owner, user, expirySeconds, leftMs, will }
     return { ...session.restored, ...base, round: Number.MAX_SAFE_INTEGER }
-  const subscriptions = session.isDurable ? [...session.subscriptions.values()] : []
+  }
+  const subscriptions = isDurable ? [...session.subscriptions.values()] : []
   const positions: Record<string, number> = {}
   const late: Record<string, number> = {}
-  const known = { ...base, round, subscriptions, positions, late }
-  if (!session.isDurable) return { ...known, backlog: [], inFlight: [] }
-  for (const source of sources)
+  for (const source of isDurable ? sources : [])
     if (source.isLate(session)) late[source.key] = source.positionOf(session)
     else positions[source.key] = source.position
-  if (!session.hasOutbox) return { ...known, backlog: [], inFlight: [] }
-  const { outbox } = session
+  const outbox = isDurable && session.hasOutbox ? session.outbox : null
+  // Those of QoS 0 are for the present connection only.
+  const backlog = outbox?.backlog.filter(({ qos }) => qos > 0).map(placeOf) ?? []
+  // Messages of shares are for any member.
+  const inFlight = [...(outbox?.inFlight ?? [])]
+    .filter(([, { settled }]) => settled === undefined)
+    .map(([id, delivery]) => [id, delivery.isReceived, placeOf(delivery)] as const)
+  // Spreading one object into another would cost more than all the rest.
   return {
-    ...known,
-    // Those of QoS 0 are for the present connection only.
-    backlog: outbox.backlog.filter(({ qos }) => qos > 0).map(placeOf),
-    // Messages of shares are for any member.
-    inFlight: [...outbox.inFlight]
-      .filter(([, { settled }]) => settled === undefined)
-      .map(([id, delivery]) => [id, delivery.isReceived, placeOf(delivery)])
+    owner,
+    user,
+    expirySeconds,
+    leftMs,
+    will,
+    round,
+    subscriptions,
+    positions,
+    late,
+    backlog,
+    inFlight
   }
 }
 

@@ -102,11 +102,11 @@ export class SessionLog {
     )
     const { version } = session
     session.version = this.#versionAfter(version)
-    const place = { space: SESSIONS_SPACE, key: session.clientId, version }
+    const key = session.clientId
     const value = `${session.version} ${JSON.stringify(record)}`
     try {
-      const storing = storages.home.change({ ...place, value })
-      const conflict = await this.room.count(session, place.key.length + value.length, storing)
+      const storing = storages.home.change({ space: SESSIONS_SPACE, key, version, value })
+      const conflict = await this.room.count(session, key.length + value.length, storing)
       if (conflict === null) return null
       this.room.forget(session)
       return { present: parse(conflict.value) }
@@ -114,7 +114,7 @@ export class SessionLog {
       this.room.forget(session)
       if (!(error instanceof RangeError)) throw error
       // An older state would skip messages. Without one, the client learns that it begins anew.
-      await storages.home.change(place)
+      await storages.home.change({ space: SESSIONS_SPACE, key, version })
       this.#host.tooLarge(session)
       return { present: null }
     }
