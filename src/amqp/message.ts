@@ -314,6 +314,25 @@ export function lookupOf(message: ReceivedMessage): Lookup {
   return lookup
 }
 
+/** Headers of JMS. `field` returns one of the message's section of properties. */
+const HEADERS: Readonly<
+  Record<string, (message: ReceivedMessage, field: (at: number) => unknown) => unknown>
+> = {
+  JMSMessageID: ({ messageId }, field) => field(0) ?? messageId,
+  JMSCorrelationID: (_, field) => field(5),
+  JMSType: ({ tag }, field) => field(3) ?? tag,
+  JMSPriority: priorityOf,
+  JMSTimestamp: ({ bornTimestamp }, field) => Number(field(9) ?? bornTimestamp),
+  JMSDeliveryMode: ({ properties }) =>
+    properties.get(Name.durable) === 'false' ? 'NON_PERSISTENT' : 'PERSISTENT',
+  JMSXGroupID: (message, field) => field(GROUP_AT) ?? groupOf(message),
+  JMSXGroupSeq: (_, field) => field(11)
+}
+
+function listOf(value: unknown): readonly unknown[] {
+  return Array.isArray(value) ? value : []
+}
+
 function readLookup(message: ReceivedMessage): Lookup {
   const sections = sectionsOf(message)
   const bytes = sections ?? Buffer.alloc(0)
@@ -327,22 +346,15 @@ function readLookup(message: ReceivedMessage): Lookup {
     sections === null
       ? propertiesOfOthers(message)
       : ((own === undefined ? {} : types.unwrap(own)) as Record<string, unknown>)
-  const { value = [] } = find(Section.properties) ?? {}
-  const fields = Array.isArray(value) ? value.map(field => types.unwrap(field)) : []
-  const headers: Record<string, () => unknown> = {
-    JMSMessageID: () => fields[0] ?? message.messageId,
-    JMSCorrelationID: () => fields[5],
-    JMSType: () => fields[3] ?? message.tag,
-    JMSPriority: () => priorityOf(message),
-    JMSTimestamp: () => (fields[9] == null ? message.bornTimestamp : Number(fields[9])),
-    JMSDeliveryMode: () =>
-      message.properties.get(Name.durable) === 'false' ? 'NON_PERSISTENT' : 'PERSISTENT',
-    JMSXGroupID: () => fields[GROUP_AT] ?? groupOf(message),
-    JMSXGroupSeq: () => fields[11]
+  // Few selectors name headers.
+  let fields: readonly unknown[] | null = null
+  const field = (at: number): unknown => {
+    fields ??= listOf(find(Section.properties)?.value)
+    return fields[at] === undefined ? undefined : types.unwrap(fields[at])
   }
   return name => {
-    const value = Object.hasOwn(headers, name)
-      ? headers[name]!()
+    const value = Object.hasOwn(HEADERS, name)
+      ? HEADERS[name]!(message, field)
       : Object.hasOwn(values, name)
         ? values[name]
         : null

@@ -3,7 +3,7 @@ import type { PoppedMessage, PopTarget } from '../client/parts.ts'
 import type { Timer } from '../platform/index.ts'
 import { decodePopHandle, RetryMark } from '../protocol/index.ts'
 import type { Item, Origin, OriginPart, Wish } from './feed.ts'
-import { type GatewayPops, INVISIBLE_MS } from './pops.ts'
+import { type GatewayPops, INVISIBLE_MS, MESSAGES_PER_POP } from './pops.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 
 /** Time until another gateway gets a message that nobody took here, ms. */
@@ -11,8 +11,10 @@ const AGAIN_MS = 1
 /** Messages that came back and are read together, to be put into their old order. */
 const RETURNED_MAX = 10_000
 const RETURNED_BYTES_MAX = 64 * 1024 * 1024
-/** Pops at a time while a selector searches: each waits for a commit. */
-const SEARCHING_POPS = 8
+/** Most pops at a time while a selector searches: they wait for the same commit. */
+const SEARCHING_POPS_MAX = 64
+/** Bytes of such a round, above which the next one has no more pops. */
+const SEARCHING_BYTES = 2 * 1024 * 1024
 /** Invisible time of their messages, ms. Most of them stay for long, and renewals cost an entry. */
 const SEARCHED_INVISIBLE_MS = 600_000
 /** Interval at which messages are renewed, see `GatewayPops.renew`, ms. */
@@ -32,6 +34,14 @@ export interface Membership {
   readonly topic: string
   /** null for the consumers of a queue, who get everything. */
   readonly subscribed: Subscribed | Promise<Subscribed> | null
+}
+
+/** Pops at one broker group. */
+interface Lane {
+  /** One object for each pop of a round, see `GatewayPops.pop`. */
+  readonly targets: PopTarget[]
+  /** Pops of the next round. */
+  width: number
 }
 
 interface Held {
@@ -77,8 +87,8 @@ export class GroupOrigin implements Origin {
       if (subscribed !== null)
         await Promise.all(queues.map(queue => this.#pops.place(group, queue, beginMs)))
       for (const brokerName of brokerNames) {
-        const targets = Array.from({ length: SEARCHING_POPS }, () => ({ topic, brokerName }))
-        add({ read: wish => this.#read(targets, wish) })
+        const lane = { targets: [{ topic, brokerName }], width: 1 }
+        add({ read: wish => this.#read(lane, wish) })
       }
     })
     return this.#followed.opened
@@ -97,7 +107,8 @@ export class GroupOrigin implements Origin {
   }
 
   /** Messages that came back are popped first, in any order: they are returned together. */
-  async #read(targets: readonly PopTarget[], wish: Wish): Promise<readonly ReceivedMessage[]> {
+  async #read(lane: Lane, wish: Wish): Promise<readonly ReceivedMessage[]> {
+    const { targets } = lane
     const { isSearching, countMax = RETURNED_MAX } = wish
     const all: PoppedMessage[] = []
     const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : INVISIBLE_MS
@@ -106,9 +117,11 @@ export class GroupOrigin implements Origin {
       let hasReturned = true;
       hasReturned && all.length < countMax && bytes < RETURNED_BYTES_MAX;
     ) {
+      while (targets.length < lane.width) targets.push({ ...targets[0]! })
+      const before = { count: all.length, bytes }
       const results = await Promise.allSettled(
         targets
-          .slice(0, isSearching ? undefined : 1)
+          .slice(0, lane.width)
           .map(target => this.#pops.pop(this.#group, target, countMax - all.length, invisibleMs))
       )
       hasReturned = false
@@ -121,6 +134,13 @@ export class GroupOrigin implements Origin {
           bytes += message.storeSizeBytes
           all.push(message)
         }
+      }
+      const isFull = all.length - before.count === lane.width * MESSAGES_PER_POP
+      // A pop without an answer is repeated: the next leader may have its messages.
+      if (results.every(({ status }) => status === 'fulfilled')) {
+        if (!isSearching || !isFull) lane.width = 1
+        else if (bytes - before.bytes < SEARCHING_BYTES)
+          lane.width = Math.min(2 * lane.width, SEARCHING_POPS_MAX)
       }
       if (this.#isClosed) return all
       if (all.length === 0 && results[0]?.status === 'rejected') throw results[0].reason

@@ -29,7 +29,7 @@ import {
 export const INVISIBLE_MS = 60_000
 /** Longest wait of a gateway that stops until the brokers know it, ms. */
 const ANNOUNCE_WITHIN_MS = 2_000
-const MESSAGES_PER_POP = 32
+export const MESSAGES_PER_POP = 32
 /**
  * Time for which a broker holds a question for new messages, ms. It tells one gateway of a message,
  * which may just have lost its last client.

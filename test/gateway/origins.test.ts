@@ -2,6 +2,8 @@ import t from 'tap'
 import { type ClientInstance, tagSubscription } from '../../src/client/parts.ts'
 import { CLOCK_SLACK_MS } from '../../src/client/read/startOffset.ts'
 import {
+  type Added,
+  type Engine,
   GatewayPops,
   GroupOrigin,
   type Origin,
@@ -14,6 +16,7 @@ import {
 import { RequestCode } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
 
 const WISH = { isSearching: false }
 
@@ -204,4 +207,34 @@ t.test('a reader that fails at a new topic is called again', async t => {
     [2, false],
     [2, false]
   ])
+})
+
+t.test('a search doubles its pops while they are full, and needs few round trips', async t => {
+  let left = 10_000
+  let asked = 0
+  const pop = async () => {
+    asked += 1
+    const count = Math.min(left, 32)
+    left -= count
+    return Array.from({ length: count }, (_, n) => ({
+      handle: `0 1 1 0 0 b 0 ${left + n}`,
+      storeSizeBytes: 500
+    }))
+  }
+  const pops = { clock: new FakeClock(), holds() {}, pop, notified: async () => false }
+  const follow = (_: string, found: (added: Added) => Promise<void>) => ({
+    opened: found({ queues: [], brokerNames: ['b'], sinceMs: null })
+  })
+  const parts: OriginPart[] = []
+  const engine = { pops, routes: { follow } } as unknown as Engine
+  await new GroupOrigin(engine, { group: 'G', topic: 'T', subscribed: null }).open(part =>
+    parts.push(part)
+  )
+  const widths: number[] = []
+  for (let round = 0; round < 11; round++) {
+    asked = 0
+    await parts[0]!.read({ isSearching: true })
+    widths.push(asked)
+  }
+  t.strictSame([widths, left], [[1, 2, 4, 8, 16, 32, 64, 64, 64, 64, 1], 0])
 })
