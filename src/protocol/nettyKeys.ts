@@ -1,8 +1,4 @@
-import { booleanKey, intKey, type Keys, keysWithoutEffect, stringKey } from './configKeys.ts'
-
-const THREADS = 'There are no such threads here.'
-const BUFFERS = 'Buffers are Node.js’.'
-const CLIENT = 'Of the original’s outgoing connections.'
+import { intKey, type Keys, keysNotHonoured, keysWithoutEffect, stringKey } from './configKeys.ts'
 
 /**
  * Keys of NettyServerConfig and NettyClientConfig, which RocketMQ reads from the
@@ -17,38 +13,40 @@ export const nettyKeys = {
     'A silent connection is closed after this, s.',
     1
   ),
-  serverWorkerThreads: intKey(8, 'none', THREADS),
-  serverCallbackExecutorThreads: intKey(0, 'none', THREADS),
-  serverSelectorThreads: intKey(3, 'none', THREADS),
-  serverOnewaySemaphoreValue: intKey(256, 'none', THREADS),
-  serverAsyncSemaphoreValue: intKey(64, 'none', THREADS),
-  serverSocketBacklog: intKey(1_024, 'none', BUFFERS),
-  serverSocketSndBufSize: intKey(0, 'none', BUFFERS),
-  serverSocketRcvBufSize: intKey(0, 'none', BUFFERS),
-  serverPooledByteBufAllocatorEnable: booleanKey(true, 'none', BUFFERS),
-  writeBufferHighWaterMark: intKey(0, 'none', BUFFERS),
-  writeBufferLowWaterMark: intKey(0, 'none', BUFFERS),
-  useEpollNativeSelector: booleanKey(false, 'none', THREADS),
-  enableShutdownGracefully: booleanKey(
-    false,
-    'none',
-    'A stop is always graceful; see shutdownGraceSeconds.'
-  ),
-  shutdownWaitTimeSeconds: intKey(30, 'none', 'See shutdownGraceSeconds.'),
-  channelNotActiveInterval: intKey(60_000, 'none', CLIENT),
-  clientAsyncSemaphoreValue: intKey(65_535, 'none', CLIENT),
-  clientOnewaySemaphoreValue: intKey(65_535, 'none', CLIENT),
-  clientCallbackExecutorThreads: intKey(2, 'none', CLIENT),
-  clientChannelMaxIdleTimeSeconds: intKey(120, 'none', CLIENT),
-  clientCloseSocketIfTimeout: booleanKey(true, 'none', CLIENT),
-  clientPooledByteBufAllocatorEnable: booleanKey(false, 'none', CLIENT),
-  clientSocketRcvBufSize: intKey(0, 'none', CLIENT),
-  clientSocketSndBufSize: intKey(0, 'none', CLIENT),
-  clientWorkerThreads: intKey(4, 'none', CLIENT),
-  connectTimeoutMillis: intKey(3_000, 'none', CLIENT),
-  useTLS: booleanKey(false, 'missing', 'Set -Dtls.enable=true in JAVA_OPT_EXT.'),
-  ...keysWithoutEffect(THREADS, { serverNettyWorkerGroupEnable: true }),
-  ...keysWithoutEffect(CLIENT, {
+  ...keysNotHonoured('Set -Dtls.enable=true in JAVA_OPT_EXT.', { useTLS: false }),
+  ...keysWithoutEffect('There are no such threads here.', {
+    serverWorkerThreads: 8,
+    serverCallbackExecutorThreads: 0,
+    serverSelectorThreads: 3,
+    serverOnewaySemaphoreValue: 256,
+    serverAsyncSemaphoreValue: 64,
+    useEpollNativeSelector: false,
+    serverNettyWorkerGroupEnable: true
+  }),
+  ...keysWithoutEffect('Buffers are Node.js’.', {
+    serverSocketBacklog: 1_024,
+    serverSocketSndBufSize: 0,
+    serverSocketRcvBufSize: 0,
+    serverPooledByteBufAllocatorEnable: true,
+    writeBufferHighWaterMark: 0,
+    writeBufferLowWaterMark: 0
+  }),
+  ...keysWithoutEffect('A stop is always graceful; see shutdownGraceSeconds.', {
+    enableShutdownGracefully: false
+  }),
+  ...keysWithoutEffect('See shutdownGraceSeconds.', { shutdownWaitTimeSeconds: 30 }),
+  ...keysWithoutEffect('Of the original’s outgoing connections.', {
+    channelNotActiveInterval: 60_000,
+    clientAsyncSemaphoreValue: 65_535,
+    clientOnewaySemaphoreValue: 65_535,
+    clientCallbackExecutorThreads: 2,
+    clientChannelMaxIdleTimeSeconds: 120,
+    clientCloseSocketIfTimeout: true,
+    clientPooledByteBufAllocatorEnable: false,
+    clientSocketRcvBufSize: 0,
+    clientSocketSndBufSize: 0,
+    clientWorkerThreads: 4,
+    connectTimeoutMillis: 3_000,
     isScanAvailableNameSrv: true,
     scanAvailableNameSrv: true,
     socksProxyConfig: '{}',

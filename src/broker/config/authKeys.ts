@@ -1,10 +1,4 @@
-import {
-  booleanKey,
-  type Keys,
-  keysNotHonoured,
-  keysWithoutEffect,
-  stringKey
-} from '../../protocol/index.ts'
+import { booleanKey, type Keys, stringKey } from '../../protocol/index.ts'
 
 /** Keys of access control: aclEnable of 4.9, AuthConfig of 5.3. */
 export const authKeys = {
@@ -42,32 +36,5 @@ export const authKeys = {
     '',
     'start',
     'Another one: {"accessKey":"…","secretKey":"…"}. The broker signs with it at name servers and other groups.'
-  ),
-  ...keysNotHonoured(
-    'Accounts of aclEnable are not made users; make them with mqadmin createUser.',
-    {
-      migrateAuthFromV1Enabled: false
-    }
-  ),
-  ...keysWithoutEffect('Users and policies are in the log, and in memory.', {
-    configName: '',
-    clusterName: '',
-    authConfigPath: '',
-    authenticationProvider: '',
-    authenticationMetadataProvider: '',
-    authenticationStrategy: '',
-    authorizationProvider: '',
-    authorizationMetadataProvider: '',
-    authorizationStrategy: '',
-    userCacheMaxNum: 1_000,
-    userCacheExpiredSecond: 600,
-    userCacheRefreshSecond: 60,
-    aclCacheMaxNum: 1_000,
-    aclCacheExpiredSecond: 600,
-    aclCacheRefreshSecond: 60,
-    statefulAuthenticationCacheMaxNum: 10_000,
-    statefulAuthenticationCacheExpiredSecond: 60,
-    statefulAuthorizationCacheMaxNum: 10_000,
-    statefulAuthorizationCacheExpiredSecond: 60
-  })
+  )
 } as const satisfies Keys

@@ -1,14 +1,4 @@
-import {
-  booleanKey,
-  enumKey,
-  intKey,
-  type Keys,
-  keysWithoutEffect,
-  longKey
-} from '../../protocol/index.ts'
-
-const REVIVE = 'Every message comes back when its own time is over; there is no revive topic.'
-const BUFFER = 'What is in flight is in memory and in the log; there is no other buffer.'
+import { booleanKey, enumKey, intKey, type Keys, longKey } from '../../protocol/index.ts'
 
 /** Keys of POP (BrokerConfig of 5.3). */
 export const popKeys = {
@@ -19,8 +9,6 @@ export const popKeys = {
   ),
   popPollingSize: intKey(1_024, 'now', 'Pops of one group that may wait for one topic and queue.'),
   maxPopPollingSize: longKey(100_000, 'now', 'Pops that may wait, all together.'),
-  popPollingMapSize: intKey(100_000, 'none', 'What waits is limited by maxPopPollingSize.'),
-  popLongPollingForceNotifyInterval: intKey(800, 'none', 'A pop that waits is woken by a match.'),
   popFromRetryProbability: intKey(
     20,
     'now',
@@ -101,36 +89,5 @@ export const popKeys = {
     'now',
     'Age at which a route is asked for again for 400, ms.',
     1
-  ),
-  enablePopLog: booleanKey(false, 'none', 'See the level of the log.'),
-  enablePopBatchAck: booleanKey(
-    false,
-    'none',
-    'Batches of acknowledgements (200151) are always taken.'
-  ),
-  enablePopBufferMerge: booleanKey(false, 'none', BUFFER),
-  popCkStayBufferTime: intKey(10_000, 'none', BUFFER),
-  popCkStayBufferTimeOut: intKey(3_000, 'none', BUFFER),
-  popCkOffsetMaxQueueSize: intKey(20_000, 'none', BUFFER),
-  popConsumerKVServiceEnable: booleanKey(false, 'none', BUFFER),
-  popConsumerKVServiceInit: booleanKey(false, 'none', BUFFER),
-  popConsumerKVServiceLog: booleanKey(false, 'none', BUFFER),
-  popReviveMaxAttemptTimes: intKey(16, 'none', 'A revival is tried until it is done.'),
-  appendAckAsync: booleanKey(
-    false,
-    'none',
-    'Acknowledgements are answered when they are committed.'
-  ),
-  appendCkAsync: booleanKey(false, 'none', 'Pops are answered when they are committed.'),
-  enableSkipLongAwaitingAck: booleanKey(false, 'none', REVIVE),
-  reviveAckWaitMs: longKey(180_000, 'none', REVIVE),
-  reviveInterval: longKey(1_000, 'none', REVIVE),
-  reviveMaxSlow: longKey(3, 'none', REVIVE),
-  reviveScanTime: longKey(10_000, 'none', REVIVE),
-  skipWhenCKRePutReachMaxTimes: booleanKey(false, 'none', REVIVE),
-  ...keysWithoutEffect(REVIVE, { popReviveMaxReturnSizePerRead: 16_384 }),
-  ...keysWithoutEffect(BUFFER, { popConsumerFSServiceInit: true }),
-  ...keysWithoutEffect('A pop in order that waits is woken when its queue is free, as with true.', {
-    enableNotifyAfterPopOrderLockRelease: true
-  })
+  )
 } as const satisfies Keys

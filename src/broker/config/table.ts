@@ -1,12 +1,9 @@
 import { type KeySpec, nettyKeys, type ValuesOf } from '../../protocol/index.ts'
 import { authKeys } from './authKeys.ts'
 import { brokerKeys } from './brokerKeys.ts'
-import { clusterKeys } from './clusterKeys.ts'
-import { newerKeys } from './newerKeys.ts'
-import { observationKeys } from './observationKeys.ts'
+import { ignoredKeys, unsupportedKeys } from './ignoredKeys.ts'
 import { ownKeys } from './ownKeys.ts'
 import { popKeys } from './popKeys.ts'
-import { storageKeys } from './storageKeys.ts'
 import { storeKeys } from './storeKeys.ts'
 
 /**
@@ -16,14 +13,12 @@ import { storeKeys } from './storeKeys.ts'
 export const configKeys = {
   ...brokerKeys,
   ...popKeys,
-  ...clusterKeys,
   ...storeKeys,
-  ...storageKeys,
-  ...observationKeys,
-  ...newerKeys,
   ...nettyKeys,
   ...authKeys,
-  ...ownKeys
+  ...ownKeys,
+  ...unsupportedKeys,
+  ...ignoredKeys
 } as const
 
 export type ConfigKey = keyof typeof configKeys
