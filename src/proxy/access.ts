@@ -5,7 +5,7 @@ import { parseHostText } from '../protocol/index.ts'
 import type { Call } from './call.ts'
 import type { ClientProfile } from './clients/clientProfile.ts'
 import { dateProblem } from './signedDate.ts'
-import { Refusal } from './status.ts'
+import { CallRefusal } from './status.ts'
 import { Code, type Resource } from './wire/index.ts'
 
 /** Fields in which requests name what they touch. */
@@ -62,9 +62,9 @@ export class ProxyAccess {
   }
 
   /** Returns a pass for a call that lasts. `lost` ends the call. */
-  pass(call: Call, lost: (refusal: Refusal) => void): AccessPass {
+  pass(call: Call, lost: (refusal: CallRefusal) => void): AccessPass {
     return new AccessPass(this.#o.brokers, claimantOf(call), reason =>
-      lost(new Refusal(Code.UNAUTHORIZED, reason))
+      lost(new CallRefusal(Code.UNAUTHORIZED, reason))
     )
   }
 }
@@ -91,7 +91,7 @@ export async function checkProfile(
 }
 
 function refuse(reason: string | null): void {
-  if (reason !== null) throw new Refusal(Code.UNAUTHORIZED, reason)
+  if (reason !== null) throw new CallRefusal(Code.UNAUTHORIZED, reason)
 }
 
 const CREDENTIAL = /(?:^|[\s,])Credential=([^,\s/]*)/

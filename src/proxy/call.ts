@@ -2,7 +2,7 @@ import { LEADER_WITHIN_MS } from '../client/parts.ts'
 import type { Clock } from '../platform/index.ts'
 import { hostText, type TopicType } from '../protocol/index.ts'
 import type { GrpcCall } from './grpc/grpcCall.ts'
-import { Refusal } from './status.ts'
+import { CallRefusal } from './status.ts'
 import { Code } from './wire/index.ts'
 
 /** The caller of a request, and its deadline. */
@@ -84,13 +84,13 @@ class GrpcCaller implements Call {
   }
 }
 
-/** Throws a Refusal if the client does not name its id. */
+/** Throws a CallRefusal if the client does not name its id. */
 export function callOf(grpc: GrpcCall): Call {
   const clientId = grpc.header('x-mq-client-id')
   if (clientId.trim() === '')
-    throw new Refusal(Code.CLIENT_ID_REQUIRED, 'client id cannot be empty')
+    throw new CallRefusal(Code.CLIENT_ID_REQUIRED, 'client id cannot be empty')
   if (clientId.length > ID_CHARACTERS_MAX)
-    throw new Refusal(Code.BAD_REQUEST, `the client id is longer than ${ID_CHARACTERS_MAX}`)
+    throw new CallRefusal(Code.BAD_REQUEST, `the client id is longer than ${ID_CHARACTERS_MAX}`)
   return new GrpcCaller(clientId, grpc)
 }
 

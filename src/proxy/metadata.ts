@@ -15,7 +15,7 @@ import {
   type TopicType,
   TYPE_ATTRIBUTE
 } from '../protocol/index.ts'
-import { Refusal } from './status.ts'
+import { CallRefusal } from './status.ts'
 import { Code } from './wire/index.ts'
 
 /** Time for which answers of brokers are cached, ms. */
@@ -56,7 +56,7 @@ export class Metadata {
     const { routes, caller } = this.#backend
     const broker = (await routes.get(topic))?.brokers[0]
     if (broker === undefined)
-      throw new Refusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+      throw new CallRefusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
     const address = await this.#backend.replica(topic, broker.brokerName)
     const answer = await caller.ask(address, RequestCode.GET_TOPIC_CONFIG, { topic })
     const { attributes } = readBody(TopicConfigAndQueueMapping, answer.body, address)

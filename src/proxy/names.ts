@@ -4,30 +4,30 @@ import {
   isSystemTopic,
   topicProblem
 } from '../protocol/index.ts'
-import { Refusal } from './status.ts'
+import { CallRefusal } from './status.ts'
 import { Code, type Resource } from './wire/index.ts'
 
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_'
 
-/** Returns the name of a topic that clients may use (`GrpcValidator`). Throws a Refusal. */
+/** Returns the name of a topic that clients may use (`GrpcValidator`). Throws a CallRefusal. */
 export function topicOf(resource: Resource | undefined): string {
   const name = resource?.name ?? ''
   const problem = topicProblem(name)
   if (problem !== null)
-    throw new Refusal(Code.ILLEGAL_TOPIC, `illegal topic name "${name}": ${problem}`)
-  if (isSystemTopic(name)) throw new Refusal(Code.ILLEGAL_TOPIC, 'cannot access system topic')
+    throw new CallRefusal(Code.ILLEGAL_TOPIC, `illegal topic name "${name}": ${problem}`)
+  if (isSystemTopic(name)) throw new CallRefusal(Code.ILLEGAL_TOPIC, 'cannot access system topic')
   return name
 }
 
-/** Returns the name of a consumer group. Throws a Refusal. */
+/** Returns the name of a consumer group. Throws a CallRefusal. */
 export function groupOf(resource: Resource | undefined): string {
   const name = resource?.name ?? ''
   if (groupProblem(name) !== null)
-    throw new Refusal(
+    throw new CallRefusal(
       Code.ILLEGAL_CONSUMER_GROUP,
       `illegal group name "${name}": use 1 to ${GROUP_CHARACTERS_MAX} characters of [%|a-zA-Z0-9_-]`
     )
   if (name.startsWith(SYSTEM_GROUP_PREFIX))
-    throw new Refusal(Code.ILLEGAL_CONSUMER_GROUP, 'cannot use system consumer group')
+    throw new CallRefusal(Code.ILLEGAL_CONSUMER_GROUP, 'cannot use system consumer group')
   return name
 }

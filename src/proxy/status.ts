@@ -4,8 +4,8 @@ import { ResponseCode } from '../protocol/index.ts'
 import { Code, codeName, type Draft, type Status } from './wire/index.ts'
 
 /** An error that becomes the status of an answer. */
-export class Refusal extends Error {
-  override readonly name = 'Refusal'
+export class CallRefusal extends Error {
+  override readonly name = 'CallRefusal'
   readonly code: Code
 
   constructor(code: Code, message: string, options?: ErrorOptions) {
@@ -15,8 +15,8 @@ export class Refusal extends Error {
 }
 
 /** Converts another module's error and keeps its text. */
-export function refusalOf(code: Code, cause: unknown): Refusal {
-  return new Refusal(code, reasonOf(cause), { cause })
+export function refusalOf(code: Code, cause: unknown): CallRefusal {
+  return new CallRefusal(code, reasonOf(cause), { cause })
 }
 
 export type StatusDraft = Draft<typeof Status>
@@ -54,7 +54,7 @@ const BY_RESPONSE = new Map<number, Code>([
 
 /** Converts a failure behind this server to a status (`ResponseBuilder`). */
 export function failureStatus(error: unknown): StatusDraft {
-  if (error instanceof Refusal) return { code: error.code, message: error.message }
+  if (error instanceof CallRefusal) return { code: error.code, message: error.message }
   const message = reasonOf(error)
   return {
     code: error instanceof ClientError ? codeOf(error) : Code.INTERNAL_SERVER_ERROR,

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Owner } from '../../src/proxy/receive/deliveries.ts'
 import { type Hide, Renewals } from '../../src/proxy/receive/renewals.ts'
-import { Refusal } from '../../src/proxy/status.ts'
+import { CallRefusal } from '../../src/proxy/status.ts'
 import { Code } from '../../src/proxy/wire/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
@@ -24,7 +24,7 @@ function start(isAlive: boolean | null = true) {
     if (broker.isDown) throw new Error('no leader')
     changes.push({ receipt, invisibleMs, atMs: clock.monotonicMs() })
     await broker.answers
-    if (broker.isGone) throw new Refusal(Code.INVALID_RECEIPT_HANDLE, 'not in flight')
+    if (broker.isGone) throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'not in flight')
     return `${receipt}'`
   }
   const logger = new RecordingLogger()

@@ -9,7 +9,7 @@ import {
 } from '../../protocol/index.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import type { PopService } from '../pop/index.ts'
-import { wholeLog } from './wholeLog.ts'
+import { untilLogApplied } from './untilLogApplied.ts'
 
 /** Size of an answer above which the rest is left for the next one, characters. */
 const ANSWER_LENGTH = 2 * 1024 * 1024
@@ -23,7 +23,7 @@ export const gatewayRead = (pops: PopService): Handler => ({
     const { space, keys, after, gateways } = GatewayQuestion.decode(body)
     if (!space.startsWith(GATEWAY_SPACE))
       return response(ResponseCode.NO_PERMISSION, `gateways only read values in ${GATEWAY_SPACE}…`)
-    await wholeLog(broker)
+    await untilLogApplied(broker)
     const { store } = broker
     const present = store.tables.values(space)
     const answer = GatewayValues.of()

@@ -32,11 +32,11 @@ import {
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { leadershipOf, storeOnce } from '../due/index.ts'
-import { forbidden, ILLEGAL, IN_PLACE, type NewTopic, type Refusal } from '../intake/index.ts'
+import { forbidden, ILLEGAL, IN_PLACE, type NewTopic, type SendRefusal } from '../intake/index.ts'
 import type { PopService } from '../pop/index.ts'
 import type { SendPath } from '../send/index.ts'
 import { type Rooms, roomForSessions } from './rooms.ts'
-import { wholeLog } from './wholeLog.ts'
+import { untilLogApplied } from './untilLogApplied.ts'
 
 /**
  * Namespace with the last stored request of each gateway: its number, and the positions of refused
@@ -53,12 +53,12 @@ const TWINS_MAX = 16
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
 const HEAD = { flag: 0, sysFlag: 0, reconsumeTimes: 0 }
 
-const FULL: Refusal = {
+const FULL: SendRefusal = {
   code: ResponseCode.SYSTEM_BUSY,
   remark: 'the topic has no room for more retained messages: remove some'
 }
 
-const TOO_LARGE: Refusal = {
+const TOO_LARGE: SendRefusal = {
   code: ResponseCode.MESSAGE_ILLEGAL,
   remark: 'the value is larger than an entry of the log'
 }
@@ -67,18 +67,21 @@ const KEYS = Buffer.from(MessageProperty.KEYS)
 
 const GIVEN_OUT_AGAIN = 'a message that the transaction acknowledges was given out again'
 
-const MOVED: Refusal = {
+const MOVED: SendRefusal = {
   code: ResponseCode.NOT_LEADER_FOR_QUEUE,
   remark: 'the queues of the topic have moved to other broker groups'
 }
 
-const REFUSED_BEFORE: Refusal = {
+const REFUSED_BEFORE: SendRefusal = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'the message was refused'
 }
 
 /** Returns the refusal of one message, as gateways get it. */
-function told(at: number, { code, remark, setting }: Refusal): GatewayStored['refused'][number] {
+function told(
+  at: number,
+  { code, remark, setting }: SendRefusal
+): GatewayStored['refused'][number] {
   const hint = setting === undefined ? '' : `. The brokers' ${setting} sets the limit`
   return { at, code, reason: `${remark}${hint}` }
 }
@@ -289,7 +292,7 @@ class GatewayRequest {
     const stored = new Set<number>()
     if (repeated.length === 0) return stored
     const { store } = this.#broker
-    await wholeLog(this.#broker)
+    await untilLogApplied(this.#broker)
     const beginTimestamp = store.dates.wallMs() - REPEATED_WITHIN_MS
     const query = { beginTimestamp, endTimestamp: Number.MAX_SAFE_INTEGER }
     for (const at of repeated) {
@@ -314,8 +317,8 @@ class GatewayRequest {
   /** Returns the topics by name, created if they are missing and may be, or why there is none. */
   async #topics(
     messages: readonly GatewayMessage[]
-  ): Promise<ReadonlyMap<string, TopicSettings | Refusal>> {
-    const found = new Map<string, TopicSettings | Refusal>()
+  ): Promise<ReadonlyMap<string, TopicSettings | SendRefusal>> {
+    const found = new Map<string, TopicSettings | SendRefusal>()
     const { intake } = this.#path
     for (const { topic } of messages)
       if (!found.has(topic))
@@ -323,7 +326,10 @@ class GatewayRequest {
     return found
   }
 
-  #inputOf(message: GatewayMessage, topic: TopicSettings | Refusal): MessageInput | Refusal {
+  #inputOf(
+    message: GatewayMessage,
+    topic: TopicSettings | SendRefusal
+  ): MessageInput | SendRefusal {
     if ('remark' in topic) return topic
     const { intake } = this.#path
     const { properties, bornHost, body } = message

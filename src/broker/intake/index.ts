@@ -12,4 +12,4 @@ export {
 } from './intake.ts'
 export { LIGHT_OFF, LightNames } from './lightQueues.ts'
 export { encodePair, PropertyScan } from './propertyScan.ts'
-export { BUSY, forbidden, ILLEGAL, type Refusal } from './refusal.ts'
+export { BUSY, forbidden, ILLEGAL, type SendRefusal } from './refusal.ts'

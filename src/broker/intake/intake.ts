@@ -19,7 +19,7 @@ import { LimitReachedError, queueCount } from '../topics/index.ts'
 import { appendHalfPairs, groupOfHalf } from './half.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan } from './propertyScan.ts'
-import { BUSY, forbidden, ILLEGAL, type Refusal } from './refusal.ts'
+import { BUSY, forbidden, ILLEGAL, type SendRefusal } from './refusal.ts'
 import { steeringRefusal } from './steering.ts'
 
 const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
@@ -117,7 +117,7 @@ export class Intake {
   }
 
   /** Returns the topic, or why nobody may send to it; null if it is missing: `make` it. */
-  find(name: string): TopicSettings | Refusal | null {
+  find(name: string): TopicSettings | SendRefusal | null {
     const problem = topicProblem(name)
     if (problem !== null)
       return { code: ResponseCode.INVALID_PARAMETER, remark: topicProblemText(problem) }
@@ -136,7 +136,7 @@ export class Intake {
    * Creates the topic of a first message, or returns why not. `client` is the sender's address,
    * ip:port. Rejects as `TopicService.ensure`, but not if a limit is reached.
    */
-  async make(name: string, wish: NewTopic, client: string): Promise<TopicSettings | Refusal> {
+  async make(name: string, wish: NewTopic, client: string): Promise<TopicSettings | SendRefusal> {
     const { template, queues, sysFlag } = wish
     const { gate, config } = this.#broker
     // RocketMQ heeds the setting for TBW102 only, but the cluster's topic is a template too.
@@ -154,7 +154,7 @@ export class Intake {
    * Returns why the broker takes no message for this queue of a known topic now; null if it does. A
    * queue below 0 is any. Checks in the order of RocketMQ's `SendMessageProcessor`.
    */
-  refusal(topic: TopicSettings, queueId: number, client: string): Refusal | null {
+  refusal(topic: TopicSettings, queueId: number, client: string): SendRefusal | null {
     const { values, settings } = this.#broker.config
     const fromMs = values.startAcceptSendRequestTimeStamp
     if (fromMs > 0 && this.#broker.platform.clock.wallMs() < fromMs)
@@ -204,7 +204,7 @@ export class Intake {
   }
 
   /** Returns why the topic's type forbids the scanned message; null if it does not. */
-  typeRefusal(topic: TopicSettings, { priority }: Rules = SENT): Refusal | null {
+  typeRefusal(topic: TopicSettings, { priority }: Rules = SENT): SendRefusal | null {
     if (!this.#broker.config.values.enableTopicMessageTypeCheck) return null
     const remark = typeProblem(this.properties, topic, priority === 'chooses')
     return remark === null ? null : { code: ResponseCode.MESSAGE_ILLEGAL, remark }
@@ -214,7 +214,7 @@ export class Intake {
    * Returns why the sender, who may publish to the topic, may not send the scanned message; null if
    * it may. Costs two comparisons for a message that stays in an ordinary topic.
    */
-  senderRefusal({ topicName }: TopicSettings, sender: Sender): Refusal | null {
+  senderRefusal({ topicName }: TopicSettings, sender: Sender): SendRefusal | null {
     const { properties } = this
     if (properties.dispatch === '' && topicName.charCodeAt(0) !== PERCENT) return null
     return steeringRefusal(properties, topicName, sender, this.#broker.gate)
@@ -224,7 +224,12 @@ export class Intake {
    * Checks the scanned message. Returns why it is refused; else null, and `place` says where it is
    * stored. `isHalf`: it is the first part of a transaction.
    */
-  check(topic: TopicSettings, wantedQueue: number, isHalf: boolean, rules: Rules): Refusal | null {
+  check(
+    topic: TopicSettings,
+    wantedQueue: number,
+    isHalf: boolean,
+    rules: Rules
+  ): SendRefusal | null {
     const { properties, place } = this
     const { delays } = rules
     if (delays) {
@@ -311,7 +316,7 @@ export class Intake {
   }
 
   /** Refuses an invalid delay. RocketMQ does so with the exception's message. */
-  #badDelay(): Refusal {
+  #badDelay(): SendRefusal {
     const levels = this.#broker.config.settings.delayLevelsMs.length
     return {
       code: ResponseCode.MESSAGE_ILLEGAL,
@@ -319,7 +324,7 @@ export class Intake {
     }
   }
 
-  #halfRefusal({ topicName }: TopicSettings): Refusal | null {
+  #halfRefusal({ topicName }: TopicSettings): SendRefusal | null {
     const { values, settings } = this.#broker.config
     if (values.rejectTransactionMessage)
       return {
@@ -337,7 +342,7 @@ export class Intake {
   }
 
   /** Turns it into a half message, whatever its delay. */
-  #half(): Refusal | null {
+  #half(): SendRefusal | null {
     const { place, properties } = this
     place.transactionId = appendHalfPairs(properties, realPlace(place.topic, place.queueId))
     place.topic = SystemTopic.TRANS_HALF
@@ -346,7 +351,7 @@ export class Intake {
   }
 
   /** Turns it into a delayed message. */
-  #delay(wanted: number): Refusal | null {
+  #delay(wanted: number): SendRefusal | null {
     const { place, properties } = this
     const levels = this.#broker.config.settings.delayLevelsMs.length
     if (levels === 0) return null
@@ -357,7 +362,7 @@ export class Intake {
   }
 
   /** Turns it into a timed message, unless its delivery time has passed. */
-  #time(): Refusal | null {
+  #time(): SendRefusal | null {
     const { place, properties } = this
     const { config, store } = this.#broker
     const target = { topic: place.topic, realPlace: realPlace(place.topic, place.queueId) }
@@ -402,7 +407,7 @@ function blank(storeHost: Buffer): MessageInput {
   }
 }
 
-export function noTopic(name: string): Refusal {
+export function noTopic(name: string): SendRefusal {
   return {
     code: ResponseCode.TOPIC_NOT_EXIST,
     remark: `topic[${name}] not exist, apply first please!`

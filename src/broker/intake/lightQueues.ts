@@ -10,7 +10,7 @@ import type { Store, TopicSettings } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
 import { isLiteParent } from '../topics/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
-import type { Refusal } from './refusal.ts'
+import type { SendRefusal } from './refusal.ts'
 
 const DISPATCH_NAME = Buffer.from(`${MessageProperty.INNER_MULTI_DISPATCH}\u0001`)
 /** Limit without enableLmqQuota. Each takes some 280 bytes of memory. */
@@ -24,7 +24,7 @@ const OFFSETS_BYTES = 26
 const OFFSET_BYTES = 16
 
 /** The group does not use light queues yet: `LightUse.begin` first, then put the message again. */
-export const LIGHT_OFF: Refusal = {
+export const LIGHT_OFF: SendRefusal = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'light queues are not in use yet, try again'
 }
@@ -47,7 +47,7 @@ export class LightNames {
    * `SendMessageProcessor`), or what the client named. Returns the place of the value if light
    * queues are in it, -1 if not, or the reason to refuse the message.
    */
-  name(scan: PropertyScan, topic: TopicSettings): number | Refusal {
+  name(scan: PropertyScan, topic: TopicSettings): number | SendRefusal {
     if (scan.isLite && isLiteParent(topic)) return this.#nameLite(scan, topic.topicName)
     if (scan.dispatch === '') return -1
     const names = scan.dispatch.split(',')
@@ -62,7 +62,7 @@ export class LightNames {
   }
 
   /** Copies bytes only: a text for each message costs as much as all the rest. */
-  #nameLite(scan: PropertyScan, parent: string): number | Refusal {
+  #nameLite(scan: PropertyScan, parent: string): number | SendRefusal {
     const { bytes, lite } = scan
     if (!isLiteTopicNameAt(bytes, lite.start, lite.end))
       return illegal(
@@ -87,7 +87,7 @@ export class LightNames {
     return enableLmqQuota ? maxLmqConsumeQueueNum : LIGHT_QUEUES_MAX
   }
 
-  #refusal(names: readonly string[]): Refusal | null {
+  #refusal(names: readonly string[]): SendRefusal | null {
     const { light } = this.#store.tables
     if (!light.isOn) return LIGHT_OFF
     if (names.length > QUEUES_OF_MESSAGE_MAX)
@@ -108,6 +108,6 @@ export class LightNames {
 
 const TOO_LONG = illegal('the properties are too long')
 
-function illegal(remark: string): Refusal {
+function illegal(remark: string): SendRefusal {
   return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }

@@ -1,7 +1,7 @@
 import { ResponseCode } from '../../protocol/index.ts'
 
 /** Why a message is not stored. */
-export interface Refusal {
+export interface SendRefusal {
   /**
    * A ResponseCode. Clients below 5.0 get SYSTEM_ERROR instead of INVALID_PARAMETER and
    * SYSTEM_BUSY.
@@ -14,17 +14,17 @@ export interface Refusal {
 }
 
 /** The body is empty or too long, or the properties are too long. */
-export const ILLEGAL: Refusal = {
+export const ILLEGAL: SendRefusal = {
   code: ResponseCode.MESSAGE_ILLEGAL,
   remark: 'the message is too large'
 }
 
-export const BUSY: Refusal = {
+export const BUSY: SendRefusal = {
   code: ResponseCode.SYSTEM_BUSY,
   remark: '[PC_SYNCHRONIZED]broker busy, start flow control for a while'
 }
 
-export function forbidden(topic: string): Refusal {
+export function forbidden(topic: string): SendRefusal {
   return {
     code: ResponseCode.NO_PERMISSION,
     remark: `Sending message to topic[${topic}] is forbidden.`

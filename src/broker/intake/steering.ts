@@ -6,7 +6,7 @@ import {
   MessageProperty
 } from '../../protocol/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
-import type { Refusal } from './refusal.ts'
+import type { SendRefusal } from './refusal.ts'
 
 /**
  * Returns why the sender may not use the places to which the scanned properties lead; null if it
@@ -22,7 +22,7 @@ export function steeringRefusal(
   topic: string,
   sender: Sender,
   gate: AccessGate
-): Refusal | null {
+): SendRefusal | null {
   const lack = gate.isOn ? gate.lack(sender, needsOf(scan, topic)) : null
   return lack === null ? null : { code: lack.code, remark: lack.remark ?? '' }
 }

@@ -9,7 +9,7 @@ import {
 } from '../../protocol/index.ts'
 import type { AppendFailure, AppendRefusal } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
-import { BUSY, ILLEGAL, type Refusal } from '../intake/index.ts'
+import { BUSY, ILLEGAL, type SendRefusal } from '../intake/index.ts'
 
 const ILLEGAL_REMARK =
   'the message is illegal, maybe msg body or properties length not matched. msg body length limit %dB, msg properties length limit 32KB.'
@@ -77,7 +77,7 @@ export class SendAnswers {
   }
 
   /** Answers a refused message. `version` is the client's. */
-  refusal(refusal: Refusal, version: number): RemotingCommand {
+  refusal(refusal: SendRefusal, version: number): RemotingCommand {
     if (refusal === ILLEGAL) return this.illegal()
     const { code, remark } = refusal
     if (code === ResponseCode.INVALID_PARAMETER)

@@ -13,7 +13,13 @@ import {
 import type { Connection } from '../../remoting/index.ts'
 import type { MessageInput, TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
-import { IN_BATCH, type Intake, LIGHT_OFF, type LightNames, type Refusal } from '../intake/index.ts'
+import {
+  IN_BATCH,
+  type Intake,
+  LIGHT_OFF,
+  type LightNames,
+  type SendRefusal
+} from '../intake/index.ts'
 import type { SentTo } from '../staticTopics/index.ts'
 import { storedBytes } from '../stats/index.ts'
 import type { SendAnswers } from './answers.ts'
@@ -74,7 +80,7 @@ export function putBatch(
     return path.answers.illegal()
   const { topic } = target
   const queueId = path.intake.queueOf(topic, target.queueId)
-  let messages: MessageInput[] | Refusal
+  let messages: MessageInput[] | SendRefusal
   try {
     messages = readBatch(path, header, body, { ...target, queueId })
   } catch (error) {
@@ -103,7 +109,7 @@ function readBatch(
   header: SendHeader,
   body: Buffer,
   target: SendTarget
-): MessageInput[] | Refusal {
+): MessageInput[] | SendRefusal {
   const { topic, queueId, bornHost } = target
   const { properties } = intake
   const common = commonProperties(intake, header)
@@ -143,7 +149,7 @@ function readBatch(
   return messages.length > 0 ? messages : illegal('the batch is empty')
 }
 
-function illegal(remark: string): Refusal {
+function illegal(remark: string): SendRefusal {
   return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }
 

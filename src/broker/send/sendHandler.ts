@@ -13,7 +13,7 @@ import type { TopicSettings } from '../../store/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Answer, Caller, Handler } from '../dispatch/handler.ts'
-import { noTopic, type Refusal } from '../intake/index.ts'
+import { noTopic, type SendRefusal } from '../intake/index.ts'
 import {
   isStatic,
   LateArrivals,
@@ -92,7 +92,7 @@ class GeneralSend {
     return 'remark' in made ? this.#refused(made) : await this.#put(made)
   }
 
-  #refused(refusal: Refusal): RemotingCommand {
+  #refused(refusal: SendRefusal): RemotingCommand {
     return this.#path.answers.refusal(refusal, this.#header.version)
   }
 

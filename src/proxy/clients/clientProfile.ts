@@ -1,6 +1,6 @@
 import { type Subscription, sqlSubscription, tagSubscription } from '../../client/parts.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { Refusal, refusalOf } from '../status.ts'
+import { CallRefusal, refusalOf } from '../status.ts'
 import { msOf } from '../times.ts'
 import {
   ClientType,
@@ -40,7 +40,7 @@ export interface ConsumerProfile {
 }
 
 /**
- * Derives the profile. `nowMs` (since 1970) is the version of the subscriptions. Throws a Refusal
+ * Derives the profile. `nowMs` (since 1970) is the version of the subscriptions. Throws a CallRefusal
  * for invalid settings.
  */
 export function profileOf(
@@ -49,13 +49,19 @@ export function profileOf(
 ): ClientProfile {
   const count = publishing?.topics.length ?? subscription?.subscriptions.length ?? 0
   if (count > TOPICS_MAX)
-    throw new Refusal(Code.BAD_REQUEST, `${count} topics, limit ${TOPICS_MAX}`)
+    throw new CallRefusal(Code.BAD_REQUEST, `${count} topics, limit ${TOPICS_MAX}`)
   if (publishing !== undefined) return { group: null, topics: publishing.topics.map(topicOf) }
   if (subscription === undefined)
-    throw new Refusal(Code.BAD_REQUEST, 'the settings describe neither a producer nor a consumer')
+    throw new CallRefusal(
+      Code.BAD_REQUEST,
+      'the settings describe neither a producer nor a consumer'
+    )
   const kind = CONSUMERS.get(clientType ?? 0)
   if (kind === undefined)
-    throw new Refusal(Code.UNRECOGNIZED_CLIENT_TYPE, `consumer type ${clientType} is not supported`)
+    throw new CallRefusal(
+      Code.UNRECOGNIZED_CLIENT_TYPE,
+      `consumer type ${clientType} is not supported`
+    )
   const subscriptions = subscription.subscriptions.map(({ topic, expression }) =>
     subscriptionOf(topicOf(topic), expression, nowMs)
   )
@@ -68,7 +74,7 @@ export function profileOf(
   }
 }
 
-/** Throws a Refusal for an empty expression. */
+/** Throws a CallRefusal for an empty expression. */
 export function subscriptionOf(
   topic: string,
   filter: FilterExpression | undefined,

@@ -7,7 +7,7 @@ import type { TelemetryStream } from '../handlers.ts'
 import { checkLiteMode } from '../lite/liteGroups.ts'
 import type { Metadata } from '../metadata.ts'
 import type { ProxySettings } from '../settings.ts'
-import { OK, Refusal } from '../status.ts'
+import { CallRefusal, OK } from '../status.ts'
 import { Code, type Read, type Settings, type TelemetryCommand } from '../wire/index.ts'
 import { ProxyClient } from './client.ts'
 import { type ClientProfile, profileOf } from './clientProfile.ts'
@@ -123,7 +123,7 @@ export class Clients {
   alive(call: Call): void {
     const client = this.#clients.get(call.clientId)
     if (client === undefined)
-      throw new Refusal(
+      throw new CallRefusal(
         Code.UNRECOGNIZED_CLIENT_TYPE,
         'cannot find client settings for this client'
       )
@@ -156,7 +156,7 @@ export class Clients {
     const group = profile.group === null ? null : await this.#metadata.group(profile.group)
     if (profile.group !== null) checkLiteMode(profile, group!)
     // The stream may have ended, and another user may have connected, meanwhile.
-    if (stream.isOver) throw new Refusal(Code.BAD_REQUEST, 'the stream has ended')
+    if (stream.isOver) throw new CallRefusal(Code.BAD_REQUEST, 'the stream has ended')
     this.#access?.checkOwner(call)
     const client = this.#clientFor(call.clientId, pass?.user ?? '', profile)
     client.seenMs = this.#nowMs()
@@ -180,7 +180,7 @@ export class Clients {
     return client
   }
 
-  /** Throws a Refusal if the user has as many clients as there is still room for. */
+  /** Throws a CallRefusal if the user has as many clients as there is still room for. */
   #checkRoom(user: string): void {
     const free = this.#clientsMax - this.#clients.size
     let own = 0
@@ -190,7 +190,7 @@ export class Clients {
     if (own < free) return
     const limit = `the limit of ${this.#clientsMax} clients`
     const reason = own === 0 ? `${limit} is reached` : `${user} has used up its share of ${limit}`
-    throw new Refusal(Code.TOO_MANY_REQUESTS, reason)
+    throw new CallRefusal(Code.TOO_MANY_REQUESTS, reason)
   }
 
   #forgetSilent(): void {

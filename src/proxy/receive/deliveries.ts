@@ -12,7 +12,7 @@ import {
   ResponseCode
 } from '../../protocol/index.ts'
 import type { Call } from '../call.ts'
-import { Refusal, refusalOf } from '../status.ts'
+import { CallRefusal, refusalOf } from '../status.ts'
 import { Code } from '../wire/index.ts'
 import { Acknowledging } from './acknowledging.ts'
 import { type Receipt, receiptText } from './receipts.ts'
@@ -36,7 +36,7 @@ export interface Owner {
   readonly topic: string
 }
 
-/** Requests to brokers about delivered messages. Each rejects with a Refusal or a ClientError. */
+/** Requests to brokers about delivered messages. Each rejects with a CallRefusal or a ClientError. */
 export class Deliveries {
   readonly #backend: ClientInstance
   readonly #acknowledging: Acknowledging
@@ -122,7 +122,10 @@ export class Deliveries {
     })
     const found = body === null ? '' : decodeStoredMessage(body).topic
     if (found !== topic && !popRetryTopics(topic, group).includes(found))
-      throw new Refusal(Code.INVALID_RECEIPT_HANDLE, `the receipt handle is not one of ${topic}`)
+      throw new CallRefusal(
+        Code.INVALID_RECEIPT_HANDLE,
+        `the receipt handle is not one of ${topic}`
+      )
   }
 
   /**
@@ -133,7 +136,7 @@ export class Deliveries {
     const { group, topic } = owner
     const { brokerName, commitLogOffset } = receipt
     if (commitLogOffset === null)
-      throw new Refusal(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty')
+      throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty')
     // Not repeated: a copy whose answer was lost would be stored twice.
     await this.#ask(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
@@ -160,7 +163,7 @@ export class Deliveries {
     const { routes } = this.#backend
     if (routes.broker(brokerName) === undefined) await routes.refresh(topic)
     if (routes.broker(brokerName) === undefined)
-      throw new Refusal(
+      throw new CallRefusal(
         Code.INVALID_RECEIPT_HANDLE,
         `the receipt handle names an unknown broker: ${brokerName}`
       )

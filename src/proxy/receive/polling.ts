@@ -1,6 +1,6 @@
 import type { Call } from '../call.ts'
 import type { ReceiveRequest } from '../handlers.ts'
-import { Refusal } from '../status.ts'
+import { CallRefusal } from '../status.ts'
 import { msOf } from '../times.ts'
 import { Code } from '../wire/index.ts'
 
@@ -20,7 +20,7 @@ const ANSWER_MS = 100
 const KNOWS_POLLING_TIME = '5.0.3'
 
 /**
- * Returns the time that a call may wait for messages, ms. Throws a Refusal if its deadline is too
+ * Returns the time that a call may wait for messages, ms. Throws a CallRefusal if its deadline is too
  * near.
  */
 export function pollingMs(
@@ -34,7 +34,7 @@ export function pollingMs(
   const wantedMs = Math.min(POLLING_MAX_MS, Math.max(POLLING_MIN_MS, askedMs))
   if (wantedMs <= remainingMs - ANSWER_MS) return wantedMs
   if (remainingMs >= POLLING_MIN_MS) return remainingMs - ANSWER_MS
-  throw new Refusal(
+  throw new CallRefusal(
     call.version < KNOWS_POLLING_TIME ? Code.BAD_REQUEST : Code.ILLEGAL_POLLING_TIME,
     'The deadline time remaining is not enough for polling, please check network condition'
   )
@@ -52,12 +52,12 @@ export function invisibleMsOf({ autoRenew, invisibleDuration }: ReceiveRequest):
  */
 export function checkInvisible(ms: number, leastMs: number): number {
   if (ms < leastMs)
-    throw new Refusal(
+    throw new CallRefusal(
       Code.ILLEGAL_INVISIBLE_TIME,
       `the invisibleTime is too small. min is ${leastMs}`
     )
   if (ms > INVISIBLE_MAX_MS)
-    throw new Refusal(
+    throw new CallRefusal(
       Code.ILLEGAL_INVISIBLE_TIME,
       `the invisibleTime is too large. max is ${INVISIBLE_MAX_MS}`
     )

@@ -1,5 +1,5 @@
 import { decodePopHandle, ProtocolError, RetryMark } from '../../protocol/index.ts'
-import { Refusal, refusalOf } from '../status.ts'
+import { CallRefusal, refusalOf } from '../status.ts'
 import { Code } from '../wire/index.ts'
 
 /**
@@ -54,13 +54,13 @@ export function readReceipt(text: string, nowMs: number): Receipt {
   const { popTime, invisibleMs, mark, brokerName, startOffset, offset } = decoded(text)
   const spread = (offset ?? Number.NaN) - startOffset
   if (!(spread >= 0 && spread <= SPREAD_MAX) || !MARKS.includes(mark))
-    throw new Refusal(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is malformed')
+    throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is malformed')
   const isOver = popTime + invisibleMs <= nowMs
   const [, renewed = '', liteTopic = null] =
     MARKS_OF_RECEIPT.exec(fields[HANDLE_FIELDS + 1] ?? '') ?? []
   const isRenewed = renewed !== ''
   if (isOver && !isRenewed)
-    throw new Refusal(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is expired')
+    throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is expired')
   const place = Number(fields[HANDLE_FIELDS] ?? -1)
   return {
     handle: fields.slice(0, HANDLE_FIELDS).join(' '),

@@ -22,7 +22,7 @@ import { attemptsOf, RECEIVE_BATCH } from '../clients/settings.ts'
 import type { ProxyContext } from '../context.ts'
 import type { ReceiveAnswer, ReceivePart, ReceiveRequest } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { OK, Refusal } from '../status.ts'
+import { CallRefusal, OK } from '../status.ts'
 import { timeOf } from '../times.ts'
 import { Code } from '../wire/index.ts'
 import type { Deliveries, Owner } from './deliveries.ts'
@@ -89,7 +89,7 @@ export class Receiver {
     const group = groupOf(request.group)
     const settings = await this.#context.metadata.group(group)
     if (request.autoRenew && this.#renewals.isFull(call.clientId))
-      throw new Refusal(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
+      throw new CallRefusal(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
     const asked = {
       owner: { group, topic },
       invisibleMs: invisibleMsOf(request),
@@ -274,22 +274,22 @@ async function readableBrokers(
 ): Promise<readonly string[]> {
   let names = readable(await routes.get(topic), topic)
   if (!names.includes(asked)) names = readable(await routes.refresh(topic), topic)
-  if (names.length === 0) throw new Refusal(Code.FORBIDDEN, 'no readable queue')
+  if (names.length === 0) throw new CallRefusal(Code.FORBIDDEN, 'no readable queue')
   if (wantsAll) return [...new Set(names)]
   return [names.includes(asked) ? asked : names[platform.random.below(names.length)]!]
 }
 
 function readable(route: TopicRoute | null, topic: string): string[] {
   if (route === null)
-    throw new Refusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+    throw new CallRefusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
   return subscribeGroups(route)
 }
 
 function refusalOfPop(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error
   if (error.responseCode === ResponseCode.POLLING_FULL)
-    return new Refusal(Code.TOO_MANY_REQUESTS, 'polling full', { cause: error })
+    return new CallRefusal(Code.TOO_MANY_REQUESTS, 'polling full', { cause: error })
   if (error.responseCode === ResponseCode.SUBSCRIPTION_PARSE_FAILED)
-    return new Refusal(Code.ILLEGAL_FILTER_EXPRESSION, error.message, { cause: error })
+    return new CallRefusal(Code.ILLEGAL_FILTER_EXPRESSION, error.message, { cause: error })
   return error
 }

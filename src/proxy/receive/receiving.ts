@@ -3,7 +3,7 @@ import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
 import type { ReceiveAnswer, ReceiveRequest, UnaryHandler } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { commonStatus, failureStatus, OK, Refusal } from '../status.ts'
+import { CallRefusal, commonStatus, failureStatus, OK } from '../status.ts'
 import { msOf } from '../times.ts'
 import { Code } from '../wire/index.ts'
 import { Deliveries, type Owner } from './deliveries.ts'
@@ -55,9 +55,9 @@ export class Receiving {
   readonly AckMessage: UnaryHandler<'AckMessage'> = async (request, call) => {
     const owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
     if (request.entries.length === 0)
-      throw new Refusal(Code.INTERNAL_SERVER_ERROR, 'ack message result is empty')
+      throw new CallRefusal(Code.INTERNAL_SERVER_ERROR, 'ack message result is empty')
     if (request.entries.length > ENTRIES_MAX)
-      throw new Refusal(
+      throw new CallRefusal(
         Code.BAD_REQUEST,
         `too many entries: acknowledge at most ${ENTRIES_MAX} messages at once`
       )
@@ -137,7 +137,7 @@ export class Receiving {
     }
   }
 
-  /** Returns the current receipt. Throws a Refusal if the given one is no longer valid. */
+  /** Returns the current receipt. Throws a CallRefusal if the given one is no longer valid. */
   async #settle(owner: Owner, call: Call, original: string): Promise<Receipt> {
     const current = await this.#renewals.settle(call.clientId, original)
     try {

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, reasonOf, type Timer } from '../../platform/index.ts'
-import { Refusal } from '../status.ts'
+import { CallRefusal } from '../status.ts'
 import { Code } from '../wire/index.ts'
 import type { Owner } from './deliveries.ts'
 import { RENEWED_INVISIBLE_MS } from './polling.ts'
@@ -191,7 +191,8 @@ export class Renewals {
       (error: unknown) => {
         held.renewing = null
         // Another proxy acknowledged it. The next scan drops it.
-        if (error instanceof Refusal && error.code === Code.INVALID_RECEIPT_HANDLE) held.endMs = 0
+        if (error instanceof CallRefusal && error.code === Code.INVALID_RECEIPT_HANDLE)
+          held.endMs = 0
         else this.#failed('Renewing the invisible time of a message failed', held, error)
       }
     )

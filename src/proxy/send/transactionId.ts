@@ -1,6 +1,6 @@
 import type { SendResult } from '../../client/index.ts'
 import { parseOffsetMessageId } from '../../protocol/index.ts'
-import { Refusal } from '../status.ts'
+import { CallRefusal } from '../status.ts'
 import { Code } from '../wire/index.ts'
 
 /** Position of a transaction's half message. */
@@ -34,11 +34,11 @@ export function transactionId(
   })
 }
 
-/** Throws a Refusal for an invalid id. */
+/** Throws a CallRefusal for an invalid id. */
 export function decodeTransactionId(id: string): HalfPlace {
   const text = Buffer.from(id, 'base64url').toString()
   const [, halfQueueOffset, commitLogOffset, brokerName] = /^v1 (\d+) (\d+) (.+)$/.exec(text) ?? []
   if (halfQueueOffset === undefined || commitLogOffset === undefined || brokerName === undefined)
-    throw new Refusal(Code.INVALID_TRANSACTION_ID, 'invalid transaction id')
+    throw new CallRefusal(Code.INVALID_TRANSACTION_ID, 'invalid transaction id')
   return { brokerName, halfQueueOffset, commitLogOffset }
 }

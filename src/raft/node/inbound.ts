@@ -53,7 +53,7 @@ export class Inbound {
   readonly #logger: Logger
   readonly #secret: SharedSecret | null
   readonly #events: InboundEvents
-  readonly #sessions = new Map<string, Session>()
+  readonly #sessions = new Map<string, PeerSession>()
   readonly #sockets = new Set<Socket>()
   readonly #ungreeted = new Set<Socket>()
   #listener: Listener | null = null
@@ -146,7 +146,7 @@ export class Inbound {
     const address = socket.remoteAddress
     const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
     const traffic = new Traffic()
-    let session: Session | null = null
+    let session: PeerSession | null = null
     let nonces: Nonces | null = null
     let heard = true
     /** Refused or broken: further bytes are ignored. */
@@ -244,7 +244,12 @@ export class Inbound {
     return { code: WireRefuseCode.secret, remark }
   }
 
-  #greet(socket: Socket, hello: Hello, nonces: Nonces | null, traffic: Traffic): Session | null {
+  #greet(
+    socket: Socket,
+    hello: Hello,
+    nonces: Nonces | null,
+    traffic: Traffic
+  ): PeerSession | null {
     const proofRefusal = this.#judgeProof(hello, nonces)
     const refusal = proofRefusal ?? this.#events.judgeHello(hello)
     const reply = helloReplyCodec.encode({
@@ -263,7 +268,7 @@ export class Inbound {
       return null
     }
     const { clock } = this.#platform
-    const session: Session = {
+    const session: PeerSession = {
       peerId: hello.nodeId,
       hello,
       socket,
@@ -303,7 +308,7 @@ export interface Heard {
   readonly process: RemoteProcess
 }
 
-interface Session extends Heard {
+interface PeerSession extends Heard {
   pingedMs: number
   peerId: string
   hello: Hello

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { BrokerContext } from '../../src/broker/dispatch/context.ts'
-import { wholeLog } from '../../src/broker/gateways/wholeLog.ts'
+import { untilLogApplied } from '../../src/broker/gateways/untilLogApplied.ts'
 import { platform } from './helpers.ts'
 
 t.test('a read that waits for the disk leaves the event loop to others', async t => {
@@ -16,7 +16,7 @@ t.test('a read that waits for the disk leaves the event loop to others', async t
   const pauses: (() => void)[] = []
   const clock = { ...platform.clock, after: (_: number, over: () => void) => pauses.push(over) }
   const broker = { store: { raft }, platform: { ...platform, clock } }
-  const read = wholeLog(broker as unknown as BrokerContext)
+  const read = untilLogApplied(broker as unknown as BrokerContext)
   await new Promise(resolve => setImmediate(resolve))
   t.equal(reads, 1)
   index = 5
