@@ -1,4 +1,4 @@
-export { Account, type Decision, type Host } from './account.ts'
+export { Account, type Decision } from './account.ts'
 export { brokerRules } from './brokerRules.ts'
 export {
   type DoorPermission,
@@ -8,15 +8,7 @@ export {
   questionRules
 } from './doorRules.ts'
 export { AuthError } from './error.ts'
-export {
-  AccessGate,
-  type Accounts,
-  type GateOptions,
-  type Place,
-  type Proof,
-  type Sender,
-  senderOf
-} from './gate.ts'
+export { AccessGate, type Accounts, type Place, type Proof, type Sender, senderOf } from './gate.ts'
 export {
   INITIAL_USER_KEYS,
   type InitialUser,
@@ -37,5 +29,5 @@ export { nameServerRules, proxyRules } from './nameServerRules.ts'
 export { operatorsGate } from './operatorsGate.ts'
 export { compilePolicies, type Policies } from './policies.ts'
 export { GET, PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'
-export { groupNeed, redeliveryNeeds, topicNeed } from './things.ts'
+export { redeliveryNeeds, topicNeed } from './things.ts'
 export { words4, words5 } from './words.ts'

@@ -7,9 +7,9 @@ export {
   value
 } from './cli/command.ts'
 export { readToolCredentials } from './cli/credentials.ts'
-export type { CommandIo, TextSink, ToolCredentials } from './cli/io.ts'
+export type { CommandIo, ToolCredentials } from './cli/io.ts'
 export { keysOf } from './groups/keyCommands.ts'
 export { messageTracks } from './messages/messageTrack.ts'
 export { COMMANDS, runMqadmin } from './mqadmin.ts'
-export { type QuickstartOptions, runQuickstart } from './quickstart.ts'
+export { runQuickstart } from './quickstart.ts'
 export { parseTime, permText, timeText } from './text/format.ts'

@@ -6,7 +6,6 @@
 export { onlyCluster } from './admin/adminNameServer.ts'
 export { AnyBroker } from './cluster/anyBroker.ts'
 export { readBody } from './cluster/bodies.ts'
-export type { CallOptions, Fields } from './cluster/caller.ts'
 export { ClientInstance, type ConsumerMembership } from './cluster/instance.ts'
 export { isCuredByLeader, LEADER_WITHIN_MS, patiently } from './cluster/patiently.ts'
 export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'

@@ -14,13 +14,7 @@
  *
  * docs/architecture.md has a picture, and the steps that add a protocol.
  */
-export {
-  AccessCheck,
-  AccessPass,
-  type AccessWatcher,
-  type Claimant,
-  type RequiredPermission
-} from './access.ts'
+export { AccessCheck, AccessPass, type AccessWatcher, type Claimant } from './access.ts'
 export { Engine, type GatewayOptions, NO_HOST } from './engine.ts'
 export {
   type Consumer,

@@ -1,2 +1,2 @@
-export { MqttGateway, type MqttGatewayOptions } from './gateway.ts'
-export { type MqttSettings, parseMqttSettings } from './settings.ts'
+export { MqttGateway } from './gateway.ts'
+export { parseMqttSettings } from './settings.ts'

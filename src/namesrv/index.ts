@@ -1,2 +1,2 @@
-export { NamesrvConfig, type NamesrvHome } from './config.ts'
+export { NamesrvConfig } from './config.ts'
 export { NameServer } from './nameServer.ts'

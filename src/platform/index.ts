@@ -18,23 +18,11 @@ export { giveToMe, keepingOwner } from './fileOwner.ts'
 export { fileProblem } from './fileProblem.ts'
 export { allowGarbage } from './garbage.ts'
 export { clientConnectionsMax, type Host, QUEUE_FILES_SHARE } from './host.ts'
-export { type HttpServerOptions, serveHttp } from './httpServer.ts'
+export { serveHttp } from './httpServer.ts'
 export { type LogFields, type Logger, silentLogger } from './logger.ts'
-export {
-  LOG_FORMATS,
-  LOG_LEVELS,
-  type LogFormat,
-  Logging,
-  type LoggingOptions,
-  type LogLevel
-} from './logging.ts'
-export { expiryOf, type MemberCertificates, writeMemberCertificates } from './memberCertificates.ts'
-export {
-  type MetricFamily,
-  type MetricsServerOptions,
-  type MetricValue,
-  serveMetrics
-} from './metricsServer.ts'
+export { LOG_FORMATS, LOG_LEVELS, type LogFormat, Logging, type LogLevel } from './logging.ts'
+export { expiryOf, writeMemberCertificates } from './memberCertificates.ts'
+export { type MetricFamily, type MetricValue, serveMetrics } from './metricsServer.ts'
 export {
   type ConnectOptions,
   type Listener,
@@ -66,5 +54,5 @@ export {
 } from './tls.ts'
 export { isTlsError } from './tlsError.ts'
 export { Turns } from './turns.ts'
-export { listenForWebSockets, type WebSocketListenOptions } from './webSockets.ts'
+export { listenForWebSockets } from './webSockets.ts'
 export { TooMuchWorkError, within } from './within.ts'

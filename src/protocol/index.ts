@@ -55,7 +55,7 @@ export {
 } from './configParser.ts'
 export { configText, readConfigText } from './configText.ts'
 export { DEAD_LETTER_REASON, deadLetterReason } from './deadLetterReason.ts'
-export { ProtocolError, type ProtocolErrorCode } from './errors.ts'
+export { ProtocolError } from './errors.ts'
 export {
   type ExtFields,
   optionalBoolean,
@@ -79,12 +79,7 @@ export {
 } from './hosts.ts'
 export { readLong } from './hot/decimal.ts'
 export { PullHeader, PullSysFlag, pullHeaderFromCommand, scanPullHeader } from './hot/pullHeader.ts'
-export {
-  PULL_RESPONSE_HEAD_BYTES_MAX,
-  type PullAnswer,
-  type PullResponseOptions,
-  PullResponseWriter
-} from './hot/pullResponse.ts'
+export { PULL_RESPONSE_HEAD_BYTES_MAX, PullResponseWriter } from './hot/pullResponse.ts'
 export { scanSendHeader } from './hot/scanSend.ts'
 export {
   type SendFields,
@@ -92,11 +87,7 @@ export {
   sendExtFields,
   sendHeaderFromCommand
 } from './hot/sendHeader.ts'
-export {
-  type SendAnswer,
-  type SendResponseOptions,
-  SendResponseWriter
-} from './hot/sendResponse.ts'
+export { type SendAnswer, SendResponseWriter } from './hot/sendResponse.ts'
 export { SignedValues, SigningKey } from './hot/signedValues.ts'
 export {
   CHALLENGE,
@@ -109,7 +100,7 @@ export {
 } from './introduction.ts'
 export { javaDouble } from './json/javaDouble.ts'
 export { parseLenientJson } from './json/lenientJson.ts'
-export type { Form, Of } from './json/schema.ts'
+export type { Form } from './json/schema.ts'
 export { type JsonObject, type JsonValue, ObjectKeyed } from './json/value.ts'
 export { LanguageCode, languageCode, languageName } from './languageCodes.ts'
 export {
@@ -124,13 +115,8 @@ export {
   segmentOffset
 } from './logicalQueues.ts'
 export { membershipProof } from './membershipProof.ts'
-export { type BatchMessage, BatchReader, encodeBatch } from './messageBatch.ts'
-export {
-  offsetMessageId,
-  parseOffsetMessageId,
-  UniqueKeyGenerator,
-  type UniqueKeyOptions
-} from './messageIds.ts'
+export { BatchReader, encodeBatch } from './messageBatch.ts'
+export { offsetMessageId, parseOffsetMessageId, UniqueKeyGenerator } from './messageIds.ts'
 export {
   MESSAGE_TYPE_NAMES,
   MESSAGE_TYPES,
@@ -175,7 +161,7 @@ export {
 } from './names.ts'
 export { nearestName } from './nearestName.ts'
 export { nettyKeys } from './nettyKeys.ts'
-export { type DeclaredOption, withLongNames } from './optionNames.ts'
+export { withLongNames } from './optionNames.ts'
 export {
   decodePopHandle,
   encodePopHandle,
@@ -203,12 +189,7 @@ export {
   PROPERTIES_BYTES_MAX,
   propertiesText
 } from './properties.ts'
-export {
-  changePropertiesFile,
-  type PropertiesFile,
-  parsePropertiesFile,
-  writePropertiesFile
-} from './propertiesFile.ts'
+export { changePropertiesFile, parsePropertiesFile, writePropertiesFile } from './propertiesFile.ts'
 export { pullAgain } from './pullAgain.ts'
 export { PASSING_REFUSALS, RaftRequestCode, SLAVE_PRIORITY } from './raftCodes.ts'
 export { RequestCode } from './requestCodes.ts'
@@ -266,8 +247,7 @@ export {
   SYS_FLAG_AT,
   storeHostAt,
   storeHostBytes,
-  storeTimestampAt,
-  TOPIC_BYTES_MAX
+  storeTimestampAt
 } from './storedMessageBytes.ts'
 export { MessageSysFlag, TopicPerm, TopicSysFlag } from './sysFlags.ts'
 export { Version, versionName } from './versions.ts'

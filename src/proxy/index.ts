@@ -1,2 +1,2 @@
-export { ProxyServer, type ProxyServerOptions } from './proxyServer.ts'
+export { ProxyServer } from './proxyServer.ts'
 export { type ProxySettings, parseProxySettings } from './settings.ts'

@@ -1,8 +1,7 @@
 export { ELECTION_TIMEOUT_MS, isGivenUp } from './core/index.ts'
-export { DamagedEntryError, UnusableLogError } from './log/errors.ts'
+export { UnusableLogError } from './log/errors.ts'
 export type { SegmentInfo, VerifiedRange } from './log/index.ts'
 export {
-  type CopiedSegment,
   decodeEntry,
   decodeManifest,
   ENTRY_HEADER_BYTES,
@@ -21,7 +20,6 @@ export {
   STATE_NAME
 } from './log/index.ts'
 export {
-  type InspectOptions,
   inspectLog,
   type LogInspection,
   openForReading,
@@ -41,19 +39,15 @@ export type {
   MemberStatus,
   Membership,
   MembershipChange,
-  PeerStatus,
   Proposal,
   ProposalSource,
-  RaftCounters,
   RaftNode,
   RaftOptions,
   RaftPeer,
-  RaftRole,
   RaftStatus,
   RaftTimings,
   Replication,
   SavedState,
-  SnapshotProgress,
   StateMachine,
   StopOptions,
   TermPlace

@@ -6,50 +6,37 @@ export {
   type AppendWaiter,
   type BatchAppendWaiter,
   type MessageInput,
-  PENDING_SENDS_MAX,
-  type PendingVisitor,
-  QUEUE_ID_MAX
+  PENDING_SENDS_MAX
 } from './append/append.ts'
 export { StoreError } from './append/failures.ts'
 export { TOPIC_NAME_BYTES_MAX } from './append/messageChecks.ts'
-export type { Applied, Arrival, InheritedMessage, TablesChange } from './applied.ts'
+export type { Arrival, InheritedMessage } from './applied.ts'
 export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'
 export { type BackupPlan, planBackupRestore, restoreBackup } from './backup/restoreBackup.ts'
-export { type BackupReport, type BackupSource, takeBackup } from './backup/takeBackup.ts'
-export { PUT_LATENCY_BUCKETS, StoreCounters } from './counters.ts'
+export { type BackupSource, takeBackup } from './backup/takeBackup.ts'
+export { PUT_LATENCY_BUCKETS } from './counters.ts'
 export {
   type KeyValueChange,
   type KeyValueStore,
-  StateDamagedError,
   StateOpenError
 } from './database/keyValueStore.ts'
-export type { LightArrival, TakenOver } from './light/lightChanges.ts'
-export type { LightClient, LightQueue } from './light/lightQueue.ts'
+export type { TakenOver } from './light/lightChanges.ts'
+export type { LightQueue } from './light/lightQueue.ts'
 export { hasClients } from './light/lightTable.ts'
-export {
-  type CheckOptions,
-  type CheckPart,
-  checkStore,
-  type QueueReport,
-  type StoreReport
-} from './offline/checkStore.ts'
-export { type RebuildOptions, type RebuildReport, rebuildStore } from './offline/rebuildStore.ts'
+export { type CheckPart, checkStore, type StoreReport } from './offline/checkStore.ts'
+export { rebuildStore } from './offline/rebuildStore.ts'
 export {
   planRestore,
   promoteSlave,
-  type RestoreOptions,
   type RestorePlan,
   restoreGroup
 } from './offline/restoreGroup.ts'
-export type { StoreRuntime } from './openedStore.ts'
 export { openStore } from './openStore.ts'
 export type { StoreOptions, StoreSettings } from './options.ts'
 export type { QueueUnit } from './queues/consumeQueue.ts'
 export { findTimers } from './read/findTimers.ts'
-export type { KeyQuery, KeyQueryResult } from './read/lookups.ts'
 export {
   type MessageFilter,
-  type PullLimits,
   type PullRequest,
   type PullResult,
   PullStatus,
@@ -86,9 +73,9 @@ export {
 } from './state/popTypes.ts'
 export { REQUEST_MODES, type RequestMode, requestModeText } from './state/requestModes.ts'
 export { Shares, type SharesView } from './state/shares.ts'
-export type { DataVersion, StoreTables } from './state/tables.ts'
+export type { StoreTables } from './state/tables.ts'
 export { compareTimers, type TimerRef } from './state/timers.ts'
-export type { TransactionCheck, TransactionInDoubt } from './state/transactions.ts'
+export type { TransactionInDoubt } from './state/transactions.ts'
 export type { Store } from './store.ts'
 export { mustBeNew, mustNotBeForeign, OWN_NAMES as storeNames } from './storeOwner.ts'
 export { passesFilter } from './tagsCode.ts'

@@ -1,3 +1,3 @@
 export { backupAgeMs, recordBackup } from './backups.ts'
-export { type Condition, conditions } from './list.ts'
-export { ConditionLog, type Finding, findings } from './watch.ts'
+export { conditions } from './list.ts'
+export { ConditionLog, findings } from './watch.ts'

@@ -1,4 +1,4 @@
-export { ConfigFile, ConfigFileError } from './configFile.ts'
+export { ConfigFileError } from './configFile.ts'
 export { IMPORTANT_KEYS } from './importantKeys.ts'
 export {
   ConfigForbiddenError,
@@ -8,5 +8,5 @@ export {
 export { nearestKey } from './nearestKey.ts'
 export { freeBrokerId } from './peers.ts'
 export { reportKeys, reportWithoutEffect } from './report.ts'
-export type { BrokerPart, Settings } from './settings.ts'
+export type { Settings } from './settings.ts'
 export { type ConfigKey, type ConfigValues, configKeys, keySpec } from './table.ts'

@@ -1,2 +1,2 @@
-export { type LiteGroup, liteGroupOf } from './liteGroup.ts'
+export { liteGroupOf } from './liteGroup.ts'
 export { LiteService } from './liteService.ts'

@@ -13,10 +13,4 @@ export { overLogicalQueues } from './offsets.ts'
 export { OtherGroups } from './otherGroups.ts'
 export { StaticPulls } from './pulls.ts'
 export { logicalAnswer, type QueuePart } from './queuePart.ts'
-export {
-  logicalQueueOf,
-  offsetSentTo,
-  placeOfSend,
-  type SendPlace,
-  type SentTo
-} from './sends.ts'
+export { logicalQueueOf, offsetSentTo, placeOfSend, type SentTo } from './sends.ts'

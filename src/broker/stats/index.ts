@@ -1,5 +1,4 @@
 export { BrokerStats, StatName } from './brokerStats.ts'
 export type { Histogram } from './histogram.ts'
 export { RuntimeRates } from './rates.ts'
-export { RpcLatencies } from './rpcLatencies.ts'
 export { storedBytes } from './storedBytes.ts'

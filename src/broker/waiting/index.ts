@@ -1,2 +1,2 @@
-export { type LongPoll, LongPolls } from './longPolls.ts'
+export { LongPolls } from './longPolls.ts'
 export { PollRoom } from './pollRoom.ts'

@@ -1,10 +1,8 @@
 export { CopyDamagedError, LogCopy, type MissingPart, removeCopy, STATE_NAME } from './copy.ts'
 export {
   decodeEntry,
-  ENTRY_BYTES_MAX,
   ENTRY_HEADER_BYTES,
   type Entry,
-  type EntryHeader,
   EntryKind,
   entryBytesMax,
   entryHeaderCrc,
@@ -19,7 +17,6 @@ export {
   DamagedEntryError,
   LogError,
   LogFailedError,
-  RepairError,
   TrimmedError,
   UnusableLogError
 } from './errors.ts'
@@ -32,22 +29,14 @@ export {
   manifestBytes
 } from './manifest.ts'
 export { openLog, UNITS_PER_INDEX_FILE } from './open.ts'
-export type { LogListener, RaftLog } from './raftLog.ts'
+export type { RaftLog } from './raftLog.ts'
 export { isShortage } from './shortage.ts'
 export { type OldTail, type PendingInstall, pendingInstall, switchToCopy } from './switchLog.ts'
 export { ENTRY_OVERHEAD_BYTES } from './tailCache.ts'
 export type {
   Fault,
   FlushMode,
-  Founder,
-  HardState,
-  HardStatePatch,
-  LatencySummary,
   LogOptions,
-  LogStart,
-  LogStatistics,
-  PrepareOptions,
-  Recovery,
   SegmentInfo,
   SizeOf,
   VerifiedRange,
