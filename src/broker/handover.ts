@@ -2,6 +2,11 @@ import { pause, type Timer } from '../platform/index.ts'
 import type { BrokerContext } from './dispatch/index.ts'
 import type { Forwarder } from './forward/index.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'producers' | 'consumers'
+>
+
 /**
  * Limit for answering accepted sends before the leadership is handed over, ms. The store gives each
  * 2.5 s.
@@ -22,13 +27,13 @@ export type HandoverOutcome = 'moved' | 'alone' | 'hurried'
  * once.
  */
 export class Handover {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #forwarder: Forwarder
   readonly #hurry: Promise<void>
   #resolveHurry: () => void = () => {}
   #hurried: boolean = false
 
-  constructor(broker: BrokerContext, forwarder: Forwarder) {
+  constructor(broker: Needs, forwarder: Forwarder) {
     this.#broker = broker
     this.#forwarder = forwarder
     this.#hurry = new Promise(resolve => {

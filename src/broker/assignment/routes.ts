@@ -9,6 +9,8 @@ import {
 } from '../../protocol/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'config' | 'client' | 'topics'>
+
 /** Most topics in the cache. When it is full, it is cleared. */
 const topicsMax = 10_000
 /** Timeout for one name server, ms. */
@@ -24,10 +26,10 @@ interface Known {
 
 /** Queues of a topic on all broker groups, from the name servers. */
 export class SubscribeRoutes {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #topics = new Map<string, Known>()
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
   }
 

@@ -7,6 +7,8 @@ import { PromiseWaiter } from '../due/index.ts'
 import { placeOf } from '../pop/index.ts'
 import type { TimerService } from '../timer/index.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store' | 'storeHost'>
+
 /** Pause between two entries, ms, so that sends and deliveries go on. */
 const PAUSE_MS = 20
 /** Most body bytes of one entry. The first message is always taken. */
@@ -37,7 +39,7 @@ type Needed =
  * half of the log, so the log never writes more old messages than new ones.
  */
 export class CarryService {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #timers: TimerService
   readonly #delay: DelayService
   /** Position up to which messages were requested. Requests during a run are served next. */
@@ -46,7 +48,7 @@ export class CarryService {
   /** Whether the log was told that too many messages wait. */
   #isCrowded: boolean = false
 
-  constructor(broker: BrokerContext, timers: TimerService, delay: DelayService) {
+  constructor(broker: Needs, timers: TimerService, delay: DelayService) {
     this.#broker = broker
     this.#timers = timers
     this.#delay = delay

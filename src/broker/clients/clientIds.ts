@@ -12,7 +12,10 @@ import type { Handler } from '../dispatch/handler.ts'
 import { askOtherMembers } from './consumerIds.ts'
 
 /** Returns the user that is connected to this member with the id; undefined if none is. */
-function ownerOf(clientId: string, { producers, consumers }: BrokerContext): string | undefined {
+function ownerOf(
+  clientId: string,
+  { producers, consumers }: Pick<BrokerContext, 'producers' | 'consumers'>
+): string | undefined {
   return (producers.findClient(clientId) ?? consumers.findClient(clientId))?.user
 }
 
@@ -23,7 +26,7 @@ function ownerOf(clientId: string, { producers, consumers }: BrokerContext): str
 export function idRefusal(
   clientId: string,
   sender: Sender,
-  broker: BrokerContext,
+  broker: Pick<BrokerContext, 'producers' | 'consumers' | 'gate'>,
   owner: string | undefined = ownerOf(clientId, broker)
 ): RemotingCommand | null {
   const knowsUser = broker.gate.knowsUsers || sender.isDemanded === true

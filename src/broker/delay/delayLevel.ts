@@ -13,6 +13,11 @@ import {
 } from '../due/index.ts'
 import type { PostponedDelays } from './postponed.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+>
+
 /** Queue units that are looked at together, and messages of one entry. */
 const UNITS_MAX = 512
 const FLIGHTS_MAX = 4
@@ -35,7 +40,7 @@ interface Delayed extends QueueUnit {
  * so a delay has its full length even while store times are ahead.
  */
 export class DelayLevel {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   /** From 1. */
   readonly #level: number
   readonly #delayMs: number
@@ -48,7 +53,7 @@ export class DelayLevel {
   /** A message that cannot be read, and since when by the log's time, ms. */
   #unreadable = { physicalOffset: -1, sinceMs: 0 }
 
-  constructor(broker: BrokerContext, level: number, delayMs: number, postponed: PostponedDelays) {
+  constructor(broker: Needs, level: number, delayMs: number, postponed: PostponedDelays) {
     this.#broker = broker
     this.#level = level
     this.#delayMs = delayMs

@@ -3,14 +3,19 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { DelayLevel } from './delayLevel.ts'
 import { PostponedDelays } from './postponed.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+>
+
 /** Delivers messages of RocketMQ's delay levels (`ScheduleMessageService`) on the leader. */
 export class DelayService {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   /** Empty while another node leads. */
   #levels: DelayLevel[] = []
   #postponed: PostponedDelays | null = null
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
     broker.store.onApplied(({ arrivals }) => {
       for (const { topic, queueId } of arrivals)

@@ -1,6 +1,11 @@
 import type { BrokerContext } from '../dispatch/context.ts'
 import { AT_ONCE, type DueJob, DueWork, deliveryAt, NEVER } from '../due/index.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+>
+
 /** Key space of the log's values that holds their places. */
 const ROOM = 'postponedDelays'
 /** Interval at which they are read again, ms. */
@@ -11,10 +16,10 @@ const LOOK_MS = 1_000
  * which. Each is delivered once it has been repaired.
  */
 export class PostponedDelays {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #work: DueWork<{ readonly physicalOffset: number }>
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#work = new DueWork(broker, {
       name: 'postponed delayed messages',

@@ -38,7 +38,10 @@ export interface LightUse {
   notify(request: RemotingCommand, caller: Caller): Promise<RemotingCommand | null>
 }
 
-/** Parts of a broker, as its handlers see them. Brokers in one process share none of them. */
+/**
+ * Parts of a broker, as its handlers see them. A service takes only those that it needs, with
+ * `Pick`. Brokers in one process share none of them.
+ */
 export interface BrokerContext {
   readonly platform: Platform
   readonly logger: Logger

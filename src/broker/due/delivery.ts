@@ -22,6 +22,11 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { encodePair } from '../intake/propertyScan.ts'
 import { storedElsewhere } from '../staticTopics/lateMessages.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'logger' | 'config' | 'store' | 'topics' | 'otherGroups' | 'storeHost'
+>
+
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)
 const DISPATCH_NAME = Buffer.from(MessageProperty.INNER_MULTI_DISPATCH)
 const REAL_QUEUE_NAME = Buffer.from(MessageProperty.REAL_QID)
@@ -34,7 +39,7 @@ const PAIR_END = 0x02
  * Returns the message to deliver: the waiting one under its real topic, in an existing queue, with
  * its properties as they are. Returns null if it names no valid target.
  */
-function deliveryOf(stored: Buffer, broker: BrokerContext): MessageInput | null {
+function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
   const properties = new ByteRange()
   const value = new ByteRange()
   getPropertiesRange(stored, 0, properties)
@@ -52,7 +57,7 @@ function deliveryOf(stored: Buffer, broker: BrokerContext): MessageInput | null 
  * damaged: other members repair it.
  */
 export async function readWaiting(
-  { store, logger }: BrokerContext,
+  { store, logger }: Pick<BrokerContext, 'logger' | 'store'>,
   physicalOffset: number
 ): Promise<Buffer | null | 'unreadable'> {
   const stored = await store.lookups.messageAt(physicalOffset)
@@ -68,7 +73,7 @@ export async function readWaiting(
  * null if it is gone, names no valid target, or was sent on to another group.
  */
 export async function deliveryAt(
-  broker: BrokerContext,
+  broker: Needs,
   physicalOffset: number,
   finish = (message: MessageInput, _stored: Buffer): MessageInput => message
 ): Promise<MessageInput | null | 'unreadable'> {

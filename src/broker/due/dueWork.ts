@@ -5,6 +5,8 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { DueAlarm } from './alarm.ts'
 import { type Mark, storeOnce } from './storeOnce.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store' | 'topics' | 'stats'>
+
 /** Message bytes of one entry; the first message always fits. */
 const ENTRY_BYTES_MAX = 1_048_576
 /** The same if messages only change their place: sends and deliveries go on meanwhile. */
@@ -64,7 +66,7 @@ interface Task {
  *                                              └─ in doubt ──▶ all wait for its mark
  */
 export class DueWork<T> {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #options: DueWorkOptions
   readonly #alarm: DueAlarm
   readonly #leadership = new AbortController()
@@ -77,7 +79,7 @@ export class DueWork<T> {
   readonly #tasks: Task[] = []
   #landed: () => void = () => {}
 
-  constructor(broker: BrokerContext, options: DueWorkOptions) {
+  constructor(broker: Needs, options: DueWorkOptions) {
     this.#broker = broker
     this.#options = options
     const { timeMs, sleepMsMax } = options

@@ -10,6 +10,8 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { storedBytes } from '../stats/index.ts'
 import { type AppendOutcome, PromiseWaiter } from './promiseWaiter.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'store' | 'topics' | 'stats'>
+
 /** Interval at which an entry of unknown fate is looked for, ms. */
 const FATE_LOOK_MS = 100
 
@@ -39,7 +41,7 @@ export interface StoreOnceOptions {
  * promise rejects with NotLeaderError if the leadership ends first.
  */
 export function storeOnce(
-  broker: BrokerContext,
+  broker: Needs,
   messages: readonly MessageInput[],
   mark: Mark,
   options: StoreOnceOptions
@@ -54,13 +56,13 @@ export function storeOnce(
 }
 
 /** Returns a function that says whether the leadership of this moment still lasts. */
-export function leadershipOf({ store }: BrokerContext): () => boolean {
+export function leadershipOf({ store }: Pick<BrokerContext, 'store'>): () => boolean {
   const { term } = store.raft.status()
   return () => store.ready && store.raft.status().term === term
 }
 
 async function settled(
-  { store, platform, stats }: BrokerContext,
+  { store, platform, stats }: Needs,
   messages: readonly MessageInput[],
   mark: Mark,
   { leads, moves = false, inDoubt }: StoreOnceOptions,
@@ -81,7 +83,10 @@ async function settled(
   return true
 }
 
-async function execute({ store }: BrokerContext, { commands }: Mark): Promise<AppendOutcome> {
+async function execute(
+  { store }: Pick<BrokerContext, 'store'>,
+  { commands }: Mark
+): Promise<AppendOutcome> {
   try {
     for (const command of commands) await store.execute(command)
     return { stored: true }

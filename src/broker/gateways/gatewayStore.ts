@@ -38,6 +38,8 @@ import type { SendPath } from '../send/index.ts'
 import { type Rooms, roomForSessions } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'store' | 'topics' | 'stats'>
+
 /**
  * Namespace with the last stored request of each gateway: its number, and the positions of refused
  * messages.
@@ -195,16 +197,10 @@ class GatewayRequest {
   readonly #path: SendPath
   readonly #pops: PopService
   readonly #rooms: Rooms
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #address: string
 
-  constructor(
-    path: SendPath,
-    pops: PopService,
-    rooms: Rooms,
-    broker: BrokerContext,
-    address: string
-  ) {
+  constructor(path: SendPath, pops: PopService, rooms: Rooms, broker: Needs, address: string) {
     this.#rooms = rooms
     this.#path = path
     this.#pops = pops

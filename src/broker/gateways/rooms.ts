@@ -7,6 +7,8 @@ import type { StoreTables } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { FairLimit } from '../limits/index.ts'
 
+type Needs = Pick<BrokerContext, 'store' | 'limits'>
+
 const MB = 1024 * 1024
 /** Room for retained messages, characters. One RocketMQ topic gets half of it at most. */
 const RETAINED_LENGTH_MAX = 512 * MB
@@ -17,10 +19,10 @@ const SESSIONS_LENGTH_MAX = 256 * MB
 
 /** Limits what gateways store, and shows the use in the metrics. */
 export class Rooms {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #retained: FairLimit
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#retained = broker.limits.add({
       name: 'retainedMessages',

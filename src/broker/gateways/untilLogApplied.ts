@@ -9,7 +9,10 @@ const LOOK_MS = 1
  * come from a gateway that has died, and the caller is the one that continues its work. Rejects
  * with NotLeaderError.
  */
-export async function untilLogApplied({ store, platform }: BrokerContext): Promise<void> {
+export async function untilLogApplied({
+  store,
+  platform
+}: Pick<BrokerContext, 'platform' | 'store'>): Promise<void> {
   const { lastIndex } = store.raft.status()
   while ((await store.raft.readIndex()) < lastIndex) await pause(platform.clock, LOOK_MS)
 }

@@ -22,6 +22,11 @@ import { encodePair, PropertyScan } from './propertyScan.ts'
 import { BUSY, forbidden, ILLEGAL, type SendRefusal } from './refusal.ts'
 import { steeringRefusal } from './steering.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'config' | 'store' | 'topics' | 'limits' | 'gate' | 'storeHost'
+>
+
 const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
 const IPV6_HOST_BYTES = 20
 const PERCENT = 0x25
@@ -88,7 +93,7 @@ export class Intake {
     /** Handle that recalls a timed message; null for other messages. */
     recallHandle: string | null
   } = { topic: '', storedQueueId: 0, queueId: 0, transactionId: null, recallHandle: null }
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #inDoubt: FairLimit
   /** True with access control: topics have owners, but anybody can name any producer group. */
   readonly #sharesByTopic: boolean
@@ -97,7 +102,7 @@ export class Intake {
   /** Properties that the broker appends to every message. */
   #brokerPairs: Buffer
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#sharesByTopic = broker.gate.isOn
     this.#inDoubt = broker.limits.add({
@@ -418,7 +423,7 @@ export function noTopic(name: string): SendRefusal {
  * Returns the properties that 5.3 adds to every message. Its consumers trace only messages with a
  * region.
  */
-function brokerPairs(broker: BrokerContext): Buffer {
+function brokerPairs(broker: Pick<BrokerContext, 'config'>): Buffer {
   const { clusterName, regionId, traceOn } = broker.config.settings
   return Buffer.concat([
     encodePair(MessageProperty.CLUSTER, clusterName),

@@ -25,6 +25,19 @@ import { hold, type Operation, release } from './operations.ts'
 import type { Given, Want } from './serving.ts'
 import { shortName, topicLog } from './topicLog.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'groups'
+  | 'limits'
+  | 'stats'
+  | 'storeHost'
+>
+
 /** Keys with open messages, of all groups together. */
 const KEYS_MAX = 2_000_000
 /** Interval at which ends of polls are looked for, ms. */
@@ -43,7 +56,7 @@ interface Entry {
 
 /** Order by key on the leader (docs/order-by-key.md): one dispatcher for each topic and group. */
 export class KeyedService {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #limit: FairLimit
   readonly #polls: LongPolls<PopRequest>
   /** Ends a held pop. */
@@ -55,7 +68,7 @@ export class KeyedService {
   /** Called when keys of a topic may have become free for a group. */
   freed: (topic: string, group: string) => void = () => {}
 
-  constructor(broker: BrokerContext, room: PollRoom) {
+  constructor(broker: Needs, room: PollRoom) {
     const { store, platform } = broker
     this.#broker = broker
     this.#limit = broker.limits.add({

@@ -16,7 +16,10 @@ const LATE_MS = 500
  * Returns the answer that refuses a POP_LITE_MESSAGE, checked in the order of
  * `PopLiteMessageProcessor`; null if it may be read.
  */
-export function checkLitePop(pop: PopRequest, broker: BrokerContext): RemotingCommand | null {
+export function checkLitePop(
+  pop: PopRequest,
+  broker: Pick<BrokerContext, 'config' | 'store' | 'topics' | 'groups'>
+): RemotingCommand | null {
   const { config, store, topics, groups } = broker
   const host = config.settings.publicHost
   const { topic, group } = pop
@@ -57,7 +60,7 @@ export function liteIdRefusal(
   clientId: string,
   audience: Audience | undefined,
   sender: Sender,
-  broker: BrokerContext
+  broker: Pick<BrokerContext, 'platform' | 'producers' | 'consumers' | 'gate'>
 ): RemotingCommand | null {
   const owner = audience?.ownerOf(clientId, broker.platform.clock.monotonicMs())
   return idRefusal(clientId, sender, broker, owner)

@@ -7,6 +7,8 @@ import type { Audiences } from './audiences.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import type { LiteSubscriptions } from './subscriptions.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store'>
+
 /** Interval at which lite topics and subscriptions are looked at (liteTtlCheckInterval), ms. */
 const CHECK_MS = 120_000
 /** Least time after its last message that a lite topic lives (minLiteTTl), ms. */
@@ -31,7 +33,7 @@ interface Life {
  * log has none of their messages any more.
  */
 export class LiteExpiry {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #clock: Clock
   readonly #subscriptions: LiteSubscriptions
   readonly #audiences: () => Audiences
@@ -39,7 +41,7 @@ export class LiteExpiry {
   #startedMs = 0
   #isRunning = false
 
-  constructor(broker: BrokerContext, subscriptions: LiteSubscriptions, audiences: () => Audiences) {
+  constructor(broker: Needs, subscriptions: LiteSubscriptions, audiences: () => Audiences) {
     this.#broker = broker
     this.#clock = broker.platform.clock
     this.#subscriptions = subscriptions

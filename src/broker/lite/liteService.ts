@@ -11,6 +11,21 @@ import { liteGroupOf } from './liteGroup.ts'
 import { PopLite } from './popLite.ts'
 import { LiteSubscriptions } from './subscriptions.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'producers'
+  | 'consumers'
+  | 'topics'
+  | 'groups'
+  | 'lite'
+  | 'stats'
+  | 'gate'
+>
+
 const CLEARED_AT_ONCE = 5_000
 
 /**
@@ -18,7 +33,7 @@ const CLEARED_AT_ONCE = 5_000
  * clients rely on is in the log; which client has news is derived from it by the leader.
  */
 export class LiteService implements LightUse {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #subscriptions: LiteSubscriptions
   readonly #expiry: LiteExpiry
   readonly #pops: PopLite
@@ -26,7 +41,7 @@ export class LiteService implements LightUse {
   #beginning: Promise<void> | null = null
 
   /** Takes messages by way of `path`. */
-  constructor(broker: BrokerContext, path: PopPath) {
+  constructor(broker: Needs, path: PopPath) {
     const { store } = broker
     const audiences = (): Audiences => this.#audiences
     this.#broker = broker

@@ -22,6 +22,19 @@ import { checkLitePop, liteIdRefusal } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'config'
+  | 'store'
+  | 'producers'
+  | 'consumers'
+  | 'topics'
+  | 'groups'
+  | 'stats'
+  | 'gate'
+>
+
 /** Interval at which ends of polls are looked for, ms. */
 const LOOK_MS = 50
 
@@ -30,12 +43,12 @@ const LOOK_MS = 50
  * lite topics that the client subscribes to, each in order.
  */
 export class PopLite {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #path: PopPath
   readonly #audiences: () => Audiences
   readonly #polls: LongPolls<LitePopRequest>
 
-  constructor(broker: BrokerContext, path: PopPath, audiences: () => Audiences) {
+  constructor(broker: Needs, path: PopPath, audiences: () => Audiences) {
     this.#broker = broker
     this.#path = path
     this.#audiences = audiences

@@ -19,6 +19,11 @@ import type { Audiences } from './audiences.ts'
 import { liteIdRefusal } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'config' | 'store' | 'producers' | 'consumers' | 'groups' | 'lite' | 'gate'
+>
+
 const POLICY_MIN = 1
 const POLICY_MAX = 2
 /** Most changes in one request; proxies send one. */
@@ -27,10 +32,10 @@ const REMOVED_AT_ONCE = 10_000
 
 /** Subscriptions of clients to lite topics, which are in the log. */
 export class LiteSubscriptions {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #audiences: () => Audiences
 
-  constructor(broker: BrokerContext, audiences: () => Audiences) {
+  constructor(broker: Needs, audiences: () => Audiences) {
     this.#broker = broker
     this.#audiences = audiences
   }

@@ -20,6 +20,8 @@ import type { PopHolds } from './holds.ts'
 import type { InFlight } from './inFlight.ts'
 import { queueInFlight } from './queueInFlight.ts'
 
+type Needs = Pick<BrokerContext, 'store' | 'topics' | 'stats'>
+
 const NOTHING_NAMED = 'the batch names no message'
 
 /** Acknowledged messages of one queue, as a request names them. */
@@ -36,12 +38,12 @@ interface Acknowledged extends PopQueueRef {
  * were acknowledged before, or given out again.
  */
 export class Acks {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #inFlight: InFlight
   readonly #holds: PopHolds
   readonly #keyed: KeyedService
 
-  constructor(broker: BrokerContext, inFlight: InFlight, holds: PopHolds, keyed: KeyedService) {
+  constructor(broker: Needs, inFlight: InFlight, holds: PopHolds, keyed: KeyedService) {
     this.#keyed = keyed
     this.#broker = broker
     this.#inFlight = inFlight
@@ -173,7 +175,7 @@ export class Acks {
 /** Returns the answer to a request that names a missing queue; null if it exists. */
 export function checkQueue(
   { topic, queueId }: PopQueueRef,
-  broker: BrokerContext,
+  broker: Pick<BrokerContext, 'topics'>,
   remoteAddress: string
 ): RemotingCommand | null {
   const settings = broker.topics.findReadable(topic)
@@ -197,7 +199,7 @@ export function checkOffset(
   offset: number,
   extraInfo: string,
   end: number,
-  { store }: BrokerContext
+  { store }: Pick<BrokerContext, 'store'>
 ): RemotingCommand | null {
   const { topic, queueId } = queue
   const minOffset = store.queues.minOffset(topic, queueId)

@@ -11,6 +11,8 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { FilterSyntaxError, SQL92 } from '../filter/index.ts'
 import type { PopRequest } from './popRequest.ts'
 
+type Needs = Pick<BrokerContext, 'config' | 'store' | 'topics' | 'groups' | 'filters'>
+
 /** A pop that arrives so long after its client stopped waiting has nobody to answer, ms. */
 const LATE_MS = 500
 
@@ -26,7 +28,7 @@ interface Asked {
  */
 export function checkRead(
   asked: Asked,
-  broker: BrokerContext,
+  broker: Pick<BrokerContext, 'config' | 'topics' | 'groups'>,
   remoteAddress: string,
   verb = 'peeking'
 ): RemotingCommand | TopicSettings {
@@ -75,7 +77,7 @@ function checkTopic(
  * Checks a POP_MESSAGE as RocketMQ's `PopMessageProcessor` does, and sets its filter. Returns the
  * topic, or the answer that refuses.
  */
-export function checkPop(pop: PopRequest, broker: BrokerContext): RemotingCommand | TopicSettings {
+export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | TopicSettings {
   const { config, store } = broker
   const host = config.settings.publicHost
   if (store.dates.wallMs() - pop.bornMs - pop.pollMs > LATE_MS)
@@ -107,7 +109,10 @@ export function checkPop(pop: PopRequest, broker: BrokerContext): RemotingComman
 }
 
 /** Refuses longer times than RocketMQ, whose timer message could not wait for them. */
-export function checkInvisible(invisibleMs: number, broker: BrokerContext): RemotingCommand | null {
+export function checkInvisible(
+  invisibleMs: number,
+  broker: Pick<BrokerContext, 'config'>
+): RemotingCommand | null {
   const longestMs = broker.config.values.timerMaxDelaySec * 1_000
   if (invisibleMs >= 0 && invisibleMs <= longestMs) return null
   return response(
@@ -116,7 +121,10 @@ export function checkInvisible(invisibleMs: number, broker: BrokerContext): Remo
   )
 }
 
-function setFilter(pop: PopRequest, broker: BrokerContext): RemotingCommand | null {
+function setFilter(
+  pop: PopRequest,
+  broker: Pick<BrokerContext, 'filters'>
+): RemotingCommand | null {
   pop.tagHashes = null
   pop.filter = null
   if (pop.subscription === null) return null

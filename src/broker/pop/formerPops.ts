@@ -5,6 +5,8 @@ import { type InFlight, placeOf } from './inFlight.ts'
 import type { PopRequest } from './popRequest.ts'
 import { givenOut, Taken } from './take.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store'>
+
 /** Time after an election in which clients repeat pops of the former leader, ms. */
 const REPEATED_MS = 60_000
 /**
@@ -19,12 +21,12 @@ const LEFT_MIN = 0.9
  * not only when their invisible time is over. Ordered pops do without: their queue is read again.
  */
 export class FormerPops {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #inFlight: InFlight
   readonly #attempts = new Map<number, PopCheckpoint[]>()
   #untilMs = 0
 
-  constructor(broker: BrokerContext, inFlight: InFlight) {
+  constructor(broker: Needs, inFlight: InFlight) {
     this.#broker = broker
     this.#inFlight = inFlight
   }

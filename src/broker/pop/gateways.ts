@@ -4,6 +4,8 @@ import type { Connection } from '../../remoting/index.ts'
 import type { TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'store'>
+
 const LOOK_MS = 1_000
 /** Silence after which a gateway is dead, ms; each of its requests counts as a report. */
 const SILENT_MS = 10_000
@@ -25,7 +27,7 @@ interface Report {
  * popped. Otherwise, it would wait for the end of its invisible time, which gateways make long.
  */
 export class Gateways {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #release: (gateway: number) => void
   /** Last reports by gateway, as in `PopTake`. */
   readonly #reports = new Map<number, Report>()
@@ -35,7 +37,7 @@ export class Gateways {
   #startedMs = 0
 
   /** `release` gives out again what a gateway has. */
-  constructor(broker: BrokerContext, release: (gateway: number) => void) {
+  constructor(broker: Needs, release: (gateway: number) => void) {
     this.#broker = broker
     this.#release = release
   }

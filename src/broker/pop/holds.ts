@@ -4,6 +4,8 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { LongPolls, type PollRoom } from '../waiting/index.ts'
 import type { PopRequest } from './popRequest.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store'>
+
 /** Interval at which ends are looked for; a hold ends so much early at most. Ms. */
 const LOOK_MS = 50
 
@@ -16,7 +18,7 @@ type Waiting = Set<PopRequest>
  * then be held again.
  */
 export class PopHolds {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #polls: LongPolls<PopRequest>
   /** By topic, then by group, then by queue. */
   readonly #topics = new Map<string, Map<string, Map<number, Waiting>>>()
@@ -30,7 +32,7 @@ export class PopHolds {
   readonly #looking = new Map<PopRequest, boolean>()
 
   /** `again` carries out a pop that was woken. */
-  constructor(broker: BrokerContext, room: PollRoom, again: (pop: PopRequest) => void) {
+  constructor(broker: Needs, room: PollRoom, again: (pop: PopRequest) => void) {
     const { platform, store } = broker
     this.#broker = broker
     this.#polls = new LongPolls(platform.clock, store, room, {

@@ -9,6 +9,8 @@ import {
 } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'store'>
+
 /** Acknowledgements of one command; a turn of the event loop may make several. */
 const ACKS_MAX = 2_000
 
@@ -18,14 +20,14 @@ const ACKS_MAX = 2_000
  * which nobody can change.
  */
 export class InFlight {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   #acks: PopAck[] = []
   #leaving: Promise<void> | null = null
   /** Commands under way that take messages out of flight. */
   #pending = 0
   readonly #reviving = new Set<PopCheckpoint>()
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
   }
 

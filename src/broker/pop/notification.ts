@@ -9,15 +9,17 @@ import { checkRead } from './checks.ts'
 import { PopHolds } from './holds.ts'
 import { PopRequest, pollMsOf } from './popRequest.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store' | 'topics' | 'groups' | 'gate'>
+
 /**
  * NOTIFICATION (200054): tells whether there is something to pop, with a long poll. Takes nothing.
  */
 export class Notifications {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #keyed: KeyedService
   readonly holds: PopHolds
 
-  constructor(broker: BrokerContext, room: PollRoom, keyed: KeyedService) {
+  constructor(broker: Needs, room: PollRoom, keyed: KeyedService) {
     this.#keyed = keyed
     keyed.freed = (topic, group) => {
       if (this.holds.size > 0) this.holds.wakeAll(topic, group)

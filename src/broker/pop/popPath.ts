@@ -27,6 +27,23 @@ import { PopRequest, pollMsOf, requirePopFields } from './popRequest.ts'
 import { PopPositions } from './positions.ts'
 import { type Taken, type TakenQueue, Taker } from './take.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'consumers'
+  | 'topics'
+  | 'groups'
+  | 'limits'
+  | 'resets'
+  | 'filters'
+  | 'stats'
+  | 'gate'
+  | 'storeHost'
+>
+
 /** Interval at which a pop looks again after a limit kept it from queues, ms. */
 const LIMITED_MS = 1_000
 /** Successive reads of one pop that only move offsets over messages that do not match. */
@@ -37,7 +54,7 @@ const PASSES_MAX = 16
  * the commit and answers, or holds the request.
  */
 export class PopPath {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #gateways: Gateways
   readonly #keyed: KeyedService
   /** Limits the pops that wait. */
@@ -54,7 +71,7 @@ export class PopPath {
   readonly commits = new PopCommits()
 
   constructor(
-    broker: BrokerContext,
+    broker: Needs,
     room: PollRoom,
     inFlight: InFlight,
     gateways: Gateways,

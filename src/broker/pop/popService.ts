@@ -13,6 +13,23 @@ import { peekMessage, pollingInfo } from './peek.ts'
 import { PopPath } from './popPath.ts'
 import { Revival } from './revival.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'consumers'
+  | 'topics'
+  | 'groups'
+  | 'limits'
+  | 'resets'
+  | 'filters'
+  | 'stats'
+  | 'gate'
+  | 'storeHost'
+>
+
 /**
  * POP (5.x): gives out messages one by one to any member of a group, and again if they are not
  * acknowledged in time.
@@ -27,7 +44,7 @@ export class PopService {
   readonly gateways: Gateways
   readonly keyed: KeyedService
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     const { limits, config } = broker
     const room = new PollRoom(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
     this.#inFlight = new InFlight(broker)

@@ -5,16 +5,29 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { leadershipOf, storedAgain, storeOnce } from '../due/index.ts'
 import { newTopic, retryTopicsOfPop } from '../topics/index.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'consumers'
+  | 'topics'
+  | 'stats'
+  | 'gate'
+  | 'storeHost'
+>
+
 /**
  * Moves messages that a group sent back while it read by PULL, and that now reads by POP, as when a
  * service moves from a client of 4.x to one of 5.x. They lie in %RETRY%group, which nobody pops;
  * RocketMQ never delivers them again. Each goes to the retry topic of POP once.
  */
 export class PullRetries {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #moving = new Set<string>()
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
   }
 

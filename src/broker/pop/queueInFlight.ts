@@ -21,7 +21,7 @@ const POSITION_FIELD = 8
  */
 export async function queueInFlight(
   { extFields }: RemotingCommand,
-  broker: BrokerContext
+  broker: Pick<BrokerContext, 'store' | 'topics'>
 ): Promise<PopQueueRef> {
   const group = requiredText(extFields, 'consumerGroup')
   const topic = requiredText(extFields, 'topic')

@@ -13,6 +13,11 @@ import { newTopic, retryTopicsOfPop } from '../topics/index.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
 import { deadMessage, revivedMessage } from './retryMessage.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'groups' | 'stats' | 'gate' | 'storeHost'
+>
+
 /** Messages of one round, and of one entry. */
 const MESSAGES_MAX = 1_024
 /** Messages that could not be given out again are tried after so long, while others go on. Ms. */
@@ -37,7 +42,7 @@ interface Popped {
  * came before the time are waited for, later ones are late.
  */
 export class Revival {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #inFlight: InFlight
   #due = new DueQueue<PopCheckpoint>()
   /** Batches of dead gateways. */
@@ -48,7 +53,7 @@ export class Revival {
   revived = 0
   dead = 0
 
-  constructor(broker: BrokerContext, inFlight: InFlight) {
+  constructor(broker: Needs, inFlight: InFlight) {
     this.#broker = broker
     this.#inFlight = inFlight
     broker.store.onApplied(({ pops }) => {

@@ -28,6 +28,21 @@ import type { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
 import { underOwnTopic } from './retryMessage.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'consumers'
+  | 'topics'
+  | 'groups'
+  | 'resets'
+  | 'stats'
+  | 'gate'
+  | 'storeHost'
+>
+
 /** Messages that one pop took from one queue. Give them out only when `done` has resolved. */
 export interface TakenQueue extends PopQueueRef {
   readonly mark: string
@@ -87,12 +102,12 @@ const wrongOffset: readonly PullStatus[] = [
  * Messages are given out only when their command is applied.
  */
 export class Taker {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #positions: PopPositions
   readonly #inFlight: FairLimit
   readonly #pullRetries: PullRetries
 
-  constructor(broker: BrokerContext, positions: PopPositions, inFlight: FairLimit) {
+  constructor(broker: Needs, positions: PopPositions, inFlight: FairLimit) {
     this.#broker = broker
     this.#inFlight = inFlight
     this.#positions = positions
@@ -398,7 +413,7 @@ export class Taker {
 
 /** Returns where a group without an offset begins in a queue. */
 export async function firstOffset(
-  { store, config }: BrokerContext,
+  { store, config }: Pick<BrokerContext, 'config' | 'store'>,
   { group, topic, queueId }: PopQueueRef,
   fromMax: boolean
 ): Promise<number> {
@@ -416,7 +431,7 @@ export async function firstOffset(
  * Returns messages of one queue as a pop gives them out: retried ones under their original topic.
  */
 export function givenOut(
-  { config }: BrokerContext,
+  { config }: Pick<BrokerContext, 'config'>,
   pop: PopRequest,
   { popTime, reviveQueueId }: Taken,
   { topic, queueId, startOffset }: PopQueueRef & { readonly startOffset: number },

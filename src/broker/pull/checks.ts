@@ -23,6 +23,11 @@ import { badParameterCode } from '../send/index.ts'
 import type { AskedSubscriptions } from './askedSubscriptions.ts'
 import type { Pull } from './pull.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'config' | 'consumers' | 'topics' | 'groups' | 'forbidden' | 'filters'
+>
+
 const BROADCASTING = 'BROADCASTING'
 const PULLS_ITSELF = 'CONSUME_ACTIVELY'
 /** Parsed expressions of pulls that are kept; long ones are not worth the memory. */
@@ -40,11 +45,11 @@ interface OwnSubscription {
  * has `tagHashes`, `filter` and `settings`.
  */
 export class PullChecks {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #asked: AskedSubscriptions
   readonly #expressions = new Map<string, Subscription>()
 
-  constructor(broker: BrokerContext, asked: AskedSubscriptions) {
+  constructor(broker: Needs, asked: AskedSubscriptions) {
     this.#broker = broker
     this.#asked = asked
   }

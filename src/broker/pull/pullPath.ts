@@ -26,6 +26,26 @@ import { PullChecks } from './checks.ts'
 import { Pull } from './pull.ts'
 import { PullTurns } from './turns.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'consumers'
+  | 'topics'
+  | 'groups'
+  | 'forbidden'
+  | 'offsets'
+  | 'resets'
+  | 'holds'
+  | 'filters'
+  | 'stats'
+  | 'otherGroups'
+  | 'gate'
+  | 'isLeader'
+>
+
 /**
  * Unwritten output of a connection above which no messages are read for it, bytes. A pull that
  * waited for its turn does not know what was written before.
@@ -75,7 +95,7 @@ function pullCode(status: PullStatus, offset: number): number {
  * member serves them.
  */
 export class PullPath {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #asked = new AskedSubscriptions()
   readonly #checks: PullChecks
   readonly #turns: PullTurns
@@ -95,7 +115,7 @@ export class PullPath {
   }
   readonly #static: StaticPulls
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#checks = new PullChecks(broker, this.#asked)
     this.#turns = new PullTurns(broker.platform.clock, this.#evaluate)

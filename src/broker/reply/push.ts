@@ -9,6 +9,11 @@ import {
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'store' | 'members' | 'producers' | 'address'
+>
+
 /** Timeout for the client, and for the member that it is connected to, ms. */
 const pushTimeoutMs = 10_000
 const outcomeField = 'outcome'
@@ -28,16 +33,12 @@ export interface Push {
  * member that it is connected to. After a failover, producers stay registered with the former
  * leader until they poll their route.
  */
-export async function pushReply(
-  broker: BrokerContext,
-  clientId: string,
-  push: Push
-): Promise<PushOutcome> {
+export async function pushReply(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
   const here = await pushHere(broker, clientId, push)
   return here === 'absent' ? await pushElsewhere(broker, clientId, push) : here
 }
 
-async function pushHere(broker: BrokerContext, clientId: string, push: Push): Promise<PushOutcome> {
+async function pushHere(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
   const client = broker.producers.findClient(clientId)
   if (client === undefined) return 'absent'
   const command = request(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, { ...push.fields }, push.body)
@@ -53,11 +54,7 @@ async function pushHere(broker: BrokerContext, clientId: string, push: Push): Pr
 }
 
 /** Asks one member after the other, so that a client known to two of them gets one reply. */
-async function pushElsewhere(
-  broker: BrokerContext,
-  clientId: string,
-  push: Push
-): Promise<PushOutcome> {
+async function pushElsewhere(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
   const { clock } = broker.platform
   const deadlineMs = clock.monotonicMs() + pushTimeoutMs
   for (const { brokerAddress, connected } of broker.store.raft.status().peers) {

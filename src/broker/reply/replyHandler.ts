@@ -22,6 +22,20 @@ import type { SendPath } from '../send/index.ts'
 import { storedBytes } from '../stats/index.ts'
 import { pushReply } from './push.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'members'
+  | 'producers'
+  | 'topics'
+  | 'stats'
+  | 'address'
+  | 'storeHost'
+>
+
 const EMPTY = Buffer.alloc(0)
 /**
  * Most replies, and bytes of their bodies, that wait for a client's answer. A hanging client takes
@@ -65,11 +79,11 @@ class Reply {
   readonly #path: SendPath
   readonly #caller: Caller
   readonly #sender: Sender
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #header = new SendHeader()
   readonly #body: Buffer
 
-  constructor(path: SendPath, request: RemotingCommand, caller: Caller, broker: BrokerContext) {
+  constructor(path: SendPath, request: RemotingCommand, caller: Caller, broker: Needs) {
     this.#path = path
     this.#caller = caller
     this.#sender = clientOf(request, caller)

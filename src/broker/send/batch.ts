@@ -70,7 +70,7 @@ export interface BatchSender extends SendOutcome {
  */
 export function putBatch(
   path: BatchSender,
-  broker: BrokerContext,
+  broker: Pick<BrokerContext, 'config' | 'store'>,
   header: SendHeader,
   body: Buffer,
   target: SendTarget

@@ -26,6 +26,11 @@ import type { SendTarget } from './batch.ts'
 import { putBatch } from './batch.ts'
 import type { SendPath } from './sendPath.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'config' | 'store' | 'topics' | 'groups' | 'lite' | 'otherGroups'
+>
+
 const EMPTY = Buffer.alloc(0)
 
 /**
@@ -53,7 +58,7 @@ class GeneralSend {
   readonly #arrivals: LateArrivals
   readonly #request: RemotingCommand
   readonly #caller: Caller
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #header = new SendHeader()
   #logical: SentTo | null = null
 
@@ -62,7 +67,7 @@ class GeneralSend {
     arrivals: LateArrivals,
     request: RemotingCommand,
     caller: Caller,
-    broker: BrokerContext
+    broker: Needs
   ) {
     this.#path = path
     this.#arrivals = arrivals

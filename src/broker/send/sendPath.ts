@@ -24,6 +24,11 @@ import { OpenSends } from './openSends.ts'
 import type { StoredSend } from './storedSend.ts'
 import { SendWaiter } from './waiters.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'limits' | 'stats' | 'gate' | 'storeHost'
+>
+
 const PERCENT = 0x25
 
 /**
@@ -37,7 +42,7 @@ export class SendPath implements BatchSender {
   /** Sends that clients may repeat although they are stored. */
   readonly open: OpenSends
   readonly light: LightNames
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #acceptsWrites: () => boolean
   /** Slaves of a SYNC_MASTER, for which answers wait; null if this broker is none. */
   readonly copies: SlaveCopies<SendWaiter> | null
@@ -45,7 +50,7 @@ export class SendPath implements BatchSender {
   /** null without access control. */
   readonly #signed: SignedValues | null
 
-  constructor(broker: BrokerContext, acceptsWrites: () => boolean) {
+  constructor(broker: Needs, acceptsWrites: () => boolean) {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.intake = new Intake(broker)

@@ -17,6 +17,11 @@ import {
 import { ELECTION_TIMEOUT_MS, type RaftStatus } from '../../raft/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'client' | 'registration' | 'address' | 'lacksMaster'
+>
+
 /** Interval of checks whether master and slave can reach each other, ms. */
 const LOOK_MS = 1_000
 const CALL_TIMEOUT_MS = 3_000
@@ -46,7 +51,7 @@ interface Place {
  * keeps the address of this broker in the group's configuration up to date.
  */
 export class MasterLink {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #connected: () => void
   #timer: Timer | null = null
   #isBusy: boolean = false
@@ -59,7 +64,7 @@ export class MasterLink {
   #hasBelonged: boolean = false
 
   /** `connected` is called with each check that finds the master. */
-  constructor(broker: BrokerContext, connected: () => void) {
+  constructor(broker: Needs, connected: () => void) {
     this.#broker = broker
     this.#connected = connected
   }

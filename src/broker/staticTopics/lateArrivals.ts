@@ -12,6 +12,8 @@ import {
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Answer } from '../dispatch/handler.ts'
 
+type Needs = Pick<BrokerContext, 'store'>
+
 /**
  * Property of a message that another group has sent on (`storedElsewhere`): that group, and the
  * position in its log at which the message waited.
@@ -55,7 +57,7 @@ export class LateArrivals {
   /** Calls `put` unless the log has the message. Resolves to the answer. */
   async once(
     arrival: LateArrival,
-    broker: BrokerContext,
+    broker: Needs,
     put: () => Answer
   ): Promise<RemotingCommand | null> {
     let answer: RemotingCommand | null = response(ResponseCode.SUCCESS)
@@ -68,7 +70,7 @@ export class LateArrivals {
 
 async function isStored(
   { topic, key, sentOn }: LateArrival,
-  { store }: BrokerContext
+  { store }: Pick<BrokerContext, 'store'>
 ): Promise<boolean> {
   // When this is applied, so is an earlier attempt that is under way.
   await store.execute({ type: 'commitOffsets', offsets: [] })

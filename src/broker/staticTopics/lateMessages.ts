@@ -14,6 +14,8 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { SENDERS, SENT_ON } from './lateArrivals.ts'
 import { ownersOf, type StaticTopic } from './mapping.ts'
 
+type Needs = Pick<BrokerContext, 'logger' | 'config' | 'topics' | 'otherGroups'>
+
 /** Answers of a group that has stored the message: RocketMQ's codes say what else is missing. */
 const STORED: readonly number[] = [
   ResponseCode.SUCCESS,
@@ -43,7 +45,7 @@ const WAITED: readonly string[] = [
 export async function storedElsewhere(
   message: MessageInput,
   waitedAt: number,
-  broker: BrokerContext
+  broker: Needs
 ): Promise<MessageInput | null> {
   if (!broker.topics.isQueueOver(message.topic, message.queueId)) return message
   const topic = broker.topics.find(message.topic) as StaticTopic

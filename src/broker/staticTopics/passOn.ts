@@ -27,7 +27,7 @@ const PASSED_ON = 'passed on for generation '
 export async function passOn(
   command: RemotingCommand,
   { bname, gen }: Segment,
-  broker: BrokerContext,
+  broker: Pick<BrokerContext, 'otherGroups'>,
   options: AskOptions = {}
 ): Promise<RemotingCommand | null> {
   const { remark } = command
@@ -53,7 +53,7 @@ export async function askSegment(
   command: RemotingCommand,
   { bname, queueId }: Segment,
   fields: Readonly<Record<string, number | boolean | string>>,
-  broker: BrokerContext
+  broker: Pick<BrokerContext, 'otherGroups'>
 ): Promise<RemotingCommand> {
   const extFields = { ...command.extFields, ...textsOf({ ...fields, queueId, lo: false }), bname }
   const flag = command.flag & ~CommandFlag.oneway
@@ -69,7 +69,7 @@ export async function askSegment(
 export async function endOf(
   segment: Segment,
   topic: string,
-  broker: BrokerContext
+  broker: Pick<BrokerContext, 'config' | 'store' | 'otherGroups'>
 ): Promise<number> {
   if (segment.bname === broker.config.settings.brokerName)
     return broker.store.queues.maxOffset(topic, segment.queueId)

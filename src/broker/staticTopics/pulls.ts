@@ -16,6 +16,8 @@ import { type StaticTopic, segmentsOf } from './mapping.ts'
 import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
 import { logicalAnswer, type QueuePart } from './queuePart.ts'
 
+type Needs = Pick<BrokerContext, 'config' | 'store' | 'topics' | 'offsets' | 'otherGroups'>
+
 /**
  * Longest wait for a new message at another group, ms. It is not told when the queue goes on here.
  */
@@ -26,10 +28,10 @@ type ReadHere = (header: PullHeader, connection: Connection, part: QueuePart) =>
 
 /** Pulls from logical queues: finds the segment, here or at another group. */
 export class StaticPulls {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #readHere: ReadHere
 
-  constructor(broker: BrokerContext, readHere: ReadHere) {
+  constructor(broker: Needs, readHere: ReadHere) {
     this.#broker = broker
     this.#readHere = readHere
   }

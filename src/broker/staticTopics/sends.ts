@@ -25,7 +25,7 @@ export interface SendPlace {
  * Returns the logical queue of a stored message; null if clients of this version see physical ones.
  */
 export function logicalQueueOf(
-  broker: BrokerContext,
+  broker: Pick<BrokerContext, 'config' | 'topics'>,
   { topic, queueId, version }: { topic: string; queueId: number; version: number }
 ): SentTo | null {
   const settings = broker.topics.find(topic)
@@ -46,7 +46,7 @@ export function placeOfSend(
   topic: StaticTopic,
   queueId: number,
   request: RemotingCommand,
-  broker: BrokerContext
+  broker: Pick<BrokerContext, 'platform' | 'config' | 'otherGroups'>
 ): SendPlace | Promise<RemotingCommand | null> | RemotingCommand {
   const { brokerName } = broker.config.settings
   const named = isLogical(topic, request)
@@ -68,7 +68,11 @@ function logicalId(topic: StaticTopic, queueId: number, brokerName: string): num
 }
 
 /** Returns a queue that this group leads, if there is any. */
-function anyQueue(topic: StaticTopic, brokerName: string, broker: BrokerContext): number {
+function anyQueue(
+  topic: StaticTopic,
+  brokerName: string,
+  broker: Pick<BrokerContext, 'platform'>
+): number {
   const ids = Object.keys(topic.mapping.queues)
   const led = ids.filter(id => segmentsOf(topic, Number(id)).at(-1)?.bname === brokerName)
   const choice = led.length > 0 ? led : ids

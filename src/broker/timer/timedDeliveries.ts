@@ -13,6 +13,11 @@ import {
 import { encodePair } from '../intake/propertyScan.ts'
 import { TimerCursor } from './timerCursor.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+>
+
 const FLIGHTS_MAX = 8
 const READS_MAX = 64
 /** Messages of one entry that only change their place. */
@@ -25,11 +30,11 @@ const SLEEP_MS_MAX = 500
  * off.
  */
 export class TimedDeliveries {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #work: DueWork<TimerRef>
   readonly #cursor: TimerCursor
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     const { store } = broker
     this.#broker = broker
     this.#work = new DueWork(broker, {

@@ -3,18 +3,23 @@ import type { TimerRef } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { TimedDeliveries } from './timedDeliveries.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+>
+
 /**
  * Messages that wait for the time they name (`TimerMessageStore` in RocketMQ): the leader delivers
  * them, takes them back, and moves them on in the log.
  */
 export class TimerService {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   /** null while another node leads. */
   #deliveries: TimedDeliveries | null = null
   /** How often waiting messages changed their places. */
   moves = 0
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
     broker.store.onApplied(({ earliestTimerMs }) => {
       if (earliestTimerMs < Number.POSITIVE_INFINITY) this.#deliveries?.arrived(earliestTimerMs)

@@ -13,6 +13,8 @@ import type { ClientInfo } from '../clients/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { checkBody, type HalfMessage } from './halfMessage.ts'
 
+type Needs = Pick<BrokerContext, 'producers' | 'gate'>
+
 /** Unread output of a producer above which it gets no more checks, bytes. */
 const BUFFERED_BYTES_MAX = 1_048_576
 
@@ -25,10 +27,10 @@ export type Asked = Pick<HalfMessage, 'group' | 'realTopic'>
  * publish to its topic.
  */
 export class CheckProducers {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   #turn = 0
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
   }
 

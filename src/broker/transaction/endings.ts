@@ -4,6 +4,8 @@ import type { AppendRefusal, MessageInput } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { leadershipOf, storeOnce } from '../due/index.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store' | 'topics' | 'stats'>
+
 /** Pause between attempts while the log is busy, ms. */
 const BUSY_PAUSE_MS = 20
 
@@ -15,10 +17,10 @@ export type Ending = 'ended' | 'notInDoubt' | { open: AppendRefusal }
  * closed; while it is unknown whether the first one succeeded, it waits.
  */
 export class Endings {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #underWay = new Map<number, Promise<void>>()
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
   }
 

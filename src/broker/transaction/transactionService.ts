@@ -13,6 +13,19 @@ import { endTransaction } from './endTransaction.ts'
 import { givenUpMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 import { resumeCheck } from './resumeCheck.ts'
 
+type Needs = Pick<
+  BrokerContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'producers'
+  | 'topics'
+  | 'stats'
+  | 'gate'
+  | 'storeHost'
+>
+
 /** Checks of one entry. */
 const CHECKS_MAX = 64
 /** Bytes of half messages kept for their checks; the first one always fits. */
@@ -46,7 +59,7 @@ interface DueCheck {
  * for as long as its remaining checks would take.
  */
 export class TransactionService {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #endings: Endings
   readonly #producers: CheckProducers
   readonly #due = new DueQueue()
@@ -58,7 +71,7 @@ export class TransactionService {
   /** Checks begin at this time of the log: ends that the change of leaders held up come first. */
   #notBeforeMs = 0
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: Needs) {
     this.#broker = broker
     this.#endings = new Endings(broker)
     this.#producers = new CheckProducers(broker)

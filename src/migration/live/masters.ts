@@ -3,6 +3,8 @@ import { LedgerMember, peersOf } from './ledgerMember.ts'
 import { RemoteBroker } from './remoteBroker.ts'
 import { changedSettings } from './state.ts'
 
+type Needs = Pick<BrokerContext, 'config' | 'store' | 'client'>
+
 /** The broker that takes writes, as it was found. */
 export interface Master {
   readonly broker: RemoteBroker
@@ -13,12 +15,12 @@ export interface Master {
 
 /** The brokers that rocketmqMaster names: one master, or all members of a DLedger group. */
 export class Masters {
-  readonly #context: BrokerContext
+  readonly #context: Needs
   readonly brokers: readonly RemoteBroker[]
   /** The master that was found last; before that, the first one named. */
   current: RemoteBroker
 
-  constructor(context: BrokerContext) {
+  constructor(context: Needs) {
     this.#context = context
     this.brokers = context.config.settings.rocketmqMasters.map(address => this.#remote(address))
     this.current = this.brokers[0]!
@@ -77,11 +79,7 @@ export class Masters {
  * Throws if the master cannot be copied into this group. `named`: brokers that rocketmqMaster
  * names.
  */
-function checkMaster(
-  { settings, member }: Master,
-  { config, store }: BrokerContext,
-  named: number
-): void {
+function checkMaster({ settings, member }: Master, { config, store }: Needs, named: number): void {
   const { values } = config
   if (settings.get('enableControllerMode') === 'true')
     throw new Error(

@@ -9,7 +9,7 @@ const UNREGISTER_MS = 3_000
  * Registers a RocketMQ broker under another name instead of its own, if it does not have it yet.
  */
 export async function rename(
-  { client, config, logger }: BrokerContext,
+  { client, config, logger }: Pick<BrokerContext, 'logger' | 'config' | 'client'>,
   broker: RemoteBroker,
   brokerName: string
 ): Promise<void> {

@@ -10,6 +10,8 @@ import { rename } from './rename.ts'
 import { HalfMessages, readPopped } from './sourceQueues.ts'
 import { changedSettings, noteChanged, noteTaken } from './state.ts'
 
+type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
+
 /** Time for the master's answers to requests under way, ms. */
 const ANSWERS_MS = 1_000
 /** Time for the last bytes of the master's log, ms. */
@@ -45,7 +47,7 @@ const CHANGED = [
  *   taken
  */
 export class TakeOver {
-  readonly #broker: BrokerContext
+  readonly #broker: Needs
   readonly #masters: Masters
   readonly #master: RemoteBroker
   readonly #follower: Follower
@@ -54,10 +56,7 @@ export class TakeOver {
   /** Current step, as a sentence. */
   step = 'the master is told'
 
-  constructor(
-    broker: BrokerContext,
-    o: { masters: Masters; follower: Follower; relay: MasterRelay }
-  ) {
+  constructor(broker: Needs, o: { masters: Masters; follower: Follower; relay: MasterRelay }) {
     this.#broker = broker
     this.#masters = o.masters
     this.#master = o.masters.current
