@@ -34,7 +34,8 @@ export class BrowsingOrigin implements Origin {
 
   async open(add: (part: OriginPart) => void): Promise<void> {
     const { topic } = this.#subscription
-    // The client must not see what it has acknowledged before, as `rhea` tells at the end of a turn.
+    // The client must not see what it has acknowledged before, as `rhea` tells at the end of a
+    // turn.
     await new Promise<void>(resolve => this.#pops.clock.turnEnd(resolve))
     await this.#pops.told()
     const route = await this.#backend.routes.refresh(topic)

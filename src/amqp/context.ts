@@ -13,8 +13,8 @@ export interface GatewayContext {
   readonly settings: AmqpSettings
   readonly subscriptions: Subscriptions
   /**
-   * Resolves when the topic's broker groups are known, if it has some. Without them, the first messages
-   * would go to another group than the next ones, and than at other gateways.
+   * Resolves when the topic's broker groups are known, if it has some. Without them, the first
+   * messages would go to another group than the next ones, and than at other gateways.
    */
   findRoute(topic: string): Promise<void>
   /** Stores a message. `socket` is not read while brokers are too slow. */

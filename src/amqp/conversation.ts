@@ -128,8 +128,8 @@ export class Conversation {
     const { on_attach: onAttach } = session
     session.on_attach = frame => {
       const { performative } = frame
-      // `rhea` knows a link by its name alone, but clients may give the links of both directions the
-      // same one, as Qpid Proton does.
+      // `rhea` knows a link by its name alone, but clients may give the links of both directions
+      // the same one, as Qpid Proton does.
       performative.name = `${performative.role ? SENDER : RECEIVER}${performative.name}`
       onAttach.call(session, frame)
     }
@@ -279,7 +279,9 @@ export class Conversation {
     receiver.on('message', ({ delivery, message }: Context) => producer.receive(delivery, message))
   }
 
-  /** Opens a temporary destination, which lasts until `ending` of its link. Resolves to its fields. */
+  /**
+   * Opens a temporary destination, which lasts until `ending` of its link. Resolves to its fields.
+   */
   async #makeTemporary(
     link: Link,
     ending: 'receiver_close' | 'sender_close',

@@ -371,8 +371,8 @@ export function receiveWhole(link: Link, frame: Transfer): Delivery | null {
 }
 
 /**
- * Drops a message that the client gave up while it sent it. The library would take the part that has
- * arrived for all of it.
+ * Drops a message that the client gave up while it sent it. The library would take the part that
+ * has arrived for all of it.
  */
 export function abandon(link: Link, { performative }: Transfer): void {
   const { incoming } = link.session

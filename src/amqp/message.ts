@@ -25,8 +25,8 @@ const Name = {
   /** Base64 of the sections between header and body, so that nothing loses its type. */
   sections: 'amqpSections',
   /**
-   * `text` for a body that is UTF-8, `data` for bytes, else `sections`: the body is encoded. `whole`:
-   * it also has the sections before it, which were too large for a property.
+   * `text` for a body that is UTF-8, `data` for bytes, else `sections`: the body is encoded.
+   * `whole`: it also has the sections before it, which were too large for a property.
    */
   body: 'amqpBody',
   /** Time of expiry, ms since 1970. */
@@ -190,7 +190,10 @@ export function priorityOf({ properties }: ReceivedMessage): number {
   return given >= 0 ? Math.min(given, PRIORITY_MAX) : PRIORITY_DEFAULT
 }
 
-/** Returns the name of the message group, which RocketMQ's older clients call sharding key; null for none. */
+/**
+ * Returns the name of the message group, which RocketMQ's older clients call sharding key; null for
+ * none.
+ */
 export function groupOf({ properties }: ReceivedMessage): string | null {
   return properties.get(MessageProperty.SHARDING_KEY) ?? null
 }
@@ -225,8 +228,8 @@ export function encodeMessage(
 }
 
 /**
- * Returns the encoded sections between header and body, maybe with the body; null for a message of a
- * RocketMQ producer.
+ * Returns the encoded sections between header and body, maybe with the body; null for a message of
+ * a RocketMQ producer.
  */
 function sectionsOf({ properties, body }: ReceivedMessage): Buffer | null {
   if (properties.get(Name.body) === 'whole') return body

@@ -38,8 +38,8 @@ export class ProducerLink {
   readonly #receiver: Receiver
   readonly #parts: ProducerParts
   /**
-   * Whether no message has come yet. After the death of its gateway, a JMS client first repeats the send
-   * that it awaits; others have failed for it.
+   * Whether no message has come yet. After the death of its gateway, a JMS client first repeats the
+   * send that it awaits; others have failed for it.
    */
   #isNew: boolean = true
   /** Answered messages for which the client has no new credit yet. */

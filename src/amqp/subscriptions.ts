@@ -63,7 +63,10 @@ export interface SubscriptionsHost {
  */
 export class Subscriptions {
   readonly #host: SubscriptionsHost
-  /** Shared subscriptions that are not durable and have consumers here, by group and topic; resolved when they begin. */
+  /**
+   * Shared subscriptions that are not durable and have consumers here, by group and topic; resolved
+   * when they begin.
+   */
   readonly #begun = new Map<string, Promise<Subscribed>>()
   /** Wall-clock times at which these began, ms. */
   readonly #sinceMs = new Map<string, number>()
@@ -94,8 +97,8 @@ export class Subscriptions {
   }
 
   /**
-   * Another topic or selector makes it a new subscription (Jakarta Messaging 3.1, 8.3.3). Rejects with
-   * a LinkError if the old one has consumers, or belongs to another user. Users do not share
+   * Another topic or selector makes it a new subscription (Jakarta Messaging 3.1, 8.3.3). Rejects
+   * with a LinkError if the old one has consumers, or belongs to another user. Users do not share
    * subscriptions that are not durable.
    */
   async join(key: string, wanted: Wanted, isDurable: boolean): Promise<Joined> {

@@ -1,6 +1,6 @@
 /**
- * Messages of a session that its client has not settled, above which the session gets no more. Other
- * consumers of the session have to wait for those that take their time.
+ * Messages of a session that its client has not settled, above which the session gets no more.
+ * Other consumers of the session have to wait for those that take their time.
  */
 export const UNSETTLED_MAX = 65_536
 /** The same in bytes: the library keeps the messages. */
@@ -12,8 +12,8 @@ interface Delivery {
 }
 
 /**
- * Takes the place of the library's ring, which is full when 2048 messages were sent after the oldest
- * one that is not settled.
+ * Takes the place of the library's ring, which is full when 2048 messages were sent after the
+ * oldest one that is not settled.
  */
 export class Unsettled {
   /** By the number on the wire, which begins again after 2^32. */

@@ -74,7 +74,9 @@ function malformed(): MessageError {
 
 export type Simple = string | number | boolean | null | undefined
 
-/** Returns the value at `at` if it is a text, a whole number from 0 or a boolean, else undefined. */
+/**
+ * Returns the value at `at` if it is a text, a whole number from 0 or a boolean, else undefined.
+ */
 export function simpleAt(bytes: Buffer, at: number): Simple {
   switch (bytes[at]) {
     case 0x40:

@@ -8,7 +8,7 @@
  * | `NO_NAME_SERVER` | none of the name servers answered |
  * | `NO_ROUTE` | no name server knows the topic |
  * | `NO_LEADER` | the broker group has no leader at present |
- * | `CONNECTION` | a server cannot be reached, or the connection was lost: what was sent may have arrived |
+ * | `CONNECTION` | a server is unreachable, or the connection broke: a request may have arrived |
  * | `TIMEOUT` | no answer in time: what was sent may have arrived |
  * | `MOVED` | another broker leads by now |
  * | `REFUSED` | a server answered with the code in `responseCode` |

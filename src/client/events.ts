@@ -17,7 +17,9 @@ export interface ClientEvents {
     readonly added: readonly MessageQueue[]
     readonly removed: readonly MessageQueue[]
   }
-  /** Another member of an exclusive group subscribed to a lite topic, which this one no longer gets. */
+  /**
+   * Another member of an exclusive group subscribed to a lite topic, which this one no longer gets.
+   */
   liteTopicLost: { readonly group: string; readonly liteTopic: string }
   /** `close` was called. Only consumers with a listener report it. */
   closing: Readonly<Record<string, never>>

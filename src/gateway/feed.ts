@@ -15,7 +15,10 @@ const ITEM_BYTES = 2_048
 const RETRY_MS = 200
 /** Time after which a read without an answer means that nothing is there, ms. */
 const NOTHING_MS = 100
-/** Numbers that the names of message groups share, a power of two. Messages of one go to one consumer. */
+/**
+ * Numbers that the names of message groups share, a power of two. Messages of one go to one
+ * consumer.
+ */
 const GROUPS = 1_024
 /** Messages of a read that may have left others behind. */
 const READ_FULL = 32
@@ -364,8 +367,8 @@ export class Feed {
   }
 
   /**
-   * Calls `idle` of the consumer as soon as all is read that was there. It does not wait for a pause
-   * of the producers.
+   * Calls `idle` of the consumer as soon as all is read that was there. It does not wait for a
+   * pause of the producers.
    */
   async drain(consumer: Consumer): Promise<void> {
     const { clock } = this.#options

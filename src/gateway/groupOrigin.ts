@@ -26,7 +26,9 @@ export function isPopped(message: ReceivedMessage): message is PoppedMessage {
   return 'handle' in message
 }
 
-/** Begin of a subscription: wall-clock time, ms; `now` for one that gets what is sent from now on. */
+/**
+ * Begin of a subscription: wall-clock time, ms; `now` for one that gets what is sent from now on.
+ */
 export type Subscribed = number | 'now'
 
 export interface Membership {

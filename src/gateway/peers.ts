@@ -14,8 +14,8 @@ const STOP_LOOK_MS = 10
 export type Positions = Readonly<Record<string, number>>
 
 /**
- * Report of a gateway: all its sessions that were stored in an earlier round have got everything up to
- * these positions, except for queues in which they are late.
+ * Report of a gateway: all its sessions that were stored in an earlier round have got everything up
+ * to these positions, except for queues in which they are late.
  */
 interface Round {
   readonly round: number
@@ -49,7 +49,8 @@ export interface PeersHost {
 
 /**
  * The gateways that share a protocol's sessions. Each stores a heartbeat with its positions. The
- * brokers' leader decides who is dead (`src/broker/pop/gateways.ts`), and one of the others takes over.
+ * brokers' leader decides who is dead (`src/broker/pop/gateways.ts`), and one of the others takes
+ * over.
  */
 export class Peers {
   /** This gateway's name. */

@@ -75,8 +75,8 @@ export class GatewayPops {
   }
 
   /**
-   * Gives a new group its place in a queue (`subscriptionStart`). A pop would begin at the start of a
-   * young queue. Rejects with a ClientError if there is no leader for ten seconds.
+   * Gives a new group its place in a queue (`subscriptionStart`). A pop would begin at the start of
+   * a young queue. Rejects with a ClientError if there is no leader for ten seconds.
    */
   place(group: string, queue: MessageQueue, sinceMs: number | null): Promise<void> {
     return patiently(this.#backend, queue.topic, RETRY_WITHIN_MS, async () => {
@@ -87,9 +87,9 @@ export class GatewayPops {
   }
 
   /**
-   * Resolves to messages that wait. They come again after `invisibleMs`, unless they are renewed or their
-   * fate is told. Rejects with a ClientError; call it again with the same `target` object, because the
-   * answer may have been lost.
+   * Resolves to messages that wait. They come again after `invisibleMs`, unless they are renewed or
+   * their fate is told. Rejects with a ClientError; call it again with the same `target` object,
+   * because the answer may have been lost.
    */
   pop(
     group: string,
@@ -186,7 +186,9 @@ export class GatewayPops {
     this.#timer ??= this.#backend.platform.clock.after(GATHER_MS, () => this.#flush())
   }
 
-  /** Lets another consumer have the message after `delayMs`, with so many more failed deliveries. */
+  /**
+   * Lets another consumer have the message after `delayMs`, with so many more failed deliveries.
+   */
   giveBack(group: string, message: PoppedMessage, delayMs: number, failures: number): void {
     const how = { failures, gateway: this.#backend.clientId }
     this.#tell(group, changeInvisibleTime(this.#backend, group, message, delayMs, how))

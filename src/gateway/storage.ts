@@ -58,8 +58,9 @@ export interface StoreWaiter {
 }
 
 /**
- * Tells whether a message is found again by its id, which is its KEYS: `new` for one that its client has
- * sent to no other gateway before, `repeated` for one that it may have; null for a message without an id.
+ * Tells whether a message is found again by its id, which is its KEYS: `new` for one that its
+ * client has sent to no other gateway before, `repeated` for one that it may have; null for a
+ * message without an id.
  */
 export type Identity = 'new' | 'repeated' | null
 
@@ -107,8 +108,8 @@ export class GatewayStorage {
   #reading: Reading[] = []
   #sequence = 0
   /**
-   * Number of sends that were queued while a request timed out. Their clients may have repeated them
-   * through another gateway, so the broker looks for duplicates.
+   * Number of sends that were queued while a request timed out. Their clients may have repeated
+   * them through another gateway, so the broker looks for duplicates.
    */
   #late = 0
   #isSending: boolean = false
@@ -135,8 +136,8 @@ export class GatewayStorage {
   }
 
   /**
-   * Whether the group consists of RocketMQ's own brokers: nothing is stored there. false until one of
-   * them has answered.
+   * Whether the group consists of RocketMQ's own brokers: nothing is stored there. false until one
+   * of them has answered.
    */
   get isForeign(): boolean {
     return this.#isForeign
@@ -402,8 +403,8 @@ export class GatewayStorage {
   }
 
   /**
-   * Repeats a request until the group's leader has done it, or cannot do such a thing. `bodyOf`: returns
-   * its body, for the first attempt or a later one.
+   * Repeats a request until the group's leader has done it, or cannot do such a thing. `bodyOf`:
+   * returns its body, for the first attempt or a later one.
    */
   async #ask(code: number, bodyOf: (isLate: boolean) => Buffer): Promise<Buffer | null> {
     const { caller, routes, platform } = this.#backend

@@ -144,8 +144,8 @@ export class GatewayStorages {
 }
 
 /**
- * Returns the name of the broker group with all that gateways share. The name servers note it: a group
- * that starts later than the others stays the home.
+ * Returns the name of the broker group with all that gateways share. The name servers note it: a
+ * group that starts later than the others stays the home.
  */
 async function homeOf(backend: ClientInstance, topicName: string): Promise<string> {
   const { routes, platform, logger } = backend

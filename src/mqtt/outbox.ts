@@ -79,7 +79,10 @@ export class Outbox<Reader> {
   backlog: Delivery<Reader>[] = []
   /** Retained messages in `backlog`. */
   #retained: Set<MqttMessage> | null = null
-  /** Resolves when the last message that waits for its session to be stored is sent; null if none does. */
+  /**
+   * Resolves when the last message that waits for its session to be stored is sent; null if none
+   * does.
+   */
   #deferred: Promise<void> | null = null
   #link: Link | null = null
   #lastId = 0

@@ -68,8 +68,8 @@ export class ReadTopic<Reader> {
   }
 
   /**
-   * Resolves when everything that was stored before the call was passed on. Many subscribers at once
-   * share the questions to the brokers.
+   * Resolves when everything that was stored before the call was passed on. Many subscribers at
+   * once share the questions to the brokers.
    */
   caughtUp(): Promise<void> {
     this.#nextCatchUp ??= this.#catchingUp.then(() => {

@@ -74,8 +74,8 @@ export class ReadTopics<Reader> {
   }
 
   /**
-   * Reads what the filter needs. Resolves when subscribers get what is published from then on; to false
-   * if this gateway reads too many topics already.
+   * Reads what the filter needs. Resolves when subscribers get what is published from then on; to
+   * false if this gateway reads too many topics already.
    */
   async add(filter: string): Promise<boolean> {
     if (beginsWithWildcard(filter)) {

@@ -27,8 +27,8 @@ export function sourcesOf(
 }
 
 /**
- * Continues a stored session where it was, at this gateway. In queues that the session does not know,
- * it begins with the messages stored from `sinceMs` on (wall clock).
+ * Continues a stored session where it was, at this gateway. In queues that the session does not
+ * know, it begins with the messages stored from `sinceMs` on (wall clock).
  */
 export async function restore(
   { readTopics, router, storages }: RestoreHost,

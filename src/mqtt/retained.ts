@@ -39,8 +39,8 @@ export class Retained {
   }
 
   /**
-   * Keeps a stored message, unless a newer one is known: when a topic gets a further broker group, a
-   * later message may be stored in another group than an earlier one.
+   * Keeps a stored message, unless a newer one is known: when a topic gets a further broker group,
+   * a later message may be stored in another group than an earlier one.
    */
   load(value: string): void {
     const stored = JSON.parse(value.slice(value.indexOf(' ') + 1)) as StoredRetained

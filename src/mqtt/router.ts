@@ -20,7 +20,10 @@ const MANY = 64
 class Subscribers extends Map<MqttSession, Subscription> {
   #onTime: WeakMap<Source<MqttSession>, { returns: number; sessions: MqttSession[] }> | null = null
 
-  /** Returns at least those that are not late: a message for a fleet must not visit all who are away. */
+  /**
+   * Returns at least those that are not late: a message for a fleet must not visit all who are
+   * away.
+   */
   onTime(source: Source<MqttSession>): Iterable<MqttSession> {
     if (this.size < MANY) return this.keys()
     this.#onTime ??= new WeakMap()

@@ -121,8 +121,8 @@ export class SessionLog {
   }
 
   /**
-   * Returns a version that no other gateway gives. Otherwise the next save of a session that another
-   * one has taken could replace it there.
+   * Returns a version that no other gateway gives. Otherwise the next save of a session that
+   * another one has taken could replace it there.
    */
   #versionAfter(version: string): string {
     const writer = (javaHash(this.#host.gateways.id) >>> 0).toString(36)

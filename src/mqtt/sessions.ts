@@ -20,7 +20,9 @@ import { Wills } from './wills.ts'
 
 /** Time for another gateway to give up a session, ms. */
 const RELEASE_WITHIN_MS = 1_500
-/** Interval at which this gateway looks whether that has happened: the first one, and the longest. */
+/**
+ * Interval at which this gateway looks whether that has happened: the first one, and the longest.
+ */
 const RELEASE_LOOK_MS = { first: 20, longest: 200 }
 /** Interval at which sessions and wills end, ms. */
 const SWEEP_MS = 500
@@ -257,8 +259,8 @@ export class Sessions implements SessionHost {
         this.gateways.unanswered(owner)
     }
     if (stored === null) return null
-    // Another user may have begun one there meanwhile, or a third gateway may have taken it: a stale
-    // version makes the caller look again.
+    // Another user may have begun one there meanwhile, or a third gateway may have taken it: a
+    // stale version makes the caller look again.
     const isMoved = stored.record.owner !== '' && stored.record.owner !== owner
     return isMoved || stored.record.user !== present.record.user ? present : stored
   }

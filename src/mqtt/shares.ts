@@ -33,7 +33,9 @@ export function groupOfShare(share: string, filter: string): string {
   return `${name}-${hash('sha256', `${share}/${filter}`).slice(0, 16)}`
 }
 
-/** Shared subscriptions: consumer groups, whose messages the gateways divide among their clients. */
+/**
+ * Shared subscriptions: consumer groups, whose messages the gateways divide among their clients.
+ */
 export class Shares {
   readonly #engine: SharesEngine
   readonly #home: GatewayStorage
@@ -79,7 +81,8 @@ export class Shares {
     const { platform, logger } = this.#engine.backend
     const { clock } = platform
     const value = `${Math.round(clock.wallMs())} `
-    // The log keeps the time of the first subscription: queues may appear while nobody is connected.
+    // The log keeps the time of the first subscription: queues may appear while nobody is
+    // connected.
     const subscribed = this.#home
       .read(SHARES_SPACE, group)
       .then(stored => (stored === undefined ? ('now' as const) : Number.parseInt(stored, 10)))

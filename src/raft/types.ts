@@ -348,7 +348,7 @@ type RaftStartReason = 'options' | 'appliedBeyondLog' | 'stateBehindLog' | 'othe
  *   0.
  * - stateBehindLog: entries that the state lacks were trimmed, and no other member can have it.
  * - otherNode: the directory belongs to another member.
- * - ofSlave: the directory belongs to a slave, and this node is a master. `makeNewGroup` gives it to
+ * - ofSlave: the directory is a slave's, and this node is a master. `makeNewGroup` gives it to
  *   the master.
  */
 export class RaftStartError extends Error {

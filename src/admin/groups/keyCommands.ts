@@ -22,8 +22,8 @@ const WITHOUT_KEYS = [
 ]
 
 /**
- * Resolves to a group's keys at all broker groups of a topic, or to `key` alone; null if the topic is
- * not ordered by key, or a broker group has no leader.
+ * Resolves to a group's keys at all broker groups of a topic, or to `key` alone; null if the topic
+ * is not ordered by key, or a broker group has no leader.
  */
 export async function keysOf(
   admin: Admin,
@@ -63,7 +63,9 @@ export async function keysOf(
   }
 }
 
-/** Prints the figures of a topic and its stuck keys; with `showsAll`, also its other listed keys. */
+/**
+ * Prints the figures of a topic and its stuck keys; with `showsAll`, also its other listed keys.
+ */
 export function printKeys(
   context: CommandContext,
   topic: string,

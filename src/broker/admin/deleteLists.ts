@@ -17,8 +17,8 @@ const NAMES_MAX = 1_000
 const HELD_MS = 500_000
 
 /**
- * DELETE_TOPIC_IN_BROKER_LIST (5002, 5.5.1): like 215 for each topic. If one may not be deleted, none
- * is.
+ * DELETE_TOPIC_IN_BROKER_LIST (5002, 5.5.1): like 215 for each topic. If one may not be deleted,
+ * none is.
  */
 const deleteTopicList: Handler = {
   code: RequestCode.DELETE_TOPIC_IN_BROKER_LIST,

@@ -32,7 +32,7 @@ type Needed =
  * the leader stores all of them up to the end of that segment anew at the end of the log:
  *
  *   half messages, popped messages   a copy, which the tables refer to from then on
- *   timed messages                   stored anew, in one entry with the mark that the old one is done
+ *   timed messages                   stored anew, in the entry that marks the old one as done
  *   messages of delay levels         the same; they leave their level and wait by time
  *
  * One entry of 256 KiB is written at a time. Nothing is moved while waiting messages take more than

@@ -94,7 +94,9 @@ function byUrgency(a: Listed, b: Listed): number {
   return Number(b.isStuck) - Number(a.isStuck) || firstOpen(a.record) - firstOpen(b.record)
 }
 
-/** Returns the store time of the first unconsumed message from a position on; 0 if there is none. */
+/**
+ * Returns the store time of the first unconsumed message from a position on; 0 if there is none.
+ */
 async function storeTimeFrom(
   store: Store,
   topic: string,

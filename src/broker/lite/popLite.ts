@@ -81,7 +81,9 @@ export class PopLite {
     }
   }
 
-  /** Handles a pop, or a NOTIFICATION (5.5.1), which only tells whether a pop would find something. */
+  /**
+   * Handles a pop, or a NOTIFICATION (5.5.1), which only tells whether a pop would find something.
+   */
   async handle(request: RemotingCommand, caller: Caller): Promise<RemotingCommand | null> {
     const { platform, store } = this.#broker
     const nowMs = platform.clock.monotonicMs()

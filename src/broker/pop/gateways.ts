@@ -23,8 +23,8 @@ interface Report {
 }
 
 /**
- * Decides which gateways are dead, for all protocols, and gives out again at once what such a one had
- * popped. Otherwise, it would wait for the end of its invisible time, which gateways make long.
+ * Decides which gateways are dead, for all protocols, and gives out again at once what such a one
+ * had popped. Otherwise, it would wait for the end of its invisible time, which gateways make long.
  */
 export class Gateways {
   readonly #broker: Needs

@@ -43,8 +43,8 @@ export class OffsetAdmin {
 
   /**
    * Returns a group's lag and its open keys in a topic that is ordered by key. The list has only
-   * `key` if given, else up to `limit` keys (0 to 1 000, default 100). Rejects with a ClientError if
-   * the topic is not ordered by key.
+   * `key` if given, else up to `limit` keys (0 to 1 000, default 100). Rejects with a ClientError
+   * if the topic is not ordered by key.
    */
   async keyProgress(
     broker: string,

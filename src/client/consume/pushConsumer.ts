@@ -171,9 +171,9 @@ export class PushConsumer {
   }
 
   /**
-   * Subscribes to a lite topic. Resolves when the brokers have stored that. Without `from`, the group
-   * goes on where it was, or at the first message. Rejects with BAD_ARGUMENT unless the consumer was
-   * started with `liteTopics`.
+   * Subscribes to a lite topic. Resolves when the brokers have stored that. Without `from`, the
+   * group goes on where it was, or at the first message. Rejects with BAD_ARGUMENT unless the
+   * consumer was started with `liteTopics`.
    */
   async subscribeLite(liteTopic: string, { from }: { from?: LiteFrom } = {}): Promise<void> {
     await this.#liteSubscriptions().add([liteTopic], from)

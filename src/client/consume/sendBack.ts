@@ -81,8 +81,8 @@ export async function sendBack(
 }
 
 /**
- * Gives a popped message up: it becomes a dead letter, or its group holds its key. Resolves to false
- * if the broker did neither.
+ * Gives a popped message up: it becomes a dead letter, or its group holds its key. Resolves to
+ * false if the broker did neither.
  */
 export async function bury(
   group: ConsumerGroup,

@@ -138,7 +138,9 @@ export class KeyService {
     return true
   }
 
-  /** Lets the broker deliver the lane's messages again after `pauseMs`. The first `failed` count. */
+  /**
+   * Lets the broker deliver the lane's messages again after `pauseMs`. The first `failed` count.
+   */
   #giveBack(lane: Lane, failed: number, pauseMs: number): void {
     const { instance, options } = this.#group
     for (const [at, message] of lane.messages.splice(0).entries())

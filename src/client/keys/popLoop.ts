@@ -10,8 +10,8 @@ import { HOLD_MS, type KeyService } from './keyService.ts'
 /** Most messages that brokers give out at once. */
 const MESSAGES_MAX = 32
 /**
- * Time for which the broker holds a pop, ms. `close` waits for the answer: keys that went to a closed
- * connection would stand still for HOLD_MS.
+ * Time for which the broker holds a pop, ms. `close` waits for the answer: keys that went to a
+ * closed connection would stand still for HOLD_MS.
  */
 const WAIT_MS = 1_000
 /** Pauses after a failure that a new leader may cure, and after any other one, ms. */

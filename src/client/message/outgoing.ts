@@ -30,8 +30,8 @@ export interface Message {
   /** Key of messages that belong together; passed on to consumers. */
   readonly shardingKey?: string
   /**
-   * Lite topic below `topic`, which must have the attribute `message.type=LITE`: up to 64 of a-z A-Z
-   * 0-9 - _. It exists from its first message on.
+   * Lite topic below `topic`, which must have the attribute `message.type=LITE`: up to 64 of a-z
+   * A-Z 0-9 - _. It exists from its first message on.
    */
   readonly liteTopic?: string
   /** A number that is stored with the message. */

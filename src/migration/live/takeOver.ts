@@ -40,7 +40,7 @@ const CHANGED = [
  *
  *   announced: the master registers this broker's address as its own, and the relay serves it
  *       │ clients have asked for routes again
- *   alone: the other members of the master's DLedger group have another name, in case they are elected
+ *   alone: the master's DLedger peers have another name, in case they are elected
  *       │
  *   held: no request is answered; the master refuses writes, and its last bytes arrive
  *       │ one entry: half messages in doubt, and the mark that the group has taken over

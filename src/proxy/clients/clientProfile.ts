@@ -40,8 +40,8 @@ export interface ConsumerProfile {
 }
 
 /**
- * Derives the profile. `nowMs` (since 1970) is the version of the subscriptions. Throws a CallRefusal
- * for invalid settings.
+ * Derives the profile. `nowMs` (since 1970) is the version of the subscriptions. Throws a
+ * CallRefusal for invalid settings.
  */
 export function profileOf(
   { publishing, subscription, clientType, requestTimeout }: Settings,

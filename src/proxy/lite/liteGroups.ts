@@ -32,7 +32,8 @@ export function checkLiteTopic(name: string): void {
 }
 
 /**
- * Throws a CallRefusal if the consumer does not go with its group, in the words of `ClientProcessor`.
+ * Throws a CallRefusal if the consumer does not go with its group, in the words of
+ * `ClientProcessor`.
  */
 export function checkLiteMode(
   { group, isLite, topics }: ConsumerProfile,

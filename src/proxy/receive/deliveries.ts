@@ -36,7 +36,9 @@ export interface Owner {
   readonly topic: string
 }
 
-/** Requests to brokers about delivered messages. Each rejects with a CallRefusal or a ClientError. */
+/**
+ * Requests to brokers about delivered messages. Each rejects with a CallRefusal or a ClientError.
+ */
 export class Deliveries {
   readonly #backend: ClientInstance
   readonly #acknowledging: Acknowledging

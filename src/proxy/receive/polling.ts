@@ -20,8 +20,8 @@ const ANSWER_MS = 100
 const KNOWS_POLLING_TIME = '5.0.3'
 
 /**
- * Returns the time that a call may wait for messages, ms. Throws a CallRefusal if its deadline is too
- * near.
+ * Returns the time that a call may wait for messages, ms. Throws a CallRefusal if its deadline is
+ * too near.
  */
 export function pollingMs(
   request: ReceiveRequest,

@@ -2,7 +2,7 @@
  * Writes derived state to the disk: changes of the tables, new units of the queues, and last the
  * index up to which both are complete. Only that last write makes the others valid.
  *
- *   capture (at applied index A) → wait until entry A is durable here (R-D5) → files of removed queues
+ *   capture (at applied index A) → wait until A is durable here (R-D5) → files of removed queues
  *     → queue units → one batch of the state database with A in it
  *
  * A failed step is repeated with the same capture: the state in memory stays correct, only a

@@ -2,10 +2,11 @@
  * Encodes the tables as records of the state database. A key starts with a letter for its kind, so
  * each kind is a range of keys.
  *
- *   M            {appliedIndex, syncedIndex, …}          T topic           settings
- *   G group      settings                                O topic@group     (u32 queueId · i64 offset) …
- *   D u32 level  i64 offset                              L group           {queue: [clientId, timeMs]}
- *   B key        text                                    V room 00 key     text
+ *   M            {appliedIndex, syncedIndex, …}
+ *   T topic      settings
+ *   G group      settings                  O topic@group     (u32 queueId · i64 offset) …
+ *   D u32 level  i64 offset                L group           {queue: [clientId, timeMs]}
+ *   B key        text                      V room 00 key     text
  *   H i64 physical offset   a transaction in doubt (transactions.ts)
  *   W i64 due time · i64 position   empty: a timed message (timers.ts), not read at the start
  *   N i64 MiB of the log            u32 number of timed messages in it

@@ -2,7 +2,7 @@
  * Finds messages by key. It has one record for UNIQ_KEY and for each word of KEYS, as RocketMQ's
  * `IndexFile`.
  *
- *   apply → chunk (memory, unsorted) → sorted chunks → run on the disk → merged runs of higher levels
+ *   apply → chunk (memory, unsorted) → sorted chunks → run on disk → merged runs of higher levels
  *                                    ^ four at a time, when their entries are durable here (R-D5)
  *
  * After a start, everything after the last run is indexed again from the log.

@@ -3,7 +3,7 @@
  * topic · u32 queue id. The name of a checkpoint is queue · i64 start offset · i64 pop time.
  *
  *   take     name · i64 invisible · i64 expected offset · i64 next offset · i64 position · offsets
- *              · u32 attempt, if there is one; 0 if there is only a gateway · u32 gateway, if there is one
+ *              · u32 attempt, if any; 0 if there is only a gateway · u32 gateway, if any
  *   acks     (name · offsets) …
  *   change   name · i64 offset · i64 new pop time · i64 new invisible · u32 failures, if given
  *              · u32 gateway, if there is one

@@ -1,4 +1,6 @@
-/** Applies the commands of pops that move consumer offsets. Each returns false without an effect. */
+/**
+ * Applies the commands of pops that move consumer offsets. Each returns false without an effect.
+ */
 import { isOrderedByKey } from '../../protocol/index.ts'
 import type { LightTable } from '../light/lightTable.ts'
 import type { GroupSettings, TopicSettings } from './commands.ts'
