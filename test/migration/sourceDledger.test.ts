@@ -71,7 +71,7 @@ t.test('a DLedger group that elects another leader in the meantime keeps its pla
   const promoted = mqadmin('raftPromote', '-b', broker.address)
   await until(() => group.leader.settings.get('listenPort') === broker.address.split(':')[1])
   group.lead('n2')
-  t.match(await promoted, /keeps its place: .+ leads its DLedger group no more/)
+  t.match(await promoted, /keeps its place: .+ is no longer the leader of its DLedger group/)
   await until(
     () => group.members[0]!.broker.settings.get('listenPort') === old[0]!.get('listenPort')
   )
