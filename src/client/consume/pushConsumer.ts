@@ -16,7 +16,7 @@ import type { ClientEvents, EventListener } from '../events.ts'
 import { KeyedTopics } from '../keys/keyedTopics.ts'
 import { KeyService } from '../keys/keyService.ts'
 import { type LiteFrom, LiteSubscriptions } from '../keys/liteSubscriptions.ts'
-import { checkTopic, resolveOptions } from '../options.ts'
+import { checkOptions, checkTopic, resolveOptions } from '../options.ts'
 import { checkFilter } from '../read/checkFilter.ts'
 import { LocalOffsetStore, RemoteOffsetStore } from '../read/offsets.ts'
 import { type Subscription, sqlSubscription, tagSubscription } from '../read/subscription.ts'
@@ -175,8 +175,9 @@ export class PushConsumer {
    * group goes on where it was, or at the first message. Rejects with BAD_ARGUMENT unless the
    * consumer was started with `liteTopics`.
    */
-  async subscribeLite(liteTopic: string, { from }: { from?: LiteFrom } = {}): Promise<void> {
-    await this.#liteSubscriptions().add([liteTopic], from)
+  async subscribeLite(liteTopic: string, options: { from?: LiteFrom } = {}): Promise<void> {
+    checkOptions(options)
+    await this.#liteSubscriptions().add([liteTopic], options.from)
   }
 
   /** Ends the subscription to a lite topic. A running listener call goes on. */
