@@ -70,12 +70,6 @@ t.test('a group that was there before its topic gets all messages', async t => {
     await client.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'G_Late' })
     await fill('Late')
     const asked = { consumerGroup: 'G_Late', topic: 'Late', queueId: 0 }
-    console.error(
-      await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, asked),
-      cluster.leader().store.tables.values('awaitedTopics'),
-      cluster.leader().config.settings.memoryReachBytes,
-      cluster.leader().store.queues.maxOffset('Late', 0)
-    )
     t.match((await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, asked)).remark, /Not found/)
   })
 })
