@@ -14,7 +14,13 @@ export { runningInfoBody } from './consume/runningInfo.ts'
 export { type ReceivedMessage, readMessages } from './message/received.ts'
 export { type ResolvedOptions, resolveOptions } from './options.ts'
 export { changeLiteSubscription } from './read/lite.ts'
-export { commitOffset, queryOffset, queryProgress, queueEdge } from './read/offsets.ts'
+export {
+  commitOffset,
+  offsetByTime,
+  queryOffset,
+  queryProgress,
+  queueEdge
+} from './read/offsets.ts'
 export {
   acknowledge,
   batchAckBody,
@@ -27,7 +33,6 @@ export {
   popNotification
 } from './read/pop.ts'
 export { type PullResult, pull } from './read/pull.ts'
-export { subscriptionStart } from './read/startOffset.ts'
 export {
   accepts,
   type Subscription,

@@ -13,7 +13,6 @@ import {
   pop,
   popNotification,
   queryOffset,
-  subscriptionStart,
   tagSubscription
 } from '../client/parts.ts'
 import { type Clock, reasonOf, type Timer } from '../platform/index.ts'
@@ -24,6 +23,7 @@ import {
   RequestCode,
   SystemTopic
 } from '../protocol/index.ts'
+import { beginOf } from './tail.ts'
 
 /** Time after which a message without an answer or a renewal comes again, ms. */
 export const INVISIBLE_MS = 60_000
@@ -75,13 +75,13 @@ export class GatewayPops {
   }
 
   /**
-   * Gives a new group its place in a queue (`subscriptionStart`). A pop would begin at the start of
+   * Gives a new group its place in a queue (`beginOf`). A pop would begin at the start of
    * a young queue. Rejects with a ClientError if there is no leader for ten seconds.
    */
   place(group: string, queue: MessageQueue, sinceMs: number | null): Promise<void> {
     return patiently(this.#backend, queue.topic, RETRY_WITHIN_MS, async () => {
       if ((await queryOffset(this.#backend, group, queue, false)) !== null) return
-      const offset = await subscriptionStart(this.#backend, queue, sinceMs)
+      const offset = await beginOf(this.#backend, queue, sinceMs, 0)
       await commitOffset(this.#backend, group, queue, offset)
     })
   }

@@ -2,15 +2,16 @@ import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
 import {
   type ClientInstance,
   LEADER_WITHIN_MS,
+  offsetByTime,
   type PullResult,
   patiently,
   pull,
+  queueEdge,
   type Subscription,
-  subscriptionStart,
   tagSubscription
 } from '../client/parts.ts'
 import { pause, reasonOf } from '../platform/index.ts'
-import { GATEWAY_GROUP } from '../protocol/index.ts'
+import { GATEWAY_GROUP, RequestCode } from '../protocol/index.ts'
 
 /** Time for which a broker holds a pull without messages, ms. */
 const SUSPEND_MS = 15_000
@@ -18,6 +19,8 @@ const MESSAGES_PER_PULL = 1_024
 /** Messages that are read behind a single wanted one: its reader often wants them next. */
 const READ_AHEAD = 32
 const RETRY_MS = 100
+/** Most by which the clocks of gateways and brokers should differ, ms. */
+export const CLOCK_SLACK_MS = 10_000
 
 /**
  * Resolves to the offset at which a subscription begins, see `Added.sinceMs`. Rejects with a
@@ -29,7 +32,11 @@ export function beginOf(
   sinceMs: number | null,
   withinMs = LEADER_WITHIN_MS
 ): Promise<number> {
-  return patiently(backend, queue.topic, withinMs, () => subscriptionStart(backend, queue, sinceMs))
+  return patiently(backend, queue.topic, withinMs, () =>
+    sinceMs === null
+      ? queueEdge(backend, RequestCode.GET_MAX_OFFSET, queue)
+      : offsetByTime(backend, queue, sinceMs - CLOCK_SLACK_MS)
+  )
 }
 
 /**
@@ -106,7 +113,7 @@ export class Tail {
 
   /** Resolves to the offset of the first message stored since that wall-clock time, ms. */
   async offsetAt(timeMs: number): Promise<number> {
-    const ask = (): Promise<number> => subscriptionStart(this.#backend, this.queue, timeMs)
+    const ask = (): Promise<number> => beginOf(this.#backend, this.queue, timeMs, 0)
     return (await this.#insist(() => this.#once(ask))) ?? 0
   }
 

@@ -1,6 +1,5 @@
 import t from 'tap'
 import { type ClientInstance, tagSubscription } from '../../src/client/parts.ts'
-import { CLOCK_SLACK_MS } from '../../src/client/read/startOffset.ts'
 import {
   type Added,
   type Engine,
@@ -13,6 +12,7 @@ import {
   Tail,
   Tails
 } from '../../src/gateway/index.ts'
+import { CLOCK_SLACK_MS } from '../../src/gateway/tail.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'

@@ -15,20 +15,3 @@ export async function startOffset(
   if (from === 'last' || isRetry) return queueEdge(instance, RequestCode.GET_MAX_OFFSET, queue)
   return offsetByTime(instance, queue, from.timestampMs)
 }
-
-/** Most by which the clocks of gateways and brokers should differ, ms. */
-export const CLOCK_SLACK_MS = 10_000
-
-/**
- * Returns the start position of a gateway's subscription in a queue: the end, or the first message
- * stored since `sinceMs`, ms since 1970 by the gateway's clock.
- */
-export function subscriptionStart(
-  instance: ClientInstance,
-  queue: MessageQueue,
-  sinceMs: number | null
-): Promise<number> {
-  return sinceMs === null
-    ? queueEdge(instance, RequestCode.GET_MAX_OFFSET, queue)
-    : offsetByTime(instance, queue, sinceMs - CLOCK_SLACK_MS)
-}
