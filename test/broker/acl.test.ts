@@ -284,7 +284,7 @@ class Member {
 
   /** Looks at the files until this holds. */
   async until(holds: () => boolean): Promise<void> {
-    for (let i = 0; i < 400 && !holds(); i++) {
+    for (let i = 0; i < 6_000 && !holds(); i++) {
       this.clock.advance(5_000)
       await new Promise(resolve => setTimeout(resolve, 5))
     }

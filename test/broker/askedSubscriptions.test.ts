@@ -9,7 +9,7 @@ import {
   response,
   SubscriptionData
 } from '../../src/protocol/index.ts'
-import { serving, startBroker, TestClient } from './helpers.ts'
+import { serving, startBroker, TestClient, until } from './helpers.ts'
 
 const SQL92 = 'SQL92'
 
@@ -78,6 +78,7 @@ t.test('consumers whose heartbeat is missing', async t => {
       await broker.store.execute({ type: 'putGroup', group: settings })
       t.equal((await javaPull(client, 'B', 6)).code, ResponseCode.SUCCESS)
       await client.remoting.close()
+      await until(() => broker.consumers.find('B') === undefined)
       const next = new TestClient(t, broker.address, 'next')
       t.equal((await javaPull(next, 'B', 6)).code, ResponseCode.SUBSCRIPTION_NOT_EXIST)
     }

@@ -45,7 +45,7 @@ t.test('what no client sends costs at most its connection', async t => {
     const below = chance(0x5eed)
     const endMs = platform.clock.monotonicMs() + fuzzMs
     let sent = 0
-    while (platform.clock.monotonicMs() < endMs) {
+    while (sent <= 50 || platform.clock.monotonicMs() < endMs) {
       const peer = await RawPeer.connect(broker.server.port)
       for (let i = 0; i < 50; i++) {
         const frame = Buffer.from(frames[below(frames.length)]!)
@@ -71,8 +71,7 @@ t.test('what no client sends costs at most its connection', async t => {
       const answer = await client.ask(
         code,
         { topic: 'x'.repeat(5_000), queueId: 'NaN' },
-        Buffer.from('{{{'),
-        5_000
+        Buffer.from('{{{')
       )
       // A changed setting may say that it takes a restart.
       const isPlain = answer.remark === null || code === RequestCode.UPDATE_BROKER_CONFIG

@@ -10,7 +10,7 @@ import {
 import { ofBroker, platform, serving, startBroker, TestClient, until } from './helpers.ts'
 
 t.test('delays and retries', async t => {
-  const broker = await startBroker(t, { messageDelayLevel: '1s 2s 1s 1s' })
+  const broker = await startBroker(t, { messageDelayLevel: '1s 2s 1s 1h' })
   await serving(broker)
   const client = new TestClient(t, broker.address)
 

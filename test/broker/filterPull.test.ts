@@ -10,7 +10,7 @@ import {
   retryTopic,
   SubscriptionData
 } from '../../src/protocol/index.ts'
-import { serving, startBroker, TestClient, until } from './helpers.ts'
+import { movedPlatform, serving, startBroker, TestClient, until } from './helpers.ts'
 
 const SQL92 = 'SQL92'
 const classFilterFlag = 8
@@ -267,16 +267,20 @@ t.test(
 )
 
 t.test('at the end of its time a pull that waited says how far it looked', async t => {
-  const { broker, client } = await filtering(t)
+  const moved = movedPlatform()
+  const broker = await startBroker(t, { enablePropertyFilter: 'true' }, { platform: moved })
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
   await fill(client, 'E', 1)
   const waiting = client.pull('E', 0, 1, {
     subscription: 'n = 7',
     expressionType: SQL92,
     sysFlag: suspendFlag,
-    suspendMs: 300
+    suspendMs: 25_000
   })
   await until(() => broker.holds.size === 1)
   await client.send('E', 'x', { props: { n: '8' } })
+  moved.advance(25_000)
   t.strictSame(head(await waiting), [20, 'NO_MATCHED_MESSAGE', 2])
 })
 

@@ -11,18 +11,35 @@ import {
   ResponseCode,
   SetMessageRequestModeRequestBody
 } from '../../src/protocol/index.ts'
-import { halt, newDirectory, platform, serving, startBroker, until } from './helpers.ts'
+import {
+  halt,
+  movedPlatform,
+  newDirectory,
+  platform,
+  serving,
+  startBroker,
+  until
+} from './helpers.ts'
 import { messagesOf, PopClient, type PopGiven } from './popClient.ts'
 
 const { clock } = platform
 const LONG = 60_000
-/** Invisible time within which a starved process gets an acknowledgement through, ms. */
-const TIME_TO_ACK = 2_000
+/** Invisible time that only a moved clock ends, ms. */
+const TIME_TO_ACK = 25_000
+/** Most of it: a real timer has to end the rest. */
+const NEARLY = TIME_TO_ACK - 200
 
 async function start(t: Test, settings = {}): Promise<{ broker: Broker; client: PopClient }> {
   const broker = await startBroker(t, settings)
   await serving(broker)
   return { broker, client: new PopClient(t, broker.address) }
+}
+
+async function startMoved(t: Test, settings = {}) {
+  const moved = movedPlatform()
+  const broker = await startBroker(t, settings, { platform: moved })
+  await serving(broker)
+  return { broker, client: new PopClient(t, broker.address), moved }
 }
 
 /** A topic with so many queues. */
@@ -141,15 +158,17 @@ t.test('pop, acknowledge, and what comes back', async t => {
   })
 
   t.test('what is acknowledged does not come back, what is not comes back once', async t => {
+    const { broker, client, moved } = await startMoved(t)
     await topic(client, 'Back')
     await sendAll(client, 'Back', ['0', '1', '2'])
     const batch = await client.popped('Back', { invisibleMs: TIME_TO_ACK })
     t.strictSame(bodies(batch), ['0', '1', '2'])
     t.equal((await client.ack(batch[1]!)).code, 0)
     t.equal((await client.ack(batch[1]!)).code, 0, 'twice is as good as once')
+    moved.advance(NEARLY)
     await until(() => broker.store.queues.maxOffset('%RETRY%G_Back', 0) === 2)
     t.ok(
-      clock.wallMs() >= Number(batch[0]!.handle.split(' ')[1]) + TIME_TO_ACK,
+      moved.clock.wallMs() >= Number(batch[0]!.handle.split(' ')[1]) + TIME_TO_ACK,
       'not before its time'
     )
     t.equal((await client.ack(batch[0]!)).code, 0, 'too late, and no error')
@@ -197,14 +216,16 @@ t.test('pop, acknowledge, and what comes back', async t => {
   })
 
   t.test('a renewed message is acknowledged by the handle from before too', async t => {
+    const { broker, client, moved } = await startMoved(t)
     await topic(client, 'Renew')
     await sendAll(client, 'Renew', ['0', '1', '2', '3'])
-    const batch = await client.popped('Renew', { invisibleMs: 1_000 })
+    const batch = await client.popped('Renew', { invisibleMs: TIME_TO_ACK })
     const renew = (i: number) => client.change(batch[i]!, LONG, 'G', true)
     const renewed = await Promise.all([0, 1, 2].map(renew))
     t.equal((await renew(1)).message, batch[1]!.message, 'also when it is renewed again by it')
     const [, popTime, invisibleMs] = renewed[2]!.handle.split(' ').map(Number)
     t.ok(popTime! + invisibleMs! > clock.wallMs() + LONG / 2, 'the new handle names the new end')
+    moved.advance(NEARLY)
     await until(() => broker.store.queues.maxOffset('%RETRY%G_Renew', 0) === 1)
     const inFlight = (): number =>
       broker.store.tables.pops.inFlight({ group: 'G', topic: 'Renew', queueId: 0 })
@@ -451,10 +472,12 @@ t.test('pops in order', async t => {
   })
 
   t.test('what is not acknowledged in time comes again from the same queue, counted', async t => {
+    const { broker, client, moved } = await startMoved(t)
     await topic(client, 'Again')
     await sendAll(client, 'Again', ['0', '1', '2'])
     const batch = await client.popped('Again', { ...order, invisibleMs: TIME_TO_ACK })
     await client.ack(batch[1]!)
+    moved.advance(NEARLY)
     const answer = await client.pop('Again', { ...order, invisibleMs: LONG, pollMs: 30_000 })
     const again = messagesOf(answer, 'Again', 'G')
     t.strictSame(bodies(again), ['0', '1', '2'], 'from the first that is not acknowledged on')
@@ -544,7 +567,7 @@ t.test(
 )
 
 t.test('keys of other ways to keep what is in flight change nothing', async t => {
-  const { broker, client } = await start(t, {
+  const { broker, client, moved } = await startMoved(t, {
     enablePopBufferMerge: 'true',
     popCkStayBufferTime: '60000',
     popCkStayBufferTimeOut: '60000',
@@ -568,6 +591,7 @@ t.test('keys of other ways to keep what is in flight change nothing', async t =>
   t.equal((await client.ack(first!)).code, 0)
   const queue = { group: 'G', topic: 'K', queueId: 0 }
   t.equal(broker.store.tables.pops.inFlight(queue), 1, 'committed when it was answered')
+  moved.advance(NEARLY)
   const again = await client.popped('K', { pollMs: 30_000 })
   t.strictSame(bodies(again), ['1'], 'before the interval of a minute is over')
 })

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
-import { halt, PATIENCE_MS, platform, until } from './helpers.ts'
+import { halt, movedPlatform, PATIENCE_MS, platform, until } from './helpers.ts'
 import { PopClient, type Popped } from './popClient.ts'
 import { Group } from './threeMembers.ts'
 
@@ -56,7 +56,8 @@ async function nextLeader(followers: readonly Broker[]): Promise<Broker> {
 }
 
 t.test('what is in flight when the leader goes is in flight at the next one', async t => {
-  const group = await Group.start(t)
+  const moved = movedPlatform()
+  const group = await Group.start(t, {}, { platform: moved })
   const { leader, followers } = await group.settled()
   const client = new PopClient(t, leader.address)
   await topic(client, 'P', 1)
@@ -71,9 +72,9 @@ t.test('what is in flight when the leader goes is in flight at the next one', as
   t.equal((await client.ack(long[0]!)).code, 0)
   t.equal((await client.ackAll('P', [long[2]!, long[4]!])).code, 0)
   const hidden = await client.change(long[1]!, LONG)
-  const soon = await client.change(long[3]!, 6_000)
-  const short = await client.popped('P', { max: 3, invisibleMs: 6_000 })
-  const dueMs = clock.wallMs() + 6_000
+  const dueMs = moved.clock.wallMs() + 60_000
+  const soon = await client.change(long[3]!, 60_000)
+  const short = await client.popped('P', { max: 3, invisibleMs: 60_000 })
   t.strictSame(bodies(short), ['6', '7', '8'])
   await client.ack(short[1]!)
   const order = { group: 'GO', order: true, max: 2, invisibleMs: LONG }
@@ -98,8 +99,9 @@ t.test('what is in flight when the leader goes is in flight at the next one', as
 
   t.equal((await after.ack(long[5]!)).code, 0, 'handles of the former leader count')
   t.equal((await after.ack(hidden)).code, 0)
+  moved.advance(Math.max(0, dueMs - 1_500 - moved.clock.wallMs()))
   await until(() => next.store.queues.maxOffset('%RETRY%G_P', 0) === 3)
-  t.ok(clock.wallMs() >= dueMs - 1_000, 'invisible until its time')
+  t.ok(moved.clock.wallMs() >= dueMs - 1_000, 'invisible until its time')
   const again: Popped[] = []
   while (again.length < 3)
     again.push(...(await after.popped('P', { pollMs: 5_000, invisibleMs: LONG })))

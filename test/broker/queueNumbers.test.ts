@@ -5,10 +5,11 @@ import {
   RequestCode,
   ResponseCode
 } from '../../src/protocol/index.ts'
-import { serving, startBroker, TestClient, until } from './helpers.ts'
+import { movedPlatform, serving, startBroker, TestClient, until } from './helpers.ts'
 
 t.test('a topic gets more or fewer queues', async t => {
-  const broker = await startBroker(t, { messageDelayLevel: '1s' })
+  const moved = movedPlatform()
+  const broker = await startBroker(t, { messageDelayLevel: '1m' }, { platform: moved })
   await serving(broker)
   const client = new TestClient(t, broker.address)
   const resize = async (topic: string, writeQueueNums: number, readQueueNums: number) => {
@@ -58,7 +59,7 @@ t.test('a topic gets more or fewer queues', async t => {
 
   t.test('what was on its way to a queue that went comes into one that there is', async t => {
     await resize('Fewer', 8, 8)
-    const soon = String(broker.store.raft.timeMs() + 1_500)
+    const soon = String(broker.store.raft.timeMs() + 60_000)
     await client.send('Fewer', 'by level', { queueId: 7, props: { DELAY: '1' } })
     await client.send('Fewer', 'by time', { queueId: 6, props: { TIMER_DELIVER_MS: soon } })
     await client.send('Fewer', 'by level', { queueId: 1, props: { DELAY: '1' } })
@@ -75,6 +76,7 @@ t.test('a topic gets more or fewer queues', async t => {
       msgId: 'U'
     })
     t.equal(ended.code, ResponseCode.SUCCESS)
+    moved.advance(60_000)
     const ends = (): number[] =>
       Array.from({ length: 8 }, (_, queueId) => broker.store.queues.maxOffset('Fewer', queueId))
     await until(() => ends().reduce((sum, end) => sum + end) === 4)

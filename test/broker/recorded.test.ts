@@ -51,7 +51,7 @@ t.test('recorded requests of real clients', async t => {
       await peer.until(() =>
         peer.received.some(one => (one.flag & 1) === 1 && one.opaque === opaque)
       )
-      const answer = peer.received.find(one => one.opaque === opaque)!
+      const answer = peer.received.find(one => (one.flag & 1) === 1 && one.opaque === opaque)!
       t.equal(answer.serializeType, exchange.header === 'binary' ? 1 : 0, 'answered in kind')
       check(answer, exchange)
       peer.socket.destroy()

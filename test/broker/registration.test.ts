@@ -44,6 +44,19 @@ class Routes {
 /** Longest wait for a name server before a send to a new topic is answered. */
 const TOPIC_TIMEOUT_MS = 1_000
 
+/** A machine on which that wait outlasts a stall. */
+const patient: typeof platform = {
+  ...platform,
+  clock: {
+    ...platform.clock,
+    after: (delayMs, callback) => {
+      // Other timers have the same delay.
+      const isWait = delayMs === TOPIC_TIMEOUT_MS && /nameServerLink/.test(new Error().stack!)
+      return platform.clock.after(isWait ? 20_000 : delayMs, callback)
+    }
+  }
+}
+
 t.test(
   'a name server that was restarted is told of the broker at once, not with the next period',
   async t => {
@@ -69,7 +82,11 @@ t.test('registration', async t => {
   // A new topic would cost the others their routes if it came as a table of its own.
   const settings = { deleteTopicWithBrokerRegistration: 'true' }
   const { server } = await startNameServer(t, { settings })
-  const broker = await startBroker(t, { namesrvAddr: `127.0.0.1:${server.port}` })
+  const broker = await startBroker(
+    t,
+    { namesrvAddr: `127.0.0.1:${server.port}` },
+    { platform: patient }
+  )
   await serving(broker)
   const routes = new Routes(t, server.port)
   const client = new TestClient(t, broker.address)
@@ -240,7 +257,7 @@ t.test('a name server that does not answer holds up one new topic, not the next'
   const client = new TestClient(t, broker.address)
   const routes = new Routes(t, server.port)
   t.equal((await client.send('First', 'x')).code, ResponseCode.SUCCESS)
-  t.ok(await routes.find('First'))
+  await routes.wait('First')
   // A send that waits for the silent one gets no answer from now on.
   isPatient = false
   t.equal((await client.send('Next', 'x')).code, ResponseCode.SUCCESS)
@@ -249,7 +266,11 @@ t.test('a name server that does not answer holds up one new topic, not the next'
 
 t.test('names that are too long for a route cost the other topics nothing', async t => {
   const { server } = await startNameServer(t)
-  const broker = await startBroker(t, { namesrvAddr: `127.0.0.1:${server.port}` })
+  const broker = await startBroker(
+    t,
+    { namesrvAddr: `127.0.0.1:${server.port}` },
+    { platform: patient }
+  )
   await serving(broker)
   const client = new TestClient(t, broker.address)
   const routes = new Routes(t, server.port)

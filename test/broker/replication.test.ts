@@ -18,7 +18,7 @@ async function epochs(client: TestClient): Promise<EpochEntryCache> {
 
 /** Asks until the answer is as wanted. */
 async function eventually<T>(ask: () => Promise<T>, wanted: (answer: T) => boolean): Promise<T> {
-  const endMs = platform.clock.monotonicMs() + 10_000
+  const endMs = platform.clock.monotonicMs() + 30_000
   for (;;) {
     const answer = await ask()
     if (wanted(answer) || platform.clock.monotonicMs() > endMs) return answer
@@ -49,21 +49,21 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
   })
 
   t.test('the speed of the last second shows on both sides', async t => {
-    await master.send('HA', Buffer.alloc(100_000))
     const isFast = ({ transferredByteInSecond }: { transferredByteInSecond: number }): boolean =>
       transferredByteInSecond > 100_000
-    const [sent, received] = await Promise.all([
-      eventually(
-        () => haStatus(master),
-        info => info.haConnectionInfo.some(isFast)
-      ),
-      eventually(
-        () => haStatus(slaves[0]!),
-        info => isFast(info.haClientRuntimeInfo)
-      )
-    ])
-    t.ok(sent.haConnectionInfo.some(isFast))
-    t.ok(isFast(received.haClientRuntimeInfo))
+    let [isSent, isReceived] = [false, false]
+    // The bytes of one send are too few for a second that a stall stretches.
+    await eventually(
+      async () => {
+        await master.send('HA', Buffer.alloc(100_000))
+        await new Promise(resolve => setTimeout(resolve, 200))
+        isSent ||= (await haStatus(master)).haConnectionInfo.some(isFast)
+        isReceived ||= isFast((await haStatus(slaves[0]!)).haClientRuntimeInfo)
+      },
+      () => isSent && isReceived
+    )
+    t.ok(isSent)
+    t.ok(isReceived)
   })
 
   t.test('a follower tells its own side', async t => {

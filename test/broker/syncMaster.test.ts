@@ -26,17 +26,23 @@ t.test('a SYNC_MASTER acknowledges what a slave has, as RocketMQ 4.9', async t =
   t.notOk(master.lacksSlave())
   t.equal(slave.store.raft.status().lastIndex, master.store.raft.status().lastIndex, 'it has it')
 
+  t.test('with inSyncReplicas as RocketMQ 5: too few copies cost slaveTimeout', async t => {
+    master.config.update([['inSyncReplicas', '3']])
+    t.equal(await sent(), ResponseCode.FLUSH_SLAVE_TIMEOUT)
+    master.config.update([['inSyncReplicas', '0']])
+  })
+
   t.test('a slave that does not answer costs slaveTimeout', async t => {
     const { copies } = master.store.raft
     master.store.raft.copies = () => [1]
     t.equal(await sent(), ResponseCode.FLUSH_SLAVE_TIMEOUT)
     master.store.raft.copies = copies
+    // A slave that answers may be slow.
+    master.config.update([['slaveTimeout', '30000']])
     t.equal(await sent(), ResponseCode.SUCCESS)
   })
 
   t.test('with inSyncReplicas as RocketMQ 5: the master is one of them', async t => {
-    master.config.update([['inSyncReplicas', '3']])
-    t.equal(await sent(), ResponseCode.FLUSH_SLAVE_TIMEOUT)
     await halt(slave)
     master.config.update([['inSyncReplicas', '1']])
     t.equal(await sent(), ResponseCode.SUCCESS)

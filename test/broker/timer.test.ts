@@ -14,6 +14,7 @@ import {
 import { bin, Program } from '../launch/programs.ts'
 import {
   halt,
+  movedPlatform,
   newDirectory,
   platform,
   serving,
@@ -74,7 +75,9 @@ t.test('recall handles', async t => {
 })
 
 t.test('a message comes at the time that it names', async t => {
-  const broker = await startBroker(t)
+  const moved = movedPlatform()
+  const { clock } = moved
+  const broker = await startBroker(t, {}, { platform: moved })
   await serving(broker)
   const client = new TestClient(t, broker.address)
   client.version = 479
@@ -99,11 +102,11 @@ t.test('a message comes at the time that it names', async t => {
   })
 
   t.test('whichever way it names it, and in the order of the times', async t => {
-    const dueMs = clock.wallMs() + 900
+    const dueMs = clock.wallMs() + 30_900
     const wishes = [
       { body: 'at', props: { TIMER_DELIVER_MS: String(dueMs) } },
-      { body: 'ms', props: { TIMER_DELAY_MS: '600' } },
-      { body: 'sec', props: { TIMER_DELAY_SEC: '1' } }
+      { body: 'ms', props: { TIMER_DELAY_MS: '30600' } },
+      { body: 'sec', props: { TIMER_DELAY_SEC: '31' } }
     ]
     for (const [i, { body, props }] of wishes.entries()) {
       const sent = await client.send('T', body, { queueId: 1, tags: 'a', props })
@@ -111,6 +114,7 @@ t.test('a message comes at the time that it names', async t => {
       const place = { queueId: '1', queueOffset: String(i + 1) }
       t.match(sent.extFields, place, 'its place in the timer topic')
     }
+    moved.advance(30_000)
     const came: { body: string; dueMs: number; lateMs: number; message: StoredMessage }[] = []
     while (came.length < 3) {
       const held = await client.pull('T', 1, came.length, { sysFlag: 2, suspendMs: 10_000, max: 1 })
@@ -226,7 +230,8 @@ t.test('a message comes at the time that it names', async t => {
 })
 
 t.test('a message that waits can be taken back', async t => {
-  const broker = await startBroker(t, { recallMessageEnable: 'true' })
+  const moved = movedPlatform()
+  const broker = await startBroker(t, { recallMessageEnable: 'true' }, { platform: moved })
   await serving(broker)
   const client = new TestClient(t, broker.address)
   client.version = 479
@@ -241,8 +246,8 @@ t.test('a message that waits can be taken back', async t => {
     client.ask(RequestCode.RECALL_MESSAGE, { producerGroup: 'PG', topic, recallHandle })
 
   t.test('by the handle of its answer, any number of times', async t => {
-    const handle = await timed('gone', 'K1', 700)
-    const stays = await timed('stays', 'K2', 700)
+    const handle = await timed('gone', 'K1', 30_000)
+    const stays = await timed('stays', 'K2', 30_000)
     t.not(handle, stays)
     for (let i = 0; i < 2; i++) {
       const answer = await recall(handle)
@@ -250,6 +255,7 @@ t.test('a message that waits can be taken back', async t => {
       t.equal(answer.extFields?.['msgId'], 'K1')
       t.equal(broker.store.tables.timers.count, 1)
     }
+    moved.advance(30_000)
     await until(() => broker.store.tables.timers.count === 0)
     t.strictSame(bodies(await client.read('R', 0)), ['stays'])
     t.match(await recall(stays), { code: 604, remark: 'recall failed, timestamp invalid' })
