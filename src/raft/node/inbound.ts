@@ -34,6 +34,8 @@ const UNGREETED_MAX = 64
 /** Replies that the socket has not sent yet: a few repaired entries of the largest size. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024
 const REFUSAL_LOG_PERIOD_MS = 30_000
+/** Strangers can provoke any number of different sentences. */
+const REFUSALS_KEPT_MAX = 64
 
 export interface InboundEvents {
   hello(): Hello
@@ -57,8 +59,8 @@ export class Inbound {
   readonly #sockets = new Set<Socket>()
   readonly #ungreeted = new Set<Socket>()
   #listener: Listener | null = null
-  #lastRefusal = ''
-  #lastRefusalMs = 0
+  /** When each refusal was last logged: several nodes may be refused in turn. */
+  readonly #refusalsMs = new Map<string, number>()
   receivedBytes = 0
   sentBytes = 0
 
@@ -283,13 +285,13 @@ export class Inbound {
     return session
   }
 
-  /** Logs at most twice a minute, because a refused node tries twice a second. */
+  /** Logs each sentence at most twice a minute, because a refused node tries twice a second. */
   #logRefusal(sentence: string, address: string): void {
     const nowMs = this.#platform.clock.monotonicMs()
-    if (sentence === this.#lastRefusal && nowMs - this.#lastRefusalMs < REFUSAL_LOG_PERIOD_MS)
-      return
-    this.#lastRefusal = sentence
-    this.#lastRefusalMs = nowMs
+    const loggedMs = this.#refusalsMs.get(sentence)
+    if (loggedMs !== undefined && nowMs - loggedMs < REFUSAL_LOG_PERIOD_MS) return
+    if (this.#refusalsMs.size >= REFUSALS_KEPT_MAX) this.#refusalsMs.clear()
+    this.#refusalsMs.set(sentence, nowMs)
     this.#logger.warn(sentence, { address })
   }
 }

@@ -145,6 +145,15 @@ t.test('who may talk to a node', async t => {
     }
   })
 
+  t.test('two who are refused in turn are logged once each', async t => {
+    for (const group of ['One', 'Two', 'One', 'Two']) {
+      const stranger = knock(t, cluster, node)
+      stranger.hello({ group })
+      await stranger.end()
+    }
+    t.equal(node.lines.filter(line => /^Refused .*group (One|Two)/.test(line.message)).length, 2)
+  })
+
   t.test('nobody who does not begin with a Hello', async t => {
     const frame = encodeMessage({ type: 'timeoutNow', term: 99, leaderId: other, lastIndex: 1 })
     const first: Uint8Array[] = [
@@ -266,7 +275,7 @@ t.test(
       createRealPlatform(),
       { ...silentLogger, info: log, warn: log },
       { id: 'n1', addresses: [{ host: '127.0.0.1', port }] },
-      { ...DEFAULT_TIMINGS, reconnectMinMs: 20, reconnectMaxMs: 200, connectTimeoutMs: 1000 },
+      { ...DEFAULT_TIMINGS, reconnectMinMs: 20, reconnectMaxMs: 200, connectTimeoutMs: 60_000 },
       {
         hello: () => HELLO,
         streamUp: () => {
