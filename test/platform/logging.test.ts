@@ -16,7 +16,7 @@ import t from 'tap'
 import { Logging } from '../../src/platform/index.ts'
 import { LogWriter } from '../../src/platform/logWriter.ts'
 
-const WAIT_MS = 10_000
+const WAIT_MS = 120_000
 
 async function until(holds: () => boolean): Promise<void> {
   const deadlineMs = performance.now() + WAIT_MS

@@ -210,17 +210,17 @@ t.test('connections are reset when the process that listens is killed', async t 
     const { createRealPlatform } = await import(${JSON.stringify(new URL('../../src/platform/index.js', import.meta.url).href)})
     const listener = await createRealPlatform().network.listen(
       { host: '127.0.0.1', port: 0, resetOnDeath: true },
-      socket => { socket.onClose(() => {}); socket.onData({ room: () => Buffer.alloc(100), received: () => {} }) }
+      socket => { socket.onClose(() => {}); socket.onData({ room: () => Buffer.alloc(100), received: () => {} }); socket.write([Buffer.of(1)]) }
     )
     process.stdout.write(String(listener.port))
   `
   const child = spawn(process.execPath, ['--input-type=module', '-e', server])
   t.after(() => child.kill('SIGKILL'))
   const port = Number(await new Promise(resolve => child.stdout.once('data', resolve)))
-  const socket = platform.network.connect({ host: '127.0.0.1', port, timeoutMs: 1000 })
+  const socket = platform.network.connect({ host: '127.0.0.1', port, timeoutMs: 30_000 })
   const closed = new Promise<Error | null>(resolve => socket.onClose(resolve))
-  await new Promise<void>(resolve => socket.onConnect(resolve))
-  socket.onData(chunks(() => {}))
+  // A connection that is accepted and not yet set up would end in order.
+  await new Promise(resolve => socket.onData(chunks(resolve)))
   child.kill('SIGKILL')
   t.match(await closed, { code: 'ECONNRESET' })
 })

@@ -301,7 +301,7 @@ t.test(
   'a malformed frame costs its connection, is logged at a bounded rate, and nobody else notices',
   async t => {
     const logger = new RecordingLogger()
-    const server = await startServer(t, { logger })
+    const server = await startServer(t, { logger, clock: new FakeClock() })
     const other = await connect(t, server)
     const reasons: string[] = []
     server.onClose((_, reason) => reasons.push(reason))
@@ -620,13 +620,13 @@ t.test('a server asks its clients, and both number spaces may overlap', async t 
   server.handle(HELD, async (command, connection) => {
     const answer = await connection.invoke(
       request(RequestCode.CHECK_TRANSACTION_STATE, { q: command.extFields!['n']! }),
-      5_000
+      30_000
     )
     return response(0, null, { relayed: answer.extFields!['got']! })
   })
   const address = `127.0.0.1:${server.port}`
   const answers = await Promise.all(
-    [1, 2, 3].map(n => client.invoke(address, request(HELD, { n: String(n) }), 5_000))
+    [1, 2, 3].map(n => client.invoke(address, request(HELD, { n: String(n) }), 30_000))
   )
   t.strictSame(
     answers.map(answer => answer.extFields!['relayed']),

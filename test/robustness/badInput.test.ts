@@ -1,6 +1,7 @@
 import { deflateSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
+import { createRealPlatform } from '../../src/platform/index.ts'
 import {
   encodeBatch,
   encodeCommand,
@@ -13,6 +14,7 @@ import { serving, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
+import { steady } from '../helpers/steady.ts'
 import { ask, startNameServer } from '../namesrv/helpers.ts'
 
 /** 4.9.8 and 5.3.3. */
@@ -121,7 +123,10 @@ t.test('codes, languages and versions that nobody knows', async t => {
 })
 
 t.test('half frames hurt nobody, and go when they are idle', async t => {
-  const broker = await startServing(t, { serverChannelMaxIdleTimeSeconds: '1' })
+  // A client that waits for a slow disk would be idle too.
+  const platform = steady(createRealPlatform())
+  const broker = await startBroker(t, { serverChannelMaxIdleTimeSeconds: '1' }, { platform })
+  await serving(broker)
   const client = new TestClient(t, broker.address)
   const whole = Buffer.concat(encodeCommand(client.command(RequestCode.GET_BROKER_RUNTIME_INFO)))
   const peers = await Promise.all(

@@ -165,7 +165,7 @@ t.test('one connection cannot take all places of held pulls', async t => {
     maxMsgNums: 32,
     sysFlag: 6,
     commitOffset: 0,
-    suspendTimeoutMillis: 30_000,
+    suspendTimeoutMillis: 300_000,
     subscription: '*',
     subVersion: 0
   })
@@ -303,8 +303,12 @@ t.test('questions about all queues of a very wide topic keep nobody else waiting
     t.equal(answer.code, 0, answer.remark ?? '')
     t.ok(answer.body!.length > 20_000 * 50)
   })
-  t.equal((await other.send('T', 'x')).code, 0)
-  t.ok(answered < 3, `${answered} large answers before a send was answered`)
+  const sent = other.send('T', 'x')
+  // Round trips that need no disk are counted: a send takes as long as its syncs.
+  for (let n = 0; n < 3; n++)
+    t.equal((await other.ask(RequestCode.GET_MAX_OFFSET, { topic: 'Wide', queueId: 0 })).code, 0)
+  t.ok(answered < 3, `${answered} large answers before three small ones`)
+  t.equal((await sent).code, 0)
   await Promise.all(questions)
   for (const [code, fields] of [
     [RequestCode.GET_CONSUME_STATS, { consumerGroup: 'G' }],

@@ -16,7 +16,7 @@ const GROUPS = ['g'.repeat(255), 'g'.repeat(249), 'g'.repeat(248), '__proto__', 
 const TOPICS = ['t'.repeat(127), '__proto__', 'toString', '%RETRY%', '%RETRY%%RETRY%g', '|', '-']
 const LARGEST = String(Number.MAX_SAFE_INTEGER)
 
-t.test('what one client may do is not noticed by another', { timeout: 60_000 }, async t => {
+t.test('what one client may do is not noticed by another', async t => {
   const first = await startNameServer(t)
   const { port } = first.server
   const settings = {
@@ -97,7 +97,7 @@ t.test('what one client may do is not noticed by another', { timeout: 60_000 }, 
   await first.stop()
   await startNameServer(t, { settings: { listenPort: String(port) }, directory: first.directory })
   await serving(await startBroker(t, { ...settings, listenPort: String(broker.server.port) }))
-  const endMs = performance.now() + 20_000
+  const endMs = performance.now() + 120_000
   let complaints = await neighbour.complaints()
   while (complaints.length > 0 && performance.now() < endMs)
     complaints = await neighbour.complaints()

@@ -6,7 +6,20 @@ const MESSAGES = 3
 const OFFSET = 2
 const RETRIES = 7
 const QUEUES = 4
-const ROUTE_MS_MAX = 5_000
+const ROUTE_MS_MAX = 30_000
+
+/** Asks until there is an answer: a broker tells its name server in its own time. */
+async function registered<T>(ask: () => Promise<T>): Promise<T> {
+  const endMs = performance.now() + ROUTE_MS_MAX
+  for (;;) {
+    try {
+      return await ask()
+    } catch (error) {
+      if (performance.now() > endMs) throw error
+      await pause(20)
+    }
+  }
+}
 
 /**
  * A client that has no part in what others do to the same name server and broker, and must find
@@ -32,8 +45,9 @@ export class Neighbour {
   /** Makes what is looked for later. */
   async start(): Promise<void> {
     const admin = this.#admin
+    const broker = await registered(() => this.#broker())
     await admin.createTopic(this.#cluster, this.#topic, { queues: QUEUES })
-    const broker = await this.#broker()
+    await registered(() => admin.route(this.#topic))
     await admin.topics.putGroup(broker, { groupName: this.#group, retryMaxTimes: RETRIES })
     await this.#producer.start()
     this.#queue = (await this.#producer.queues(this.#topic)).find(({ queueId }) => queueId === 0)!

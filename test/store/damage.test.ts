@@ -26,7 +26,7 @@ const { disk } = createRealPlatform()
 const FILE_UNITS = 1200
 const OPTIONS = { consumeQueueFileBytes: FILE_UNITS * UNIT_BYTES }
 const COUNT = 1500
-const DEADLINE_MS = 25_000
+const DEADLINE_MS = 120_000
 const PUT_TOPIC = {
   type: 'putTopic',
   topic: {

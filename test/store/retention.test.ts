@@ -280,12 +280,19 @@ t.test('nothing goes outside of the hours of deleteWhen while there is room', as
       opened.log.timeMs += 1_000
       for (let turns = 0; turns < 5; turns++) await turn()
     }
-    if (min > 0) await trimmed(again)
+    // A pass that still reads real files lets the next ones fall out.
+    const passUntilTrimmed = async (): Promise<void> => {
+      while (again.node.trims.length === 0) {
+        own.advance(10_000)
+        await new Promise(resolve => setTimeout(resolve, 100))
+      }
+      await trimmed(again)
+    }
+    if (min > 0) await passUntilTrimmed()
     t.equal(again.store.queues.minOffset('T', 0), min)
     if (min === 0) {
       again.store.configure({ deleteWhenHours: [hour] })
-      own.advance(10_000)
-      await trimmed(again)
+      await passUntilTrimmed()
       t.equal(again.store.queues.minOffset('T', 0), 7, 'from when on it is another hour')
     }
     await again.store.stop()

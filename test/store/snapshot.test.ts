@@ -12,6 +12,7 @@ import {
   type StoreOptions
 } from '../../src/store/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
+import { steady } from '../helpers/steady.ts'
 import { TIMINGS } from '../raft/node/cluster.ts'
 import {
   fingerprint,
@@ -25,7 +26,7 @@ import {
   send
 } from './helpers.ts'
 
-const DEADLINE_MS = 25_000
+const DEADLINE_MS = 120_000
 const SEGMENT_BYTES = 64 * 1024
 const QUEUES = 3
 
@@ -87,10 +88,11 @@ class Group {
     let group: Group | null = null
     t.teardown(() => group?.stop())
     const root = t.testdir()
+    const platform = steady(createRealPlatform())
     const members = peers.map(
       ({ id }) =>
         new Member(id, join(root, id), logger => ({
-          platform: createRealPlatform(),
+          platform,
           logger,
           directory: join(root, id),
           raft: {

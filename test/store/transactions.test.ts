@@ -140,7 +140,8 @@ t.test('a half message in doubt keeps its part of the log, even when the disk is
   t.ok(node.trims[0]!.position <= physicalOffset)
   t.ok(await store.lookups.messageAt(physicalOffset), 'still there')
   freeBytes = 12
-  for (let i = 0; i < 30; i++) {
+  // A look at the disk reads real files, and one may be under way.
+  for (const end = node.spaceLooks + 3; node.spaceLooks < end; ) {
     clock.advance(1_000)
     for (let turns = 0; turns < 5; turns++) await turn()
   }

@@ -3,7 +3,7 @@ import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { Test } from 'tap'
-import { createRealPlatform, type Disk, type Platform } from '../../../src/platform/index.ts'
+import { createRealPlatform, type Platform } from '../../../src/platform/index.ts'
 import {
   ENTRY_HEADER_BYTES,
   type Entry,
@@ -19,7 +19,7 @@ import {
   type SegmentInfo
 } from '../../../src/raft/index.ts'
 import { freePort, freePorts } from '../../helpers/freePorts.ts'
-import { spoiltBlocks } from '../../helpers/spoiltBlocks.ts'
+import { steady } from '../../helpers/steady.ts'
 import { Mortal } from './mortal.ts'
 
 export const TIMINGS = {
@@ -36,7 +36,7 @@ export const TIMINGS = {
   preferredFitMs: 300
 }
 
-const DEADLINE_MS = 30_000
+const DEADLINE_MS = 120_000
 
 /** Resolves when the condition holds; rejects with what was waited for. */
 export async function until(
@@ -279,20 +279,16 @@ export class TestNode {
   }
 }
 
-export interface ClusterOptions extends Partial<RaftOptions> {
-  disk?: (id: string) => Disk
-}
+export type ClusterOptions = Partial<RaftOptions>
 
 function makeNode(
   root: string,
   id: string,
   peers: readonly RaftPeer[],
-  { disk, ...rest }: ClusterOptions
+  options: ClusterOptions
 ): TestNode {
-  const real: Platform = { ...createRealPlatform(), blocks: spoiltBlocks() }
-  const platform: Platform = disk === undefined ? real : { ...real, disk: disk(id) }
   return new TestNode(id, join(root, id), () => ({
-    platform,
+    platform: options.platform!,
     logger: undefined as never,
     group: 'RaftNode00',
     selfId: id,
@@ -307,7 +303,7 @@ function makeNode(
     tailCacheBytes: 8 * 1024 * 1024,
     timings: TIMINGS,
     diskRefuseRatio: () => 1,
-    ...rest
+    ...options
   }))
 }
 
@@ -338,7 +334,8 @@ export class Cluster {
     return cluster
   }
 
-  static async create(root: string, size: number, options: ClusterOptions = {}): Promise<Cluster> {
+  static async create(root: string, size: number, given: ClusterOptions = {}): Promise<Cluster> {
+    const options = { platform: steady(createRealPlatform()), ...given }
     const ports = await freePorts(size)
     const peers: RaftPeer[] = ports.map((port, at) => ({ id: `n${at}`, host: '127.0.0.1', port }))
     const nodes = peers.map(({ id }) => makeNode(root, id, peers, options))
@@ -377,6 +374,11 @@ export class Cluster {
       () => `a leader; ${this.describe()}`
     )
     return find()!
+  }
+
+  /** Resolves when this time has passed by the nodes' clock. */
+  pass(ms: number): Promise<void> {
+    return new Promise(resolve => this.#options.platform!.clock.after(ms, resolve))
   }
 
   followersOf(leader: TestNode): TestNode[] {

@@ -251,6 +251,7 @@ t.test('whatever is killed or stopped, all apply one sequence and lose nothing o
       proposed += 1
     }
   }, 3)
+  t.teardown(() => clearInterval(load))
   const truth: string[] = []
   const check = (): void => {
     for (const node of cluster.nodes) {
@@ -261,7 +262,7 @@ t.test('whatever is killed or stopped, all apply one sequence and lose nothing o
     }
   }
   const endMs = performance.now() + Number(process.env['CHAOS_MS'] ?? 3000)
-  while (performance.now() < endMs) {
+  while (performance.now() < endMs || truth.length <= 20) {
     const enoughMs = performance.now() + random() * 300
     await until(() => performance.now() > enoughMs, 'time to pass')
     const count = 1 + Math.floor(random() * 3)

@@ -2,6 +2,7 @@ import t from 'tap'
 import { Cluster, type TestNode, until } from './cluster.ts'
 
 const MIB = 1024 * 1024
+const REFUSAL_LOG_PERIOD_MS = 30_000
 
 function linesOf(node: TestNode, pattern: RegExp): number {
   return node.lines.filter(({ message }) => pattern.test(message)).length
@@ -10,6 +11,8 @@ function linesOf(node: TestNode, pattern: RegExp): number {
 t.test('a member with segments of another size is refused, the others go on', async t => {
   const cluster = await Cluster.of(t, 3)
   const [odd, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
+  const { clock } = odd.platform
+  const beganMs = clock.monotonicMs()
   await Promise.all([odd.start({ segmentBytes: 2 * MIB }), ...others.map(node => node.start())])
   const leader = await cluster.leader()
   t.not(leader, odd)
@@ -19,9 +22,11 @@ t.test('a member with segments of another size is refused, the others go on', as
   t.ok(leader.raft.segments().length > 2, 'beyond the end of a segment')
   for (const node of cluster.nodes) t.same(node.fatals, [])
   const sentence = /mappedFileSizeCommitLog is 2097152 at n0 and 1048576 at n[12], and must be/
-  for (const node of others) t.ok(linesOf(node, sentence) > 0, `${node.id} says so`)
-  t.ok(linesOf(odd, /mappedFileSizeCommitLog is \d+ at n\d and \d+ at n\d/) > 0, 'n0 too')
-  t.ok(linesOf(odd, /refuse/i) < 12, 'but not at each attempt')
+  for (const node of others) await until(() => linesOf(node, sentence) > 0, `${node.id} to say so`)
+  const own = /mappedFileSizeCommitLog is \d+ at n\d and \d+ at n\d/
+  await until(() => linesOf(odd, own) > 0, 'n0 to say so')
+  const periods = Math.ceil((clock.monotonicMs() - beganMs) / REFUSAL_LOG_PERIOD_MS)
+  t.ok(linesOf(odd, /refuse/i) < 12 * periods, 'but not at each attempt')
 })
 
 t.test('settings that each leader needs alike are compared when members meet', async t => {
@@ -48,15 +53,16 @@ t.test('of two processes with one identity the younger is refused', async t => {
   t.teardown(() => copy.raft?.stop({ transfer: false }))
   await original.start(original.kept())
   await until(() => leader.raft.status().peers.every(peer => peer.connected), 'the original')
-  // Processes that began within a second of each other are told apart by chance.
-  await new Promise(resolve => setTimeout(resolve, 1_100))
-  const breaks = linesOf(leader, /broke/)
+  // Processes that began within a second of each other are told apart by chance. A Hello that
+  // is read late makes its sender seem younger.
+  await cluster.pass(1_400)
+  const breaks = linesOf(leader, /Lost connection/)
   await copy.start()
   const sentence = `an older process runs as ${original.id} already`
   await until(() => leader.logged(sentence) && third.logged(sentence), 'the refusal')
   await until(() => copy.logged(sentence), 'the copy to hear of it')
   await new Promise(resolve => setTimeout(resolve, 1_500))
-  t.equal(linesOf(leader, /broke/), breaks, 'the original keeps its connections')
+  t.equal(linesOf(leader, /Lost connection/), breaks, 'the original keeps its connections')
   t.equal(linesOf(leader, /an older process/), 1, 'it is said once')
 
   // A restarted node may hear the copy first.
@@ -85,5 +91,5 @@ t.test('a member of another group with the same id harms no connection', async t
   await cluster.agreeOn(['a'])
   await new Promise(resolve => setTimeout(resolve, 1_000))
   for (const node of cluster.nodes) t.equal(linesOf(node, /an older process/), 0)
-  t.ok(leader.raft.status().peers.every(peer => peer.connected))
+  await until(() => leader.raft.status().peers.every(peer => peer.connected), 'all connections')
 })

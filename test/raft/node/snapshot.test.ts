@@ -82,7 +82,13 @@ t.test('a wiped founder takes its snapshot from a leader that its file does not 
   await added.start()
   await until(() => added.logged('waits until it is added'), 'it waits')
   const change = { op: 'add', id: added.id, raftAddress: null, priority: null } as const
-  t.match(await founder.raft.changeMembership(change), { refusal: null })
+  let answer = await founder.raft.changeMembership(change)
+  // It may have reached only followers so far.
+  while (answer.refusal === 'notAsked') {
+    await cluster.pass(20)
+    answer = await founder.raft.changeMembership(change)
+  }
+  t.match(answer, { refusal: null })
   await until(() => added.raft.status().membership === 'voter', 'it is a voter')
   await propose(founder, texts, 60)
   await cluster.agreeOn(texts)
