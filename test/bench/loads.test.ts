@@ -87,24 +87,27 @@ async function brokerFor(t: Test, answer: Answer): Promise<{ broker: Broker; at:
 t.test('an open loop keeps its rate, and a stall delays all sends that were due in it', async t => {
   let report!: Report
   let stallMs = 0
-  // A stall of the machine may cover most of a short window; the shares are the same in a long one.
-  for (const scale of [1, 4, 16]) {
+  let rate = 0
+  const hasRate = (): boolean =>
+    report.messagesPerSecond > rate / 2 && report.messagesPerSecond < rate * 2
+  // A busy machine can't keep the rate; in slow motion the counts and shares are the same.
+  for (const scale of [1, 5, 20]) {
     stallMs = 400 * scale
+    rate = 500 / scale
     let sends = 0
     const { broker, at } = await brokerFor(t, () => {
       sends += 1
       // In the window, which goes from half a second on to two and a half.
-      if (sends === 700 * scale) broker.stall(stallMs)
+      if (sends === 700) broker.stall(stallMs)
       return stored()
     })
-    const load = ['--rate', '500', '--warmup', String(0.5 * scale), '--seconds', String(2 * scale)]
+    const load = ['--rate', rate, '--warmup', 0.5 * scale, '--seconds', 2 * scale].map(String)
     // Four sends in a thousand would be slow if only those written before the stall counted.
     report = await run('sendLoad.js', ...at, ...load, '--connections', '1', '--inflight', '4')
-    const hasRate = report.messagesPerSecond > 250 && report.messagesPerSecond < 1000
-    if (hasRate && Math.min(report.longestPauseMs!, report.maxMs!) >= stallMs * 0.9) break
+    if (hasRate() && Math.min(report.longestPauseMs!, report.maxMs!) >= stallMs * 0.9) break
   }
-  t.equal(report.targetPerSecond, 500)
-  t.ok(report.messagesPerSecond > 250 && report.messagesPerSecond < 1000)
+  t.equal(report.targetPerSecond, rate)
+  t.ok(hasRate())
   t.ok(report.longestPauseMs! >= stallMs * 0.9)
   t.ok(report.maxMs! >= stallMs * 0.9)
   t.ok(report.p99Ms! >= stallMs * 0.7)
