@@ -79,9 +79,6 @@ t.test('a gateway that is new to a topic finds what another one has stored', asy
   const b = await startCluster(t, 1, { brokerName: 'b', namesrvAddr: a.nameServer })
   await b.settled()
   for (const group of [a, b]) await group.topic('Both', 1)
-  const isPublished = async (): Promise<boolean> =>
-    (await a.admin.route('Both'))?.brokers.length === 2
-  while (!(await isPublished())) await new Promise(resolve => setImmediate(resolve))
   // Their messages go to different broker groups.
   for (const id of ['client0', 'client1'])
     for (let i = 0; i < 2; i++) {

@@ -30,7 +30,7 @@ export interface Cluster {
   readonly brokers: Broker[]
   readonly admin: Admin
   leader(): Broker
-  /** Makes a topic; resolves when the name server knows it. */
+  /** Makes a topic; resolves when the name server knows it of this broker group. */
   topic(name: string, queues: number): Promise<void>
   /** Ends a broker as a kill does for its clients: connections and port are gone at once. */
   kill(broker: Broker): Promise<void>
@@ -54,7 +54,7 @@ export async function startCluster(
   const common = { namesrvAddr: nameServer, ...given }
   const settings = members === 1 ? [common] : await memberSettings(members, common)
   const brokers = await Promise.all(settings.map(each => startBroker(t, each, options)))
-  const admin = new Admin({ nameServers: nameServer })
+  const admin = new Admin({ nameServers: nameServer, callTimeoutMs: PATIENCE_MS })
   t.teardown(() => admin.close())
   const leader = (): Broker => {
     const found = brokers.find(broker => broker.isLeader())
@@ -76,7 +76,8 @@ export async function startCluster(
     await halt(broker)
   }
   const topic = async (name: string, queues: number): Promise<void> => {
-    await leader().topics.ensure({
+    const { topics, config } = leader()
+    await topics.ensure({
       topicName: name,
       readQueueNums: queues,
       writeQueueNums: queues,
@@ -85,7 +86,9 @@ export async function startCluster(
       topicSysFlag: 0,
       order: false
     })
-    while ((await admin.route(name).catch(() => null)) === null) {
+    for (;;) {
+      const route = await admin.route(name).catch(() => null)
+      if (route?.queues.some(({ brokerName }) => brokerName === config.values.brokerName)) return
       await new Promise(resolve => setTimeout(resolve, 5))
     }
   }

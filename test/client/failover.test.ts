@@ -59,17 +59,17 @@ t.test('a failover passes unnoticed (3 brokers)', async t => {
   stop = true
   await sending
   t.strictSame(failures, [])
-  await got.reach(sent.length)
+  // Not by their number, which includes repetitions.
+  const missing = (): string[] => {
+    const received = new Set(got.items.map(message => message.body.toString()))
+    return sent.filter(text => !received.has(text))
+  }
+  while (missing().length > 0) await got.reach(got.items.length + 1)
   const first = await cluster.admin.messages.byOffsetId(firstId!)
   t.equal(first.body.toString(), 'm0', 'an id of the former leader still leads to its message')
   // Not always the one that was killed: on a busy machine the leader may have changed before.
   t.equal(first.storeHost, hostText(parseOffsetMessageId(firstId!)!.host))
-  const received = new Set(got.items.map(message => message.body.toString()))
-  t.strictSame(
-    sent.filter(text => !received.has(text)),
-    [],
-    'nothing acknowledged is missing'
-  )
+  t.strictSame(missing(), [], 'nothing acknowledged is missing')
 })
 
 t.test('requests, times and shared queues outlive a leader (3 brokers)', async t => {

@@ -25,7 +25,15 @@ async function start(
   nameServer: ScriptedNameServer,
   given: Partial<ProducerOptions> = {}
 ): Promise<Producer> {
-  const producer = new Producer({ group: 'PG', nameServers: nameServer.address, ...given })
+  const producer = new Producer({
+    group: 'PG',
+    nameServers: nameServer.address,
+    // Tests count sends and hold answers back: a stall must not cause a repetition.
+    sendTimeoutMs: PATIENCE_MS,
+    callTimeoutMs: PATIENCE_MS,
+    retryWithinMs: PATIENCE_MS,
+    ...given
+  })
   test.teardown(() => producer.close())
   await producer.start()
   return producer

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { consume, PATIENCE_MS, producerOf, startCluster } from './cluster.ts'
+import { consume, PATIENCE_MS, producerOf, startCluster, until } from './cluster.ts'
 
 t.test('with one broker', async t => {
   const cluster = await startCluster(t, 1)
@@ -43,9 +43,10 @@ t.test('with one broker', async t => {
     })
     const noRequest = { ...long!, properties: new Map() }
     await t.rejects(answerer.reply(noRequest, 'x'), { code: 'BAD_ARGUMENT' })
-    const waiting = asker.request(silent, { timeoutMs: PATIENCE_MS })
+    const waiting = asker.request({ ...silent, body: 'last' }, { timeoutMs: PATIENCE_MS })
     const closed = t.rejects(waiting, { code: 'CLOSED' })
-    await got.reach(5)
+    // Not by their number: the question before may have been stored never, or several times.
+    await until(() => got.items.some(({ body }) => String(body) === 'last'))
     await asker.close()
     await closed
   })

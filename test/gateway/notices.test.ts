@@ -8,7 +8,7 @@ interface Notice {
 
 function gateway(id: string, more: { topic?: string; secret?: string; lateMs?: number } = {}) {
   const { topic = 'Notices', secret = 's', lateMs = 0 } = more
-  const clock = { ...platform.clock, wallMs: () => platform.clock.wallMs() + lateMs }
+  const clock = { ...platform.clock, wallMs: () => 1_700_000_000_000 + lateMs }
   return new GatewayNotices<Notice>({ id, topic, secret, clock, store: () => {} })
 }
 
@@ -33,5 +33,5 @@ t.test('a notice is refused if it is forged, from elsewhere or old', async t => 
   t.throws(read(gateway('a', { secret: 'guess' }).sign({ text: 'x' })), /same account/)
   t.throws(read(gateway('a', { topic: 'Other' }).sign({ text: 'x' })), /same account/)
   // A gateway that has started since then does not know the last notice.
-  t.throws(() => gateway('b', { lateMs: 61_000 }).read(signed), /61\d\d\d ms old/)
+  t.throws(() => gateway('b', { lateMs: 61_000 }).read(signed), /61000 ms old/)
 })

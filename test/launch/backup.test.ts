@@ -6,9 +6,9 @@ import { runMqadmin } from '../../src/admin/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
 import { silentLogger } from '../../src/platform/index.ts'
-import { ResponseCode, type StoredMessage } from '../../src/protocol/index.ts'
+import { RequestCode, ResponseCode, type StoredMessage } from '../../src/protocol/index.ts'
 import { openStore, type Store } from '../../src/store/index.ts'
-import { platform, TestClient } from '../broker/helpers.ts'
+import { platform, TestClient, until } from '../broker/helpers.ts'
 import { Group } from '../broker/threeMembers.ts'
 import { fingerprint, messagesOf, pull, raftOptions } from '../store/helpers.ts'
 import { objectStore } from './objectStore.ts'
@@ -60,8 +60,10 @@ async function fill(t: Test, broker: Broker, waves: number): Promise<void> {
       const queueId = sent % QUEUES
       for (;;) {
         const answer = await client.send('T', name.padEnd(900, '.'), { queueId, props })
-        // A busy machine may cost the leader its majority for a moment.
-        if (answer.code !== ResponseCode.SERVICE_NOT_AVAILABLE) return answer
+        // A stall may cost the leader its majority, or outlast its time limit for a commit. The
+        // leader knows the repetition by its key.
+        const isLate = answer.remark === 'in-sync replicas not enough'
+        if (answer.code !== ResponseCode.SERVICE_NOT_AVAILABLE && !isLate) return answer
       }
     })
     for (const answer of await Promise.all(sends)) t.equal(answer.code, 0, answer.remark ?? '')
@@ -141,7 +143,8 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   await fill(t, leader, 8)
   const client = new TestClient(t, leader.address)
   const commit = { consumerGroup: 'G', topic: 'T', queueId: 1, commitOffset: 77 }
-  t.equal((await client.ask(25, commit)).code, 0)
+  t.equal((await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
+  await until(() => leader.store.tables.consumerOffset('G', 'T', 1) === 77)
   t.match(await backup(), /^g: everything up to .*, \d\.\d MiB, of which \d\.\d MiB were new/)
   const first = await messages(leader.store)
   const firstRest = await derived(leader.store)

@@ -236,7 +236,7 @@ t.test('clients that share a subscription get each message once', async t => {
       while (texts.length < 20) {
         const at = member.packets.findIndex(({ cmd }) => cmd === 'publish')
         if (at >= 0) texts.push((await member.message()).text)
-        else await new Promise(resolve => setImmediate(resolve))
+        else await new Promise(resolve => setTimeout(resolve, 5))
       }
     })
   )

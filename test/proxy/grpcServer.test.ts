@@ -38,7 +38,7 @@ type Call = (
   metadata: Metadata,
   options: object,
   done: (error: ServiceError | null, answer?: Buffer) => void
-) => void
+) => { cancel(): void }
 
 interface Served {
   readonly server: GrpcServer
@@ -183,10 +183,15 @@ t.test('a call ends at its deadline, and when its client leaves', async t => {
   t.match(late, { 'grpc-status': String(status.DEADLINE_EXCEEDED) })
   t.equal(waiting.length, 1)
   await call(client, 'Echo', Buffer.from('connected'))
-  const abandoned = call(client, 'Wait', Buffer.from('x'), { deadline: Date.now() + 1_000 })
+  let leave = (): void => {}
+  const abandoned = new Promise(resolve => {
+    const open = client['Wait']!(Buffer.from('x'), new Metadata(), {}, resolve)
+    leave = () => open.cancel()
+  })
   await until(() => waiting.length === 2)
   const closed = new Promise(resolve => waiting[1]!.onceClosed(resolve))
-  await t.rejects(abandoned, { code: status.DEADLINE_EXCEEDED })
+  leave()
+  t.match(await abandoned, { code: status.CANCELLED })
   t.equal(await closed, false, 'without an answer')
 })
 
@@ -202,7 +207,7 @@ t.test('a stop lets open calls end and refuses new ones', async t => {
   const { server, client, waiting } = await serve(t)
   const last = call(client, 'Wait', Buffer.from('x'))
   await until(() => waiting.length === 1)
-  const stopped = server.stop(5_000)
+  const stopped = server.stop(60_000)
   waiting[0]!.answer([Buffer.from('done')])
   t.equal(String(await last), 'done')
   await stopped
