@@ -16,6 +16,8 @@ reports="$(mktemp -d)"
 trap 'rm -rf "$reports"' EXIT
 # tap's own limit of 30 s for a file is too short for a busy machine.
 export TAP_TIMEOUT="${TAP_TIMEOUT:-480}"
+# tap removes a test's directory before its teardown stops the servers that write there.
+export TAP_SAVE_FIXTURE=1
 for file in "$@"; do
   file="${file#"$PWD"/}"
   file="${file#./}"
@@ -28,7 +30,7 @@ for file in "$@"; do
   if [ -e "$reports/status" ] && ! grep -q '^ *not ok' "$reports/$name.tap"; then
     echo "not ok - $name ended with $(cat "$reports/status")" >>"$reports/processes.tap"
   fi
-  rm -f "$reports/status"
+  rm -rf "$reports/status" .tap/fixtures/build-test-"$name".test.js*
 done
 node build/test/helpers/countTests.js "$reports"/*.tap ||
   ! grep -q '^ *not ok' "$reports"/*.tap # a file may skip all its tests
