@@ -146,18 +146,20 @@ export class AmqpTransactions {
 
   /**
    * Stores the messages as one entry with those acknowledgements that belong to the same broker
-   * group. The other acknowledgements follow it.
+   * group. The other acknowledgements follow it, and so do those of keys.
    */
   async #commit({ sent, acknowledged }: Transaction): Promise<string | null> {
     const popped = acknowledged.flatMap(({ item: { message }, feed }) => {
       const group = this.#host.groupOf(feed)
-      return isPopped(message) && group !== null ? [{ ...message, group }] : []
+      return isPopped(message) && group !== null && !feed.byKey ? [{ ...message, group }] : []
     })
     const first = popped[0]?.queue.brokerName
-    if (sent.length === 0 && first === undefined) return null
     const together = popped.filter(({ queue }) => queue.brokerName === first)
     const { acks } = BatchAckMessageRequestBody.decode(batchAckBody('', first ?? '', together))
-    const reason = await this.#host.transact(first ?? null, { messages: sent, acks })
+    const isEmpty = sent.length === 0 && first === undefined
+    const reason = isEmpty
+      ? null
+      : await this.#host.transact(first ?? null, { messages: sent, acks })
     if (reason === null) for (const { item, feed } of acknowledged) feed.accepted(item)
     return reason
   }

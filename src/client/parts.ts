@@ -39,6 +39,7 @@ export {
   sqlSubscription,
   tagSubscription
 } from './read/subscription.ts'
+export { topicOrder } from './read/topicOrder.ts'
 export { Recent } from './recent.ts'
 export { queueOfGroup } from './send/queueOfGroup.ts'
 export { recallMessage } from './send/recall.ts'

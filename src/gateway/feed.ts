@@ -42,6 +42,8 @@ export interface Item {
 export interface Origin {
   /** Whether all parts have an end, as for a browser. */
   readonly ends?: boolean
+  /** Whether the brokers order by key: they give out one message of a message group at a time. */
+  readonly byKey?: boolean
   /** Calls `add` for each part, also for those that appear later. */
   open(add: (part: OriginPart) => void): Promise<void>
   close?(): void
@@ -154,6 +156,10 @@ export class Feed {
   /** Passes on nothing more, and counts no more failures: the gateway ends all connections. */
   stop(): void {
     this.#isStopping = true
+  }
+
+  get byKey(): boolean {
+    return this.#origin.byKey === true
   }
 
   /** Memory that the waiting messages take, bytes. */
@@ -410,8 +416,9 @@ export class Feed {
 
   get #isFull(): boolean {
     const { length } = this.#ready
+    // A key that waits here is kept from the idle consumers of other gateways.
     if (this.#wanting.length === 0)
-      return length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
+      return this.byKey || length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
     // Messages that wait although a consumer has room match no selector, or have failed.
     if (length < UNWANTED_MAX && this.#readyBytes < UNWANTED_BYTES_MAX) {
       this.#hasSaidFull = false
@@ -465,7 +472,7 @@ export class Feed {
     const { groupOf, priorityOf } = this.#options
     for (const message of messages) {
       const { reconsumeTimes: failures } = message
-      const name = groupOf?.(message) ?? null
+      const name = this.byKey ? null : (groupOf?.(message) ?? null)
       const group = name === null ? null : javaHash(name) & (GROUPS - 1)
       const item = {
         message,

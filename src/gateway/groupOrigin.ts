@@ -1,9 +1,9 @@
 import type { ReceivedMessage } from '../client/index.ts'
-import type { PoppedMessage, PopTarget } from '../client/parts.ts'
+import type { PoppedMessage } from '../client/parts.ts'
 import type { Timer } from '../platform/index.ts'
 import { decodePopHandle, RetryMark } from '../protocol/index.ts'
 import type { Item, Origin, OriginPart, Wish } from './feed.ts'
-import { type GatewayPops, INVISIBLE_MS, MESSAGES_PER_POP } from './pops.ts'
+import { type GatewayPops, INVISIBLE_MS, MESSAGES_PER_POP, type Target } from './pops.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 
 /** Time until another gateway gets a message that nobody took here, ms. */
@@ -21,6 +21,8 @@ const SEARCHED_INVISIBLE_MS = 600_000
 const RENEW_MS = 20_000
 /** Most messages with a longer invisible time that are renewed at once. */
 const LONG_RENEWALS_MAX = 10_000
+/** Interval at which the brokers are asked whether the topic orders by key, ms. */
+const ORDER_CHECK_MS = 20_000
 
 export function isPopped(message: ReceivedMessage): message is PoppedMessage {
   return 'handle' in message
@@ -41,9 +43,11 @@ export interface Membership {
 /** Pops at one broker group. */
 interface Lane {
   /** One object for each pop of a round, see `GatewayPops.pop`. */
-  readonly targets: PopTarget[]
+  readonly targets: Target[]
   /** Pops of the next round. */
   width: number
+  /** Monotonic time at which the topic's order is asked for again, ms. */
+  checkMs: number
 }
 
 interface Held {
@@ -58,6 +62,7 @@ interface Held {
  * other consumers until they are acknowledged or given back, however long clients keep them.
  */
 export class GroupOrigin implements Origin {
+  byKey: boolean = false
   readonly #pops: GatewayPops
   readonly #routes: Routes
   readonly #membership: Membership
@@ -89,7 +94,7 @@ export class GroupOrigin implements Origin {
       if (subscribed !== null)
         await Promise.all(queues.map(queue => this.#pops.place(group, queue, beginMs)))
       for (const brokerName of brokerNames) {
-        const lane = { targets: [{ topic, brokerName }], width: 1 }
+        const lane = { targets: [{ topic, brokerName }], width: 1, checkMs: 0 }
         add({ read: wish => this.#read(lane, wish) })
       }
     })
@@ -111,6 +116,8 @@ export class GroupOrigin implements Origin {
   /** Messages that came back are popped first, in any order: they are returned together. */
   async #read(lane: Lane, wish: Wish): Promise<readonly ReceivedMessage[]> {
     const { targets } = lane
+    if (this.#pops.clock.monotonicMs() >= lane.checkMs) await this.#checkOrder(lane)
+    if (this.#isClosed) return []
     const { isSearching, countMax = RETURNED_MAX } = wish
     const all: PoppedMessage[] = []
     const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : INVISIBLE_MS
@@ -132,6 +139,8 @@ export class GroupOrigin implements Origin {
         const [first] = result.value
         hasReturned ||= first !== undefined && decodePopHandle(first.handle).mark !== RetryMark.none
         for (const message of result.value) {
+          // The broker counts the deliveries of a key without storing its message again.
+          if (this.byKey) Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 })
           this.#hold(message, invisibleMs)
           bytes += message.storeSizeBytes
           all.push(message)
@@ -149,6 +158,12 @@ export class GroupOrigin implements Origin {
     }
     if (all.length === 0) await this.#pops.notified(this.#group, targets[0]!)
     return all
+  }
+
+  async #checkOrder(lane: Lane): Promise<void> {
+    this.byKey = await this.#pops.ordersByKey(this.#group, lane.targets[0]!)
+    for (const target of lane.targets) target.byKey = this.byKey
+    lane.checkMs = this.#pops.clock.monotonicMs() + ORDER_CHECK_MS
   }
 
   accepted(item: Item): void {

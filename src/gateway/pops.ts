@@ -13,7 +13,8 @@ import {
   pop,
   popNotification,
   queryOffset,
-  tagSubscription
+  tagSubscription,
+  topicOrder
 } from '../client/parts.ts'
 import { type Clock, reasonOf, type Timer } from '../platform/index.ts'
 import {
@@ -45,6 +46,11 @@ const RETRY_WITHIN_MS = 10_000
 const REPORT_MS = 1_000
 /** Topic of every broker group, for its leader: that of a message may have been deleted. */
 const ROUTE_TOPIC = SystemTopic.SELF_TEST
+
+/** A topic on one broker group, and whether it is read by key. */
+export interface Target extends PopTarget {
+  byKey?: boolean
+}
 
 /**
  * Pops messages for the clients of a gateway, and tells the brokers what became of them. A gateway
@@ -93,7 +99,7 @@ export class GatewayPops {
    */
   pop(
     group: string,
-    target: PopTarget,
+    target: Target,
     maxMessages = MESSAGES_PER_POP,
     invisibleMs = INVISIBLE_MS
   ): Promise<readonly PoppedMessage[]> {
@@ -101,7 +107,7 @@ export class GatewayPops {
     const attemptId = this.#attempts.get(target) ?? platform.random.bytes(12).toString('hex')
     this.#attempts.set(target, attemptId)
     this.#asked.add(target.brokerName)
-    const popping = pop(this.#backend, optionsOf(group), target, {
+    const popping = pop(this.#backend, optionsOf(group, target), target, {
       subscription: tagSubscription(target.topic, '*', 0),
       maxMessages: Math.min(maxMessages, MESSAGES_PER_POP),
       invisibleMs,
@@ -119,9 +125,19 @@ export class GatewayPops {
     return popping
   }
 
+  /** Resolves to whether the topic orders by key. Rejects with a ClientError. */
+  async ordersByKey(group: string, target: Target): Promise<boolean> {
+    try {
+      return (await topicOrder(this.#backend, group, target)) === 'KEY'
+    } catch (error) {
+      this.#backend.routes.refreshSoon(target.topic)
+      throw error
+    }
+  }
+
   /** Resolves when a message can be popped, or after a while. Rejects with a ClientError. */
-  notified(group: string, target: PopTarget): Promise<boolean> {
-    return popNotification(this.#backend, optionsOf(group), target, WAIT_MS)
+  notified(group: string, target: Target): Promise<boolean> {
+    return popNotification(this.#backend, optionsOf(group, target), target, WAIT_MS)
   }
 
   /** Tells the brokers that the gateway lives, until the same `holder` has no messages any more. */
@@ -268,6 +284,6 @@ export class GatewayPops {
   }
 }
 
-function optionsOf(group: string): Parameters<typeof pop>[1] {
-  return { group, popFrom: 'first', orderly: false }
+function optionsOf(group: string, { byKey = false }: Target): Parameters<typeof pop>[1] {
+  return { group, popFrom: 'first', orderly: byKey }
 }

@@ -1,6 +1,11 @@
 import type { IPublishPacket, QoS, UserProperties } from 'mqtt-packet'
-import { FIRST_PLACE, MessageProperty, propertiesText } from '../protocol/index.ts'
-import { mqttTopicOf, ORIGIN_TOPIC, tagOf } from './names.ts'
+import {
+  FIRST_PLACE,
+  MessageProperty,
+  ORIGIN_MQTT_TOPIC,
+  propertiesText
+} from '../protocol/index.ts'
+import { mqttTopicOf, tagOf } from './names.ts'
 
 /** Properties of a message in MQTT 5. */
 export type PublishProperties = NonNullable<IPublishPacket['properties']>
@@ -47,7 +52,7 @@ const Name = {
 const OWN: ReadonlySet<string> = new Set([
   ...Object.values(Name),
   ...Object.values(MessageProperty),
-  ORIGIN_TOPIC,
+  ORIGIN_MQTT_TOPIC,
   FIRST_PLACE,
   '__BORNHOST',
   'BORN_TIMESTAMP',
@@ -76,7 +81,7 @@ export function storedProperties(
   { qos, retain, properties }: Pick<IPublishPacket, 'qos' | 'retain' | 'properties'>
 ): Buffer {
   const tag = tagOf(topic, rocketTopic)
-  let text = `${ORIGIN_TOPIC}\u0001${topic}\u0002${Name.qos}\u0001${qos}\u0002`
+  let text = `${ORIGIN_MQTT_TOPIC}\u0001${topic}\u0002${Name.qos}\u0001${qos}\u0002`
   if (tag !== '') text += `${MessageProperty.TAGS}\u0001${tag}\u0002`
   if (publisher !== '') text += `${Name.publisher}\u0001${publisher}\u0002`
   if (after !== '') text += `${Name.after}\u0001${after}\u0002`

@@ -2,6 +2,7 @@ import {
   isForbiddenForSending,
   isSystemTopic,
   MessageProperty,
+  ORIGIN_MQTT_TOPIC,
   topicProblem
 } from '../protocol/index.ts'
 
@@ -10,9 +11,6 @@ import {
  * between gateways. Its broker group keeps the sessions.
  */
 export const GATEWAY_TOPIC = 'MQTT_GATEWAY'
-
-/** Property with the MQTT topic, named as by apache/rocketmq-mqtt (`Constants`). */
-export const ORIGIN_TOPIC = 'originMqttTopic'
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: MQTT 1.5.4 lets servers refuse them
 const CONTROL = /[\u0000-\u001f\u007f-\u009f]/
@@ -61,7 +59,7 @@ export function tagOf(topic: string, rocketTopic: string): string {
  * not allow does not count: strict clients would disconnect, and get the message again.
  */
 export function mqttTopicOf(rocketTopic: string, properties: ReadonlyMap<string, string>): string {
-  const named = properties.get(ORIGIN_TOPIC)
+  const named = properties.get(ORIGIN_MQTT_TOPIC)
   // Permissions are those of the RocketMQ topic.
   if (named !== undefined && isTopicName(named) && rocketTopicOf(named) === rocketTopic)
     return named

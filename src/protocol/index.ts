@@ -186,6 +186,7 @@ export {
   javaHash,
   javaHashOfBytes,
   MessageProperty,
+  ORIGIN_MQTT_TOPIC,
   PROPERTIES_BYTES_MAX,
   propertiesText
 } from './properties.ts'

@@ -163,3 +163,6 @@ export function javaHash(text: string): number {
   for (let i = 0; i < text.length; i++) hash = (Math.imul(hash, 31) + text.charCodeAt(i)) | 0
   return hash
 }
+
+/** Property with the MQTT topic, named as by apache/rocketmq-mqtt (`Constants`). */
+export const ORIGIN_MQTT_TOPIC = 'originMqttTopic'

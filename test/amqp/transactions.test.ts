@@ -47,6 +47,29 @@ t.test('a connection that ends during its commit rolls back, and no more', async
   t.strictSame(transacted, [])
 })
 
+t.test('acknowledgements of keys follow their commit', async t => {
+  const transacted: unknown[] = []
+  const accepted: Item[] = []
+  const transactions = new AmqpTransactions({
+    clock: platform.clock,
+    settling: { settle: () => {} } as unknown as Settling,
+    openMax: 1,
+    transact: async (_, together) => String(transacted.push(together)),
+    groupOf: () => 'g'
+  })
+  await transactions.control(delivery, control(Descriptor.declare, []))
+  const id = types.wrap_binary(Buffer.from('1'))
+  const feed = { byKey: true, accepted: (item: Item) => accepted.push(item) } as unknown as Feed
+  const item = { message: { handle: 'h', queue: { brokerName: 'b' } } } as unknown as Item
+  const state = types.described(
+    types.wrap_ulong(Descriptor.transactionalState),
+    types.wrap_list([id])
+  )
+  transactions.acknowledge(new OtherOutcome(state), item, feed)
+  await transactions.control(delivery, control(Descriptor.discharge, [id, false]))
+  t.strictSame([accepted, transacted], [[item], []])
+})
+
 t.test('the transactions of a connection together have a limit', async t => {
   const outcomes: string[] = []
   const settle = (_: unknown, outcome: string): void => void outcomes.push(outcome)

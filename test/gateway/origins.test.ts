@@ -221,7 +221,8 @@ t.test('a search doubles its pops while they are full, and needs few round trips
       storeSizeBytes: 500
     }))
   }
-  const pops = { clock: new FakeClock(), holds() {}, pop, notified: async () => false }
+  const no = async (): Promise<boolean> => false
+  const pops = { clock: new FakeClock(), holds() {}, pop, notified: no, ordersByKey: no }
   const follow = (_: string, found: (added: Added) => Promise<void>) => ({
     opened: found({ queues: [], brokerNames: ['b'], sinceMs: null })
   })

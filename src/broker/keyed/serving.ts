@@ -122,7 +122,8 @@ export class Serving {
   async #next(key: Key, want: Want, room: number, bytesMax: number): Promise<Buffer[]> {
     const book = this.#book
     const stored: Buffer[] = []
-    const most = Math.min(room, this.#policy.inFlight)
+    // A gateway divides an answer among its clients.
+    const most = want.gateway === undefined ? Math.min(room, this.#policy.inFlight) : 1
     while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {
       const i = stored.length
       const position = book.positionOf(key, i)

@@ -3,7 +3,8 @@ import {
   ByteRange,
   findProperty,
   getPropertiesRange,
-  MessageProperty
+  MessageProperty,
+  ORIGIN_MQTT_TOPIC
 } from '../../protocol/index.ts'
 import type { QueueUnit, Store } from '../../store/index.ts'
 
@@ -13,6 +14,7 @@ const SLICE_BYTES = 4_194_304
 const NAME_LENGTH_MAX = 128
 const NAME_START_LENGTH = 96
 const SHARDING_KEY = Buffer.from(MessageProperty.SHARDING_KEY)
+const MQTT_TOPIC = Buffer.from(ORIGIN_MQTT_TOPIC)
 
 /** The queues of one topic. */
 export interface TopicLog {
@@ -138,10 +140,13 @@ export async function readSlice(
 
 const range = new ByteRange()
 
-/** Returns a message's key. One without a message group gets a key of its own. */
+/** Returns a message's key: its message group, else its MQTT topic, else a key of its own. */
 function keyOf(stored: Buffer, position: number): string {
   getPropertiesRange(stored, 0, range)
-  const hasKey = findProperty(stored, range.start, range.end, SHARDING_KEY, range)
+  const { start, end } = range
+  const hasKey =
+    findProperty(stored, start, end, SHARDING_KEY, range) ||
+    findProperty(stored, start, end, MQTT_TOPIC, range)
   if (!hasKey || range.start === range.end) return `@${position}`
   return shortName(stored.toString('utf8', range.start, range.end))
 }

@@ -1,10 +1,9 @@
-import { QueryAssignmentRequestBody, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import { ResponseCode } from '../../protocol/index.ts'
 import { subscribeGroups } from '../cluster/route.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
+import { topicOrder } from '../read/topicOrder.ts'
 import type { KeyService } from './keyService.ts'
 import { PopLoop } from './popLoop.ts'
-
-const PASSING: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE]
 
 /** The topics of a consumer whose brokers hand out keys or lite topics, instead of queues. */
 export class KeyedTopics {
@@ -67,29 +66,17 @@ export class KeyedTopics {
     else this.#loops.delete(topic)
   }
 
-  /** QUERY_ASSIGNMENT (400) with `orderOnly`: unlike the topic's settings, it needs only `Sub`. */
   async #ask(topic: string, brokerNames: readonly string[]): Promise<boolean | null> {
     const { instance, options } = this.#group
     if (!this.#mayAsk || brokerNames.length === 0) return false
-    const body = QueryAssignmentRequestBody.encode(
-      QueryAssignmentRequestBody.of({
-        topic,
-        consumerGroup: options.group,
-        clientId: instance.clientId,
-        strategyName: 'AVG'
-      })
-    )
     for (const brokerName of brokerNames) {
-      const answer = await instance
-        .replica(topic, brokerName)
-        .then(at =>
-          instance.caller.call(at, RequestCode.QUERY_ASSIGNMENT, { orderOnly: true }, { body })
-        )
-        .catch(() => null)
-      if (answer === null || PASSING.includes(answer.code)) continue
-      if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#mayAsk = false
-      if (answer.code !== ResponseCode.SUCCESS) return this.#isKeyed.get(topic) ?? false
-      this.#isKeyed.set(topic, answer.extFields?.['orderBy'] === 'KEY')
+      const order = await topicOrder(instance, options.group, { topic, brokerName }).catch(
+        () => null
+      )
+      if (order === null) continue
+      if (order === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#mayAsk = false
+      if (typeof order === 'number') return this.#isKeyed.get(topic) ?? false
+      this.#isKeyed.set(topic, order === 'KEY')
       break
     }
     return this.#isKeyed.get(topic) ?? null
