@@ -38,6 +38,7 @@ t.test('a stuck key is found, retried, skipped and rewound', async t => {
   const run = async (...words: string[]): Promise<string> =>
     (await mqadmin(...words, '-n', nameServer, '-g', 'workers')).text
   const progress = await run('consumerProgress')
+  t.match(progress, /^Diff Total: 2$/m)
   t.match(progress, /^Commands +2 +0 +1 +1 +20\d\d-/m)
   t.match(progress, /^<b> +HELD +2 +20\d\d-.* given up after delivery 1 to .*use retryKey/m)
   t.notMatch(await run('consumerProgress', '-k', 'good'), /HELD/)

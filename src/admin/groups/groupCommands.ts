@@ -3,6 +3,7 @@ import {
   type ConsumerConnection,
   compareQueues,
   isRefusal,
+  type KeyProgress,
   type MessageQueue
 } from '../../client/index.ts'
 import {
@@ -343,9 +344,15 @@ async function printProgress(
     ? '%-64<64s  %-32<32s  %-4s  %-20s  %-20s  %-20s %-20s  %s%n'
     : '%-64<64s  %-32<32s  %-4s  %-20s  %-20s  %-20s  %s%n'
   context.print(line, ...before, ...(showClient ? ['#Client IP'] : []), '#Diff', '#LastTime')
-  let total = 0
+  const keyed = new Map<string, KeyProgress>()
+  for (const topic of new Set(table.map(([queue]) => queue.topic))) {
+    const keys = await keysOf(admin, group, topic, args.get('k'))
+    if (keys !== null) keyed.set(topic, keys)
+  }
+  // Offsets stay at the oldest open message, while other keys have gone on.
+  let total = [...keyed.values()].reduce((sum, { lag }) => sum + lag, 0)
   for (const [queue, offset] of table.sort(([a], [b]) => compareQueues(a, b))) {
-    total += diffOf(offset)
+    if (!keyed.has(queue.topic)) total += diffOf(offset)
     context.print(
       line,
       queue.topic,
@@ -361,10 +368,7 @@ async function printProgress(
   context.print('%n')
   context.print('Consume TPS: %.2f%n', tps)
   context.print('Diff Total: %d%n', total)
-  for (const topic of new Set(table.map(([queue]) => queue.topic))) {
-    const keys = await keysOf(admin, group, topic, args.get('k'))
-    if (keys !== null) printKeys(context, topic, keys, args.has('k'))
-  }
+  for (const [topic, keys] of keyed) printKeys(context, topic, keys, args.has('k'))
 }
 
 /** Shows static topics with their logical queues, as their consumers see them. */

@@ -122,7 +122,7 @@ export class Admin {
 
   /**
    * Creates the topic at the leaders of all broker groups of a cluster, then waits until a name
-   * server knows it. Rejects like `eachLeader`.
+   * server knows it. `attributes` are such as `{ 'order.by': 'KEY' }`. Rejects like `eachLeader`.
    */
   async createTopic(
     cluster: string,

@@ -103,8 +103,8 @@ function groupBody(group: Group, view: View): Html {
       group.type === null ? say('no members connected') : consumption(group, view)
     ]
   ])}
-${group.keyed.map(keys => stuckKeys(keys, view))}
 ${chart(view, 'Lag, messages', [[group.name, seriesOf.groupLag(group.name)]])}
+${group.keyed.map(keys => stuckKeys(keys, view))}
 <h2>${say('Topics')}</h2>
 ${table(
   view,

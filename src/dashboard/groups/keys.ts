@@ -107,11 +107,13 @@ export function keyTable(
     view,
     [
       { title: 'Key', of: ({ key }) => whole(key) },
-      { title: 'State', of: row => stateText(row, view) },
+      {
+        title: 'State',
+        of: row => html`${stateText(row, view)}<br><small class="long">${row.clientId}</small>`
+      },
       { title: 'Messages', of: ({ messages }) => number(messages), isNumber: true },
       { title: 'Oldest message', of: ({ oldestTimestamp }) => time(oldestTimestamp) },
       { title: 'Next delivery', of: row => time(row.nextDeliveryTimestamp) },
-      { title: 'Client', of: ({ clientId }) => whole(clientId) },
       { title: 'Actions', of: actions }
     ],
     rows,
