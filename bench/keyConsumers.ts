@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Admin, Producer } from '../src/client/index.ts'
 import { jumpHash } from '../src/client/send/queueOfGroup.ts'
-import { javaHash } from '../src/protocol/index.ts'
+import { javaHash, RequestCode } from '../src/protocol/index.ts'
 import * as wire from '../src/proxy/wire/index.ts'
 import { GrpcClient } from './grpcClient.ts'
 import type { Backlog, KeyLoad, KeySide, OrderCheck } from './keyLoad.ts'
@@ -71,7 +71,9 @@ class Worker {
       longPollingTimeout: { seconds: POLL_S },
       attemptId: randomUUID()
     })
-    for (const part of await this.client.call('ReceiveMessage', request)) {
+    const parts = await this.client.call('ReceiveMessage', request)
+    if (parts.length === 0) throw new Error('the proxy ended a call without an answer')
+    for (const part of parts) {
       const { message, status } = wire.ReceiveMessageResponse.decode(part)
       if (status !== undefined && status.code !== wire.Code.MESSAGE_NOT_FOUND) check(status)
       if (message === undefined) continue
@@ -146,6 +148,11 @@ async function fill(
     groupName: `${topic}Workers`,
     consumeMessageOrderly: true
   })
+  // RocketMQ may let a new group begin at the end.
+  for (let queueId = 0; queueId < queues; queueId++) {
+    const fields = { consumerGroup: `${topic}Workers`, topic, queueId, commitOffset: 0 }
+    await admin.ask(address, RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+  }
   await using producer = new Producer({ nameServers: nameServer, group: 'KeySenders' })
   await producer.start()
   for (let round = 0; round < rounds; round++)

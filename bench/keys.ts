@@ -17,7 +17,7 @@ import { grpcSide } from './keyConsumers.ts'
 import { type KeyLoad, type KeySide, OrderCheck } from './keyLoad.ts'
 import { startPulsar } from './peers/pulsar.ts'
 import { ours, theirs } from './proxied.ts'
-import { makeDirectory } from './system.ts'
+import { makeDirectory, until } from './system.ts'
 
 const { values: options } = parseArgs({
   options: {
@@ -46,6 +46,8 @@ const ROWS: Readonly<Record<string, readonly number[]>> = {
 }
 /** The first step is shorter. */
 const WARMUP_SHARE = 0.5
+/** Time for which a row waits for its first message, ms. Stuck keys may block all queues. */
+const FIRST_MESSAGE_MS = 20_000
 /** Keys advance unevenly, and none should run out of messages. */
 const BACKLOG_FACTOR = 1.2
 
@@ -77,6 +79,9 @@ async function measure(side: KeySide, row: string): Promise<boolean> {
   const check = new OrderCheck()
   await side.fill({ topic: `Keys_${row}`, rounds, stuckKeys }, check)
   await side.resize(first)
+  await until(FIRST_MESSAGE_MS, async () => (check.done > 0 ? true : null)).catch(() =>
+    console.log(`  no message was handled within ${FIRST_MESSAGE_MS / 1_000} s`)
+  )
   await pause(stepMs * WARMUP_SHARE)
   const before = { done: check.done, ms: performance.now() }
   for (const count of steps) await Promise.all([side.resize(count), pause(stepMs)])
