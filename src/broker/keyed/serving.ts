@@ -161,7 +161,9 @@ export class Serving {
     const lease = { popTime, visibleMs: this.#host.timeMs() + want.invisibleMs, attempt, gateway }
     const messages = picks.flatMap(({ key, stored }) => {
       const out = key.out!
-      this.#book.give(key, stored.length, worker, lease, counts)
+      // The answer that counts as lost may have arrived, so a repetition never shortens its time.
+      const visibleMs = counts ? lease.visibleMs : Math.max(lease.visibleMs, out.visibleMs)
+      this.#book.give(key, stored.length, worker, { ...lease, visibleMs }, counts)
       return stored.map((bytes, i) => ({ ...out.messages[i]!, stored: bytes }))
     })
     return { popTime, messages: messages.sort((a, b) => a.position - b.position) }
