@@ -7,6 +7,7 @@ import { newTopic } from '../../src/broker/topics/index.ts'
 import { lightQueueOf, RequestCode } from '../../src/protocol/index.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { halt, newDirectory, serving, startBroker, TestClient, until } from './helpers.ts'
+import { PopClient } from './popClient.ts'
 import { Group } from './threeMembers.ts'
 
 const SEGMENT_BYTES = 65_536
@@ -102,6 +103,24 @@ t.test('lite topics count by their own offsets, under the name of their parent',
   t.strictSame(await lossFindings(broker), [
     'expiredUnconsumed: 3 messages, such as 3 of Chats (agents)'
   ])
+})
+
+t.test('a stuck key counts its own messages, and goes on when they are deleted', async t => {
+  const broker = await startBroker(t, expiring)
+  await serving(broker)
+  const topic = { ...newTopic('Keys', 1), attributes: { 'order.by': 'KEY' } }
+  await broker.store.execute({ type: 'putTopic', topic })
+  const client = new PopClient(t, broker.address)
+  await send(client, 'Keys', 2, { __SHARDINGKEY: 'stuck' })
+  await send(client, 'Keys', 5, { __SHARDINGKEY: 'done' })
+  const [stuck] = await client.popped('Keys', { order: true, max: 1 })
+  t.equal((await client.drain('Keys', { order: true })).length, 5)
+  await expire(client, broker)
+  t.strictSame(await lossFindings(broker), ['expiredUnconsumed: 2 messages, such as 2 of Keys (G)'])
+  await until(() => broker.store.queues.minOffset('Keys', 0) === 7)
+  await client.send('Keys', 'later', { props: { __SHARDINGKEY: 'stuck' } })
+  await client.change(stuck!, 0)
+  t.strictSame(await client.drain('Keys', { order: true }), ['later'])
 })
 
 t.test('a deleted topic is counted, and raises no warning in check', async t => {

@@ -3,6 +3,7 @@ import type { Clock } from '../../platform/index.ts'
 import { isSystemTopic, liteTopicOf, RETRY_PREFIX, topicTypeOf } from '../../protocol/index.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
+import { firstOpen, type KeyedProgress } from '../state/keyed.ts'
 import type { StoreTables } from '../state/tables.ts'
 import type { Loss } from './losses.ts'
 
@@ -54,16 +55,19 @@ export async function offsetAt(
 export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promise<Loss[]> {
   const { clock, lookups, readable } = host
   const losses: Loss[] = []
+  const deleted = new Map<string, number>()
   let looked = 0
-  for (const { topic, name, queueId, readers, isLight } of queuesOf(host, null)) {
+  for (const { topic, name, queueId, readers: all, isLight } of queuesOf(host, null)) {
     if (++looked % QUEUES_A_TURN === 0) await new Promise<void>(resolve => clock.turnEnd(resolve))
     const queue = readable.find(name, queueId)
-    if (queue === undefined || (isLight && lagging(readers, 0, queue.maxOffset) === null)) continue
+    if (queue === undefined || (isLight && lagging(all, 0, queue.maxOffset) === null)) continue
     const to = await offsetAt(lookups, queue, range.to)
     if (to === queue.minOffset) continue
     // The trim before this one may not have moved the queue's start yet.
     const from = await offsetAt(lookups, queue, range.from)
     const early = await offsetAt(lookups, queue, range.early)
+    deleted.set(name, (deleted.get(name) ?? 0) + to - from)
+    const readers = all === null ? null : await atCursors(host, name, queue, all)
     if (!isLight && to > early)
       losses.push({ cause: 'early', topic, groups: [], messages: to - early })
     const expired = lagging(readers, from, early)
@@ -72,7 +76,48 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
     const forced = lagging(readers, early, to)
     if (forced !== null) losses.push({ cause: 'disk', topic, ...forced })
   }
+  for (const progress of host.tables.keyed.all())
+    losses.push(...lossesOfKeys(progress, range, deleted.get(progress.topic) ?? 0))
   return losses
+}
+
+/** Moves groups that read by key to their cursors: a stuck key keeps their offsets far behind. */
+async function atCursors(
+  { tables, lookups }: CountingHost,
+  topic: string,
+  queue: ReadableQueue,
+  readers: Readers
+): Promise<Readers> {
+  const moved: [string, number][] = []
+  for (const [group, offset] of readers) {
+    const cursor = tables.keyed.find(topic, group)?.cursor
+    const read = cursor === undefined ? offset : await offsetAt(lookups, queue, cursor)
+    moved.push([group, Math.max(offset, read)])
+  }
+  return moved
+}
+
+/**
+ * Returns what keys lose before the cursor. A record does not say where its waiting messages lie,
+ * so all of them count, up to the `deleted` messages of the topic.
+ */
+function lossesOfKeys(
+  { topic, group, keys }: KeyedProgress,
+  { from, early, to }: TrimRange,
+  deleted: number
+): Loss[] {
+  let messages = 0
+  let first = to
+  for (const key of keys.values()) {
+    const out = key.out?.messages.filter(({ position }) => position >= from && position < to) ?? []
+    const waiting = key.next < to ? Math.max(key.waiting, key.isRewound ? 1 : 0) : 0
+    messages += out.length + waiting
+    if (out.length + waiting > 0) first = Math.min(first, Math.max(from, firstOpen(key)))
+  }
+  messages = Math.min(messages, deleted)
+  return messages === 0
+    ? []
+    : [{ cause: first < early ? 'expired' : 'disk', topic, groups: [group], messages }]
 }
 
 /** Returns what is lost if the topic is deleted now. */
