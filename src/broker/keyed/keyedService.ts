@@ -38,8 +38,8 @@ type Needs = Pick<
   | 'storeHost'
 >
 
-/** Keys with open messages, of all groups together. */
-const KEYS_MAX = 2_000_000
+/** Keys with open messages, of all groups. A new leader takes up a group's keys in one turn. */
+const KEYS_MAX = 500_000
 /** Interval at which ends of polls are looked for, ms. */
 const LOOK_MS = 50
 /** A dispatcher without requests for so long frees its memory, ms. */
