@@ -423,6 +423,10 @@ function inFlight({ tables }: Store): string[] {
       if (order !== undefined) batches.push(`${name}@${queueId} ${JSON.stringify(order)}`)
     }
   }
+  for (const { topic, group, serial, cursor, keys } of tables.keyed.all()) {
+    batches.push(`${topic}@${group} ${serial} ${cursor}`)
+    for (const record of keys) batches.push(`${topic}@${group} ${JSON.stringify(record)}`)
+  }
   return batches.sort(compareText)
 }
 

@@ -2,6 +2,7 @@ import { describe, SimCluster } from './cluster.ts'
 import { Dice } from './dice.ts'
 import { Faults } from './faults.ts'
 import { guardGlobals } from './guard.ts'
+import { KeyClients } from './keys.ts'
 import { LightWork } from './lights.ts'
 import { describePlan, drawPlan, NOTHING_WANTED, type Plan, type Wanted } from './plan.ts'
 import { PopClients } from './pops.ts'
@@ -19,6 +20,8 @@ const STEPS_SHARE = 0.4
 const TIMED_SHARE = 0.3
 /** In which there are light queues. */
 const LIGHT_SHARE = 0.3
+/** In which a topic is ordered by key. */
+const KEYS_SHARE = 0.25
 /** In which two members have to go on without the third when the faults are over. */
 const ASIDE_SHARE = 0.3
 
@@ -85,11 +88,15 @@ export async function runSeed(
   const lightDice = dice.fork('light')
   const hasLight = lightDice.chance(LIGHT_SHARE) && cut.lanes?.has('light') !== false
   const light = hasLight ? new LightWork(cluster, lightDice, workload.consumerProcess) : null
+  const keyDice = dice.fork('keys')
+  const hasKeys = keyDice.chance(KEYS_SHARE) && cut.lanes?.has('keys') !== false
+  const keys = hasKeys ? new KeyClients(cluster, keyDice, workload.consumerProcess) : null
   const others = [
     hasPops ? 'pops' : '',
     hasSteps ? 'steps' : '',
     hasTimed ? 'timed' : '',
-    hasLight ? 'light' : ''
+    hasLight ? 'light' : '',
+    hasKeys ? 'keys' : ''
   ]
   const { scheduler, judge } = cluster
   const rejected = (error: unknown): void => {
@@ -107,7 +114,7 @@ export async function runSeed(
   const mayStayDown = !plan.faults.has('members') && !plan.faults.has('wipe')
   const aside =
     asideDice.chance(ASIDE_SHARE) && mayStayDown ? asideDice.pick(cluster.brokers) : null
-  const story = new Story(cluster, faults, workload, { pops, steps, timed, light }, aside)
+  const story = new Story(cluster, faults, workload, { pops, steps, timed, light, keys }, aside)
   scheduler.after(0, null, 'sim', () => {
     story.tell().then(
       () => scheduler.stop(),

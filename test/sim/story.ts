@@ -13,6 +13,7 @@ import {
 import type { SimCluster } from './cluster.ts'
 import type { Faults } from './faults.ts'
 import { stateText } from './judge.ts'
+import { KEY_TOPIC, type KeyClients } from './keys.ts'
 import type { LightWork } from './lights.ts'
 import type { Machine } from './machine.ts'
 import type { FaultKind } from './plan.ts'
@@ -61,6 +62,7 @@ interface Others {
   readonly steps: Steps | null
   readonly timed: TimedClient | null
   readonly light: LightWork | null
+  readonly keys: KeyClients | null
 }
 
 interface Place {
@@ -83,6 +85,7 @@ export class Story {
   readonly #steps: Steps | null
   readonly #timed: TimedClient | null
   readonly #light: LightWork | null
+  readonly #keys: KeyClients | null
   readonly #aside: Machine | null
 
   /** `aside`: who stays down for a while when the faults are over. */
@@ -101,6 +104,7 @@ export class Story {
     this.#steps = others.steps
     this.#timed = others.timed
     this.#light = others.light
+    this.#keys = others.keys
   }
 
   async tell(): Promise<void> {
@@ -111,6 +115,8 @@ export class Story {
     if (this.#pops !== null) await this.#within(START_MS, 'POP clients start', this.#pops.start())
     if (this.#timed !== null)
       await this.#within(START_MS, 'the client of timed messages starts', this.#timed.start())
+    if (this.#keys !== null)
+      await this.#within(START_MS, 'clients of keys start', this.#keys.start())
     this.#steps?.start()
     this.#light?.start()
     // Topics that a power loss of all takes before they are on any disk would be missed by all clients.
@@ -128,6 +134,8 @@ export class Story {
       await this.#within(CALM_MS, 'every call for timed messages ends', this.#timed.finish())
     if (this.#timed !== null) await this.#keepsTime(this.#timed)
     if (this.#steps !== null) await this.#within(CALM_MS, 'every commit ends', this.#steps.finish())
+    if (this.#keys !== null)
+      await this.#within(CALM_MS, 'every call for keys ends', this.#keys.finish())
     await this.#light?.finish()
     // A request that a client has given up may still be on its way through a member that stood still.
     if (this.#maySleep()) await cluster.scheduler.delay(SETTLE_MS)
@@ -166,8 +174,12 @@ export class Story {
           'everything is popped',
           this.#pops.settle(() => this.#gone())
         )
+      const goneKeys = () => new Set(this.#trimmed(KEY_TOPIC).map(({ body }) => body.toString()))
+      if (this.#keys !== null)
+        await this.#within(CALM_MS, 'every key is read', this.#keys.settle(goneKeys))
     }
     await this.#pops?.close()
+    await this.#keys?.close()
     if (this.#steps !== null)
       await this.#within(CALM_MS, 'the offset can be read', this.#steps.settle())
     if (this.#timed !== null) await this.#timedMessages(this.#timed, lossless)
