@@ -11,6 +11,7 @@
  * `--topics N` sends to T-0 … T-(N-1). `--rotate` gives each send the next queue; without it each open send keeps its queue, which
  * is cheaper and reaches no more queues than sends are open.
  * `--lites N` gives each send the next of N lite topics of the topic, which must be a LITE one; with `--rotate`.
+ * `--keys N` does the same with N message groups.
  * `--security accounts|tls` signs each frame beforehand (security.ts); not with `--lites`.
  * One line of JSON on the standard output; it counts what was refused.
  */
@@ -51,6 +52,7 @@ const { values } = parseArgs({
     messages: { type: 'string', default: '0' },
     rotate: { type: 'boolean', default: false },
     lites: { type: 'string', default: '0' },
+    keys: { type: 'string', default: '0' },
     security: { type: 'string', default: 'open' },
     pid: { type: 'string', multiple: true, default: [] }
   }
@@ -62,7 +64,8 @@ const inflight = Number(values.inflight)
 const batch = Number(values.batch)
 const queueCount = Number(values.queues)
 const topicCount = Number(values.topics)
-const liteCount = Number(values.lites)
+const liteCount = Number(values.lites) || Number(values.keys)
+const liteProperty = values.keys === '0' ? '__LITE_TOPIC' : '__SHARDINGKEY'
 const rate = Number(values.rate)
 const messagesMax = Number(values.messages)
 const [host = '127.0.0.1', port = '10911'] = (values.address ?? '').split(':')
@@ -110,7 +113,7 @@ function frameFor(
     new Map([
       ['TAGS', 'TagA'],
       ['WAIT', 'true'],
-      ...(liteCount > 0 ? [['__LITE_TOPIC', `lite-${LITE_DIGITS}`] as const] : [])
+      ...(liteCount > 0 ? [[liteProperty, `lite-${LITE_DIGITS}`] as const] : [])
     ])
   ).toString()
   const command = request(
