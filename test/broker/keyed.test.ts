@@ -224,10 +224,14 @@ t.test('order by key at one broker', async t => {
     const batch = await client.take({ maxKeys: 1 })
     t.strictSame(bodies(batch), ['a1', 'a2'])
     await client.done(...batch)
-    const rest = await client.take()
-    // The clock also runs by itself.
-    if (bodies(rest).includes('a3')) t.ok(popTime(rest) - popTime(batch) >= 990)
-    await client.done(...rest)
+    await client.done(...(await client.take({ maxKeys: 1 })))
+    const waiting = client.take({ pollMs: 30_000 })
+    platform.advance(500)
+    await client.progress()
+    platform.advance(500)
+    const rest = await waiting
+    t.strictSame(bodies(rest), ['a3', 'a4'])
+    t.ok(popTime(rest) - popTime(batch) >= 900, 'by the clock of the broker')
     await client.group({ 'key.max.rate': '0' }, 16)
     await client.put('c1 c2 c3 c4')
     platform.advance(1_000)
@@ -340,6 +344,14 @@ t.test('the next leader knows which keys are taken, and repeats a lost answer', 
   const group = await Group.start(t)
   const { leader, followers } = await group.settled()
   const client = new KeyClient(t, followers[0]!.address)
+  const { raft } = leader.store
+  const status = raft.status()
+  const old = t.capture(raft, 'status', () => ({
+    ...status,
+    peers: status.peers.map(peer => ({ ...peer, features: 0 }))
+  }))
+  await t.rejects(client.use('T'), /order by key need members that know them: upgrade n/)
+  old.restore()
   await client.use('T')
   await client.put('a1 b1 c1 a2 b2 c2')
   const [a1, b1] = await client.take({ max: 2, invisibleMs: 600_000 })

@@ -631,7 +631,12 @@ t.test('messages of a gateway that has died do not wait for the end of their tim
   const dead = new PopClient(t, broker.address, 'dead')
   t.equal((await dead.popped('Gateway', { ...given, gateway: 'dead' })).length, 1)
   t.equal((await client.popped('Gateway', { ...given, gateway: 'alive' })).length, 1)
+  const keyed = { topic: 'Keys', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
+  await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...keyed, attributes: '+order.by=KEY' })
+  await sendAll(client, 'Keys', ['k'])
+  t.equal((await dead.popped('Keys', { ...given, order: true, gateway: 'dead' })).length, 1)
   await dead.remoting.close()
+  t.match(await client.popped('Keys', { order: true, pollMs: LONG / 2 }), [{ body: 'k' }])
   const again = await client.popped('Gateway', { pollMs: LONG / 2 })
   t.strictSame(
     again.map(({ body }) => body),

@@ -281,6 +281,32 @@ t.test('consumers behind the proxy', async t => {
     t.equal(leader().store.tables.consumerOffset('O', 'Order', 0), 2)
   })
 
+  t.test('of a topic that is ordered by key get one key in an answer if they push', async t => {
+    await topic('Keys', 1)
+    const { address } = leader()
+    const attributes = new Map([['order.by', 'KEY']])
+    await admin.topics.put(address, {
+      topicName: 'Keys',
+      readQueueNums: 1,
+      writeQueueNums: 1,
+      attributes
+    })
+    await admin.topics.putGroup(address, { groupName: 'K', consumeMessageOrderly: true })
+    for (const body of ['a1', 'a2', 'b1', 'c1'])
+      await producer.send({ topic: 'Keys', body, shardingKey: body[0]! })
+    const ask = (autoRenew: boolean) =>
+      client.receive(asking('Keys', { group: { name: 'K' }, autoRenew }))
+    t.strictSame(textsOf(await ask(true)), ['a1'])
+    t.strictSame(textsOf(await ask(false)), ['b1', 'c1'])
+    const key = { group: 'K', topic: 'Keys', key: 'a' }
+    t.match(await admin.offsets.keyProgress(address, key), {
+      lag: 4,
+      list: [{ key: 'a', state: 'IN_FLIGHT', messages: 2, clientId: 'one' }]
+    })
+    t.equal(await admin.offsets.changeKey(address, { ...key, action: 'SKIP' }), true)
+    t.strictSame(textsOf(await ask(true)), ['a2'])
+  })
+
   t.test('send to the dead letters, and read them there', async t => {
     await topic('Bad', 1)
     await producer.send({ topic: 'Bad', body: 'x' })
