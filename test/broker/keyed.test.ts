@@ -289,6 +289,8 @@ t.test('order by key at one broker', async t => {
     }
     t.equal(await has(0), 'false')
     const notified = has(30_000)
+    // This wakes it in vain.
+    await client.change(batch[0]!, 100_000, 'Notify', true)
     await client.done(...batch)
     t.equal(await notified, 'true')
   })

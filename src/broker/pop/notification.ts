@@ -25,9 +25,10 @@ export class Notifications {
       if (this.holds.size > 0) this.holds.wakeAll(topic, group)
     }
     this.#broker = broker
-    this.holds = new PopHolds(broker, room, asked =>
-      asked.connection.respond(asked, this.#answer(asked, true) ?? notificationAnswer(false))
-    )
+    this.holds = new PopHolds(broker, room, asked => {
+      const answer = this.#answer(asked, true)
+      if (answer !== null) asked.connection.respond(asked, answer)
+    })
   }
 
   get handler(): Handler {
