@@ -20,15 +20,21 @@ const CALM_MS = 60_000
 const STUCK_KEY = 'k0'
 const HOST = Buffer.alloc(8)
 
-export interface KeyOrderResult {
-  readonly violations: readonly string[]
-  readonly counts: ReadonlyMap<string, number>
-}
-
-export async function runKeyOrder(seed: number): Promise<KeyOrderResult> {
-  const run = new Run(new Dice(seed))
-  await run.play()
-  return { violations: run.world.model.violations, counts: run.world.counts }
+/** Plays seeds up to the first that fails, and counts the cases that they reached. */
+export async function playSeeds(
+  first: number,
+  last: number
+): Promise<{ failure: string | null; reached: Map<string, number> }> {
+  const reached = new Map<string, number>()
+  for (let seed = first; seed <= last; seed++) {
+    const run = new Run(new Dice(seed))
+    await run.play()
+    const { model, counts } = run.world
+    if (model.violations.length > 0)
+      return { failure: `seed ${seed}: ${model.violations[0]}`, reached }
+    for (const [name, count] of counts) reached.set(name, (reached.get(name) ?? 0) + count)
+  }
+  return { failure: null, reached }
 }
 
 class Run {
