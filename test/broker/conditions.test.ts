@@ -6,7 +6,7 @@ import { conditions, findings } from '../../src/broker/conditions/index.ts'
 import { type Broker, collectMetrics } from '../../src/broker/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
 import { makeCertificate } from '../../src/platform/certificate.ts'
-import { type Platform, silentLogger, TLS_DEFAULTS } from '../../src/platform/index.ts'
+import { type Platform, pause, silentLogger, TLS_DEFAULTS } from '../../src/platform/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
@@ -170,8 +170,16 @@ t.test('both sides warn of a wrong member certificate, also before the first sta
     await until(() =>
       logger.lines.some(line => line.level === 'warn' && /TLS|certificate/.test(line.message))
     )
-    await until(() => broker.store.raft.status().peers.some(({ problem }) => problem !== null))
-    t.match(await details(broker, 'memberRefused'), /certificate/)
-    t.match(await mqadmin('raftStatus', '-n', '127.0.0.1:1', '-b', broker.address), /certificate/)
+    const asks = [
+      () => details(broker, 'memberRefused'),
+      () => mqadmin('raftStatus', '-n', '127.0.0.1:1', '-b', broker.address)
+    ]
+    for (const ask of asks) {
+      // Both name the last attempt's problem, which is a timeout after a stall.
+      let text = await ask()
+      for (let left = 600; left > 0 && !text?.includes('certificate'); left--)
+        text = await pause(platform.clock, 50).then(ask)
+      t.match(text, /certificate/)
+    }
   }
 })

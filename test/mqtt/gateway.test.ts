@@ -121,14 +121,15 @@ t.test('retained messages come at the pace of their reader', async t => {
   const count = 34
   const picture = Buffer.alloc(500_000, 1)
   for (let i = 0; i < count; i++) await camera.publish(`Pictures/${i}`, picture, { retain: true })
-  const webSocket = new WebSocket(`ws://127.0.0.1:${webSocketPort}/mqtt`, 'mqtt')
+  const url = `ws://127.0.0.1:${webSocketPort}/mqtt`
+  // Each connects when its turn comes: the gateway waits for CONNECT only for a while.
   const ways = [
-    { way: port, qos: 0 },
-    { way: port, qos: 1 },
-    { way: createWebSocketStream(webSocket), qos: 0 }
+    { way: () => port, qos: 0 },
+    { way: () => port, qos: 1 },
+    { way: () => createWebSocketStream(new WebSocket(url, 'mqtt')), qos: 0 }
   ] as const
   for (const [i, { way, qos }] of ways.entries()) {
-    const reader = new MqttClient(t, way)
+    const reader = new MqttClient(t, way())
     await reader.connect({ clientId: `reader${i}` })
     await reader.subscribe({ topic: 'Pictures/#', qos })
     const topics = new Set<string>()

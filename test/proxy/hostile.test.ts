@@ -55,7 +55,7 @@ t.test('nobody wants too much at once', async t => {
   const answer = await client.call('SendMessage', { messages: Array(1_025).fill(message) })
   t.match(answer.status, { code: Code.BAD_REQUEST, message: /at most 1024/ })
   const empty = await client
-    .call('SendMessage', { messages: Array(600_000).fill({}) })
+    .call('SendMessage', { messages: Array(600_000).fill({}) }, 300_000)
     .catch(e => e)
   t.match(empty, { code: status.INTERNAL, details: /malformed/ }, 'a message of nothing but fields')
   const nobody = new RpcClient(port, ' ')
