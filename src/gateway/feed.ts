@@ -1,4 +1,5 @@
 import type { ReceivedMessage } from '../client/index.ts'
+import { LEADER_WITHIN_MS } from '../client/parts.ts'
 import { type Clock, type Logger, pause, reasonOf, type Timer } from '../platform/index.ts'
 import { FIRST_PLACE, javaHash } from '../protocol/index.ts'
 
@@ -13,8 +14,10 @@ const SEARCH_FROM = 256
 /** Memory that a waiting message takes besides its stored size, bytes. */
 const ITEM_BYTES = 2_048
 const RETRY_MS = 200
-/** Time after which a read without an answer means that nothing is there, ms. */
+/** Time after which a read that waits for new messages means that nothing is there, ms. */
 const NOTHING_MS = 100
+/** Longest time for which a read reserves room, ms: a silent broker must not stop the others. */
+const RESERVE_MS = 500
 /**
  * Numbers that the names of message groups share, a power of two. Messages of one go to one
  * consumer.
@@ -63,14 +66,28 @@ export interface Wish {
   readonly isSearching: boolean
   /** Missing if the feed reads ahead. */
   readonly countMax?: number | undefined
+  /** The part calls it when it has found nothing, before it waits for new messages. */
+  readonly waits?: () => void
 }
 
 export interface OriginPart {
   /**
    * Resolves to new messages, after a while also to none; null at the end of a part that has one.
-   * Without an end, fewer than `READ_FULL` mean that no others were there.
+   * Without an end, fewer than `READ_FULL` mean that no others were there. Rejects if the
+   * part cannot be read now.
    */
   read(wish: Wish): Promise<readonly ReceivedMessage[] | null>
+}
+
+/** State of a part's last read. Times are monotonic, ms. */
+interface Read {
+  begunMs: number
+  /** Begin of the last read that found the end. */
+  endSeenMs: number
+  /** Time from which on a drain does not wait for this part. */
+  quietMs: number
+  /** Room of the consumers that is kept for its messages. */
+  reserved: number
 }
 
 /** A client that takes messages of a feed. */
@@ -133,8 +150,7 @@ export class Feed {
   #isClosed: boolean = false
   #isOver: boolean = false
   #wake: (() => void)[] = []
-  /** Last reads: monotonic times of their begin, and of that of the last one that found the end. */
-  readonly #reads = new Map<OriginPart, { begunMs: number; endSeenMs: number }>()
+  readonly #reads = new Set<Read>()
   #isOffering: boolean = false
   /** The first `count` waiting messages have no stamp above `stamp`: few consumers look at them. */
   #checked = { count: 0, stamp: 0 }
@@ -374,7 +390,7 @@ export class Feed {
 
   /**
    * Calls `idle` of the consumer as soon as all is read that was there. It does not wait for a
-   * pause of the producers.
+   * pause of the producers, and for a part that cannot be read only as long as for a new leader.
    */
   async drain(consumer: Consumer): Promise<void> {
     const { clock } = this.#options
@@ -385,8 +401,8 @@ export class Feed {
       const isRead =
         this.#origin.ends === true
           ? this.#reads.size === 0
-          : [...this.#reads.values()].every(
-              ({ begunMs, endSeenMs }) => endSeenMs >= sinceMs || nowMs - begunMs > NOTHING_MS
+          : [...this.#reads].every(
+              ({ endSeenMs, quietMs }) => endSeenMs >= sinceMs || nowMs > quietMs
             )
       if (!consumer.wants || isRead || this.#isClosed) break
       await pause(clock, 10)
@@ -438,13 +454,30 @@ export class Feed {
     return true
   }
 
+  /** Room of the consumers that reads under way may fill. */
+  get #reserved(): number {
+    const sinceMs = this.#options.clock.monotonicMs() - RESERVE_MS
+    let count = 0
+    for (const { begunMs, reserved } of this.#reads) if (begunMs > sinceMs) count += reserved
+    return count
+  }
+
   async #follow(part: OriginPart): Promise<void> {
     const { clock, logger, roomOfConsumers } = this.#options
-    let endSeenMs = Number.NEGATIVE_INFINITY
-    this.#reads.set(part, { begunMs: clock.monotonicMs(), endSeenMs })
+    const quietMs = clock.monotonicMs() + NOTHING_MS
+    const read = { begunMs: 0, endSeenMs: Number.NEGATIVE_INFINITY, quietMs, reserved: 0 }
+    this.#reads.add(read)
+    const release = (untilMs: number): void => {
+      if (read.reserved > 0) this.#wakeAll()
+      read.reserved = 0
+      read.quietMs = untilMs
+    }
+    const waits = (): void => release(clock.monotonicMs() + NOTHING_MS)
+    /** End of the patience with reads that fail; null if the last one succeeded. */
+    let patienceMs: number | null = null
     while (!this.#isClosed) {
       const room = roomOfConsumers?.()
-      const countMax = room === undefined ? undefined : room - this.#ready.length
+      const countMax = room === undefined ? undefined : room - this.#ready.length - this.#reserved
       if (this.consumers.size === 0 || this.#isFull || (countMax ?? 1) <= 0) {
         // Clients also get room when messages of other feeds end, which nobody tells this one.
         const timer = room === undefined ? null : clock.after(RETRY_MS, () => this.offer())
@@ -452,20 +485,28 @@ export class Feed {
         timer?.cancel()
         continue
       }
-      const begunMs = clock.monotonicMs()
-      this.#reads.set(part, { begunMs, endSeenMs })
+      read.begunMs = clock.monotonicMs()
+      read.quietMs = patienceMs ?? read.begunMs + LEADER_WITHIN_MS
+      // Only messages that came back are read in larger numbers.
+      read.reserved = Math.min(countMax ?? 0, READ_FULL)
       try {
-        const messages = await part.read({ isSearching: this.#isSearching, countMax })
+        const messages = await part.read({ isSearching: this.#isSearching, countMax, waits })
         if (messages === null) break
-        if (messages.length < READ_FULL) endSeenMs = begunMs
+        if (messages.length < READ_FULL) read.endSeenMs = read.begunMs
+        patienceMs = null
+        release(read.begunMs + NOTHING_MS)
         this.#arrived(messages)
+        // Parts that waited for room go first.
+        if (room !== undefined) await Promise.resolve()
       } catch (error) {
         if (this.#isClosed) break
+        patienceMs ??= clock.monotonicMs() + LEADER_WITHIN_MS
+        release(patienceMs)
         logger.debug('A queue cannot be read, trying again', { reason: reasonOf(error) })
         await pause(clock, RETRY_MS)
       }
     }
-    this.#reads.delete(part)
+    this.#reads.delete(read)
   }
 
   #arrived(messages: readonly ReceivedMessage[]): void {

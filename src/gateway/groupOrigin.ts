@@ -156,7 +156,9 @@ export class GroupOrigin implements Origin {
       if (this.#isClosed) return all
       if (all.length === 0 && results[0]?.status === 'rejected') throw results[0].reason
     }
-    if (all.length === 0) await this.#pops.notified(this.#group, targets[0]!)
+    if (all.length > 0) return all
+    wish.waits?.()
+    await this.#pops.notified(this.#group, targets[0]!)
     return all
   }
 

@@ -49,7 +49,7 @@ export class ReadingOrigin implements Origin {
       for (const [at, queue] of queues.entries()) {
         const reader = { queue, subscription, tag, offset: offsets[at]! }
         this.#readers.push(reader)
-        add({ read: () => tails.read(reader) })
+        add({ read: ({ waits }) => tails.read(reader, waits) })
       }
     })
     return this.#followed.opened
@@ -70,15 +70,20 @@ export class Tails {
     this.#backend = backend
   }
 
-  /** Resolves to the reader's next messages, or to none. */
-  async read(reader: Reader): Promise<readonly ReceivedMessage[]> {
+  /**
+   * Resolves to the reader's next messages, or to none. Calls `waits` if the reader is at the
+   * queue's end. Rejects if older messages cannot be read now.
+   */
+  async read(reader: Reader, waits?: () => void): Promise<readonly ReceivedMessage[]> {
     const { queue, offset, tag } = reader
     const known = this.#byQueue.get(queueKey(queue))
     if (known !== undefined && offset < known.tail.position) {
       const result = await known.tail.readOld(offset, reader.subscription)
-      reader.offset = result?.nextOffset ?? offset
-      return result?.messages ?? []
+      if (result === null) throw new Error(`no messages of ${queue.topic} at offset ${offset}`)
+      reader.offset = result.nextOffset
+      return result.messages
     }
+    waits?.()
     const waiting = known ?? { tail: new Tail(this.#backend, queue, offset), byTag: new Map() }
     return new Promise(resolve => {
       waiting.byTag.set(tag, (waiting.byTag.get(tag) ?? new Map()).set(reader, resolve))

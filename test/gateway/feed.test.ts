@@ -2,15 +2,21 @@ import t from 'tap'
 import { parseAmqpSettings } from '../../src/amqp/index.ts'
 import { groupOf } from '../../src/amqp/message.ts'
 import type { ReceivedMessage } from '../../src/client/index.ts'
+import { LEADER_WITHIN_MS, tagSubscription } from '../../src/client/parts.ts'
 import {
+  type Added,
   type Consumer,
+  type Engine,
   Feed,
   type FeedOptions,
+  GroupOrigin,
   type Item,
   type Origin,
-  type OriginPart
+  type OriginPart,
+  Tail,
+  Tails
 } from '../../src/gateway/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import { pause, silentLogger } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
@@ -118,3 +124,97 @@ t.test(
     t.match(said, [/^A selector finds nothing/])
   }
 )
+
+const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
+const never = (): Promise<never> => new Promise(() => {})
+
+async function pass(clock: FakeClock, ms: number): Promise<void> {
+  for (let passed = 0; passed < ms; passed += 50) {
+    await turn()
+    clock.advance(50)
+  }
+  await turn()
+}
+
+/** A feed of several broker groups, and a client that takes one message at a time. */
+async function shared(brokerNames: string[]) {
+  const clock = new FakeClock()
+  const popped: string[] = []
+  const pop = async (_: string, { brokerName }: { brokerName: string }) => {
+    if (brokerName === 'silent') await never()
+    if (brokerName === 'empty') return []
+    const handle = `0 1 1 0 0 b 0 ${popped.push(brokerName)}`
+    return [{ handle, properties: new Map(), storeSizeBytes: 1 }]
+  }
+  const pops = { clock, holds() {}, pop, notified: never, ordersByKey: async () => false }
+  const follow = (_: string, found: (added: Added) => Promise<void>) => ({
+    opened: found({ queues: [], brokerNames, sinceMs: null })
+  })
+  const engine = { pops, routes: { follow } } as unknown as Engine
+  const origin = new GroupOrigin(engine, { group: 'G', topic: 'T', subscribed: null })
+  const options = { clock, logger: silentLogger, skipsUnwanted: true, deliveriesMax: 16 }
+  const client = {
+    ...{ wants: true, selector: '', seen: 0, matches: () => true },
+    take: () => {
+      client.wants = false
+    }
+  }
+  const feed = new Feed(origin, { ...options, roomOfConsumers: () => Number(client.wants) })
+  feed.join(client)
+  await turn()
+  const acknowledge = (): Promise<void> => {
+    client.wants = true
+    feed.offer()
+    return turn()
+  }
+  return { clock, popped, acknowledge }
+}
+
+t.test('broker groups take turns to fill the room of a client, and pop no more', async t => {
+  const { clock, popped, acknowledge } = await shared(['empty', 'a', 'b', 'c'])
+  t.strictSame(popped, ['a'], 'a group that waits for messages keeps no room')
+  await pass(clock, 1_000)
+  t.strictSame(popped, ['a'])
+  for (let i = 0; i < 4; i++) await acknowledge()
+  t.strictSame(popped, ['a', 'b', 'c', 'a', 'b'])
+})
+
+t.test('a silent broker group does not keep the room from the others', async t => {
+  const { clock, popped } = await shared(['silent', 'a'])
+  await pass(clock, 1_000)
+  t.strictSame(popped, ['a'])
+})
+
+t.test('a drain takes neither a slow nor a failed read for the end of the queue', async t => {
+  const clock = new FakeClock()
+  // The tail waits at offset 1, and reads before it fail slowly.
+  const tails = new Tails({} as Engine['backend'])
+  const queue = { topic: 'T', brokerName: 'b', queueId: 0 }
+  const reader = { queue, subscription: tagSubscription('T', '*', 0), tag: '', offset: 0 }
+  const { readNew, readOld } = Tail.prototype
+  t.teardown(() => void Object.assign(Tail.prototype, { readNew, readOld }))
+  Object.assign(Tail.prototype, {
+    readNew: never,
+    readOld: () => pause(clock, 300).then(() => null)
+  })
+  void tails.read({ ...reader, offset: 1 })
+  const drained = async (offset: number, ms: number): Promise<boolean> => {
+    const origin: Origin = {
+      open: async add => add({ read: ({ waits }) => tails.read({ ...reader, offset }, waits) })
+    }
+    const options = { clock, logger: silentLogger, skipsUnwanted: true, deliveriesMax: 16 }
+    const feed = new Feed(origin, options)
+    const client = { wants: true, selector: '', seen: 0, matches: () => true, take() {} }
+    feed.join(client)
+    let isIdle = false
+    void feed.drain(client).then(() => {
+      isIdle = true
+    })
+    await pass(clock, ms)
+    feed.close()
+    return isIdle
+  }
+  t.ok(await drained(1, 200), 'a reader at the end')
+  t.notOk(await drained(0, LEADER_WITHIN_MS - 1_000))
+  t.ok(await drained(0, LEADER_WITHIN_MS + 1_000), 'it gives up after the time for a new leader')
+})
