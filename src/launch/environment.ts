@@ -2,6 +2,7 @@ import { homedir } from 'node:os'
 import process from 'node:process'
 import type { CommandIo } from '../admin/index.ts'
 import {
+  addressList,
   checkTls,
   createRealPlatform,
   keepFilesPrivate,
@@ -13,12 +14,13 @@ import {
   type LogLevel,
   limitConnectionsByAddress,
   type Platform,
+  reasonOf,
   type TlsSettings
 } from '../platform/index.ts'
 import { javaProperties } from './javaProperties.ts'
 import { readTlsSettings } from './tlsSettings.ts'
 
-/** Members of a group need several connections to each other, and may share an address. */
+/** A single program may need several connections, and programs share an address. */
 const CONNECTIONS_PER_ADDRESS_MIN = 16
 
 /** Settings from the environment, by RocketMQ's names if it has one. */
@@ -42,6 +44,8 @@ export interface Environment {
   logFormat: LogFormat
   /** LEDGERMQ_CONNECTIONS_PER_ADDRESS, else infinity. */
   connectionsPerAddress: number
+  /** LEDGERMQ_UNLIMITED_ADDRESSES: IP addresses and ranges that are exempt from this limit. */
+  unlimitedAddresses: readonly string[]
 }
 
 /** @throws Error with a sentence for an invalid value. */
@@ -57,7 +61,8 @@ export function readEnvironment(): Environment {
     logDirectory: env['LEDGERMQ_LOG_DIR'] || `${userHome}/logs/rocketmqlogs`,
     logLevel: oneOf(LOG_LEVELS, 'LEDGERMQ_LOG_LEVEL', 'info'),
     logFormat: oneOf(LOG_FORMATS, 'LEDGERMQ_LOG_FORMAT', 'text'),
-    connectionsPerAddress: connectionsPerAddress()
+    connectionsPerAddress: connectionsPerAddress(),
+    unlimitedAddresses: unlimitedAddresses()
   }
 }
 
@@ -87,6 +92,16 @@ function connectionsPerAddress(): number {
   )
 }
 
+function unlimitedAddresses(): string[] {
+  const entries = process.env['LEDGERMQ_UNLIMITED_ADDRESSES']?.match(/[^\s,;]+/g) ?? []
+  try {
+    addressList(entries)
+  } catch (error) {
+    throw new Error(`LEDGERMQ_UNLIMITED_ADDRESSES: ${reasonOf(error)}`, { cause: error })
+  }
+  return entries
+}
+
 /** Opens the logs of a server. Neither they nor its other files are for other users to read. */
 export function openLogging(environment: Environment): Logging {
   keepFilesPrivate()
@@ -114,7 +129,8 @@ export function thisMachine(logger?: Logger): Platform {
 export async function serverMachine(logger: Logger): Promise<Platform> {
   const tls = tlsOfEnvironment()
   if (tls.mode === 'enforcing') await checkTls(tls)
-  limitConnectionsByAddress(readEnvironment().connectionsPerAddress, logger)
+  const { connectionsPerAddress, unlimitedAddresses } = readEnvironment()
+  limitConnectionsByAddress(connectionsPerAddress, logger, unlimitedAddresses)
   return createRealPlatform(tls, logger)
 }
 

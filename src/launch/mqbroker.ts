@@ -11,6 +11,7 @@ import type { ProxyServer } from '../proxy/index.ts'
 import { storeNames } from '../store/index.ts'
 import { openBrokerConfig } from './brokerConfig.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
+import { exemptMembers } from './exemptMembers.ts'
 import { main, STOP_LIMIT_MS, serve } from './lifetime.ts'
 import { startMetrics } from './metricsStart.ts'
 import { chosenBy, tryPorts } from './places.ts'
@@ -118,6 +119,7 @@ await main(async () => {
     await closeToOthers(settings.rootDirectory, storeNames)
     await broker.start()
     started = broker
+    exemptMembers(broker, environment, logger, supervisor)
     const metrics = await startMetrics(broker, logger)
     const kubernetes = values.followStatefulSet
       ? new (await import('./kubernetes.ts')).Kubernetes(broker, logger)

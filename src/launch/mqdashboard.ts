@@ -54,7 +54,11 @@ await main(async () => {
   const logging = openLogging(environment)
   const logger = logging.logger('dashboard')
   const platform = thisMachine(logger)
-  limitConnectionsByAddress(environment.connectionsPerAddress, logger)
+  limitConnectionsByAddress(
+    environment.connectionsPerAddress,
+    logger,
+    environment.unlimitedAddresses
+  )
   const { configFile } = options
   const text = configFile === undefined ? '' : String(await platform.disk.readFile(configFile))
   const { entries } = parsePropertiesFile(text)

@@ -1,7 +1,7 @@
 import http from 'node:http'
 import type { Listener } from './network.ts'
+import { numeric } from './network.ts'
 import { openPort } from './openPort.ts'
-import { numeric } from './realSocket.ts'
 import { reasonOf } from './reasonOf.ts'
 
 export interface HttpServerOptions {

@@ -1,7 +1,7 @@
 export { type Blocks, collectedBlocks, ReusedBlocks } from './blocks.ts'
 export { BoundedLogger } from './boundedLogger.ts'
 export type { Clock, Timer } from './clock.ts'
-export { limitConnectionsByAddress } from './connectionsByAddress.ts'
+export { addressList, limitConnectionsByAddress } from './connectionsByAddress.ts'
 export {
   APPEND_BLOCK_BYTES,
   appendBlockEnd,

@@ -104,3 +104,11 @@ export function withTls(network: Network, tls: TlsSettings): Network {
     addressOf: host => network.addressOf(host)
   }
 }
+
+const IPV4_MAPPED_PREFIX = '::ffff:'
+
+/** Returns an IPv4 address as such where the system maps it to IPv6. */
+export function numeric(address: string | undefined): string {
+  if (address === undefined) return ''
+  return address.startsWith(IPV4_MAPPED_PREFIX) ? address.slice(IPV4_MAPPED_PREFIX.length) : address
+}

@@ -1,20 +1,13 @@
 import type net from 'node:net'
 import type { Encryption } from './encryption.ts'
-import type { Socket } from './network.ts'
+import { numeric, type Socket } from './network.ts'
 import { readInto, replaceReception } from './readInto.ts'
 import { fill, type Reception } from './reception.ts'
 
-const IPV4_MAPPED_PREFIX = '::ffff:'
 /**
  * First byte of a TLS connection. No RocketMQ frame begins with it, because it would have 352 MB.
  */
 export const HANDSHAKE = 0x16
-
-/** Returns an IPv4 address as such where the system maps it to IPv6. */
-export function numeric(address: string | undefined): string {
-  if (address === undefined) return ''
-  return address.startsWith(IPV4_MAPPED_PREFIX) ? address.slice(IPV4_MAPPED_PREFIX.length) : address
-}
 
 /**
  * Average size up to which several buffers are joined: copying them costs less than the part of a

@@ -40,6 +40,8 @@ export type FromBroker =
   /** The broker serves clients as well as any other member. */
   | { type: 'ready' }
   | { type: 'standIns'; standIns: StandIns }
+  /** The limit of connections for each address, which also holds while the broker is gone. */
+  | { type: 'addressLimit'; max: number; exempt: readonly string[] }
 
 export type FromSupervisor =
   | { type: 'listening'; id: number; port: number }

@@ -1,7 +1,11 @@
 import { once } from 'node:events'
 import net from 'node:net'
-import t from 'tap'
+import t, { type Test } from 'tap'
+import type { Broker } from '../../src/broker/index.ts'
+import { exemptMembers } from '../../src/launch/exemptMembers.ts'
+import { Ports } from '../../src/launch/supervisor/ports.ts'
 import {
+  addressList,
   createRealPlatform,
   type Listener,
   limitConnectionsByAddress,
@@ -10,6 +14,8 @@ import {
   silentLogger,
   TLS_DEFAULTS
 } from '../../src/platform/index.ts'
+import type { FromBroker } from '../../src/platform/supervision.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
 
 const place = { host: '127.0.0.1', port: 0 }
 const SERVERS: Record<string, () => Promise<Listener>> = {
@@ -60,3 +66,80 @@ for (const [name, listen] of Object.entries(SERVERS))
     first.destroy()
     while (!(await isServed(await connect('127.0.0.1'))));
   })
+
+/** Resolves to a connection that lasts until the test ends. */
+async function connectTo(t: Test, port: number): Promise<net.Socket> {
+  const socket = net.connect({ ...place, port }).on('error', () => {})
+  t.teardown(() => {
+    limitConnectionsByAddress(Number.POSITIVE_INFINITY, silentLogger)
+    socket.destroy()
+  })
+  await once(socket, 'connect')
+  return socket
+}
+
+t.test('exempt addresses are single ones or ranges', async t => {
+  const list = addressList(['10.1.0.0/16', '192.0.2.7', 'fd00::/8'])
+  t.strictSame(
+    ['10.1.2.3', '10.2.0.1', '192.0.2.7', '192.0.2.8'].filter(address => list.check(address)),
+    ['10.1.2.3', '192.0.2.7']
+  )
+  t.ok(list.check('fd00::1', 'ipv6'))
+  for (const entry of ['proxy', '10.0.0.0/', '10.0.0.0/33'])
+    t.throws(() => addressList([entry]), { message: `${entry} is no IP address` })
+})
+
+t.test('a member is served although clients on its host have filled the limit', async t => {
+  const clock = new FakeClock()
+  const members = [{ id: 'n0', raftAddress: '127.0.0.1:1', brokerAddress: '127.0.0.1:2' }]
+  let addressOf = async (_: string): Promise<string> => '127.0.0.1'
+  const broker = {
+    store: { raft: { status: () => ({ selfId: 'n0', members }) } },
+    platform: { clock, network: { addressOf: (host: string) => addressOf(host) } }
+  } as unknown as Broker
+  let tell = (_: FromBroker): void => {}
+  const look = (): Promise<FromBroker> =>
+    new Promise(resolve => {
+      tell = resolve
+      clock.advance(2_000)
+    })
+  const first = look()
+  const environment = { connectionsPerAddress: 1, unlimitedAddresses: ['10.0.0.0/8'] }
+  exemptMembers(broker, environment, silentLogger, { tell: message => tell(message) })
+  await first
+  const listener = await SERVERS['TCP']!()
+  t.teardown(() => listener.close())
+  t.ok(await isServed(await connectTo(t, listener.port)))
+  t.notOk(await isServed(await connectTo(t, listener.port)))
+  members.push({ id: 'n1', raftAddress: 'n1.example:1', brokerAddress: '' })
+  const told = { type: 'addressLimit', max: 1, exempt: ['10.0.0.0/8', '127.0.0.1'] }
+  t.strictSame(await look(), told)
+  t.ok(await isServed(await connectTo(t, listener.port)))
+  addressOf = () => Promise.reject(new Error('EAI_AGAIN'))
+  t.strictSame(await look(), told, 'also while its name does not resolve')
+})
+
+t.test('the limit holds at the supervisor while the broker is gone', async t => {
+  let given = 0
+  let listening = (_: number): void => {}
+  const ports = new Ports((message, socket) => {
+    if (message.type === 'listening') listening(message.port)
+    if (message.type === 'connection') given += 1
+    socket?.destroy()
+  })
+  const listen = (port: number): Promise<number> =>
+    new Promise(resolve => {
+      listening = resolve
+      ports.heard({ type: 'listen', id: 1, ...place, port })
+    })
+  const port = await listen(0)
+  ports.heard({ type: 'addressLimit', max: 2, exempt: [] })
+  ports.brokerEnded()
+  await connectTo(t, port)
+  await connectTo(t, port)
+  await once((await connectTo(t, port)).resume(), 'close')
+  await listen(port)
+  ports.heard({ type: 'ready' })
+  ports.heard({ type: 'close', id: 1 })
+  t.equal(given, 2)
+})

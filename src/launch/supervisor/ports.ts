@@ -1,4 +1,10 @@
 import net from 'node:net'
+import process from 'node:process'
+import {
+  ConnectionsByAddress,
+  limitConnectionsByAddress
+} from '../../platform/connectionsByAddress.ts'
+import { type Logger, silentLogger } from '../../platform/logger.ts'
 import type { FromBroker, FromSupervisor, StandIns } from '../../platform/supervision.ts'
 import { SupervisorRelay } from './relay.ts'
 
@@ -10,6 +16,8 @@ export type Tell = (message: FromSupervisor, socket?: net.Socket) => void
 
 interface HeldPort {
   readonly server: net.Server
+  /** The broker counts the connections that it serves itself. */
+  readonly relayed: ConnectionsByAddress
   /** The broker's number for it; null while no broker serves it. */
   listener: number | null
 }
@@ -35,6 +43,15 @@ export class Ports {
   /** Whether the broker gets new connections, from its first start or its return on. */
   #isReady: boolean = true
   #lastConnection = 0
+  #hasSaidRefused: boolean = false
+  /** Reports the first refusal of each outage: this process has no log that limits its lines. */
+  readonly #logger: Logger = {
+    ...silentLogger,
+    warn: (message, fields) => {
+      if (!this.#hasSaidRefused) process.stderr.write(`${message} ${JSON.stringify(fields)}\n`)
+      this.#hasSaidRefused = true
+    }
+  }
 
   constructor(tell: Tell) {
     this.#tell = tell
@@ -64,6 +81,9 @@ export class Ports {
       case 'standIns':
         this.#standIns = message.standIns
         break
+      case 'addressLimit':
+        limitConnectionsByAddress(message.max, this.#logger, message.exempt)
+        break
       case 'ready':
         this.#isReady = true
         for (const [relay, port] of [...this.#relays])
@@ -76,6 +96,7 @@ export class Ports {
   /** Called when the broker has ended and will be started again. */
   brokerEnded(): void {
     this.#isReady = false
+    this.#hasSaidRefused = false
     for (const port of this.#ports.values()) port.listener = null
     for (const { client, port, isUnread } of this.#given.values()) {
       if (isUnread) this.#relay(client, port)
@@ -93,7 +114,7 @@ export class Ports {
       return
     }
     const server = net.createServer({ noDelay: true, pauseOnConnect: true })
-    const held: HeldPort = { server, listener: id }
+    const held: HeldPort = { server, relayed: new ConnectionsByAddress(), listener: id }
     server.on('connection', socket => this.#accepted(held, socket))
     server.once('error', ({ message, code }: NodeJS.ErrnoException) =>
       this.#tell({ type: 'refused', id, message, code, port })
@@ -121,6 +142,8 @@ export class Ports {
   }
 
   #relay(client: net.Socket, port: HeldPort): void {
+    port.relayed.admit(client)
+    if (client.destroyed) return
     const relay = new SupervisorRelay(
       client,
       () => this.#standIns,
