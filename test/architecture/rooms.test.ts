@@ -172,6 +172,17 @@ t.test('a file holds one idea', async t => {
   }
 })
 
+t.test('comments are wrapped at 100 columns', async t => {
+  const long = sources.flatMap(({ path, text }) =>
+    text
+      .split('\n')
+      .flatMap((line, at) =>
+        line.length > 100 && /^\s*\/?\*|(?:^| )\/\/ /.test(line) ? `${path}:${at + 1}` : []
+      )
+  )
+  t.strictSame(long, [])
+})
+
 t.test('no file of src is left over', async t => {
   const imported = new Set<string>()
   for (const file of sources) {

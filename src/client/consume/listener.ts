@@ -11,7 +11,7 @@ import type { ReceivedMessage } from '../message/received.ts'
  * before, they are delivered again. At most `queueMessagesMax` messages of a queue can be held.
  * `rollback` delivers these and all held messages again after a pause.
  */
-// biome-ignore lint/suspicious/noConfusingVoidType: a listener that returns nothing is the usual one
+// biome-ignore lint/suspicious/noConfusingVoidType: most listeners return nothing
 export type ConsumeVerdict = 'done' | 'later' | 'hold' | 'rollback' | void
 
 /**

@@ -6,9 +6,9 @@ import type { PopTarget } from './pop.ts'
 const PASSING: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE]
 
 /**
- * Asks how ordered pops of a topic go, by QUERY_ASSIGNMENT (400) with `orderOnly`: unlike the topic's
- * settings, that needs only `Sub`. Resolves to the response code if the broker does not tell. Rejects
- * with a ClientError if it may tell later.
+ * Asks how ordered pops of a topic go, by QUERY_ASSIGNMENT (400) with `orderOnly`: unlike the
+ * topic's settings, that needs only `Sub`. Resolves to the response code if the broker does not
+ * tell. Rejects with a ClientError if it may tell later.
  */
 export async function topicOrder(
   instance: ClientInstance,

@@ -42,7 +42,8 @@ export class Repairer {
   }
 
   write(index: number, bytes: Buffer): Promise<void> {
-    if (index < this.#host.firstIndex) return Promise.resolve() // trimmed while the bytes were on their way
+    // The entry was trimmed while the bytes were on their way.
+    if (index < this.#host.firstIndex) return Promise.resolve()
     if (!this.#host.faults.has(index))
       return Promise.reject(new RepairError(index, 'it is not damaged'))
     const repair = this.#last.then(() => this.#repair(index, bytes))

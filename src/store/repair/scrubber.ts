@@ -114,7 +114,8 @@ export class Scrubber {
     this.#timer?.cancel()
     this.#wake?.()
     await this.#running
-    if (this.#running !== null) await this.#save().catch(() => {}) // it starts a little further back
+    // If the save fails, the next round starts a little further back.
+    if (this.#running !== null) await this.#save().catch(() => {})
   }
 
   /**
