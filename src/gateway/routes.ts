@@ -87,7 +87,10 @@ export class Routes {
 
 /** One reader's view of a topic. */
 export class FollowedTopic {
-  /** Resolves like `ready`, but rejects as soon as `found` fails for the first route. */
+  /**
+   * Resolves like `ready`, but rejects as soon as the first lookup fails, or `found` for its route.
+   * The topic is followed all the same until `close`.
+   */
   readonly opened: Promise<void>
   /** Broker groups that were passed to `found`. */
   readonly brokerNames = new Set<string>()
@@ -114,12 +117,23 @@ export class FollowedTopic {
     this.#forget = forget
     this.#sinceMs = madeMs ?? backend.platform.clock.wallMs()
     const searched = this.#route()
-    this.#searched = searched
-    this.opened = searched.then(async route => {
-      if (this.#state === 'closed') return
-      this.#state = 'missing'
-      if (route !== null) await this.#adopt(route, madeMs)
-    })
+    this.#searched = searched.catch(() => {})
+    this.opened = searched.then(
+      async route => {
+        if (this.#state === 'closed') return
+        this.#state = 'missing'
+        if (route !== null) await this.#adopt(route, madeMs)
+      },
+      (error: unknown) => {
+        if (this.#state === 'closed') return
+        this.#state = 'missing'
+        backend.logger.warn('A topic cannot be read, trying again', {
+          topic,
+          reason: reasonOf(error)
+        })
+        throw error
+      }
+    )
     this.opened.catch(() => {})
   }
 
@@ -136,7 +150,7 @@ export class FollowedTopic {
   /** Resolves when it is known whether the topic exists now. Never rejects. */
   async look(): Promise<void> {
     await this.#searched
-    const route = this.#state === 'missing' ? await this.#route() : null
+    const route = this.#state === 'missing' ? await this.#route().catch(() => null) : null
     if (route !== null) this.changed(route)
   }
 
@@ -149,9 +163,12 @@ export class FollowedTopic {
     this.#forget()
   }
 
+  /** Resolves to null if the topic is missing. Rejects if no name server tells, and none has. */
   #route(): Promise<TopicRoute | null> {
     const { routes } = this.#backend
-    return routes.refresh(this.#topic).catch(() => routes.known(this.#topic))
+    return routes
+      .refresh(this.#topic)
+      .catch(error => routes.known(this.#topic) ?? Promise.reject(error))
   }
 
   /** Returns the first attempt of `found`. */

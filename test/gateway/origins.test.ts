@@ -189,6 +189,24 @@ t.test('readers of single old messages share their pulls', async t => {
   t.equal(pulls, 2, 'one for the first reader, and one for all that came meanwhile')
 })
 
+t.test('a subscription fails if no name server tells whether its topic exists', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  await cluster.topic('News', 1)
+  const backend = backendOf(t, cluster)
+  const restore = t.capture(backend.routes, 'refresh', () => Promise.reject(new Error('down')))
+  const origin = new ReadingOrigin(engineOf(backend), tagSubscription('News', '*', 0))
+  const parts: OriginPart[] = []
+  await t.rejects(
+    origin.open(part => parts.push(part)),
+    { message: 'down' }
+  )
+  restore.restore()
+  // A reader that stays gets the queues later.
+  await until(() => parts.length === 1)
+  origin.close()
+})
+
 t.test('a reader that fails at a new topic is called again', async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
