@@ -18,6 +18,8 @@ const SUSPEND_MS = 15_000
 const MESSAGES_PER_PULL = 1_024
 /** Messages that are read behind a single wanted one: its reader often wants them next. */
 const READ_AHEAD = 32
+/** Most pulls for single messages that run at the same time. */
+const FETCHES_MAX = 8
 const RETRY_MS = 100
 /** Most by which the clocks of gateways and brokers should differ, ms. */
 export const CLOCK_SLACK_MS = 10_000
@@ -51,8 +53,15 @@ export class Tail {
   readonly #all: Subscription
   /** Monotonic time since which reads fail, ms; null if the last one succeeded. */
   #failingMs: number | null = null
-  /** Callers of `messageAt` by offset, and the messages of its last pull. */
+  /** Callers of `messageAt` by offset, oldest first. */
   readonly #wanted = new Map<number, ((message: ReceivedMessage | null) => void)[]>()
+  /** Offset that was wanted last. */
+  #newest = 0
+  /** Offsets that running pulls cover, `end` excluded. */
+  readonly #fetching = new Set<{ readonly first: number; readonly end: number }>()
+  /** Whether the next pull is for the newest caller. */
+  #isNewestNext: boolean = false
+  /** Messages of the last such pull. */
   #page = new Map<number, ReceivedMessage>()
   #isClosed: boolean = false
 
@@ -105,8 +114,11 @@ export class Tail {
       this.#page.get(offset) ??
       new Promise(resolve => {
         const others = this.#wanted.get(offset)
-        if (others !== undefined) others.push(resolve)
-        else if (this.#wanted.set(offset, [resolve]).size === 1) void this.#readWanted()
+        if (others !== undefined) return void others.push(resolve)
+        this.#wanted.set(offset, [resolve])
+        this.#newest = offset
+        // Callers of the same moment share pulls.
+        queueMicrotask(() => this.#fetchWanted())
       })
     )
   }
@@ -117,25 +129,47 @@ export class Tail {
     return (await this.#insist(() => this.#once(ask))) ?? 0
   }
 
-  /** Reads the wanted messages in ascending order, close ones with one pull, until none is left. */
-  async #readWanted(): Promise<void> {
-    while (this.#wanted.size > 0) {
-      const offsets = Float64Array.from(this.#wanted.keys()).sort()
-      for (const [at, first] of offsets.entries()) {
-        if (!this.#wanted.has(first)) continue
-        let end = first + READ_AHEAD
-        for (let i = at; offsets[i]! <= end && end - first < MESSAGES_PER_PULL; i++)
-          end = offsets[i]! + READ_AHEAD
-        const count = Math.min(end - first, MESSAGES_PER_PULL)
-        const result = await this.#insist(() => this.readOld(first, this.#all, count))
-        this.#page = new Map(result?.messages.map(message => [message.queueOffset, message]))
-        for (const offset of [first, ...this.#page.keys()]) {
-          for (const resolve of this.#wanted.get(offset) ?? [])
-            resolve(this.#page.get(offset) ?? null)
-          this.#wanted.delete(offset)
-        }
-      }
+  /** Starts pulls for the oldest and the newest caller in turns: none waits for all others. */
+  #fetchWanted(): void {
+    while (this.#fetching.size < FETCHES_MAX) {
+      const offset =
+        this.#isNewestNext && this.#isOpen(this.#newest) ? this.#newest : this.#oldest()
+      if (offset === null) return
+      this.#isNewestNext = !this.#isNewestNext
+      void this.#fetchAround(offset)
     }
+  }
+
+  /** Whether the offset is wanted, and no running pull covers it. */
+  #isOpen(offset: number): boolean {
+    if (!this.#wanted.has(offset)) return false
+    for (const { first, end } of this.#fetching) if (first <= offset && offset < end) return false
+    return true
+  }
+
+  #oldest(): number | null {
+    for (const offset of this.#wanted.keys()) if (this.#isOpen(offset)) return offset
+    return null
+  }
+
+  /** Reads a wanted message, and those close to it with the same pull. */
+  async #fetchAround(offset: number): Promise<void> {
+    let first = offset
+    for (let at = offset - 1; at >= first - READ_AHEAD && offset - at < MESSAGES_PER_PULL / 2; at--)
+      if (this.#isOpen(at)) first = at
+    let end = offset + READ_AHEAD
+    for (let at = offset + 1; at <= end && end - first < MESSAGES_PER_PULL; at++)
+      if (this.#isOpen(at)) end = Math.min(at + READ_AHEAD, first + MESSAGES_PER_PULL)
+    const range = { first, end }
+    this.#fetching.add(range)
+    const result = await this.#insist(() => this.readOld(first, this.#all, end - first))
+    this.#page = new Map(result?.messages.map(message => [message.queueOffset, message]))
+    for (const at of [first, ...this.#page.keys()]) {
+      for (const resolve of this.#wanted.get(at) ?? []) resolve(this.#page.get(at) ?? null)
+      this.#wanted.delete(at)
+    }
+    this.#fetching.delete(range)
+    this.#fetchWanted()
   }
 
   #pull(

@@ -186,7 +186,27 @@ t.test('readers of single old messages share their pulls', async t => {
     found.map(message => Number(message?.body)),
     wanted
   )
-  t.equal(pulls, 2, 'one for the first reader, and one for all that came meanwhile')
+  t.equal(pulls, 1)
+})
+
+t.test('a reader of an old message does not wait for all scattered ones before it', async t => {
+  const tail = new Tail({} as ClientInstance, { topic: 'T', brokerName: 'b', queueId: 0 }, 1e6)
+  const pulls: (() => void)[] = []
+  tail.readOld = queueOffset =>
+    new Promise(resolve => pulls.push(() => resolve({ messages: [{ queueOffset }] } as never)))
+  const got: number[] = []
+  const fetch = async (offset: number) => got.push((await tail.messageAt(offset))!.queueOffset)
+  const turn = () => new Promise(resolve => setImmediate(resolve))
+  for (let n = 0; n < 100; n++) void fetch(n * 1_000)
+  await turn()
+  t.equal(pulls.length, 8)
+  void fetch(500_000)
+  for (const answer of pulls) {
+    answer()
+    await turn()
+  }
+  t.equal(got.length, 101)
+  t.ok(got.indexOf(500_000) < 10)
 })
 
 t.test('a subscription fails if no name server tells whether its topic exists', async t => {
