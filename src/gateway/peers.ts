@@ -9,6 +9,8 @@ const BEAT_MS = 2_000
 /** Suffix of a heartbeat's version: the gateway has shut down cleanly. */
 const STOPPED = '!'
 const STOP_LOOK_MS = 10
+/** Time after which another gateway joins a takeover, ms: the heir may live, but hang. */
+const HEIR_WITHIN_MS = 10_000
 
 /** Offset by queue. */
 export type Positions = Readonly<Record<string, number>>
@@ -32,6 +34,8 @@ interface Beat extends Round {
   readonly isDead: boolean
   /** Whether the gateway has let a request of this one go unanswered since this heartbeat. */
   isSilent: boolean
+  /** Monotonic time since which it has the same heir, or none, ms. */
+  readonly heirMs: number
 }
 
 export interface PeersHost {
@@ -59,6 +63,8 @@ export class Peers {
   round = 0
   readonly #host: PeersHost
   #others = new Map<string, Beat>()
+  /** Dead gateways whose sessions this one is taking over. */
+  readonly #burying = new Set<string>()
   #version = 0
   #lives = 0
   #timer: Timer | null = null
@@ -82,7 +88,7 @@ export class Peers {
   /** Stores the sessions and lets the others have them at once. */
   async stop(): Promise<void> {
     this.#timer?.cancel()
-    while (this.#isBeating || this.#isLooking)
+    while (this.#isBeating || this.#isLooking || this.#burying.size > 0)
       await pause(this.#host.backend.platform.clock, STOP_LOOK_MS)
     await this.#beat(STOPPED)
   }
@@ -131,12 +137,22 @@ export class Peers {
     this.#isLooking = true
     await this.#warned(async () => {
       await this.#look()
-      // This gateway is the heir if its last attempt failed.
-      for (const [gateway, beat] of this.#others)
-        if (hasEnded(beat) || beat.heir === this.#host.backend.clientId)
-          await this.#bury(gateway, beat)
+      for (const [gateway, beat] of this.#others) {
+        if (this.#burying.has(gateway) || !this.#needsHeir(beat)) continue
+        // A takeover may hang, and must not keep this gateway from watching the others.
+        this.#burying.add(gateway)
+        void this.#warned(() => this.#bury(gateway, beat)).then(() => this.#burying.delete(gateway))
+      }
     })
     this.#isLooking = false
+  }
+
+  #needsHeir(beat: Beat): boolean {
+    const { clientId, platform } = this.#host.backend
+    // This gateway is the heir if its last attempt failed.
+    if (hasEnded(beat) || beat.heir === clientId) return true
+    // Two heirs do no harm: each session goes to the first one that changes its version.
+    return beat.heir !== undefined && platform.clock.monotonicMs() - beat.heirMs >= HEIR_WITHIN_MS
   }
 
   async #warned(act: () => Promise<void>): Promise<void> {
@@ -168,7 +184,7 @@ export class Peers {
 
   /** Reads the heartbeats of the others, and asks the leader who is dead. */
   async #look(): Promise<void> {
-    const { storages, space } = this.#host
+    const { storages, space, backend } = this.#host
     const present = new Map<string, Round & { version: string }>()
     await storages.home.readAll(space, (gateway, value) => {
       const version = value.slice(0, value.indexOf(' '))
@@ -178,11 +194,13 @@ export class Peers {
     const keepers = [...present].map(([gateway, { heir }]) => heir ?? requesterOf(gateway))
     const dead = await storages.home.dead(keepers)
     const before = this.#others
+    const nowMs = backend.platform.clock.monotonicMs()
     this.#others = new Map(
       [...present].map(([gateway, said], at) => {
         const known = before.get(gateway)
         const isSilent = known?.version === said.version && known.isSilent
-        return [gateway, { ...said, isSilent, isDead: dead.includes(keepers[at]!) }]
+        const heirMs = known !== undefined && known.heir === said.heir ? known.heirMs : nowMs
+        return [gateway, { ...said, isSilent, heirMs, isDead: dead.includes(keepers[at]!) }]
       })
     )
   }
