@@ -171,6 +171,7 @@ export class MqttGateway {
       backend,
       storages,
       routes,
+      opening: (topic, sources): Promise<void> => sessions.opening(topic, sources),
       arrived: (source, offset, message) => {
         if (message.topic === NOTICE_TOPIC && source.queue.topic === GATEWAY_TOPIC)
           return heard(message.payload)

@@ -36,6 +36,8 @@ export interface Delivery<Reader> {
   qos: QoS
   /** Whether the client has confirmed a QoS 2 message (PUBREC). */
   isReceived: boolean
+  /** Packet identifier with which another gateway has sent it, see `Outbox.reserve`. */
+  readonly id?: number
   /**
    * Called once for a message of a shared subscription, with whether the client acknowledged it. If
    * not, another client gets it.
@@ -86,6 +88,7 @@ export class Outbox<Reader> {
   #deferred: Promise<void> | null = null
   #link: Link | null = null
   #lastId = 0
+  #reserved: Set<number> | null = null
   #isPumping: boolean = false
   #wasFull: boolean = false
 
@@ -126,6 +129,12 @@ export class Outbox<Reader> {
   /** Whether a message that is sent now overtakes none. */
   get #isIdle(): boolean {
     return this.backlog.length === 0 && !this.#isPumping && this.#deferred === null
+  }
+
+  /** Keeps a packet identifier for a message that is repeated later, when its queue is read. */
+  reserve(id: number): void {
+    this.#reserved ??= new Set()
+    this.#reserved.add(id)
   }
 
   #wait(delivery: Delivery<Reader>): void {
@@ -295,14 +304,15 @@ export class Outbox<Reader> {
       })
       return
     }
-    const id = this.#newId()
+    const id = delivery.id ?? this.#newId()
+    const isRepeated = this.#reserved?.delete(id) === true
     delivery.grant = grant
     this.inFlight.set(id, delivery)
     const transmit = (): void => {
       const link = this.#link
       // A new connection repeats it.
       if (link === null || delivery.isAllowed !== true || this.inFlight.get(id) !== delivery) return
-      const isSent = this.#publish(link, message, grant, id, false, delivery.source === null)
+      const isSent = this.#publish(link, message, grant, id, isRepeated, delivery.source === null)
       if (!isSent) {
         this.inFlight.delete(id)
         this.pump()
@@ -365,7 +375,7 @@ export class Outbox<Reader> {
 
   #newId(): number {
     do this.#lastId = (this.#lastId % ID_MAX) + 1
-    while (this.inFlight.has(this.#lastId))
+    while (this.inFlight.has(this.#lastId) || this.#reserved?.has(this.#lastId))
     return this.#lastId
   }
 }

@@ -12,6 +12,8 @@ import { type Lane, Source, type SourceHost } from './source.ts'
 export interface ReadTopicHost<Reader> extends SourceHost<Reader> {
   readonly storages: GatewayStorages
   readonly routes: Routes
+  /** Places the readers that have waited for new queues. Those are not read until it resolves. */
+  opening?(topic: string, sources: readonly Source<Reader>[]): Promise<void>
 }
 
 /** A RocketMQ topic that is read for subscribers. */
@@ -60,11 +62,12 @@ export class ReadTopic<Reader> {
     const load = (_: string, value: string): void => this.retained.load(value)
     await Promise.all(brokerNames.map(name => storages.of(name).readAll(space, load)))
     if (this.#closed) return
-    for (const [at, queue] of queues.entries()) {
-      const source = new Source(queue, offsets[at]!, this.#host, this.#laneOf(queue.brokerName))
-      this.sources.push(source)
-      void source.follow()
-    }
+    const sources = queues.map(
+      (queue, at) => new Source(queue, offsets[at]!, this.#host, this.#laneOf(queue.brokerName))
+    )
+    this.sources.push(...sources)
+    await this.#host.opening?.(this.topic, sources)
+    for (const source of sources) void source.follow()
   }
 
   /**

@@ -10,6 +10,7 @@ export function recordOf(
   sources: Iterable<Source<MqttSession>>
 ): SessionRecord {
   const { user, expirySeconds, leftMs, isDurable } = session
+  const parked = isDurable ? session.parked : null
   const will = session.will === null ? null : storedWill(session.will)
   // The session was restored, but does not continue yet.
   if (session.restored !== null) {
@@ -20,15 +21,23 @@ export function recordOf(
   const positions: Record<string, number> = {}
   const late: Record<string, number> = {}
   for (const source of isDurable ? sources : [])
-    if (source.isLate(session)) late[source.key] = source.positionOf(session)
+    if (source.isLate(session) || source.isAhead(session))
+      late[source.key] = source.positionOf(session)
     else positions[source.key] = source.position
   const outbox = isDurable && session.hasOutbox ? session.outbox : null
   // Those of QoS 0 are for the present connection only.
-  const backlog = outbox?.backlog.filter(({ qos }) => qos > 0).map(placeOf) ?? []
+  const backlog =
+    outbox?.backlog.filter(({ qos, id }) => qos > 0 && id === undefined).map(placeOf) ?? []
   // Messages of shares are for any member.
   const inFlight = [...(outbox?.inFlight ?? [])]
     .filter(([, { settled }]) => settled === undefined)
     .map(([id, delivery]) => [id, delivery.isReceived, placeOf(delivery)] as const)
+  for (const delivery of outbox?.backlog ?? [])
+    if (delivery.id !== undefined) inFlight.push([delivery.id, false, placeOf(delivery)])
+  for (const [key, offset] of parked?.offsets ?? []) late[key] = offset
+  for (const { id, place } of parked?.deliveries ?? [])
+    if (id === null) backlog.push(place)
+    else inFlight.push([id, false, place])
   // Spreading one object into another would cost more than all the rest.
   return {
     owner,
@@ -40,6 +49,7 @@ export function recordOf(
     subscriptions,
     positions,
     late,
+    sinceMs: parked !== null && parked.missing.size > 0 ? parked.sinceMs : undefined,
     backlog,
     inFlight
   }

@@ -1,11 +1,11 @@
 import type { GatewayStorages } from '../gateway/index.ts'
-import type { Delivery } from './outbox.ts'
 import { readIds } from './packetIds.ts'
+import { deliveryAt, Parked } from './parked.ts'
 import { RECEIVED_SPACE } from './publisher.ts'
 import type { ReadTopics } from './readTopics.ts'
 import type { Router } from './router.ts'
 import type { MqttSession } from './session.ts'
-import type { SessionRecord, StoredPlace } from './sessionRecord.ts'
+import type { SessionRecord } from './sessionRecord.ts'
 import type { Source } from './source.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -28,13 +28,15 @@ export function sourcesOf(
 
 /**
  * Continues a stored session where it was, at this gateway. In queues that the session does not
- * know, it begins with the messages stored from `sinceMs` on (wall clock).
+ * know, it begins with the messages stored from `sinceMs` on (wall clock). Its state in queues
+ * that this gateway does not know is left in `session.parked`, and it joins `waiting`.
  */
 export async function restore(
   { readTopics, router, storages }: RestoreHost,
   session: MqttSession,
   record: SessionRecord,
-  sinceMs: number
+  sinceMs: number,
+  waiting: Set<MqttSession>
 ): Promise<void> {
   for (const subscription of record.subscriptions)
     session.subscriptions.set(textOf(subscription), subscription)
@@ -56,31 +58,36 @@ export async function restore(
     const unknown: Source<MqttSession>[] = []
     for (const source of sourcesOf(readTopics, session)) {
       const known = offsets.get(source) ?? record.late[source.key]
-      if (known === undefined) unknown.push(source)
+      if (known === undefined || (known > source.position && !offsets.has(source)))
+        unknown.push(source)
       else offsets.set(source, known)
     }
     if (unknown.length === 0) break
-    await Promise.all(unknown.map(async each => offsets.set(each, await each.offsetAt(sinceMs))))
+    await Promise.all(
+      unknown.map(async source => {
+        const stored = record.late[source.key]
+        const offset = stored === undefined ? source.offsetAt(sinceMs) : source.checked(stored)
+        offsets.set(source, await offset)
+      })
+    )
   }
   // No await from here on: messages that pass before the router knows the session would be lost.
   const sources = new Map([...offsets.keys()].map(source => [source.key, source] as const))
-  const deliveryTo = (
-    [key, offset, qos]: StoredPlace,
-    isReceived: boolean
-  ): Delivery<MqttSession> | null => {
-    const source = sources.get(key) ?? null
-    const message = offset < 0 ? readTopics.retained(key) : null
-    if (source === null && message === null && !isReceived) return null
-    return { source, offset, message, grant: null, qos, isReceived }
-  }
+  const parked = new Parked(readTopics, own, sinceMs)
+  for (const [key, offset] of Object.entries(record.late))
+    if (!sources.has(key)) parked.keepOffset(key, offset)
   for (const [id, isReceived, place] of record.inFlight) {
-    const delivery = deliveryTo(place, isReceived)
+    const delivery = deliveryAt(readTopics, sources, place, isReceived)
     if (delivery !== null) session.outbox.inFlight.set(id, delivery)
+    else if (parked.keepDelivery(place, id)) session.outbox.reserve(id)
   }
   for (const place of record.backlog) {
-    const delivery = deliveryTo(place, false)
+    const delivery = deliveryAt(readTopics, sources, place, false)
     if (delivery !== null) session.outbox.backlog.push(delivery)
+    else parked.keepDelivery(place, null)
   }
+  session.parked = parked.isEmpty ? null : parked
+  if (!parked.isEmpty) waiting.add(session)
   for (const [source, offset] of offsets) source.continueAt(session, offset, false)
   for (const subscription of own) router.add(session, subscription)
   session.restored = null

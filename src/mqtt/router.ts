@@ -65,10 +65,12 @@ export class Router {
 
   /** Offers a new message to all sessions that are not late. */
   arrived(source: Source<MqttSession>, offset: number, message: MqttMessage): void {
-    for (const [session, grant] of this.#match(message, source, null))
+    for (const [session, grant] of this.#match(message, source, null)) {
+      if (source.isAhead(session, offset)) continue
       if (source.defers(session, offset)) session.changed()
       else if (!this.#offer(session, source, offset, message, grant))
         source.continueAt(session, offset, true)
+    }
   }
 
   /** Offers a message to those late sessions that `wants` names. */

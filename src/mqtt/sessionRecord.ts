@@ -25,9 +25,9 @@ export interface SessionRecord {
   readonly late: Positions
   /**
    * Time from which on messages in other queues are for the session, ms since 1970. Only set while
-   * a gateway takes the session over: afterwards, that gateway's reports tell it.
+   * a gateway takes the session over, or misses one of its topics: else its reports tell it.
    */
-  readonly sinceMs?: number
+  readonly sinceMs?: number | undefined
   readonly backlog: readonly StoredPlace[]
   readonly inFlight: readonly (readonly [id: number, isReceived: boolean, place: StoredPlace])[]
 }

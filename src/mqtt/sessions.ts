@@ -1,5 +1,5 @@
 import type { IConnectPacket } from 'mqtt-packet'
-import { type ClientInstance, pause } from '../client/parts.ts'
+import { atMost, type ClientInstance, pause } from '../client/parts.ts'
 import { type GatewayStorages, Peers, type Positions } from '../gateway/index.ts'
 import { type Timer, Turns } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
@@ -14,6 +14,7 @@ import { MqttSession, NEVER_SECONDS, type SessionHost, type SessionLink } from '
 import { SessionLog, type StoredSession } from './sessionLog.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Shares } from './shares.ts'
+import type { Source } from './source.ts'
 import type { Subscription } from './subscription.ts'
 import type { Will } from './will.ts'
 import { Wills } from './wills.ts'
@@ -28,6 +29,8 @@ const RELEASE_LOOK_MS = { first: 20, longest: 200 }
 const SWEEP_MS = 500
 /** Sessions of a dead gateway that are taken over at the same time. */
 const ADOPTIONS_MAX = 500
+/** Time after which the next ones follow all the same, ms: some may wait for a broker group. */
+const ADOPTIONS_WITHIN_MS = 10_000
 /** Changed sessions that are stored at the same time. A client that connects waits behind them. */
 const SAVES_MAX = 1_000
 /** Positions of waiting messages that the sessions without a connection share. */
@@ -71,6 +74,8 @@ export class Sessions implements SessionHost {
   readonly gateways: Peers
   readonly #host: SessionsHost
   readonly #sessions = new Map<string, MqttSession>()
+  /** Sessions that wait for queues, see `Parked`. */
+  readonly #parked = new Set<MqttSession>()
   /** Changes of sessions that are being opened, ended or given up, by client id. */
   readonly #turns = new Turns()
   readonly #sweeping: Timer
@@ -335,6 +340,26 @@ export class Sessions implements SessionHost {
     for (const source of sourcesOf(this.#host.readTopics, session)) source.resume(session)
   }
 
+  /** Continues the sessions that have waited for these queues of a topic. */
+  async opening(topic: string, sources: readonly Source<MqttSession>[]): Promise<void> {
+    // The sessions of one gateway ask for the same time.
+    const asked = new Map<string, Promise<number>>()
+    const offsetAt = (source: Source<MqttSession>, timeMs: number): Promise<number> => {
+      const key = `${source.key} ${timeMs}`
+      if (!asked.has(key)) asked.set(key, source.offsetAt(timeMs))
+      return asked.get(key)!
+    }
+    const resume = async (session: MqttSession): Promise<void> => {
+      await session.parked?.resume(session, topic, sources, offsetAt)
+      if (session.parked?.isEmpty === false) return
+      session.parked = null
+      this.#parked.delete(session)
+    }
+    const waiting = [...this.#parked].filter(({ parked }) => parked?.waitsFor(topic))
+    for (let at = 0; at < waiting.length; at += ADOPTIONS_MAX)
+      await Promise.all(waiting.slice(at, at + ADOPTIONS_MAX).map(resume))
+  }
+
   /** Returns a session of another gateway with what that one said last of its positions. */
   #settled(record: SessionRecord): SessionRecord {
     const { owner, round, positions, late } = record
@@ -348,7 +373,7 @@ export class Sessions implements SessionHost {
   /** If it fails, the log keeps the session, and the client's next connection tries again. */
   async #restore(session: MqttSession, record: SessionRecord): Promise<void> {
     try {
-      await restore(this.#host, session, record, record.sinceMs ?? this.#nowMs())
+      await restore(this.#host, session, record, record.sinceMs ?? this.#nowMs(), this.#parked)
     } catch (error) {
       if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
       this.#log.room.forget(session)
@@ -374,6 +399,7 @@ export class Sessions implements SessionHost {
   #forget(session: MqttSession): void {
     const { readTopics, router } = this.#host
     session.isOver = true
+    this.#parked.delete(session)
     this.#log.room.forget(session)
     if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
     for (const source of sourcesOf(this.#host.readTopics, session)) source.forget(session)
@@ -412,10 +438,13 @@ export class Sessions implements SessionHost {
 
   async #adopt(gateway: string): Promise<void> {
     const clientIds = await this.#log.clientsOf(gateway)
-    for (let at = 0; at < clientIds.length; at += ADOPTIONS_MAX)
-      await Promise.all(
-        clientIds.slice(at, at + ADOPTIONS_MAX).map(clientId => this.#adoptOne(clientId, gateway))
-      )
+    const batches: Promise<unknown>[] = []
+    for (let at = 0; at < clientIds.length; at += ADOPTIONS_MAX) {
+      const some = clientIds.slice(at, at + ADOPTIONS_MAX)
+      batches.push(Promise.all(some.map(clientId => this.#adoptOne(clientId, gateway))))
+      await atMost(this.#host.backend.platform.clock, ADOPTIONS_WITHIN_MS, batches.at(-1)!)
+    }
+    await Promise.all(batches)
   }
 
   #adoptOne(clientId: string, gateway: string): Promise<void> {

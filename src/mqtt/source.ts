@@ -48,6 +48,8 @@ export class Source<Reader> extends Tail {
   readonly #host: SourceHost<Reader>
   readonly #lane: Lane<Reader>
   readonly #late = new Map<Reader, Late>()
+  /** Offsets of readers that another gateway has served beyond `position`. */
+  readonly #ahead = new Map<Reader, number>()
   /** Counts the readers that have stopped being late. */
   returns = 0
   /** Subscribers that wait for `position` to reach an offset. */
@@ -67,7 +69,11 @@ export class Source<Reader> extends Tail {
       if (result === null) continue
       await this.#lane.merge.pass(this, result.messages)
       if (this.isClosed) return
+      // The offsets of a queue that was made anew mean other messages.
+      const isNew = result.nextOffset < this.position
       this.position = result.nextOffset
+      for (const [reader, offset] of this.#ahead)
+        if (isNew || offset <= this.position) this.#ahead.delete(reader)
       this.#lane.merge.moved()
       for (const { offset, reached } of this.#awaited) if (offset <= this.position) reached()
     }
@@ -94,15 +100,29 @@ export class Source<Reader> extends Tail {
     return this.#late.size > 0 && this.#late.has(reader)
   }
 
+  /** Whether another gateway has offered the reader the message at this offset. */
+  isAhead(reader: Reader, offset = this.position): boolean {
+    return this.#ahead.size > 0 && offset < (this.#ahead.get(reader) ?? 0)
+  }
+
   /** Returns the offset up to which the reader was offered everything. */
   positionOf(reader: Reader): number {
-    return this.#late.get(reader)?.offset ?? this.position
+    return this.#late.get(reader)?.offset ?? Math.max(this.#ahead.get(reader) ?? 0, this.position)
+  }
+
+  /** Resolves to a stored offset; to `position` if the queue ends before: it was made anew. */
+  async checked(offset: number): Promise<number> {
+    const { position } = this
+    if (offset <= position) return offset
+    const end = await beginOf(this.#host.backend, this.queue, null, 0).catch(() => offset)
+    return offset <= end ? offset : position
   }
 
   /** Lets the reader continue at `offset`, at once or when it calls `resume`. */
   continueAt(reader: Reader, offset: number, isPaused: boolean): void {
     if (offset >= this.position || this.isClosed) {
       this.forget(reader)
+      if (offset > this.position) this.#ahead.set(reader, offset)
       return
     }
     this.#fallBehind(reader, offset)
@@ -151,6 +171,7 @@ export class Source<Reader> extends Tail {
   }
 
   forget(reader: Reader): void {
+    this.#ahead.delete(reader)
     if (!this.#late.delete(reader)) return
     this.returns += 1
     this.#lane.catchUp.remove(reader, this)

@@ -152,6 +152,7 @@ export async function unsubscribe(
     }
     const { filter } = subscription
     router.remove(session, filter)
+    session.parked?.unsubscribed(filter)
     const late = [...readTopics.sourcesOf(filter)].filter(source => source.isLate(session))
     if (late.length > 0) {
       const needed = sourcesOf(readTopics, session)
