@@ -4,15 +4,27 @@ import { type Clock, pause } from '../platform/index.ts'
 /** Readers that come back within `GATHER_MS`, from which on more are expected. */
 const CROWD = 16
 const GATHER_MS = 50
-/** Longest wait for the rest of a crowd, ms. */
+/** Longest lull within a crowd, ms. TCP repeats a dropped SYN after a second. */
+const LULL_MAX_MS = 1_200
+/** Longest wait for the rest of a crowd, besides two lulls, ms. */
 const GATHER_MAX_MS = 2_000
+/** Rough speed of a pass. */
+const MESSAGES_PER_MS = 50
+/** Longest wait of a few readers for a pass of many that is beyond their positions, ms. */
+const PASS_MAX_MS = 5_000
+/** A round reads on in a queue until it has found so many messages, or read so many bytes. */
+const ROUND_MESSAGES = 512
+const ROUND_BYTES = 4 * 1_024 * 1_024
 
 /** Messages of a queue that late readers have missed. */
 export interface Part {
   /** Offsets of the first message, and of the one after the last. */
   readonly offset: number
   readonly nextOffset: number
+  /** At least those that the readers of the pass subscribe to, and the last one. */
   readonly messages: readonly ReceivedMessage[]
+  /** Size of all that were read. */
+  readonly bytes: number
 }
 
 /** A queue with late readers; see `Source`. */
@@ -28,14 +40,23 @@ interface Missed<Reader> {
 /**
  * Serves the readers that have missed messages of one broker group: together, and each in the order
  * of the log. A reader that is late in one queue gets no new messages of the others.
+ *
+ * A pass reads from the earliest position of its readers to the ends of the queues, in rounds.
+ * Readers that come later join it, unless it is beyond them: then they wait for the next one.
  */
 export class CatchUp<Reader> {
   /** Queues in which each reader is late. */
   readonly #sources = new Map<Reader, Set<Missed<Reader>>>()
   /** Late readers that have room. */
-  readonly awake = new Set<Reader>()
+  readonly #awake = new Set<Reader>()
+  /** Those of them that the present pass serves. They join between two rounds only. */
+  readonly served = new Set<Reader>()
+  /** Late readers that a pass has filled up: they are slow, and no sign of a crowd. */
+  readonly #slow = new Set<Reader>()
+  /** Monotonic time at which the pass began, ms. */
+  #passMs = 0
   readonly #clock: Clock
-  /** Readers that have got room since the last round or pause began. */
+  /** Readers that have got room since the last pass or pause began. */
   #arrivals = 0
   #isRunning: boolean = false
 
@@ -56,55 +77,106 @@ export class CatchUp<Reader> {
     const sources = this.#sources.get(reader)
     if (sources?.delete(source) !== true || sources.size > 0) return
     this.#sources.delete(reader)
-    this.awake.delete(reader)
+    this.pause(reader)
+    this.#slow.delete(reader)
   }
 
   pause(reader: Reader): void {
-    this.awake.delete(reader)
+    this.#awake.delete(reader)
+    if (this.served.delete(reader)) this.#slow.add(reader)
   }
 
   resume(reader: Reader): void {
     if (!this.#sources.has(reader)) return
-    if (!this.awake.has(reader)) this.#arrivals += 1
-    this.awake.add(reader)
+    if (!this.#awake.has(reader)) this.#arrivals += 1
+    this.#awake.add(reader)
     if (!this.#isRunning) void this.#run()
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    while (this.awake.size > 0) {
-      // Each newcomer sends the reading back to its position, so a crowd is better served at once.
-      for (let ms = 0; this.#arrivals >= CROWD && ms < GATHER_MAX_MS; ms += GATHER_MS) {
+    while (this.#awake.size > 0) {
+      // Going back for each newcomer would read the same messages again and again.
+      const waiting = this.#awake.size - this.served.size
+      const isDue = waiting > 0 && this.#clock.monotonicMs() - this.#passMs >= PASS_MAX_MS
+      if (waiting >= this.served.size || isDue) {
+        if (this.#arrivals >= CROWD) await this.#gather()
         this.#arrivals = 0
-        await pause(this.#clock, GATHER_MS)
-      }
-      this.#arrivals = 0
+        this.#passMs = this.#clock.monotonicMs()
+        for (const reader of this.#awake) this.served.add(reader)
+      } else if (waiting > 0) this.#admit()
       this.#serve(await this.#read())
     }
     this.#isRunning = false
   }
 
-  /** Reads each queue from the first offset that a reader with room has missed. */
-  async #read(): Promise<ReadonlyMap<Missed<Reader>, Part>> {
+  /** Waits for the rest of a crowd. A lull may be as long as the pass that it would save. */
+  async #gather(): Promise<void> {
+    const newcomers = [...this.#awake].filter(reader => !this.#slow.has(reader))
+    let messages = 0
+    if (newcomers.length >= CROWD)
+      for (const [source, offset] of this.#earliest(newcomers)) messages += source.position - offset
+    const lullMs = Math.min(messages / MESSAGES_PER_MS, LULL_MAX_MS)
+    let quietMs = 0
+    for (let ms = 0; ms < GATHER_MAX_MS + 2 * lullMs; ms += GATHER_MS) {
+      this.#arrivals = 0
+      await pause(this.#clock, GATHER_MS)
+      quietMs = this.#arrivals >= CROWD ? 0 : quietMs + GATHER_MS
+      if (quietMs > lullMs) return
+    }
+  }
+
+  /** Lets those readers join the pass that need not send it back. */
+  #admit(): void {
+    const earliest = this.#earliest()
+    for (const reader of this.#awake) {
+      if (this.served.has(reader)) continue
+      const isBehind = (source: Missed<Reader>): boolean =>
+        source.positionOf(reader) < (earliest.get(source) ?? 0)
+      if (![...this.#sources.get(reader)!].some(isBehind)) this.served.add(reader)
+    }
+  }
+
+  /** Returns for each queue the first offset that one of the readers has missed. */
+  #earliest(readers: Iterable<Reader> = this.served): ReadonlyMap<Missed<Reader>, number> {
     const earliest = new Map<Missed<Reader>, number>()
-    for (const reader of this.awake)
+    for (const reader of readers)
       for (const source of this.#sources.get(reader)!)
         earliest.set(
           source,
           Math.min(earliest.get(source) ?? source.position, source.positionOf(reader))
         )
+    return earliest
+  }
+
+  /** Reads a round. It has many pulls if they find little: each round visits all readers. */
+  async #read(): Promise<ReadonlyMap<Missed<Reader>, Part>> {
     const parts = new Map<Missed<Reader>, Part>()
+    /** Position in the log at which a queue has stopped: the others need not read beyond it. */
+    let horizon = Number.POSITIVE_INFINITY
     await Promise.all(
-      [...earliest].map(async ([source, offset]) => {
-        const part = await source.readPast(offset)
-        if (part !== null) parts.set(source, part)
+      [...this.#earliest()].map(async ([source, offset]) => {
+        const messages: ReceivedMessage[] = []
+        for (let nextOffset = offset, bytes = 0; ; ) {
+          const part = await source.readPast(nextOffset)
+          if (part === null) return
+          messages.push(...part.messages)
+          nextOffset = part.nextOffset
+          bytes += part.bytes
+          parts.set(source, { offset, nextOffset, messages, bytes })
+          const last = part.messages.at(-1)?.commitLogOffset
+          if (nextOffset >= source.position || last === undefined) return
+          if (messages.length >= ROUND_MESSAGES || bytes >= ROUND_BYTES)
+            horizon = Math.min(horizon, last)
+          if (last >= horizon) return
+        }
       })
     )
     return parts
   }
 
   #serve(parts: ReadonlyMap<Missed<Reader>, Part>): void {
-    const limits = new Map([...this.awake].map(reader => [reader, this.#limitOf(reader, parts)]))
+    const limits = new Map([...this.served].map(reader => [reader, this.#limitOf(reader, parts)]))
     const missed = [...parts].flatMap(([source, part]) =>
       part.messages
         .filter(({ queueOffset }) => queueOffset < source.position)
@@ -119,7 +191,7 @@ export class CatchUp<Reader> {
           source.positionOf(reader) >= part.offset
       )
     for (const [reader, limit] of limits) {
-      if (!this.awake.has(reader)) continue
+      if (!this.served.has(reader)) continue
       for (const source of this.#sources.get(reader)!) {
         const part = parts.get(source)
         if (part === undefined || source.positionOf(reader) < part.offset) continue
@@ -133,7 +205,7 @@ export class CatchUp<Reader> {
     let limit = Number.POSITIVE_INFINITY
     for (const source of this.#sources.get(reader)!) {
       const part = parts.get(source)
-      // The reader has come meanwhile, and is for the next round.
+      // The reader has fallen behind here meanwhile, and is for the next round.
       if (part === undefined || source.positionOf(reader) < part.offset) {
         if (!source.isStuck) return -1
       } else if (part.nextOffset < source.position)

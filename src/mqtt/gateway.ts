@@ -178,6 +178,7 @@ export class MqttGateway {
         if (message.retain) readTopics.keep(source.queue.topic, message)
         router.arrived(source, offset, message)
       },
+      isWanted: (source, message) => router.isWanted(source, message),
       missed: (source, offset, message, wants, full) =>
         router.missed(source, offset, message, wants, full)
     })

@@ -258,8 +258,13 @@ export class Outbox<Reader> {
       const next = this.backlog[0]
       if (next === undefined) break
       if (next.message === null || next.isAllowed !== true) {
+        // Messages that are read together are sent with one write.
+        const some = this.backlog
+          .slice(0, Math.max(1, Math.min(this.#window, HELD_MAX)))
+          .filter(({ source, isAllowed }) => source === next.source && isAllowed !== true)
+        const fetched = Promise.all(Array.from(new Set([next, ...some]), each => this.#fetch(each)))
         // A new connection begins with what was not acknowledged.
-        void this.#fetch(next).then(() => (this.#link === link ? this.#pump() : undefined))
+        void fetched.then(() => (this.#link === link ? this.#pump() : undefined))
         return
       }
       this.backlog.shift()

@@ -35,6 +35,13 @@ class Subscribers extends Map<MqttSession, Subscription> {
     return sessions
   }
 
+  hasAny(sessions: ReadonlySet<MqttSession>): boolean {
+    const isFewer = this.size < sessions.size
+    const many = isFewer ? sessions : this
+    for (const session of (isFewer ? this : sessions).keys()) if (many.has(session)) return true
+    return false
+  }
+
   changed(): void {
     this.#onTime = null
   }
@@ -71,6 +78,15 @@ export class Router {
       else if (!this.#offer(session, source, offset, message, grant))
         source.continueAt(session, offset, true)
     }
+  }
+
+  /** Whether a session that is catching up has a filter for the message. */
+  isWanted({ catchingUp }: Source<MqttSession>, { topic }: MqttMessage): boolean {
+    let isWanted = false
+    this.#filters.matchTopic(topic, subscribers => {
+      isWanted ||= subscribers.hasAny(catchingUp)
+    })
+    return isWanted
   }
 
   /** Offers a message to those late sessions that `wants` names. */

@@ -25,6 +25,8 @@ export interface SourceHost<Reader> {
   readonly backend: ClientInstance
   /** Passes a new message to all readers, except for late ones. */
   arrived(source: Source<Reader>, offset: number, message: MqttMessage): void
+  /** Whether a reader of `catchingUp` subscribes to the message. Default: true. */
+  isWanted?(source: Source<Reader>, message: MqttMessage): boolean
   /**
    * Passes a message to those readers that `wants` names. Calls `full` for each that had no room
    * for it.
@@ -91,9 +93,9 @@ export class Source<Reader> extends Tail {
     return this.isClosed || this.failedForMs > ORDER_WITHIN_MS
   }
 
-  /** Readers that are late in a queue of this broker group, and have room. */
+  /** Readers that are late in a queue of this broker group, and are being served. */
   get catchingUp(): ReadonlySet<Reader> {
-    return this.#lane.catchUp.awake
+    return this.#lane.catchUp.served
   }
 
   isLate(reader: Reader): boolean {
@@ -232,7 +234,7 @@ export class Source<Reader> extends Tail {
     const wants = (reader: Reader): boolean => {
       const late = this.#late.get(reader)
       if (late === undefined || late.offset > at) return false
-      if (!catchUp.awake.has(reader) || !isServed(reader)) return false
+      if (!catchUp.served.has(reader) || !isServed(reader)) return false
       // A session that is stored while it takes the message must not get it again.
       late.offset = at + 1
       return true
@@ -250,8 +252,22 @@ export class Source<Reader> extends Tail {
   async readPast(offset: number): Promise<Part | null> {
     const result = await this.readOld(offset)
     if (result === null) return null
-    const { messages, nextOffset } = result
+    const { nextOffset } = result
+    const last = result.messages.at(-1)
+    // New messages may be for subscriptions that are made before the part is served.
+    const messages = result.messages.filter(
+      stored => stored === last || stored.queueOffset >= this.position || this.#isWanted(stored)
+    )
+    const bytes = result.messages.reduce((sum, { storeSizeBytes }) => sum + storeSizeBytes, 0)
     // A queue that was made anew has nothing left of what was missed.
-    return { offset, messages, nextOffset: nextOffset > offset ? nextOffset : this.position }
+    return { offset, messages, bytes, nextOffset: nextOffset > offset ? nextOffset : this.position }
+  }
+
+  #isWanted(stored: ReceivedMessage): boolean {
+    let isWanted = true
+    this.#handle(() => {
+      isWanted = this.#host.isWanted?.(this, readMessage(stored)) ?? true
+    })
+    return isWanted
   }
 }

@@ -1,5 +1,6 @@
 /** The work for a fleet's messages does not grow with its sessions that are away. */
 import t from 'tap'
+import type { PullResult } from '../../src/client/parts.ts'
 import { CatchUp } from '../../src/mqtt/catchUp.ts'
 import type { MqttMessage } from '../../src/mqtt/message.ts'
 import { Router } from '../../src/mqtt/router.ts'
@@ -20,7 +21,9 @@ function fleet() {
   const source = new Source(queue, 10, host, lane as never)
   const reads: (() => void)[] = []
   source.readPast = offset =>
-    new Promise(resolve => reads.push(() => resolve({ offset, messages: [], nextOffset: 10 })))
+    new Promise(resolve =>
+      reads.push(() => resolve({ offset, messages: [], bytes: 0, nextOffset: 10 }))
+    )
   const router = new Router({ known: () => true, ask: async () => {} })
   const offered: number[] = []
   const sessions = Array.from({ length: 1_001 }, (_, n) => {
@@ -76,4 +79,73 @@ t.test('one session that comes back is served at once, a crowd when it is comple
   clock.advance(50)
   await turn()
   t.equal(reads.length, 2)
+})
+
+t.test('sessions that trickle in do not send the reading back, and miss nothing', async t => {
+  const END = 12_000
+  const lane = { catchUp: new CatchUp<MqttSession>(new FakeClock()) }
+  const router = new Router({ known: () => true, ask: async () => {} })
+  const host = {
+    backend: { closed: false },
+    isWanted: router.isWanted.bind(router),
+    missed: router.missed.bind(router)
+  } as SourceHost<MqttSession>
+  const queue = { topic: 'Fleet', brokerName: 'b', queueId: 0 }
+  const source = new Source(queue, END, host, lane as never)
+  const got: number[][] = []
+  const comeBack = (): void => {
+    const own: number[] = []
+    const offer = (_: unknown, offset: number): boolean => own.push(offset) > 0
+    const session = { changed() {}, offer } as unknown as MqttSession
+    router.add(session, { filter: `Fleet/${got.push(own) - 1}` } as Subscription)
+    source.continueAt(session, 0, false)
+  }
+  const tags = Array.from({ length: 1_000 }, (_, n) => new Map([['TAGS', String(n)]]))
+  let pulls = 0
+  source.readOld = async offset => {
+    await turn()
+    if (++pulls % 2 === 0 && got.length < 15) comeBack()
+    const messages = tags.map((properties, n) => {
+      const at = offset + n
+      return {
+        topic: 'Fleet',
+        queueOffset: at,
+        commitLogOffset: at,
+        storeSizeBytes: 2_000,
+        properties
+      }
+    })
+    return { messages, nextOffset: offset + tags.length } as unknown as PullResult
+  }
+  const advances = t.capture(source, 'advance', source.advance)
+  for (let n = 0; n < 10; n++) comeBack()
+  while (source.returns < 15) await turn()
+  const wanted = (n: number): number[] => Array.from({ length: 12 }, (_, i) => i * 1_000 + n)
+  t.strictSame(
+    got.map(String),
+    got.map((_, n) => String(wanted(n)))
+  )
+  t.equal(pulls, 3 + 12 + 12, 'the first round, and two passes')
+  t.equal(advances().length, 1 + 15 * 4, 'a round has three pulls')
+})
+
+t.test('a crowd that has far to read is awaited through a lull', async t => {
+  const { clock, source, reads, sessions } = fleet()
+  source.position = 100_000
+  source.advance = () => {}
+  for (const session of sessions.slice(0, 100)) source.resume(session)
+  reads[0]!()
+  await turn()
+  const pass = async (ms: number): Promise<void> => {
+    for (let at = 0; at < ms; at += 50) {
+      clock.advance(50)
+      await turn()
+    }
+  }
+  await pass(1_000)
+  for (const session of sessions.slice(100)) source.resume(session)
+  await pass(1_000)
+  t.equal(reads.length, 1)
+  await pass(500)
+  t.strictSame([reads.length, source.catchingUp.size], [2, 1_000])
 })

@@ -82,3 +82,21 @@ t.test('no message overtakes one of a higher QoS', async t => {
   outbox.acknowledged(1)
   t.strictSame(sent, ['stored first', 'second', 'no room', 'last'])
 })
+
+t.test('a client that comes back has its waiting messages read together', async t => {
+  const host = { mayRead: async () => true, grantOf: () => grant, changed() {} }
+  const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
+  const outbox = new Outbox<object>(host as Partial<OutboxHost> as OutboxHost)
+  const answers: (() => void)[] = []
+  const fetch = (offset: number) =>
+    new Promise(resolve => answers.push(() => resolve(message(String(offset), 1))))
+  const queue = { queue: { topic: 'a' }, fetch } as Source<object>
+  for (const offset of [0, 500, 900]) outbox.offer(queue, offset, message('', 1), grant)
+  const sent: string[] = []
+  const publish = ({ payload }: MqttMessage): boolean => sent.push(String(payload)) > 0
+  outbox.attach({ receiveMaximum: 9, isChoked: false, publish, release() {} })
+  await new Promise(resolve => setImmediate(resolve))
+  for (const answer of answers.toReversed()) answer()
+  await new Promise(resolve => setImmediate(resolve))
+  t.strictSame(sent, ['0', '500', '900'])
+})
