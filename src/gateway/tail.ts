@@ -118,7 +118,7 @@ export class Tail {
         this.#wanted.set(offset, [resolve])
         this.#newest = offset
         // Callers of the same moment share pulls.
-        queueMicrotask(() => this.#fetchWanted())
+        void Promise.resolve().then(() => this.#fetchWanted())
       })
     )
   }

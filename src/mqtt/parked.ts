@@ -1,18 +1,23 @@
 import { rocketTopicOf } from './names.ts'
-import type { Delivery } from './outbox.ts'
+import type { Delivery, Outbox } from './outbox.ts'
 import { beginsWithWildcard, type ReadTopics } from './readTopics.ts'
-import type { MqttSession } from './session.ts'
 import type { StoredPlace } from './sessionRecord.ts'
 import type { Source } from './source.ts'
 import type { Subscription } from './subscription.ts'
 
-type Queue = Source<MqttSession>
+/** See `MqttSession`. */
+interface Resumed<Session> {
+  readonly isOver: boolean
+  readonly outbox: Outbox<Session>
+  readonly subscriptions: ReadonlyMap<string, Subscription>
+  changed(): void
+}
 
 /**
  * The state of a restored session in queues that this gateway does not read. They may only be
  * absent from the route, so it is stored with the session until they appear or it unsubscribes.
  */
-export class Parked {
+export class Parked<Session extends Resumed<Session>> {
   /** Wall-clock time from which on the messages of `missing` topics are for the session, ms. */
   readonly sinceMs: number
   /** Subscribed RocketMQ topics without any queue. */
@@ -21,13 +26,13 @@ export class Parked {
   readonly offsets = new Map<string, number>()
   /** Waiting messages, with their packet identifiers if they were sent. */
   deliveries: { readonly place: StoredPlace; readonly id: number | null }[] = []
-  readonly #readTopics: ReadTopics<MqttSession>
+  readonly #readTopics: ReadTopics<Session>
   /** Filters from before the move: later ones get no old messages. */
   readonly #filters: Set<string>
   /** RocketMQ topics of all the above. */
   readonly #topics = new Set<string>()
 
-  constructor(readTopics: ReadTopics<MqttSession>, own: readonly Subscription[], sinceMs: number) {
+  constructor(readTopics: ReadTopics<Session>, own: readonly Subscription[], sinceMs: number) {
     this.#readTopics = readTopics
     this.#filters = new Set(own.map(({ filter }) => filter))
     this.sinceMs = sinceMs
@@ -73,10 +78,10 @@ export class Parked {
    * `Source.offsetAt`.
    */
   async resume(
-    session: MqttSession,
+    session: Session,
     topic: string,
-    sources: readonly Queue[],
-    offsetAt: (source: Queue, timeMs: number) => Promise<number>
+    sources: readonly Source<Session>[],
+    offsetAt: (source: Source<Session>, timeMs: number) => Promise<number>
   ): Promise<void> {
     const offsets = await Promise.all(
       sources.map(source => {
@@ -121,12 +126,12 @@ export class Parked {
 }
 
 /** Returns a stored delivery; null if it needs a message that this gateway cannot read. */
-export function deliveryAt(
-  readTopics: ReadTopics<MqttSession>,
-  sources: ReadonlyMap<string, Queue>,
+export function deliveryAt<Session>(
+  readTopics: ReadTopics<Session>,
+  sources: ReadonlyMap<string, Source<Session>>,
   [key, offset, qos]: StoredPlace,
   isReceived: boolean
-): Delivery<MqttSession> | null {
+): Delivery<Session> | null {
   const source = sources.get(key) ?? null
   const message = offset < 0 ? readTopics.retained(key) : null
   if (source === null && message === null && !isReceived) return null

@@ -68,7 +68,7 @@ export class MqttSession {
   /** Stored state that is not in effect yet. */
   restored: SessionRecord | null = null
   /** Stored state for queues that this gateway does not read yet; null if there is none. */
-  parked: Parked | null = null
+  parked: Parked<MqttSession> | null = null
   #outbox: Outbox<MqttSession> | null = null
 
   constructor(clientId: string, host: SessionHost) {
