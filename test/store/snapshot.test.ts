@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createRealPlatform, type Logger } from '../../src/platform/index.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
-import type { TopicSettings } from '../../src/store/index.ts'
+import type { GroupSettings, TopicSettings } from '../../src/store/index.ts'
 import {
   type Command,
   carriedCopy,
@@ -226,6 +226,16 @@ const T = {
   attributes: {}
 } satisfies TopicSettings
 
+/** Returns the change that opens key number `i`, and ends the one before. */
+function replaceKey(i: number): Command {
+  const keys = [
+    [`k@${i - 1}`, null],
+    [`k@${i}`, { next: i, waiting: 1 }]
+  ] as const
+  const names = { topic: 'keys', group: 'K', serial: i + 1 }
+  return { type: 'keyedChange', change: { ...names, expected: [], cursor: 9, offsets: [], keys } }
+}
+
 t.test(
   'a member that was away over several trims comes back by itself, is equal to the others, and leads',
   async t => {
@@ -233,7 +243,10 @@ t.test(
     await group.leader()
     await group.execute(
       { type: 'putTopic', topic: T },
-      { type: 'putValue', room: 'r', key: 'before', value: 'it left' }
+      { type: 'putValue', room: 'r', key: 'before', value: 'it left' },
+      { type: 'putTopic', topic: { ...T, topicName: 'keys', attributes: { 'order.by': 'KEY' } } },
+      { type: 'putGroup', group: { groupName: 'K' } as GroupSettings },
+      replaceKey(0)
     )
     await group.send(60)
     for (const text of ['a', 'b', 'c'])
@@ -252,7 +265,8 @@ t.test(
           offsets: [{ group: 'G', topic: 'T', queueId: 0, offset: 40 * round }]
         },
         { type: 'putValue', room: 'r', key: `round ${round}`, value: 'x' },
-        { type: 'delayProgress', level: 3, offset: round }
+        { type: 'delayProgress', level: 3, offset: round },
+        replaceKey(round + 1)
       )
       await group.trim()
       await send(store, message('gone', 0, `after the trim of round ${round}`))
@@ -265,6 +279,9 @@ t.test(
     await away.start()
     await group.level()
     t.ok(away.said('is installed'), 'a snapshot came')
+    const { keyed } = away.store.tables
+    t.strictSame(keyed.find('keys', 'K'), leader.store.tables.keyed.find('keys', 'K'))
+    t.strictSame([...keyed.find('keys', 'K')!.keys.keys(), keyed.shares.total], ['k@3', 1])
     const expected = await everything(leader.store, group.sent)
     for (const member of group.members)
       t.strictSame(await everything(member.store, group.sent), expected, `${member.id} is equal`)
