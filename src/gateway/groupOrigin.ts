@@ -135,7 +135,11 @@ export class GroupOrigin implements Origin {
       )
       hasReturned = false
       for (const result of results) {
-        if (result.status === 'rejected') continue
+        if (result.status === 'rejected') {
+          // Brokers refuse unordered pops as soon as the topic orders by key.
+          lane.checkMs = 0
+          continue
+        }
         const [first] = result.value
         hasReturned ||= first !== undefined && decodePopHandle(first.handle).mark !== RetryMark.none
         for (const message of result.value) {

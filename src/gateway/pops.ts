@@ -222,7 +222,8 @@ export class GatewayPops {
         originMsgId: messageId,
         originTopic: topic,
         unitMode: false,
-        maxReconsumeTimes: 0
+        maxReconsumeTimes: 0,
+        extraInfo: message.handle
       })
       this.#backend.logger.warn('A message became a dead letter', { group, messageId })
       this.acknowledge(group, message)

@@ -187,6 +187,7 @@ export {
   javaHashOfBytes,
   MessageProperty,
   ORIGIN_MQTT_TOPIC,
+  orderKeyOf,
   PROPERTIES_BYTES_MAX,
   propertiesText
 } from './properties.ts'

@@ -5,10 +5,15 @@ import {
   CHANGE_KEY,
   GET_KEY_PROGRESS,
   KeyProgress,
+  LockBatchRequestBody,
+  LockBatchResponseBody,
+  MessageSysFlag,
+  parseOffsetMessageId,
   RequestCode,
   ResponseCode,
   SubscriptionGroupConfig
 } from '../../src/protocol/index.ts'
+import type { Shares } from '../../src/store/index.ts'
 import { halt, movedPlatform, newDirectory, serving, startBroker, until } from './helpers.ts'
 import { PopClient, type PopGiven, type Popped } from './popClient.ts'
 import { Group } from './threeMembers.ts'
@@ -32,9 +37,18 @@ class KeyClient extends PopClient {
     if (answer.code !== 0) throw new Error(answer.remark ?? '')
   }
 
-  async group(changes: Record<string, string>, retryMaxTimes: number): Promise<void> {
+  async group(
+    changes: Record<string, string>,
+    retryMaxTimes: number,
+    more: Partial<SubscriptionGroupConfig> = {}
+  ): Promise<void> {
     const attributes = new Map(Object.entries(changes).map(([key, value]) => [`+${key}`, value]))
-    const config = SubscriptionGroupConfig.of({ groupName: this.name, retryMaxTimes, attributes })
+    const config = SubscriptionGroupConfig.of({
+      groupName: this.name,
+      retryMaxTimes,
+      attributes,
+      ...more
+    })
     const body = SubscriptionGroupConfig.encode(config)
     const answer = await this.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body)
     if (answer.code !== 0) throw new Error(answer.remark ?? '')
@@ -86,6 +100,38 @@ class KeyClient extends PopClient {
       const answer = await this.ask(RequestCode.POLLING_INFO, fields)
       if (answer.extFields?.['pollingNum'] === String(count)) return
     }
+  }
+
+  async giveBack({ queueId, offset, handle }: Popped, failures: number): Promise<void> {
+    const names = { topic: this.name, consumerGroup: this.name, queueId, offset, extraInfo: handle }
+    const fields = { ...names, invisibleTime: 1_000, failures }
+    const answer = await this.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
+    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+  }
+
+  async giveUp({ message, handle }: Popped): Promise<void> {
+    const names = { offset: message.physicalOffset, group: this.name, extraInfo: handle }
+    const answer = await this.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { ...names, delayLevel: -1 })
+    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+  }
+
+  /** Resolves to whether queue 0 was locked. */
+  async lock(code: number = RequestCode.LOCK_BATCH_MQ): Promise<boolean> {
+    const mqSet = [{ topic: this.name, brokerName: 'b', queueId: 0 }]
+    const asked = LockBatchRequestBody.of({ consumerGroup: this.name, clientId: 'old', mqSet })
+    const { body } = await this.ask(code, null, LockBatchRequestBody.encode(asked))
+    return body !== null && LockBatchResponseBody.decode(body).lockOKMQSet.length > 0
+  }
+
+  async has(pollTime: number): Promise<boolean> {
+    const fields = {
+      consumerGroup: this.name,
+      topic: this.name,
+      queueId: -1,
+      order: true,
+      pollTime
+    }
+    return (await this.ask(RequestCode.NOTIFICATION, fields)).extFields?.['hasMsg'] === 'true'
   }
 
   dead(): Promise<string[]> {
@@ -277,22 +323,12 @@ t.test('order by key at one broker', async t => {
     await client.use('Notify')
     await client.put('a1 a2')
     const batch = await client.take()
-    const has = async (pollTime: number) => {
-      const fields = {
-        consumerGroup: 'Notify',
-        topic: 'Notify',
-        queueId: -1,
-        order: true,
-        pollTime
-      }
-      return (await client.ask(RequestCode.NOTIFICATION, fields)).extFields?.['hasMsg']
-    }
-    t.equal(await has(0), 'false')
-    const notified = has(30_000)
+    t.equal(await client.has(0), false)
+    const notified = client.has(30_000)
     // This wakes it in vain.
     await client.change(batch[0]!, 100_000, 'Notify', true)
     await client.done(...batch)
-    t.equal(await notified, 'true')
+    t.equal(await notified, true)
   })
 
   await t.test('a topic changes to order by key and back while it has messages', async t => {
@@ -312,6 +348,143 @@ t.test('order by key at one broker', async t => {
     t.strictSame(await client.all(), ['b1', 'a2', 'b2'])
     t.equal(broker.store.tables.keyed.find('Late', 'Late'), undefined)
     await t.rejects(client.topic('+order.by=KEY,+message.type=LITE'), /lite parent/)
+  })
+
+  await t.test('a group finishes what it popped in no order before it goes by key', async t => {
+    client.name = 'Loose'
+    await client.topic('')
+    await client.group({}, 16)
+    await client.put('a1 b1 a2 b2', 0)
+    const [a1, b1] = await client.take({ order: false, max: 2, invisibleMs: 600_000 })
+    await client.topic('+order.by=KEY')
+    await t.rejects(client.take({ order: false, gateway: 'late' }), /orders by key/)
+    t.strictSame(await client.take(), [])
+    t.equal(await client.has(0), false)
+    const waiting = client.take({ pollMs: 600_000 })
+    await client.untilWaiting(1)
+    await client.giveBack(a1!, 1)
+    platform.advance(1_000)
+    t.strictSame(await waiting, [], 'a pop that waits makes way for the retry')
+    t.equal(await client.has(0), true)
+    t.strictSame(await client.all(), ['a1'])
+    platform.advance(300_000)
+    t.strictSame(await client.all(), ['a2', 'b2'], 'one message stops the group only for a while')
+    await client.giveBack(b1!, 1)
+    platform.advance(1_000)
+    await until(() => broker.store.tables.pops.shares.of('Loose') === 0)
+    t.strictSame(await client.all(), ['b1'])
+  })
+
+  await t.test('an orderly group keeps its keys when a proxy still pops in no order', async t => {
+    await client.use('Proxy')
+    await client.group({}, 16, { consumeMessageOrderly: true })
+    await client.put('a1 a2')
+    const batch = await client.take()
+    t.strictSame(await client.take({ order: false }), [])
+    await client.done(...batch)
+    t.strictSame(await client.all(), ['a2'])
+  })
+
+  await t.test('a group reads under locks or by key, never both at once', async t => {
+    await client.use('Locks')
+    await client.put('a1 a2', 0)
+    t.equal(await client.lock(), true)
+    t.strictSame(await client.take(), [])
+    await client.lock(RequestCode.UNLOCK_BATCH_MQ)
+    t.strictSame(await client.all(), ['a1', 'a2'])
+    t.equal(await client.lock(), false)
+    platform.advance(61_000)
+    t.equal(await client.lock(), true)
+    await client.put('a3', 0)
+    t.strictSame(await client.take(), [])
+  })
+
+  await t.test('messages behind a failed one do not count as delivered', async t => {
+    for (const order of ['0', '012', '210', '0120']) {
+      await client.use(`Lane${order}`, { 'key.max.inflight': '3' }, 0)
+      await client.put('a1 a2 a3')
+      const batch = await client.take()
+      for (const i of order) await client.giveBack(batch[Number(i)]!, i === '0' ? 1 : 0)
+      platform.advance(1_000)
+      t.strictSame(await client.all(), ['a2', 'a3'], order)
+      t.strictSame(await client.dead(), ['a1'])
+    }
+  })
+
+  await t.test(
+    'only the consumer that has a key gives it up, and needs no retry queue',
+    async t => {
+      await client.use('GiveUp')
+      await client.group({ 'key.on.exhausted': 'HOLD' }, 16, { retryQueueNums: 0 })
+      await client.put('a1 a2')
+      const [late] = await client.take()
+      platform.advance(61_000)
+      const batch = await client.take()
+      await client.giveUp(late!)
+      await client.done(...batch)
+      const [a2] = await client.take()
+      await client.giveUp(a2!)
+      await client.done(a2!)
+      t.match((await client.progress()).list, [{ key: 'a', state: 'HELD', messages: 1 }])
+      await client.group({ 'key.on.exhausted': 'SKIP' }, 16, { retryQueueNums: 0 })
+      await client.changeKey('a', 'RETRY')
+      await client.giveUp((await client.take())[0]!)
+      t.strictSame(await client.dead(), ['a2'])
+    }
+  )
+
+  await t.test('a timed or transactional message takes its turn when it appears', async t => {
+    await client.use('Later')
+    const send = (body: string, props: Record<string, string>) =>
+      client.send('Later', body, { props: { __SHARDINGKEY: 'a', UNIQ_KEY: body, ...props } })
+    await send('timed', { TIMER_DELAY_SEC: '100' })
+    const half = (await send('half', { TRAN_MSG: 'true', PGROUP: 'PG' })).extFields!
+    await client.put('a1')
+    const batch = await client.take({ invisibleMs: 600_000 })
+    await client.ask(RequestCode.END_TRANSACTION, {
+      producerGroup: 'PG',
+      tranStateTableOffset: half['queueOffset']!,
+      commitLogOffset: parseOffsetMessageId(half['msgId']!)!.physicalOffset,
+      commitOrRollback: MessageSysFlag.transactionCommit,
+      fromTransactionCheck: false,
+      msgId: 'half'
+    })
+    platform.advance(101_000)
+    await until(() => broker.store.tables.timers.count === 0)
+    t.strictSame(await client.take(), [])
+    await client.done(...batch)
+    t.strictSame(await client.all(), ['half', 'timed'])
+  })
+
+  await t.test('a group at the limit of keys stops no other, and is counted', async t => {
+    const shares = broker.store.tables.keyed.shares as Shares
+    shares.add('Greedy', 500_000)
+    t.teardown(() => shares.remove('Greedy', 500_000))
+    await client.use('Greedy')
+    await client.put('a1')
+    t.strictSame(await client.take(), [])
+    const labels = { limit: 'keys with open messages' }
+    t.ok(await metric(broker, 'ledgermq_limit_refusals_total', labels))
+    await client.use('Modest')
+    await client.put('a1')
+    t.strictSame(await client.all(), ['a1'])
+  })
+
+  await t.test('a rewind brings back no message of another key', async t => {
+    await client.use('Uneven')
+    await client.put('b1', 1)
+    await client.put('a1 a2', 0)
+    await client.put('a8 a9', 1)
+    await client.put('a3', 0)
+    const offset = { consumerGroup: 'Uneven', topic: 'Uneven', queueId: 1, commitOffset: 3 }
+    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
+    await until(() => broker.store.tables.consumerOffset('Uneven', 'Uneven', 1) === 3)
+    const batch = await client.take()
+    await t.rejects(client.changeKey('b', 'REWIND'), /other keys have not reached the offsets/)
+    await client.done(...batch)
+    t.strictSame(await client.all(), ['a2', 'a3'])
+    t.equal(await client.changeKey('b', 'REWIND'), true)
+    t.strictSame(await client.all(), ['b1'])
   })
 
   await t.test('keys outlive a restart, and go with their topic', async t => {

@@ -77,4 +77,28 @@ t.test('consumers at two gateways get each key in order, one message at a time',
         )
     t.strictSame(await workshop.result(), IN_ORDER)
   })
+
+  t.test('JMS, when the topic gets its attribute while a message is out', async t => {
+    await admin.createTopic('C', 'late', { queues: 1 })
+    const connection = await amqp.connect(t, (await amqp.startGateway(t, nameServer)).port)
+    const sender = connection.open_sender('late')
+    const got = new Collector<string>()
+    const first = new Collector<() => void>()
+    connection
+      .open_receiver({ source: 'late', autoaccept: false })
+      .on('message', ({ message, delivery }) => {
+        got.add(String(message!.body))
+        if (got.items.length > 1) delivery!.accept()
+        // It goes back to the broker with its consumer.
+        else first.add(() => delivery!.link.close())
+      })
+    await amqp.send(sender, { body: 'a0', group_id: 'a' })
+    const [leave] = await first.reach(1)
+    await admin.createTopic('C', 'late', { queues: 1, attributes: { 'order.by': 'KEY' } })
+    await amqp.send(sender, { body: 'a1', group_id: 'a' })
+    leave!()
+    const other = await amqp.connect(t, (await amqp.startGateway(t, nameServer)).port)
+    other.open_receiver('late').on('message', ({ message }) => got.add(String(message!.body)))
+    t.strictSame(await got.reach(3), ['a0', 'a0', 'a1'])
+  })
 })

@@ -8,6 +8,7 @@
  * otherwise, all that is in memory is built again from the log's records.
  */
 import { DueAlarm } from '../due/index.ts'
+import { CHANGEOVER_LOOK_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
 import type { Worker } from './key.ts'
 import type { Operation } from './operations.ts'
@@ -17,8 +18,6 @@ import { type Given, Serving, type Want } from './serving.ts'
 
 /** Rounds of reading after which a pop that cannot wait gets nothing. */
 const ROUNDS_MAX = 8
-/** Interval at which the end of batches that were ordered by queue is looked for, ms. */
-const OPEN_MS = 100
 const SLEEP_MS_MAX = 1_000
 
 interface Pending {
@@ -133,7 +132,7 @@ export class Dispatcher {
     if (reading === null) {
       for (const { resolve } of this.#operations.splice(0)) resolve(false)
       this.#holdFresh(false)
-      if (this.hasPops) this.#alarm.set(host.timeMs() + OPEN_MS)
+      if (this.hasPops) this.#alarm.set(host.timeMs() + CHANGEOVER_LOOK_MS)
       return
     }
     reading.book.advance(host.timeMs())

@@ -9,8 +9,6 @@ export interface KeyedLimits extends BookLimits {
   readonly slice: number
   /** The topic is read ahead while fewer keys are ready. */
   readonly readyLow: number
-  /** Requests, changed keys and messages read for pops, each in one round. */
-  readonly round: number
 }
 
 export const KEYED_LIMITS: KeyedLimits = {
@@ -36,6 +34,8 @@ export interface KeyedHost {
   wallMs(): number
   /** Returns where a group without an offset begins in a queue. */
   firstOffset(queueId: number, fromMax: boolean): Promise<number>
+  /** Returns whether the group must finish what it read in another way before it begins. */
+  isChangingOver(): boolean
   /** Returns whether the group may have records of more keys. */
   admitsKeys(): boolean
   /** Resolves to whether the change had an effect. Rejects as `Store.execute`. */

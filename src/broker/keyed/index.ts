@@ -1,4 +1,5 @@
 export { keyHandlers } from './admin.ts'
+export { CHANGEOVER_LOOK_MS, leftRetries, obstacleOf } from './changeover.ts'
 export { KeyedService } from './keyedService.ts'
 export { acknowledge, pause, renew } from './operations.ts'
 export { keyProgress, STUCK_STATES } from './progress.ts'

@@ -12,6 +12,8 @@ export interface BookLimits {
   readonly listed: number
   /** Keys without messages that are kept to remember their worker. */
   readonly idle: number
+  /** Requests, changed keys and messages read for pops, each in one round. */
+  readonly round: number
 }
 
 /** Entries of the due queue that may be out of date. */
@@ -127,7 +129,8 @@ export class KeyBook {
     }
     for (const key of riders) {
       if (!full.has(key)) key.resume = end
-      const isCounted = key.resume >= this.cursor
+      // After a trim, more keys may end here than one command can hold.
+      const isCounted = key.resume >= this.cursor && this.changes < this.#limits.round
       const waiting = isCounted ? key.list.length : Math.max(key.waiting, key.list.length)
       if (waiting !== key.waiting || (isCounted && key.isRewound)) this.#dirty.add(key)
       key.waiting = waiting
@@ -182,7 +185,10 @@ export class KeyBook {
     this.#setAttempt(key, lease.attempt)
     Object.assign(out, lease, { given: count, state: 'given', sinceMs: this.nowMs })
     out.worker = worker.id
-    if (counts) for (let i = 0; i < count; i++) out.messages[i]!.deliveries += 1
+    for (const message of counts ? out.messages.slice(0, count) : []) {
+      message.deliveries += 1
+      if (message.failures !== undefined) message.failures = undefined
+    }
     key.worker = worker
     key.popTime = lease.popTime
     this.#changed(key)
@@ -258,6 +264,14 @@ export class KeyBook {
     for (const { state } of this.#keys.values())
       if (state !== null) floor = Math.min(floor, firstOpen(state))
     return floor
+  }
+
+  /** Returns a position before which no message waits, apart from those of one key. */
+  firstWaiting(except: string): number {
+    let first = this.cursor
+    for (const { name, state, waiting, isRewound } of this.#keys.values())
+      if (name !== except && (waiting > 0 || isRewound)) first = Math.min(first, state!.next)
+    return first
   }
 
   /** Number of keys that `takeChanges` would return. */

@@ -2,6 +2,8 @@ import { reasonOf, type Timer } from '../../platform/index.ts'
 import {
   getStoreTimestamp,
   isOrderedByKey,
+  POP_ORDER_REVIVE_QUEUE,
+  type PopHandle,
   type RemotingCommand,
   ResponseCode,
   response,
@@ -19,6 +21,7 @@ import { firstOffset } from '../pop/take.ts'
 import { storedBytes } from '../stats/index.ts'
 import { LongPolls, type PollRoom } from '../waiting/index.ts'
 import { emptyAnswer, foundAnswer } from './answers.ts'
+import { leftRetries, obstacleOf } from './changeover.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { KEYED_LIMITS, type KeyedHost, policyOf } from './host.ts'
 import { hold, type Operation, release } from './operations.ts'
@@ -35,6 +38,7 @@ type Needs = Pick<
   | 'groups'
   | 'limits'
   | 'stats'
+  | 'gate'
   | 'storeHost'
 >
 
@@ -44,7 +48,7 @@ const KEYS_MAX = 500_000
 const LOOK_MS = 50
 /** A dispatcher without requests for so long frees its memory, ms. */
 const UNUSED_MS = 300_000
-/** Shortest time between two log lines about failed reads of one group and topic, ms. */
+/** Shortest time between two log lines about one group and topic, ms. */
 const SAY_AGAIN_MS = 10_000
 
 interface Entry {
@@ -134,12 +138,23 @@ export class KeyedService {
     return await this.#obtain(topic, group).dispatcher.run(operation)
   }
 
-  /** Holds a message's key if its group wants that instead of a dead letter. False if not. */
-  async holdsInstead(group: string, message: StoredMessage): Promise<boolean> {
+  /**
+   * Holds a message's key if its group wants that instead of a dead letter. False if not. The
+   * `handle` of an earlier delivery has neither effect.
+   */
+  async holdsInstead(
+    group: string,
+    message: StoredMessage,
+    handle: PopHandle | null
+  ): Promise<boolean> {
     const { topic, queueId, queueOffset: offset } = message
     const settings = this.#broker.groups.find(group)
     if (settings === undefined || !this.serves(topic, group)) return false
-    return policyOf(settings).holds && (await this.run(topic, group, hold({ queueId, offset })))
+    if (!policyOf(settings).holds) return false
+    if (handle === null) return await this.run(topic, group, hold({ queueId, offset }))
+    if (handle.reviveQueueId !== POP_ORDER_REVIVE_QUEUE) return false
+    await this.run(topic, group, hold({ queueId, offset, popTime: handle.popTime }))
+    return true
   }
 
   /** Frees the keys that a dead gateway has. If that fails, they are free when their time ends. */
@@ -147,9 +162,18 @@ export class KeyedService {
     for (const { topic, group, keys } of this.#broker.store.tables.keyed.all())
       for (const { out } of keys.values()) {
         if (out?.gateway !== gateway) continue
-        this.run(topic, group, release(gateway)).catch(() => {})
+        void this.#release(topic, group, gateway)
         break
       }
+  }
+
+  async #release(topic: string, group: string, gateway: number): Promise<void> {
+    try {
+      while (await this.run(topic, group, release(gateway)));
+    } catch (error) {
+      const fields = { topic, group, reason: reasonOf(error) }
+      this.#broker.logger.warn('Keys of a dead gateway wait for the end of their time', fields)
+    }
   }
 
   /** Serves a checked POP_MESSAGE. Resolves to null if it is held. */
@@ -271,6 +295,11 @@ export class KeyedService {
   #hostOf(topic: string, group: string): KeyedHost {
     const { store, platform, logger } = this.#broker
     let saidMs = Number.NEGATIVE_INFINITY
+    const warn = (text: string, error: unknown): void => {
+      if (platform.clock.monotonicMs() - saidMs < SAY_AGAIN_MS) return
+      saidMs = platform.clock.monotonicMs()
+      logger.warn(text, { topic, group, reason: reasonOf(error) })
+    }
     return {
       topic,
       group,
@@ -282,15 +311,23 @@ export class KeyedService {
       wallMs: () => store.dates.wallMs(),
       firstOffset: (queueId, fromMax) =>
         firstOffset(this.#broker, { group, topic, queueId }, fromMax),
-      admitsKeys: () => this.#limit.admits(group),
+      isChangingOver: () => {
+        const obstacle = obstacleOf(this.#broker, topic, group)
+        if (obstacle === null) return false
+        warn('A group gets no keys until it has finished what it read otherwise', obstacle)
+        // Only a new pop looks into the retry topics.
+        if (leftRetries(this.#broker, topic, group) !== undefined)
+          for (const [pop, cancel] of this.#cancels)
+            if (pop.topic === topic && pop.group === group) cancel()
+        return true
+      },
+      // A dozen groups that each take half of what is free would leave nothing.
+      admitsKeys: () =>
+        store.tables.keyed.shares.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
       commit: async change => (await store.execute({ type: 'keyedChange', change })).changed,
       bury: (stored, failures) => this.#bury(stored, { group, topic, failures }),
       changed: () => this.freed(topic, group),
-      warn: (text, error) => {
-        if (platform.clock.monotonicMs() - saidMs < SAY_AGAIN_MS) return
-        saidMs = platform.clock.monotonicMs()
-        logger.warn(text, { topic, group, reason: reasonOf(error) })
-      }
+      warn
     }
   }
 

@@ -44,20 +44,22 @@ export function pause(
     const found = book.delivery(message)
     if (found === null) return false
     const { key, out, i } = found
-    // The request may be repeated.
-    if (out.state === 'given') {
-      const counted = failures === 0 ? out.messages.slice(0, out.given) : [out.messages[i]!]
-      for (const each of counted) each.deliveries = Math.max(0, each.deliveries + failures - 1)
+    // Requests about the messages of a delivery come in any order, and may be repeated. Until its
+    // own arrives, a message behind a failed one counts as not tried.
+    for (const each of out.messages.slice(failures === 0 ? 0 : i, out.given)) {
+      const counted = each === out.messages[i] ? failures : (each.failures ?? 0)
+      each.deliveries = Math.max(0, each.deliveries + counted - (each.failures ?? 1))
+      each.failures = counted
     }
     book.update(key, { state: 'paused', visibleMs: host.timeMs() + pauseMs, gateway })
     return true
   }
 }
 
-/** Stops the key of a message that its consumer has given up. */
-export function hold(message: Omit<Delivered, 'popTime'>): Operation {
+/** Stops the key of a message that its consumer has given up. Any delivery if none is named. */
+export function hold(message: Delivered | Omit<Delivered, 'popTime'>): Operation {
   return ({ book }) => {
-    const key = book.ofMessage(message)
+    const key = 'popTime' in message ? book.delivery(message)?.key : book.ofMessage(message)
     if (key === undefined) return false
     // A rewound key begins again anyway.
     book.update(key, { state: key.out!.isVoid === true ? 'given' : 'held', given: 0 })
@@ -65,10 +67,12 @@ export function hold(message: Omit<Delivered, 'popTime'>): Operation {
   }
 }
 
-/** Ends the deliveries to a dead gateway. */
+/** Ends as many deliveries to a dead gateway as fit into a round. Repeat it while it ends any. */
 export function release(gateway: number): Operation {
-  return ({ book }) => {
-    const keys = [...book.all()].filter(({ out }) => out?.gateway === gateway)
+  return ({ book }, { limits }) => {
+    const keys = [...book.all()]
+      .filter(({ out }) => out?.gateway === gateway)
+      .slice(0, limits.round)
     for (const key of keys) book.update(key, { visibleMs: book.nowMs, gateway: undefined })
     return keys.length > 0
   }

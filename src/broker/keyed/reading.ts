@@ -30,18 +30,19 @@ export class Reading {
 
   /**
    * Continues where the log says. Resolves to null while the topic is not ordered by key, the group
-   * does not exist, or a batch that was ordered by queue is in flight.
+   * does not exist, or messages that it read in another way are open.
    */
   static async open(host: KeyedHost, fromMax: boolean): Promise<Reading | null> {
     const { topic, group, log } = host
     const tables = host.tables()
     const settings = tables.topics.get(topic)
     if (settings === undefined || !isOrderedByKey(settings.attributes)) return null
-    if (!tables.groups.has(group)) return null
+    if (!tables.groups.has(group) || host.isChangingOver()) return null
     const progress = tables.keyed.find(topic, group)
     const committed: Offsets = new Map()
     for (const queueId of new Set([...Array(settings.readQueueNums).keys(), ...log.queueIds()])) {
       if (orderFreeMs(tables.popOrder({ group, topic, queueId })) > host.timeMs()) return null
+      if (tables.lockOwner(group, { topic, queueId }, host.timeMs()) !== null) return null
       committed.set(queueId, tables.consumerOffset(group, topic, queueId))
     }
     // The table may change during the reads below. The serial then voids the first change.
@@ -116,11 +117,13 @@ export class Reading {
   async rewind(name: string, position: number): Promise<boolean> {
     const { log } = this.#host
     await this.#readAhead()
-    // Only the consumer offsets say that these messages behind the cursor are done.
-    for (const [queueId, offset] of await offsetsAt(log, this.book.cursor, new Map()))
-      if ((this.#offsets.get(queueId) ?? 0) > offset)
-        throw new Error('the group has not caught up with the offsets that it began at: try later')
     const back = await offsetsAt(log, position, new Map())
+    // Only the consumer offsets say that these messages are done, and other keys may yet read them.
+    for (const [queueId, offset] of await offsetsAt(log, this.book.firstWaiting(name), back))
+      if ((this.#offsets.get(queueId) ?? 0) > offset)
+        throw new Error(
+          'other keys have not reached the offsets that the group began at: try later'
+        )
     if (!this.book.rewind(name, position)) return false
     for (const [queueId, offset] of back)
       this.#offsets.set(queueId, Math.min(offset, this.#offsets.get(queueId) ?? 0))

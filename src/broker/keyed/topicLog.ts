@@ -1,11 +1,5 @@
 import { createHash } from 'node:crypto'
-import {
-  ByteRange,
-  findProperty,
-  getPropertiesRange,
-  MessageProperty,
-  ORIGIN_MQTT_TOPIC
-} from '../../protocol/index.ts'
+import { ByteRange, findProperty, getPropertiesRange, orderKeyOf } from '../../protocol/index.ts'
 import type { QueueUnit, Store } from '../../store/index.ts'
 
 /** A slice ends after so many bytes of messages. */
@@ -13,8 +7,6 @@ const SLICE_BYTES = 4_194_304
 /** Longer names are replaced by their beginning and a hash, characters. */
 const NAME_LENGTH_MAX = 128
 const NAME_START_LENGTH = 96
-const SHARDING_KEY = Buffer.from(MessageProperty.SHARDING_KEY)
-const MQTT_TOPIC = Buffer.from(ORIGIN_MQTT_TOPIC)
 
 /** The queues of one topic. */
 export interface TopicLog {
@@ -141,15 +133,16 @@ export async function readSlice(
 
 const range = new ByteRange()
 
-/** Returns a message's key: its message group, else its MQTT topic, else a key of its own. */
+/** Returns a message's key. One without any gets a key of its own. */
 function keyOf(stored: Buffer, position: number): string {
   getPropertiesRange(stored, 0, range)
   const { start, end } = range
-  const hasKey =
-    findProperty(stored, start, end, SHARDING_KEY, range) ||
-    findProperty(stored, start, end, MQTT_TOPIC, range)
-  if (!hasKey || range.start === range.end) return `@${position}`
-  return shortName(stored.toString('utf8', range.start, range.end))
+  const key = orderKeyOf(name =>
+    findProperty(stored, start, end, Buffer.from(name), range)
+      ? stored.toString('utf8', range.start, range.end)
+      : undefined
+  )
+  return key === undefined ? `@${position}` : shortName(key)
 }
 
 /** Returns a name of bounded length for a text that a client chose. */

@@ -1,8 +1,14 @@
-import { type RemotingCommand, RequestCode, ResponseCode, response } from '../../protocol/index.ts'
+import {
+  isOrderedByKey,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  response
+} from '../../protocol/index.ts'
 import { orderFreeMs, type PopQueueRef, type TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
-import type { KeyedService } from '../keyed/index.ts'
+import { CHANGEOVER_LOOK_MS, type KeyedService, leftRetries, obstacleOf } from '../keyed/index.ts'
 import { retryTopicsOfPop } from '../topics/index.ts'
 import type { PollRoom } from '../waiting/index.ts'
 import { checkRead } from './checks.ts'
@@ -61,9 +67,9 @@ export class Notifications {
   }
 
   #find(asked: PopRequest, topic: TopicSettings): { has: boolean; freeMs: number } {
-    if (asked.order && this.#keyed.serves(asked.topic, asked.group)) {
-      const freeMs = this.#keyed.readyMs(asked.topic, asked.group)
-      return { has: freeMs <= this.#broker.store.raft.timeMs(), freeMs }
+    if (asked.order && isOrderedByKey(topic.attributes)) {
+      const freeMs = this.#keysFreeMs(asked)
+      if (freeMs !== null) return { has: freeMs <= this.#broker.store.raft.timeMs(), freeMs }
     }
     const found = { has: false, freeMs: Number.POSITIVE_INFINITY }
     if (asked.queueId < 0) this.#inTopic(asked, topic, found)
@@ -73,6 +79,14 @@ export class Notifications {
       if (retry !== undefined) this.#inTopic(asked, retry, found)
     }
     return found
+  }
+
+  /** Returns the log time from which a pop by key may find something; null if the queues tell. */
+  #keysFreeMs({ topic, group }: PopRequest): number | null {
+    if (leftRetries(this.#broker, topic, group) !== undefined) return 0
+    if (this.#keyed.serves(topic, group)) return this.#keyed.readyMs(topic, group)
+    if (obstacleOf(this.#broker, topic, group) === null) return null
+    return this.#broker.store.raft.timeMs() + CHANGEOVER_LOOK_MS
   }
 
   #inTopic(

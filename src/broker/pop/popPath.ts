@@ -14,7 +14,7 @@ import { type PopOrder, Shares, type TopicSettings } from '../../store/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
-import type { KeyedService } from '../keyed/index.ts'
+import { type KeyedService, leftRetries } from '../keyed/index.ts'
 import type { FairLimit } from '../limits/index.ts'
 import type { PollRoom } from '../waiting/index.ts'
 import { checkPop } from './checks.ts'
@@ -162,11 +162,31 @@ export class PopPath {
     try {
       // Commands of a pop count only for groups in the table.
       await this.#broker.groups.ensure(pop.group)
-      if (pop.order && isOrderedByKey(topic.attributes)) return await this.#keyed.pop(pop)
+      if (isOrderedByKey(topic.attributes) && this.#goesByKey(pop)) return await this.#byKey(pop)
       return await this.#answer(pop, topic)
     } finally {
       this.running.remove(pop.group)
     }
+  }
+
+  /** Includes pops of gateways and proxies that do not know yet: they would take held keys. */
+  #goesByKey({ order, gateway, topic, group }: PopRequest): boolean {
+    if (order || gateway !== undefined) return true
+    const isOrderly = this.#broker.groups.find(group)?.['consumeMessageOrderly'] === true
+    return isOrderly && this.#keyed.serves(topic, group)
+  }
+
+  /** Gives out first what unordered pops have left in a retry topic, in no order. */
+  async #byKey(pop: PopRequest): Promise<RemotingCommand | null> {
+    if (!pop.order && pop.gateway !== undefined)
+      return response(ResponseCode.INVALID_PARAMETER, `${pop.topic} orders by key: pop it in order`)
+    const retry = leftRetries(this.#broker, pop.topic, pop.group)
+    if (retry !== undefined) {
+      const taken = await this.#taker.takeRetries(pop, retry, this.#nextReviveQueue())
+      const given = taken.queues.length === 0 ? [] : await this.commits.wait(taken)
+      if (given.length > 0) return this.#found(pop, taken, given)
+    }
+    return await this.#keyed.pop(pop)
   }
 
   async #answer(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {

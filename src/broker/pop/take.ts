@@ -81,6 +81,10 @@ export class Taken {
     this.popTime = popTime
     this.reviveQueueId = reviveQueueId
   }
+
+  get isOrdered(): boolean {
+    return this.reviveQueueId === POP_ORDER_REVIVE_QUEUE
+  }
 }
 
 /** Read results after which a group's offset moves although nothing is given out. */
@@ -131,6 +135,13 @@ export class Taker {
     else await this.#takeQueue(pop, taken, topic.topicName, pop.queueId)
     if (!isRetryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, firstQueue)
     if (taken.count === 0 && taken.unreadable !== null) throw taken.unreadable
+    return taken
+  }
+
+  /** Takes from a retry topic alone. */
+  async takeRetries(pop: PopRequest, retry: TopicSettings, reviveQueueId: number): Promise<Taken> {
+    const taken = new Taken(this.#broker.store.dates.wallMs(), reviveQueueId)
+    await this.#takeTopic(pop, taken, retry, 0)
     return taken
   }
 
@@ -219,7 +230,7 @@ export class Taker {
    * queue.
    */
   #isBlocked(pop: PopRequest, taken: Taken, queue: PopQueueRef): boolean {
-    if (!pop.order) return false
+    if (!taken.isOrdered) return false
     if (this.#positions.isPending(queue)) return true
     const order = this.#broker.store.tables.popOrder(queue)
     if (order === undefined) return false
@@ -333,7 +344,7 @@ export class Taker {
       offsets,
       position: Math.min(...stored.map(message => getPhysicalOffset(message, 0)))
     })
-    const next = pop.order ? offset : result.nextBeginOffset
+    const next = taken.isOrdered ? offset : result.nextBeginOffset
     const done = this.#propose(taken, queue, next, command)
     if (done === null) return
     // It is awaited after all queues were read.
@@ -386,7 +397,7 @@ export class Taker {
       expectedOffset: read.known,
       offsets: read.offsets
     }
-    if (taken.reviveQueueId === POP_ORDER_REVIVE_QUEUE)
+    if (taken.isOrdered)
       return { type: 'popOrderTake', take: { ...common, attemptId: pop.attemptId } }
     const { attempt, gateway } = pop
     const { next: nextOffset, position } = read

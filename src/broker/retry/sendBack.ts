@@ -2,6 +2,7 @@ import { redeliveryNeeds, type Sender, SUB, topicNeed } from '../../access/index
 import {
   DEAD_LETTER_REASON,
   deadLetterReason,
+  decodePopHandle,
   decodeStoredMessage,
   encodeHost,
   encodeProperties,
@@ -49,7 +50,8 @@ interface SendBack {
 
 /**
  * CONSUMER_SEND_MSG_BACK (36): stores a failed message again for a later delivery, or among the
- * dead letters. These keep the field `reason`, which RocketMQ does not know.
+ * dead letters. RocketMQ does not know two fields: `reason`, which dead letters keep, and
+ * `extraInfo`, the handle of a popped message.
  */
 export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler {
   return {
@@ -72,16 +74,22 @@ export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler {
           ResponseCode.NO_PERMISSION,
           `the broker[${settings.publicHost}] sending message is forbidden`
         )
-      if (group.retryQueueNums <= 0) return response(ResponseCode.SUCCESS)
       const bytes = await broker.store.lookups.messageAt(offset)
-      if (bytes === null)
+      const message = bytes === null ? null : decodeStoredMessage(bytes)
+      // Keys need no retry queues.
+      const isOfKey = delayLevel < 0 && message !== null && keyed.serves(message.topic, groupName)
+      if (group.retryQueueNums <= 0 && !isOfKey) return response(ResponseCode.SUCCESS)
+      if (bytes === null || message === null)
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
       const sender = clientOf(request, caller)
       const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
       const refusal = await messageRefusal(bytes, sender, broker, needsOf)
       if (refusal !== null) return refusal
-      const message = decodeStoredMessage(bytes)
-      if (delayLevel < 0 && (await keyed.holdsInstead(groupName, message)))
+      const handle = isOfKey ? optionalText(fields, 'extraInfo') : null
+      if (
+        isOfKey &&
+        (await keyed.holdsInstead(groupName, message, handle ? decodePopHandle(handle) : null))
+      )
         return response(ResponseCode.SUCCESS, null, { held: 'true' })
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)
@@ -120,7 +128,7 @@ async function putBack(
   const { group, message } = back
   const retry = await broker.topics.ensureRetry(
     group.groupName,
-    group.retryQueueNums,
+    Math.max(1, group.retryQueueNums),
     back.unitMode
   )
   if ((retry.perm & TopicPerm.write) === 0)

@@ -14,6 +14,7 @@ import {
 } from '../../protocol/index.ts'
 import { asError } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
+import type { PoppedMessage } from '../read/pop.ts'
 import { roundRobin, type Sender } from '../send/sender.ts'
 import type { SendParts } from '../send/sendRequest.ts'
 import type { ConsumerGroup } from './group.ts'
@@ -86,7 +87,7 @@ export async function sendBack(
  */
 export async function bury(
   group: ConsumerGroup,
-  message: ReceivedMessage,
+  message: PoppedMessage,
   thrown: string | null
 ): Promise<boolean> {
   const outcome = await askBroker(group, message, { delayLevel: -1, retryAfterMs: null, thrown })
@@ -102,7 +103,7 @@ export function levelDelayMs(level: number): number {
 /** CONSUMER_SEND_MSG_BACK (36). Resolves to null if it failed. */
 async function askBroker(
   group: ConsumerGroup,
-  message: ReceivedMessage,
+  message: ReceivedMessage & { readonly handle?: string },
   { delayLevel, retryAfterMs, thrown }: Retry
 ): Promise<'stored' | 'held' | null> {
   const { instance, options } = group
@@ -123,6 +124,7 @@ async function askBroker(
         unitMode: false,
         maxReconsumeTimes: options.maxReconsumeTimes,
         reason: delayLevel < 0 && thrown !== null ? deadLetterReason(thrown) : null,
+        extraInfo: message.handle,
         bname: brokerName
       },
       { timeoutMs: SEND_BACK_TIMEOUT_MS }

@@ -1,4 +1,4 @@
-import { MessageProperty } from '../../protocol/index.ts'
+import { MessageProperty, orderKeyOf } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { PoppedMessage } from '../read/pop.ts'
 
@@ -36,10 +36,10 @@ export function lanesOf(
   isLite: boolean,
   heldUntilMs: number
 ): Iterable<Lane> {
-  const property = isLite ? MessageProperty.LITE_TOPIC : MessageProperty.SHARDING_KEY
   const lanes = new Map<string | PoppedMessage, Lane>()
   for (const message of messages) {
-    const key = message.properties.get(property)
+    const property = (name: string) => message.properties.get(name)
+    const key = isLite ? property(MessageProperty.LITE_TOPIC) : orderKeyOf(property)
     const lane =
       lanes.get(key ?? message) ??
       new Lane(message.queue, isLite ? (key ?? null) : null, heldUntilMs)

@@ -150,6 +150,7 @@ export class Deliveries {
         originTopic: topic,
         unitMode: false,
         maxReconsumeTimes: 0,
+        extraInfo: receipt.handle,
         bname: brokerName
       })
     })

@@ -9,7 +9,7 @@
  * So a record has the same size however much waits behind its key. The leader decides every change
  * (broker/keyed). This table only checks that the leader knew the state that it changes.
  *
- *   K topic@group       {serial, cursor}
+ *   K topic@group       {serial, cursor, timeMs}
  *   K topic@group@key   KeyState
  */
 import type { KeyValueChange } from '../database/keyValueStore.ts'
@@ -23,6 +23,8 @@ export interface KeyMessage {
   readonly queueId: number
   readonly offset: number
   deliveries: number
+  /** Number that the last delivery counts as, once it was given back. */
+  failures?: number | undefined
 }
 
 /** Messages of a key that were given out and not acknowledged. */
@@ -80,6 +82,8 @@ export interface KeyedProgress {
   readonly group: string
   readonly serial: number
   readonly cursor: number
+  /** Log time of the last change, ms. */
+  readonly timeMs: number
   readonly keys: ReadonlyMap<string, KeyState>
 }
 
@@ -94,6 +98,7 @@ export interface KeyedView {
 interface Progress extends KeyedProgress {
   serial: number
   cursor: number
+  timeMs: number
   readonly keys: Map<string, KeyState>
 }
 
@@ -112,12 +117,13 @@ export class KeyedTable implements KeyedView {
   }
 
   /** Returns false if the change does not follow the last one. */
-  change({ topic, group, serial, cursor, keys }: KeyedChange): boolean {
+  change({ topic, group, serial, cursor, keys }: KeyedChange, timeMs: number): boolean {
     if (serial !== (this.find(topic, group)?.serial ?? 0) + 1) return false
     const progress = this.#obtain(topic, group)
     progress.serial = serial
     progress.cursor = cursor
-    this.#note(`${topic}@${group}`, serial > 1, { serial, cursor })
+    progress.timeMs = timeMs
+    this.#note(`${topic}@${group}`, serial > 1, { serial, cursor, timeMs })
     for (const [key, state] of keys) this.#put(progress, key, state)
     return true
   }
@@ -161,7 +167,14 @@ export class KeyedTable implements KeyedView {
 
   #obtain(topic: string, group: string): Progress {
     const name = `${topic}@${group}`
-    const progress = this.#all.get(name) ?? { topic, group, serial: 0, cursor: 0, keys: new Map() }
+    const progress = this.#all.get(name) ?? {
+      topic,
+      group,
+      serial: 0,
+      cursor: 0,
+      timeMs: 0,
+      keys: new Map()
+    }
     this.#all.set(name, progress)
     return progress
   }

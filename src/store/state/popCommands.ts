@@ -5,6 +5,7 @@ import { isOrderedByKey } from '../../protocol/index.ts'
 import type { LightTable } from '../light/lightTable.ts'
 import type { GroupSettings, TopicSettings } from './commands.ts'
 import type { KeyedChange, KeyedTable } from './keyed.ts'
+import type { LockTable } from './locks.ts'
 import type { PopTable } from './pop.ts'
 import {
   orderFreeMs,
@@ -22,6 +23,7 @@ interface PopTables {
   readonly orders: PopOrderTable
   readonly keyed: KeyedTable
   readonly light: LightTable
+  readonly locks: LockTable
   consumerOffset(group: string, topic: string, queueId: number): number
   putOffset(queue: PopQueueRef, offset: number): void
 }
@@ -29,6 +31,9 @@ interface PopTables {
 export function popTake(tables: PopTables, take: PopTake): boolean {
   // The topic or group was deleted meanwhile, and its messages in flight with it.
   if (!tables.topics.has(take.topic) || !tables.groups.has(take.group)) return false
+  // The topic got its attribute while the pop was under way.
+  if (take.gateway !== undefined && isOrderedByKey(tables.topics.get(take.topic)?.attributes))
+    return false
   moveOffset(tables, take, take.expectedOffset, take.nextOffset)
   if (take.offsets.length > 0) tables.pops.add(take)
   return true
@@ -56,10 +61,12 @@ export function keyedChange(tables: PopTables, change: KeyedChange, timeMs: numb
   if (!isOrderedByKey(tables.topics.get(topic)?.attributes) || !tables.groups.has(group))
     return false
   for (const [queueId, offset] of change.expected) {
-    const isBlocked = orderFreeMs(tables.orders.find({ group, topic, queueId })) > timeMs
+    const isBlocked =
+      orderFreeMs(tables.orders.find({ group, topic, queueId })) > timeMs ||
+      tables.locks.owner(group, { topic, queueId }, timeMs) !== null
     if (isBlocked || tables.consumerOffset(group, topic, queueId) !== offset) return false
   }
-  if (!tables.keyed.change(change)) return false
+  if (!tables.keyed.change(change, timeMs)) return false
   for (const [queueId] of change.expected) tables.orders.forget({ group, topic, queueId })
   for (const [queueId, offset] of change.offsets)
     tables.putOffset({ group, topic, queueId }, offset)

@@ -19,7 +19,7 @@ import type {
   TopicSettings
 } from './commands.ts'
 import { KeyedTable, type KeyedView } from './keyed.ts'
-import { LockTable } from './locks.ts'
+import { LOCK_LIVE_MS, LockTable } from './locks.ts'
 import { PopTable, type PopView } from './pop.ts'
 import { keyedChange, popOrderAck, popOrderTake, popTake } from './popCommands.ts'
 import { type PopOrder, PopOrderTable } from './popOrders.ts'
@@ -478,7 +478,13 @@ export class Tables implements StoreTables {
     queues: readonly QueueRef[],
     timeMs: number
   ): CommandResult {
-    const granted = this.locks.lock(group, clientId, queues, timeMs)
+    // A group reads a topic by key or under locks. Either way must rest before the other begins.
+    const free = queues.filter(({ topic }) => {
+      const byKey = this.keyed.find(topic, group)
+      return byKey === undefined || timeMs - byKey.timeMs > LOCK_LIVE_MS
+    })
+    const granted = this.locks.lock(group, clientId, free, timeMs)
+    for (const { topic } of granted) this.keyed.forget(topic, group)
     this.dirty.locks.add(group)
     return { changed: granted.length > 0, granted }
   }

@@ -5,6 +5,8 @@ import {
   type Handler,
   RetryLater
 } from '../../../src/client/index.ts'
+import { lanesOf } from '../../../src/client/keys/lane.ts'
+import type { PoppedMessage } from '../../../src/client/read/pop.ts'
 import { movedPlatform } from '../../broker/helpers.ts'
 import { Collector, startCluster, until } from '../cluster.ts'
 
@@ -113,6 +115,16 @@ t.test('a topic that orders by key, with one queue', async t => {
     t.match((await progress('Slow')).list, [{ state: 'SLOW', deliveries: 1 }])
     t.notOk(signals.items[0]!.aborted)
     released.add(null)
+  })
+
+  t.test('handles the messages of one MQTT topic in turn', async t => {
+    const message = (originMqttTopic: string) =>
+      ({ properties: new Map(Object.entries({ originMqttTopic })) }) as unknown as PoppedMessage
+    const lanes = lanesOf(['a', 'b', 'a'].map(message), false, 0)
+    t.strictSame(
+      Array.from(lanes, ({ messages }) => messages.length),
+      [2, 1]
+    )
   })
 
   t.test('begins at the time of consumeFrom', async t => {

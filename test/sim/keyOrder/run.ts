@@ -177,9 +177,8 @@ class Run {
         model.rewound(key, position, delivery => this.#paused.has(delivery))
       })
     } else {
-      const common = this.#somePosition()
       const targets = world.queues.map(queue => {
-        const position = this.#isPinned ? this.#somePosition() : common
+        const position = this.#somePosition()
         return queue.filter(message => message.position < position).length
       })
       const offsets = targets.map((offset, queueId) => ({

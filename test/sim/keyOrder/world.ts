@@ -224,6 +224,7 @@ export class World {
       timeMs: () => this.nowMs,
       wallMs: () => this.nowMs - (this.nowMs % this.#plan.wallStepMs),
       firstOffset: async queueId => this.#minOffset(queueId),
+      isChangingOver: () => false,
       admitsKeys: () => true,
       commit: change => this.#commit({ type: 'keyedChange', change }, effects.splice(0)),
       bury: async stored => {

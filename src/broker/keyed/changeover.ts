@@ -1,0 +1,49 @@
+/** Remains of the ways in which a group read a topic before it went by key. */
+import type { PopQueueRef, TopicSettings } from '../../store/index.ts'
+import type { BrokerContext } from '../dispatch/context.ts'
+import { retryTopicsOfPop } from '../topics/index.ts'
+
+type Needs = Pick<BrokerContext, 'store' | 'config' | 'gate'>
+
+/** Interval at which the end of a changeover is looked for, ms. */
+export const CHANGEOVER_LOOK_MS = 100
+/** Time for which an unordered delivery holds up all keys, ms. A gateway may renew it for ever. */
+const UNORDERED_MS_MAX = 300_000
+
+/** Returns a retry topic in which unordered pops have left messages; undefined if none has any. */
+export function leftRetries(
+  broker: Needs,
+  topic: string,
+  group: string
+): TopicSettings | undefined {
+  const { tables, queues } = broker.store
+  const left = queuesOf(broker, retryTopicsOfPop(topic, group, broker), group).find(
+    ({ topic, queueId }) =>
+      queues.maxOffset(topic, queueId) >
+      Math.max(tables.consumerOffset(group, topic, queueId), queues.minOffset(topic, queueId))
+  )
+  return left && tables.topics.get(left.topic)
+}
+
+/** Returns why a group cannot begin by key yet; null if it can, or has begun. */
+export function obstacleOf(broker: Needs, topic: string, group: string): string | null {
+  const { tables, raft, dates } = broker.store
+  if (tables.keyed.find(topic, group) !== undefined) return null
+  if (leftRetries(broker, topic, group) !== undefined) return 'retries of unordered pops come first'
+  const topics = [topic, ...retryTopicsOfPop(topic, group, broker)]
+  const sinceMs = dates.wallMs() - UNORDERED_MS_MAX
+  for (const queue of queuesOf(broker, topics, group)) {
+    const owner = tables.lockOwner(group, queue, raft.timeMs())
+    if (owner !== null) return `consumer ${owner} has locked a queue`
+    for (const { popTime } of tables.pops.of(queue))
+      if (popTime > sinceMs) return 'messages of unordered pops are in flight'
+  }
+  return null
+}
+
+function queuesOf({ store }: Needs, topics: readonly string[], group: string): PopQueueRef[] {
+  return topics.flatMap(topic => {
+    const length = store.tables.topics.get(topic)?.readQueueNums ?? 0
+    return Array.from({ length }, (_, queueId) => ({ group, topic, queueId }))
+  })
+}
