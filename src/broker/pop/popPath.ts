@@ -27,7 +27,7 @@ import { PopRequest, pollMsOf, requirePopFields } from './popRequest.ts'
 import { PopPositions } from './positions.ts'
 import { type Taken, type TakenQueue, Taker } from './take.ts'
 
-type Needs = Pick<
+export type PopNeeds = Pick<
   BrokerContext,
   | 'platform'
   | 'logger'
@@ -54,7 +54,7 @@ const PASSES_MAX = 16
  * the commit and answers, or holds the request.
  */
 export class PopPath {
-  readonly #broker: Needs
+  readonly #broker: PopNeeds
   readonly #gateways: Gateways
   readonly #keyed: KeyedService
   /** Limits the pops that wait. */
@@ -71,7 +71,7 @@ export class PopPath {
   readonly commits = new PopCommits()
 
   constructor(
-    broker: Needs,
+    broker: PopNeeds,
     room: PollRoom,
     inFlight: InFlight,
     gateways: Gateways,

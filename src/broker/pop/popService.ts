@@ -1,6 +1,5 @@
 import type { BatchAck } from '../../protocol/index.ts'
 import type { PopAck } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { KeyedService, keyHandlers } from '../keyed/index.ts'
 import { PollRoom } from '../waiting/index.ts'
@@ -10,25 +9,8 @@ import { Gateways } from './gateways.ts'
 import { InFlight } from './inFlight.ts'
 import { Notifications } from './notification.ts'
 import { peekMessage, pollingInfo } from './peek.ts'
-import { PopPath } from './popPath.ts'
+import { type PopNeeds, PopPath } from './popPath.ts'
 import { Revival } from './revival.ts'
-
-type Needs = Pick<
-  BrokerContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'consumers'
-  | 'topics'
-  | 'groups'
-  | 'limits'
-  | 'resets'
-  | 'filters'
-  | 'stats'
-  | 'gate'
-  | 'storeHost'
->
 
 /**
  * POP (5.x): gives out messages one by one to any member of a group, and again if they are not
@@ -44,7 +26,7 @@ export class PopService {
   readonly gateways: Gateways
   readonly keyed: KeyedService
 
-  constructor(broker: Needs) {
+  constructor(broker: PopNeeds) {
     const { limits, config } = broker
     const room = new PollRoom(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
     this.#inFlight = new InFlight(broker)
