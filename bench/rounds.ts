@@ -6,6 +6,14 @@ import type { Report } from './window.ts'
 /** One of those that are measured in turn. Null: it has nothing like that. */
 export type Measure = () => Promise<Report | null>
 
+/** Returns the systems' places in a round: backwards in every other, so that nobody always follows the same one. */
+export function orderOf(round: number, length: number): number[] {
+  return Array.from(
+    { length },
+    (_, turn) => (round + (round % 2 === 0 ? turn : length - turn)) % length
+  )
+}
+
 /**
  * All reports of each, in the order of the rounds: in each round every one is measured once, each round beginning with another one.
  * Before each measurement the systems come to rest.
@@ -17,9 +25,7 @@ export async function takeTurns(
 ): Promise<Report[][]> {
   const reports = measures.map((): Report[] => [])
   for (let round = 0; round < rounds; round += 1) {
-    for (let turn = 0; turn < measures.length; turn += 1) {
-      // Backwards in every other round, so that nobody always follows the same system.
-      const i = (round + (round % 2 === 0 ? turn : measures.length - turn)) % measures.length
+    for (const i of orderOf(round, measures.length)) {
       for (const system of systems) await system.rest?.()
       const report = await measures[i]!()
       if (report !== null) reports[i]!.push(report)

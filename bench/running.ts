@@ -1,7 +1,7 @@
 import type { Series } from './figures.ts'
 import { LOADS, type Load, type Options } from './options.ts'
 import type { Row } from './results.ts'
-import { inSlices, takeTurns } from './rounds.ts'
+import { inSlices, orderOf, takeTurns } from './rounds.ts'
 import type { System } from './system.ts'
 
 /** Load on each system before the first round. */
@@ -81,8 +81,7 @@ export async function measurePairs(
   }
   for (let pair = 0; pair < pairs; pair++) {
     const systems = create()
-    // Each pair has another order of starts and slices.
-    const order = [...systems.keys()].map(i => (pair + (pair % 2 === 0 ? i : length - i)) % length)
+    const order = orderOf(pair, length)
     for (const i of order) await start(systems[i]!)
     for (const system of systems) await system.rest?.()
     const reports = await inSlices(order.map(i => () => systems[i]!.measure(load, timing)))
