@@ -714,6 +714,15 @@ t.test('a poll that waits is woken by an offset that is set', async t => {
   t.ok(clock.monotonicMs() - startedMs < 25_000)
 })
 
+t.test('a poll ends in time although the client’s clock is an hour ahead', async t => {
+  const { client } = await start(t)
+  await topic(client, 'Ahead')
+  const bornMs = clock.wallMs() + 3_600_000
+  t.equal((await client.pop('Ahead', { pollMs: 200, bornMs })).code, ResponseCode.POLLING_TIMEOUT)
+  const asked = { consumerGroup: 'G', topic: 'Ahead', queueId: -1, bornTime: bornMs, pollTime: 200 }
+  t.equal((await client.ask(RequestCode.NOTIFICATION, asked)).extFields?.['hasMsg'], 'false')
+})
+
 t.test('assignments', async t => {
   const { broker, client } = await start(t)
   await topic(client, 'As', 4)

@@ -15,7 +15,7 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import { PromiseWaiter } from '../due/index.ts'
 import type { FairLimit } from '../limits/index.ts'
 import { checkRead } from '../pop/checks.ts'
-import type { PopRequest } from '../pop/popRequest.ts'
+import { POLL_LOOK_MS, type PopRequest } from '../pop/popRequest.ts'
 import { deadMessage } from '../pop/retryMessage.ts'
 import { firstOffset } from '../pop/take.ts'
 import { storedBytes } from '../stats/index.ts'
@@ -44,8 +44,6 @@ type Needs = Pick<
 
 /** Keys with open messages, of all groups. A new leader takes up a group's keys in one turn. */
 const KEYS_MAX = 500_000
-/** Interval at which ends of polls are looked for, ms. */
-const LOOK_MS = 50
 /** A dispatcher without requests for so long frees its memory, ms. */
 const UNUSED_MS = 300_000
 /** Shortest time between two log lines about one group and topic, ms. */
@@ -82,8 +80,8 @@ export class KeyedService {
       max: () => KEYS_MAX
     })
     this.#polls = new LongPolls(platform.clock, store, room, {
-      lookMs: LOOK_MS,
-      isOver: ({ deadlineMs }, nowMs) => deadlineMs - LOOK_MS <= nowMs,
+      lookMs: POLL_LOOK_MS,
+      isOver: (pop, nowMs) => pop.isOver(nowMs),
       left: pop => this.#cancels.get(pop)?.(),
       again: () => {}
     })
@@ -181,7 +179,6 @@ export class KeyedService {
     const { store, platform } = this.#broker
     const { connection } = pop
     const entry = this.#obtain(pop.topic, pop.group)
-    const leftMs = (): number => pop.leftMs(store.dates.wallMs())
     let isHeld = false
     let isFull = false
     return new Promise((resolve, reject) => {
@@ -203,7 +200,7 @@ export class KeyedService {
         attempt: pop.attemptId ? shortName(pop.attemptId) : undefined,
         gateway: pop.gateway,
         fromMax: pop.fromMax,
-        mayWait: pop.pollMs > 0 && leftMs() > LOOK_MS,
+        mayWait: !pop.isOver(platform.clock.monotonicMs()),
         accepts: stored => passesFilter(stored, pop),
         // A pop without room would keep the others from their turn.
         isGone: () =>
@@ -213,7 +210,6 @@ export class KeyedService {
           isFull = !isHeld
           if (isFull) return false
           entry.held += 1
-          pop.deadlineMs = platform.clock.monotonicMs() + leftMs()
           this.#cancels.set(pop, () => entry.dispatcher.cancel(want))
           resolve(null)
           return true

@@ -14,7 +14,7 @@ import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { notificationAnswer } from '../pop/notification.ts'
 import type { PopPath } from '../pop/popPath.ts'
-import { pollMsOf } from '../pop/popRequest.ts'
+import { POLL_LOOK_MS, pollMsOf } from '../pop/popRequest.ts'
 import type { Taken, TakenQueue } from '../pop/take.ts'
 import { LongPolls } from '../waiting/index.ts'
 import { type Audience, type Audiences, hasMore } from './audiences.ts'
@@ -35,9 +35,6 @@ type Needs = Pick<
   | 'gate'
 >
 
-/** Interval at which ends of polls are looked for, ms. */
-const LOOK_MS = 50
-
 /**
  * POP_LITE_MESSAGE (200070) on the leader, `PopLiteMessageProcessor` of 5.5: takes messages of any
  * lite topics that the client subscribes to, each in order.
@@ -53,8 +50,8 @@ export class PopLite {
     this.#path = path
     this.#audiences = audiences
     this.#polls = new LongPolls(broker.platform.clock, broker.store, path.room, {
-      lookMs: LOOK_MS,
-      isOver: ({ deadlineMs }, nowMs) => deadlineMs - LOOK_MS <= nowMs,
+      lookMs: POLL_LOOK_MS,
+      isOver: (pop, nowMs) => pop.isOver(nowMs),
       left: pop => audiences().find(pop.group, pop.clientId)?.waiting.delete(pop),
       again: pop => this.#again(pop)
     })
@@ -194,10 +191,8 @@ export class PopLite {
 
   #holdOr(pop: LitePopRequest, audience: Audience): RemotingCommand | null {
     const { store, platform } = this.#broker
-    const leftMs = pop.leftMs(store.dates.wallMs())
-    if (pop.pollMs <= 0 || leftMs <= LOOK_MS || !store.ready) return this.#nothing(pop, false)
+    if (pop.isOver(platform.clock.monotonicMs()) || !store.ready) return this.#nothing(pop, false)
     if (!this.#polls.add(pop)) return this.#nothing(pop, true)
-    pop.deadlineMs = platform.clock.monotonicMs() + leftMs
     audience.waiting.add(pop)
     if (audience.hasNews) this.#polls.wake(pop)
     return null

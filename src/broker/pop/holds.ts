@@ -2,12 +2,9 @@ import { isLightQueue, popRetryTopics } from '../../protocol/index.ts'
 import type { Arrival } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { LongPolls, type PollRoom } from '../waiting/index.ts'
-import type { PopRequest } from './popRequest.ts'
+import { POLL_LOOK_MS, type PopRequest } from './popRequest.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store'>
-
-/** Interval at which ends are looked for; a hold ends so much early at most. Ms. */
-const LOOK_MS = 50
 
 /** Pops that wait for one topic, group and queue (-1: any), in order of arrival. */
 type Waiting = Set<PopRequest>
@@ -36,10 +33,10 @@ export class PopHolds {
     const { platform, store } = broker
     this.#broker = broker
     this.#polls = new LongPolls(platform.clock, store, room, {
-      lookMs: LOOK_MS,
-      isOver: ({ deadlineMs, freeMs }, nowMs) =>
-        deadlineMs - LOOK_MS <= nowMs ||
-        (freeMs !== Number.POSITIVE_INFINITY && freeMs <= store.raft.timeMs()),
+      lookMs: POLL_LOOK_MS,
+      isOver: (pop, nowMs) =>
+        pop.isOver(nowMs) ||
+        (pop.freeMs !== Number.POSITIVE_INFINITY && pop.freeMs <= store.raft.timeMs()),
       left: pop => this.#prune(pop),
       again
     })
@@ -89,15 +86,12 @@ export class PopHolds {
    * time of the log at which a queue that is blocked for it becomes free.
    */
   hold(pop: PopRequest, freeMs: number): 'held' | 'over' | 'full' {
-    if (pop.pollMs <= 0 || !this.#accepts) return 'over'
-    const { store, config, platform } = this.#broker
-    const leftMs = pop.leftMs(store.dates.wallMs())
-    if (leftMs <= LOOK_MS) return 'over'
+    const { config, platform } = this.#broker
+    if (!this.#accepts || pop.isOver(platform.clock.monotonicMs())) return 'over'
     const { topic, group, queueId } = pop
     const { popPollingSize } = config.values
     if (this.waitingOf(topic, group, Math.max(-1, queueId)) > popPollingSize) return 'full'
     if (!this.#polls.add(pop)) return 'full'
-    pop.deadlineMs = platform.clock.monotonicMs() + leftMs
     pop.freeMs = freeMs
     this.#insert(pop)
     return 'held'

@@ -48,11 +48,9 @@ export class PopRequest implements RequestHead {
   /** Tags and filter that pass, set by the last check. */
   tagHashes: ReadonlySet<number> | null = null
   filter: MessageFilter | null = null
-  /**
-   * Set while it is held: the end of the hold (monotonic), and the time of the log at which a
-   * blocked queue becomes free.
-   */
-  deadlineMs = 0
+  /** End of the hold, monotonic, ms. A client whose clock is ahead does not extend it. */
+  readonly deadlineMs: number
+  /** Set while it is held: the time of the log at which a blocked queue becomes free. */
   freeMs = Number.POSITIVE_INFINITY
 
   constructor(request: RemotingCommand, caller: Caller, nowMs: number, wallMs: number) {
@@ -79,6 +77,8 @@ export class PopRequest implements RequestHead {
     this.maxKeys = Math.max(1, optionalInt(fields, 'maxKeys') ?? this.maxMessages)
     this.retriesAlone = optionalText(fields, 'retriesAlone') === 'true'
     this.arrivedMs = nowMs
+    const ageMs = Math.max(0, wallMs - this.bornMs)
+    this.deadlineMs = nowMs + Math.min(this.pollMs - ageMs, POLL_MS_MAX)
   }
 
   /** Attempt id as the log has it; undefined if there is none. */
@@ -86,9 +86,9 @@ export class PopRequest implements RequestHead {
     return this.attemptId === null || this.attemptId === '' ? undefined : crc32(this.attemptId)
   }
 
-  /** Returns how long its client still waits, ms. */
-  leftMs(wallMs: number): number {
-    return Math.min(this.bornMs + this.pollMs - wallMs, this.pollMs, POLL_MS_MAX)
+  /** Returns whether it must not be held (any longer); `nowMs` is monotonic. */
+  isOver(nowMs: number): boolean {
+    return this.deadlineMs - POLL_LOOK_MS <= nowMs
   }
 }
 
@@ -104,6 +104,8 @@ export function pollMsOf(request: RemotingCommand): number {
   return pollMs > 0 ? Math.min(pollMs, POLL_MS_MAX) : 0
 }
 
+/** Interval at which ends of holds are looked for; a hold ends so much early at most. Ms. */
+export const POLL_LOOK_MS = 50
 /** No client's call lasts longer, ms. */
 export const POLL_MS_MAX = 600_000
 
