@@ -70,6 +70,8 @@ export interface ConnectOptions {
   port: number
   /** Time limit for connecting, TLS included, ms. */
   timeoutMs: number
+  /** Time limit for TLS, which replaces `timeoutMs` when TCP is connected, ms. */
+  handshakeTimeoutMs?: number
   /**
    * Whether the server serves RocketMQ's clients: the connection uses TLS if the settings say so.
    * Others bring settings of their own.

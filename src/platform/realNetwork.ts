@@ -104,7 +104,9 @@ export function createRealNetwork(tls: TlsSettings = TLS_DEFAULTS, logger?: Logg
       const encrypts = encryption?.settings.connects === true && !plainOnes.delete(server)
       let isEncrypting = false
       const socket = new RealSocket(raw, null, undefined, encrypts)
-      const deadline = setTimeout(() => socket.destroy(connectTimeout(options)), options.timeoutMs)
+      const limit = (timeoutMs: number): NodeJS.Timeout =>
+        setTimeout(() => socket.destroy(connectTimeout({ ...options, timeoutMs })), timeoutMs)
+      let deadline = limit(options.timeoutMs)
       socket.onceSettled(isConnected => {
         clearTimeout(deadline)
         if (isEncrypting && !isConnected && encryption?.settings.fallsBack === true)
@@ -117,6 +119,10 @@ export function createRealNetwork(tls: TlsSettings = TLS_DEFAULTS, logger?: Logg
           raw.resetAndDestroy()
         else if (encrypts) {
           isEncrypting = true
+          if (options.handshakeTimeoutMs !== undefined) {
+            clearTimeout(deadline)
+            deadline = limit(options.handshakeTimeoutMs)
+          }
           socket.encrypt(encryption)
         } else socket.connected()
       })

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'node:tls'
@@ -102,6 +103,18 @@ t.test('one port serves plain and TLS clients, without anything being set up', a
     const answer = await ask(networkOf({ connects }), port, large)
     t.ok(large.equals(answer as Buffer), connects ? 'TLS' : 'plain')
   }
+})
+
+t.test('a handshake may have a time limit of its own', async t => {
+  const silent = createServer(socket => socket.on('error', () => {}).resume())
+  await once(silent.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => silent.close())
+  const { port } = silent.address() as AddressInfo
+  const limits = { timeoutMs: 30_000, handshakeTimeoutMs: 20 }
+  const network = networkOf({ connects: true })
+  const socket = network.connect({ host: '127.0.0.1', port, tls: true, ...limits })
+  socket.onData(into(() => {}))
+  t.match(await new Promise(resolve => socket.onClose(resolve)), { message: /within 20 ms$/ })
 })
 
 t.test('the first TLS client finds a certificate that was made before it came', async t => {

@@ -35,6 +35,8 @@ import { Traffic } from './traffic.ts'
 const BUFFERED_BYTES_MAX = 48 * 1024 * 1024
 /** Delay between the two refused connections that prove that the process is gone (R-E4). */
 const PROOF_RETRY_MS = 20
+/** Longer than the limit for TCP, in which a busy member cannot read its files and sign. */
+const TLS_HANDSHAKE_MS = 5000
 /** The connection is closed after this many unanswered periods. */
 const PING_PERIOD_MS = 1000
 const PINGS_MISSED_MAX = 3
@@ -272,7 +274,8 @@ export class PeerStream {
     const socket = this.#platform.network.connect({
       host,
       port,
-      timeoutMs: this.#timings.connectTimeoutMs
+      timeoutMs: this.#timings.connectTimeoutMs,
+      handshakeTimeoutMs: TLS_HANDSHAKE_MS
     })
     const nonce = this.#secret?.nonce() ?? ''
     const opening: Opening = { kind: 'opening', socket, deadline: null, nonce, challenge: '' }
