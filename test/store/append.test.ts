@@ -222,6 +222,24 @@ t.test('a send that is not committed within 2.5 s fails, one that is younger doe
   await store.stop()
 })
 
+t.test('a stall of the process does not count against the 2.5 s', async t => {
+  const clock = new FakeClock()
+  const { store, node } = await openFake(t.testdir(), {
+    platform: { ...createRealPlatform(), clock }
+  })
+  node.lead()
+  const waiter = new Waiter()
+  store.append(message('T', 0, 'stalled'), waiter)
+  node.propose()
+  clock.stall(3_000)
+  clock.advance(2_000)
+  t.equal(waiter.result, null)
+  clock.advance(250)
+  t.equal(waiter.result, 'timeout')
+  node.commit()
+  await store.stop()
+})
+
 t.test(
   'offsets given are remembered while an entry may still come, also with many topics',
   async t => {

@@ -95,6 +95,7 @@ export class Appender implements ProposalSource {
   #pendingSends = 0
   #pendingBytes = 0
   #pendingCommands = 0
+  #checks = 0
   readonly #timer: Timer
   readonly #gathering: Gathering
   #idleListeners: (() => void)[] = []
@@ -420,6 +421,7 @@ export class Appender implements ProposalSource {
 
   #opened(batch: MessageBatch | CommandBatch): void {
     batch.openedMs = this.#host.clock.monotonicMs()
+    batch.openedCheck = this.#checks
     this.#open = batch
     this.#host.wake(false)
   }
@@ -489,12 +491,16 @@ export class Appender implements ProposalSource {
    */
   #checkTimeouts(): void {
     const deadlineMs = this.#host.clock.monotonicMs() - APPEND_TIMEOUT_MS
+    // A stall of this process counts as one check: the answers may only have to be read.
+    const deadlineCheck = ++this.#checks - APPEND_TIMEOUT_MS / TIMEOUT_CHECK_MS
+    const isLate = (batch: MessageBatch | CommandBatch): boolean =>
+      batch.openedMs <= deadlineMs && batch.openedCheck <= deadlineCheck
     for (const batch of this.#pending.all()) {
-      if (batch.openedMs > deadlineMs) break
+      if (!isLate(batch)) break
       if (batch.waiting > 0 || batch.commandWaiters.length > 0) this.#fail(batch, 'timeout')
     }
     const open = this.#open
-    if (open !== null && open.openedMs <= deadlineMs) {
+    if (open !== null && isLate(open)) {
       this.#closeOpen()
       this.#fail(open, 'timeout')
     }

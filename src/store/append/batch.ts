@@ -62,6 +62,8 @@ abstract class PendingEntry {
   term = 0
   /** Monotonic ms. */
   openedMs = 0
+  /** Checks for timeouts that the appender had made at `openedMs`. */
+  openedCheck = 0
   /** Waiters that have not been notified. */
   waiting = 0
   bytesHeld = 0
