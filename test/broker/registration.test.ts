@@ -41,22 +41,6 @@ class Routes {
   }
 }
 
-/** Longest wait for a name server before a send to a new topic is answered. */
-const TOPIC_TIMEOUT_MS = 1_000
-
-/** A machine on which that wait outlasts a stall. */
-const patient: typeof platform = {
-  ...platform,
-  clock: {
-    ...platform.clock,
-    after: (delayMs, callback) => {
-      // Other timers have the same delay.
-      const isWait = delayMs === TOPIC_TIMEOUT_MS && /nameServerLink/.test(new Error().stack!)
-      return platform.clock.after(isWait ? 20_000 : delayMs, callback)
-    }
-  }
-}
-
 t.test(
   'a name server that was restarted is told of the broker at once, not with the next period',
   async t => {
@@ -82,11 +66,7 @@ t.test('registration', async t => {
   // A new topic would cost the others their routes if it came as a table of its own.
   const settings = { deleteTopicWithBrokerRegistration: 'true' }
   const { server } = await startNameServer(t, { settings })
-  const broker = await startBroker(
-    t,
-    { namesrvAddr: `127.0.0.1:${server.port}` },
-    { platform: patient }
-  )
+  const broker = await startBroker(t, { namesrvAddr: `127.0.0.1:${server.port}` })
   await serving(broker)
   const routes = new Routes(t, server.port)
   const client = new TestClient(t, broker.address)
@@ -243,10 +223,10 @@ t.test('a name server that does not answer holds up one new topic, not the next'
   const { server } = await startNameServer(t)
   const { clock } = platform
   let isPatient = true
-  const after: typeof clock.after = (delayMs, callback) =>
-    clock.after(delayMs, () => {
-      if (isPatient || delayMs !== TOPIC_TIMEOUT_MS) callback()
-    })
+  const after: typeof clock.after = (delayMs, callback) => {
+    const isStopped = !isPatient && /afterAwake/.test(new Error().stack!)
+    return clock.after(delayMs, isStopped ? () => {} : callback)
+  }
   const settings = {
     namesrvAddr: `127.0.0.1:${address.port};127.0.0.1:${server.port}`,
     registerBrokerTimeoutMills: '60000'
@@ -266,11 +246,7 @@ t.test('a name server that does not answer holds up one new topic, not the next'
 
 t.test('names that are too long for a route cost the other topics nothing', async t => {
   const { server } = await startNameServer(t)
-  const broker = await startBroker(
-    t,
-    { namesrvAddr: `127.0.0.1:${server.port}` },
-    { platform: patient }
-  )
+  const broker = await startBroker(t, { namesrvAddr: `127.0.0.1:${server.port}` })
   await serving(broker)
   const client = new TestClient(t, broker.address)
   const routes = new Routes(t, server.port)

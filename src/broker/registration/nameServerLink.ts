@@ -1,4 +1,4 @@
-import { type Clock, type Logger, reasonOf, type Timer } from '../../platform/index.ts'
+import { afterAwake, type Clock, type Logger, reasonOf, type Timer } from '../../platform/index.ts'
 import { type RemotingCommand, ResponseCode } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import type { RegistrationRequests } from './requests.ts'
@@ -151,7 +151,7 @@ export class NameServerLink {
 
   #nextAnswer(): Promise<void> {
     return new Promise(resolve => {
-      const timer = this.#host.clock.after(TOPIC_TIMEOUT_MS, () => {
+      const timer = afterAwake(this.#host.clock, TOPIC_TIMEOUT_MS, () => {
         this.#isLate = true
         resolve()
       })

@@ -1,0 +1,28 @@
+import type { Clock, Timer } from './clock.ts'
+
+/** Most that a stall counts, ms. */
+const STEP_MS = 100
+
+/**
+ * Calls back after `delayMs` for which this process was running. A limit on the clock alone ends
+ * right after a stall, before the answer that has arrived meanwhile is read. The delay begins anew
+ * whenever the result of `progress` changes.
+ */
+export function afterAwake(
+  clock: Clock,
+  delayMs: number,
+  callback: () => void,
+  progress: () => number = () => 0
+): Timer {
+  let leftMs = delayMs
+  let seen = progress()
+  const step = (): void => {
+    const now = progress()
+    leftMs = now === seen ? leftMs - STEP_MS : delayMs
+    seen = now
+    if (leftMs <= 0) callback()
+    else timer = clock.after(STEP_MS, step)
+  }
+  let timer = clock.after(STEP_MS, step)
+  return { cancel: () => timer.cancel() }
+}
