@@ -3,8 +3,8 @@
  * queues, but in one log: the publisher's gateway notes where predecessors may be, and the
  * subscribers' gateways pass on those queues in the order of the log.
  */
-import { atMost, type ReceivedMessage } from '../client/parts.ts'
-import type { Clock } from '../platform/index.ts'
+import type { ReceivedMessage } from '../client/parts.ts'
+import { afterAwake, type Clock } from '../platform/index.ts'
 import { afterOf } from './message.ts'
 import { rocketTopicOf } from './names.ts'
 
@@ -102,15 +102,11 @@ export class Merge {
       if (message.commitLogOffset > last) return
       const after = afterOf(message)
       if (after !== undefined && !asked.has(after)) {
-        await atMost(
-          this.#clock,
-          ORDER_WITHIN_MS,
-          this.#ask(asked, ends).catch(() => {})
-        )
+        await this.#whileMoving(this.#ask(asked, ends), () => ends.size)
         continue
       }
       if (this.#isBehind(ends)) {
-        await atMost(this.#clock, ORDER_WITHIN_MS, this.#reached(ends))
+        await this.#whileMoving(this.#reached(ends), () => missingOf(ends))
         // A queue that cannot be read must not stop the others.
         if (this.#isBehind(ends)) ends.clear()
         continue
@@ -120,6 +116,18 @@ export class Merge {
       this.#waiting.delete(source)
       batch.passed()
     }
+  }
+
+  /** Resolves when the work ends, or when `progress` has stopped changing. Never rejects. */
+  #whileMoving(work: Promise<void>, progress: () => number): Promise<void> {
+    return new Promise(resolve => {
+      const timer = afterAwake(this.#clock, ORDER_WITHIN_MS, resolve, progress)
+      const ended = (): void => {
+        timer.cancel()
+        resolve()
+      }
+      work.then(ended, ended)
+    })
   }
 
   /** Returns the batch whose next message is first in the log; null if none waits. */
@@ -168,4 +176,11 @@ export class Merge {
         this.#wake = resolve
       })
   }
+}
+
+/** Returns the number of messages before the ends that are not passed on yet. */
+function missingOf(ends: ReadonlyMap<Merged, number>): number {
+  let missing = 0
+  for (const [{ position }, end] of ends) missing += Math.max(0, end - position)
+  return missing
 }

@@ -1,12 +1,15 @@
 import type { ClientInstance, ReceivedMessage } from '../client/parts.ts'
 import { beginOf, Tail } from '../gateway/index.ts'
+import { afterAwake } from '../platform/index.ts'
 import type { MessageQueue } from '../protocol/index.ts'
 import type { CatchUp, Part } from './catchUp.ts'
 import { type Merge, ORDER_WITHIN_MS } from './merge.ts'
 import { type MqttMessage, readMessage } from './message.ts'
 
-/** Longest wait of a new subscriber for a source that is behind, ms. */
-const CATCH_UP_WITHIN_MS = 2_000
+/** Longest wait of a new subscriber for a source whose reads fail, ms. */
+const FAILING_MAX_MS = 2_000
+/** The same for a source that does not move although no read fails, ms. */
+const STANDSTILL_MAX_MS = 10_000
 
 /** Parts that the queues of one broker group share, because they are in one log. */
 export interface Lane<Reader> {
@@ -68,6 +71,7 @@ export class Source<Reader> extends Tail {
   async follow(): Promise<void> {
     while (!this.isClosed) {
       const result = await this.readNew()
+      if (this.failedForMs > FAILING_MAX_MS) for (const { reached } of this.#awaited) reached()
       if (result === null) continue
       await this.#lane.merge.pass(this, result.messages)
       if (this.isClosed) return
@@ -185,11 +189,12 @@ export class Source<Reader> extends Tail {
   }
 
   /**
-   * Resolves when everything that was stored before the call was passed on. Gives up after a while:
-   * subscribers may get older messages then, but need not wait for a broker.
+   * Resolves when everything that was stored before the call was passed on. Gives up if reads fail
+   * or hang: subscribers may get older messages then, but need not wait for a broker.
    */
   async caughtUp(): Promise<void> {
     const { backend } = this.#host
+    const { clock } = backend.platform
     const end = await beginOf(backend, this.queue, null, 0).catch(() => 0)
     if (end <= this.position) return
     await new Promise<void>(resolve => {
@@ -199,7 +204,7 @@ export class Source<Reader> extends Tail {
         resolve()
       }
       const awaited = { offset: end, reached }
-      const timer = backend.platform.clock.after(CATCH_UP_WITHIN_MS, reached)
+      const timer = afterAwake(clock, STANDSTILL_MAX_MS, reached, () => this.position)
       this.#awaited.add(awaited)
     })
   }

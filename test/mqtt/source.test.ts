@@ -1,0 +1,52 @@
+import t from 'tap'
+import { Source, type SourceHost } from '../../src/mqtt/source.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
+
+const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
+
+/** A new subscriber waits for a source at offset 0, whose queue ends at 100. */
+async function behind() {
+  const clock = new FakeClock()
+  const backend = {
+    platform: { clock },
+    logger: { debug() {} },
+    routes: { refresh: async () => null },
+    replica: async () => 'broker',
+    caller: { ask: async () => ({ extFields: { offset: '100' } }) }
+  }
+  const queue = { topic: 'T', brokerName: 'b', queueId: 0 }
+  const lane = { merge: { moved() {} } }
+  const source = new Source(queue, 0, { backend } as unknown as SourceHost<never>, lane as never)
+  let waits = true
+  void source.caughtUp().then(() => {
+    waits = false
+  })
+  await turn()
+  const waitsAfter = async (ms: number): Promise<boolean> => {
+    for (let at = 0; at < ms; at += 100) {
+      clock.advance(100)
+      await turn()
+    }
+    return waits
+  }
+  return { clock, source, waitsAfter }
+}
+
+t.test('a new subscriber waits for a slow source, but not for one that stands still', async t => {
+  const { clock, source, waitsAfter } = await behind()
+  clock.stall(60_000)
+  for (const position of [1, 2]) {
+    t.equal(await waitsAfter(9_000), true)
+    source.position = position
+  }
+  t.equal(await waitsAfter(10_100), false)
+})
+
+t.test('a new subscriber waits two seconds for a source whose reads fail', async t => {
+  const { source, waitsAfter } = await behind()
+  t.after(() => source.close())
+  // The backend cannot pull.
+  void source.follow()
+  t.equal(await waitsAfter(1_500), true)
+  t.equal(await waitsAfter(1_000), false)
+})
