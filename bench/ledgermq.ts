@@ -15,7 +15,11 @@ import { loadArgs, makeDirectory, pidArgs, runLoad, type System, type Target } f
 import type { Report } from './window.ts'
 
 export const QUEUES = 4
-const PORT_OFFSET_DEFAULT = '5000'
+/**
+ * Puts brokers at odd ports from 51911 on. Linux gives even ports to connections, and odd ones
+ * below 46884 to listeners on port 0.
+ */
+const PORT_OFFSET_DEFAULT = '21000'
 const CLUSTER = 'RaftCluster'
 /** `mappedFileSizeCommitLog`, as the sample configuration leaves it. */
 const SEGMENT_BYTES = 1024 ** 3

@@ -14,7 +14,10 @@ import {
 
 const script = `${root}/scripts/fast-try.sh`
 
-/** Raft ports from 61011 on lie beyond those that the system gives to outgoing connections. */
+/**
+ * Raft ports from 61011 on lie beyond those that the system gives out. Of these, Linux prefers even
+ * ones for connections and the lower half for listeners, which leaves 51011, 51021 and 51031.
+ */
 const OFFSET = 20_100
 const OTHER_OFFSET = 20_200
 
