@@ -251,16 +251,18 @@ export class Sessions implements SessionHost {
     let stored: StoredSession | null = present
     const { backend, askFor } = this.#host
     const { clock } = backend.platform
-    const endMs = clock.monotonicMs() + RELEASE_WITHIN_MS
     const { owner } = present.record
     if (!this.gateways.answers(owner)) return present
     askFor(clientId, owner)
     let lookMs = RELEASE_LOOK_MS.first
+    // Only the pauses count: the other gateway has to wait for a slow broker too.
+    let pausedMs = 0
     while (stored?.record.owner === owner && this.gateways.answers(owner)) {
       await pause(clock, lookMs)
+      pausedMs += lookMs
       lookMs = Math.min(2 * lookMs, RELEASE_LOOK_MS.longest)
       stored = await this.#log.read(clientId)
-      if (clock.monotonicMs() >= endMs && stored?.record.owner === owner)
+      if (pausedMs >= RELEASE_WITHIN_MS && stored?.record.owner === owner)
         this.gateways.unanswered(owner)
     }
     if (stored === null) return null
