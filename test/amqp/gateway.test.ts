@@ -55,8 +55,9 @@ t.test('AMQP and RocketMQ clients exchange messages', async t => {
   t.match(echo.message, { ...typed, body: 'from AMQP' })
   const producer = await producerOf(t, cluster)
   const others = { tag: 'x', keys: ['k1', 'k2'], properties: { a: 'b' } }
+  const coming = next(receiver, 'message')
   await producer.send({ topic: 'Mixed', body: 'to AMQP', ...others })
-  const received = await next(receiver, 'message')
+  const received = await coming
   const shown = { subject: 'x', application_properties: { a: 'b', KEYS: 'k1 k2' } }
   t.match(received.message, { body: 'to AMQP', ...shown })
 })
@@ -111,8 +112,9 @@ t.test('a consumer can ask for a temporary queue to get replies', async t => {
   const { address } = receiver.source
   const other = await connect(t, port)
   const sender = other.open_sender({ target: {} })
+  const reply = next(receiver, 'message')
   t.equal(await send(sender, { to: address, body: 'reply' }), 'accepted')
-  t.match((await next(receiver, 'message')).message, { body: 'reply' })
+  t.match((await reply).message, { body: 'reply' })
 })
 
 t.test('links of both directions may have the same name', async t => {
@@ -149,8 +151,9 @@ t.test('properties may be as large as messages', async t => {
   for (const length of [10_000, 20_000, 22_300, 22_600, 22_900, 23_200, 32_000, 60_000]) {
     const trace = 'x'.repeat(length)
     const sent = { ...typed, application_properties: { trace, size: 7 }, body: `after ${length}` }
+    const coming = next(receiver, 'message')
     t.equal(await send(sender, sent), 'accepted', `${length}`)
-    const { message, delivery } = await next(receiver, 'message')
+    const { message, delivery } = await coming
     t.match(message, sent)
     delivery?.accept()
   }
@@ -539,8 +542,9 @@ t.test('a client has several connections, unless it asks for a sole one', async 
   const own = { container_id: 'program' }
   const [first, second] = [await connect(t, port, own), await connect(t, port, own)]
   const receiver = second.open_receiver('Twins')
+  const coming = next(receiver, 'message')
   t.equal(await send(first.open_sender('Twins'), { body: 'from the other' }), 'accepted')
-  t.match((await next(receiver, 'message')).message, { body: 'from the other' })
+  t.match((await coming).message, { body: 'from the other' })
 
   const wishes = ['DELAYED_DELIVERY', 'sole-connection-for-container']
   const sole = { container_id: 'jms', desired_capabilities: wishes }
@@ -587,8 +591,9 @@ t.test('a shared subscription that is not durable ends with its consumers', asyn
   day[0]!.close()
   // The other gateway still has a consumer.
   await new Promise(resolve => setTimeout(resolve, 1_500))
+  const coming = next(day[1]!, 'message')
   await send(sender, { body: 'day' })
-  t.equal((await next(day[1]!, 'message')).message?.body, 'day')
+  t.equal((await coming).message?.body, 'day')
   day[1]!.close()
   await until(() => !hasPlace())
   await send(sender, { body: 'night' })

@@ -267,11 +267,18 @@ t.test('order by key at one broker', async t => {
   await t.test('a group limits the messages of a key: under way, and per second', async t => {
     await client.use('Limits', { 'key.max.inflight': '3', 'key.max.rate': '2' })
     await client.put('a1 a2 a3 a4 a5 b1')
+    // The key must still rest when the third pop comes.
+    const stopped = (['wallMs', 'monotonicMs'] as const).map(name => {
+      const nowMs = platform.clock[name]()
+      return t.capture(platform.clock, name, () => nowMs)
+    })
     const batch = await client.take({ maxKeys: 1 })
     t.strictSame(bodies(batch), ['a1', 'a2'])
     await client.done(...batch)
     await client.done(...(await client.take({ maxKeys: 1 })))
     const waiting = client.take({ pollMs: 30_000 })
+    await client.untilWaiting(1)
+    for (const { restore } of stopped) restore()
     platform.advance(500)
     await client.progress()
     platform.advance(500)

@@ -211,7 +211,12 @@ t.test('a broker that is not ready is asked again until it is, under the same ke
 
 t.test('what cannot succeed is not tried again; what might is, a few times', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
-  const producer = await start(t, nameServer, { retries: 2 })
+  let asked = Number.POSITIVE_INFINITY
+  // Time runs out between two attempts: one that it cuts short would end with TIMEOUT.
+  const monotonicMs = (): number =>
+    platform.clock.monotonicMs() + (nameServer.asked > asked ? 60_000 : 0)
+  const clock = { ...platform.clock, monotonicMs }
+  const producer = await start(t, nameServer, { retries: 2, platform: { ...platform, clock } })
   const broker = brokers[0]!
   broker.answer = refuse(13, 'the message is illegal')
   await t.rejects(producer.send({ topic: 'T', body: 'x' }), {
@@ -229,11 +234,12 @@ t.test('what cannot succeed is not tried again; what might is, a few times', asy
     retryable: true
   })
   t.equal(broker.sends.length, 4)
-  broker.answer = refuse(14)
-  await t.rejects(producer.send({ topic: 'T', body: 'x' }, { withinMs: 1_000 }), {
-    code: 'REFUSED',
-    responseCode: 14
-  })
+  broker.answer = request => {
+    if (broker.sends.length === 9) asked = nameServer.asked
+    return refuse(14)(request)
+  }
+  await t.rejects(producer.send({ topic: 'T', body: 'x' }), { code: 'REFUSED', responseCode: 14 })
+  t.equal(broker.sends.length, 9, 'a broker that is not ready is asked until the time is over')
 })
 
 t.test('there is no attempt when the time is over', async t => {

@@ -1,16 +1,18 @@
 import t from 'tap'
+import { movedPlatform } from '../broker/helpers.ts'
 import { consume, producerOf, startCluster, until } from './cluster.ts'
 
 t.test('with one broker', async t => {
-  const cluster = await startCluster(t, 1, { recallMessageEnable: 'true' })
+  const platform = movedPlatform()
+  const cluster = await startCluster(t, 1, { recallMessageEnable: 'true' }, { platform })
   await cluster.settled()
 
   t.test('a message comes at its time, or never when it is taken back', async t => {
     await cluster.topic('Timed', 1)
     const producer = await producerOf(t, cluster)
     const { got } = await consume(t, cluster, 'Timed')
-    const far = await producer.send({ topic: 'Timed', body: 'far', delayMs: 60_000 })
-    const deliverAtMs = Date.now() + 2_000
+    const far = await producer.send({ topic: 'Timed', body: 'far', delayMs: 600_000 })
+    const deliverAtMs = Date.now() + 20_000
     const soon = await producer.send({ topic: 'Timed', body: 'at', deliverAtMs })
     await producer.send({ topic: 'Timed', body: 'over', deliverAtMs: 1 })
     const plain = await producer.send({ topic: 'Timed', body: 'now' })
@@ -18,6 +20,7 @@ t.test('with one broker', async t => {
     t.equal(await producer.recall('Timed', far.recallHandle!), far.messageId)
     await t.rejects(producer.recall('Timed', 'nonsense'), { code: 'BAD_ARGUMENT' })
     const { timers } = cluster.leader().store.tables
+    platform.advance(20_000)
     await until(() => timers.count === 0)
     const messages = await got.reach(3)
     const bodies = new Set(messages.map(message => message.body.toString()))

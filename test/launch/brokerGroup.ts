@@ -100,6 +100,10 @@ export class BrokerGroup {
         () => false
       )
     )
+    await group.until('all members in the route', async () => {
+      const route = await group.admin.route(TOPIC).catch(() => null)
+      return route?.brokers[0]?.addresses.size === members.length
+    })
     await group.producer.start()
     return group
   }

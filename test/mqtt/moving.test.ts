@@ -72,7 +72,9 @@ t.test('a session keeps its state in queues that are absent from the route', asy
   const absent = await startCluster(t, 1, { brokerName: 'b' })
   await absent.settled()
   await (await sender(t, absent, 'Split', 'b'))('done', 'sent', 'waiting', 'missed')
-  await (await sender(t, absent, 'Gone', 'b'))('unknown')
+  const sendGone = await sender(t, absent, 'Gone', 'b')
+  await sendGone('unknown')
+  const sinceMs = Date.now()
   const sendHome = await sender(t, home, 'Split', 'a')
   // Queues that appear are read from their ends by this clock.
   const { platform } = backendOf(t, home)
@@ -86,7 +88,6 @@ t.test('a session keeps its state in queues that are absent from the route', asy
   } as const
   const positions = { 'Split a 0': 0, 'Split b 0': 3, 'Other b 0': 7, 'Left b 0': 7 }
   const client = await moved(t, port, 'split', ['Split/#', 'Left/#'], { ...state, positions })
-  const sinceMs = Date.now()
   const other = await moved(t, port, 'gone', ['Gone/#'], { sinceMs })
   client.send({ cmd: 'unsubscribe', messageId: 9, unsubscriptions: ['Left/#'] })
   await client.next('unsuback')

@@ -1,4 +1,5 @@
 import t, { type Test } from 'tap'
+import { Gateways } from '../../src/broker/pop/gateways.ts'
 import { GatewayStorages } from '../../src/gateway/index.ts'
 import type { SessionRecord } from '../../src/mqtt/sessionRecord.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
@@ -42,7 +43,13 @@ async function writer(t: Test, cluster: Cluster) {
   return { storages, put }
 }
 
+/** Keeps the leader from taking a silent gateway for dead, as it does 10 s after its start. */
+function withoutVerdicts(t: Test): void {
+  t.capture(Gateways.prototype, 'isDead', () => false)
+}
+
 t.test('one client waits for a gateway that has just died, the others do not', async t => {
+  withoutVerdicts(t)
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   const { storages, put } = await writer(t, cluster)
@@ -62,6 +69,7 @@ t.test('one client waits for a gateway that has just died, the others do not', a
 })
 
 t.test('nobody waits for a gateway whose session a third one has taken', async t => {
+  withoutVerdicts(t)
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   const { storages, put } = await writer(t, cluster)

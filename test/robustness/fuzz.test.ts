@@ -6,13 +6,16 @@ import { judge } from './judge.ts'
 /** A fixed share of the tests' time, the same requests each time; `npm run fuzz` draws others, for as long as one likes. */
 const SECONDS = 3
 const SEED = '46'
+/** Other tests share the machine. `npm run fuzz` holds the broker to a client's usual 3 s. */
+const PATIENCE_MS = 15_000
 
 t.test(
   `${SECONDS} s of hostile requests and noise: all answered or dropped, and a well-behaved client does not notice`,
   async t => {
     const seed = Number(process.env['FUZZ_SEED'] ?? SEED)
     t.comment(`seed ${seed}: FUZZ_SEED=${seed} or npm run fuzz -- --members 1 --seed ${seed}`)
-    const run = new FuzzRun({ seconds: SECONDS, seed, members: 1, directory: t.testdir() })
+    const limits = { seconds: SECONDS, patienceMs: PATIENCE_MS }
+    const run = new FuzzRun({ ...limits, seed, members: 1, directory: t.testdir() })
     const report = await run.run()
     const { findings, health } = report
     t.comment(

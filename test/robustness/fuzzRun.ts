@@ -26,6 +26,8 @@ export interface FuzzOptions {
   /** Brokers of the group, 1 or 3. One has no port for other members to attack. */
   members: number
   directory: string
+  /** Time after which a call of the good client has failed, ms. Default: as for any client. */
+  patienceMs?: number
   /** Told now and then how it goes. */
   progress?: (text: string) => void
 }
@@ -77,7 +79,8 @@ export class FuzzRun {
     seed: number
   ): Promise<FuzzReport> {
     const { brokerPorts, nameServerPort } = victim
-    const healthy = new HealthyClient(`127.0.0.1:${nameServerPort}`, `healthy-${seed}`)
+    const { patienceMs } = this.#options
+    const healthy = new HealthyClient(`127.0.0.1:${nameServerPort}`, `healthy-${seed}`, patienceMs)
     await healthy.start()
     const neighbour = new Neighbour(`127.0.0.1:${nameServerPort}`, 'victims', `neighbour-${seed}`)
     await neighbour.start()

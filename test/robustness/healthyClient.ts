@@ -44,17 +44,21 @@ export class HealthyClient {
   #sending: Promise<void> = Promise.resolve()
   #reading: Promise<unknown> = Promise.resolve()
 
-  constructor(nameServer: string, name: string) {
+  /** `patienceMs`: time after which a call has failed. */
+  constructor(nameServer: string, name: string, patienceMs = 3_000) {
     this.#topic = `${name}-topic`
     this.#producer = new Producer({
       nameServers: nameServer,
       group: `${name}-producers`,
       retries: 0,
-      retryWithinMs: 3_000
+      retryWithinMs: patienceMs,
+      sendTimeoutMs: patienceMs,
+      callTimeoutMs: patienceMs
     })
     this.#consumer = new QueueReader({
       nameServers: nameServer,
-      group: `${name}-consumers`
+      group: `${name}-consumers`,
+      callTimeoutMs: patienceMs
     })
   }
 
