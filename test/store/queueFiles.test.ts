@@ -12,15 +12,16 @@ function watched(): { disk: Disk; counts: { opened: number; open: number; most: 
   const { disk } = createRealPlatform()
   const counts = { opened: 0, open: 0, most: 0 }
   const open = async (path: string, options?: { create?: boolean }): Promise<DiskFile> => {
-    const file = await disk.open(path, options)
-    if (!path.includes('consumequeue')) return file
+    if (!path.includes('consumequeue')) return disk.open(path, options)
+    // A file counts from the call that opens it to the end of its close.
     counts.opened += 1
     counts.open += 1
     counts.most = Math.max(counts.most, counts.open)
+    const file = await disk.open(path, options)
     const close = file.close.bind(file)
-    file.close = () => {
+    file.close = async () => {
+      await close()
       counts.open -= 1
-      return close()
     }
     return file
   }
@@ -52,7 +53,7 @@ for (const { openFilesMax, stay } of [
     t.ok(first >= QUEUES, `the first checkpoint opened ${first}`)
     await round('second')
     if (stay) t.equal(counts.opened, first, 'the second checkpoint opens none')
-    t.ok(counts.most <= openFilesMax / 4 + 1, `${counts.most} were open at once`)
+    t.ok(counts.most <= openFilesMax / 4, `${counts.most} were open at once`)
     for (const queue of [0, QUEUES - 1])
       t.strictSame(bodies(await pull(store, { topic: 'T', queueId: queue, offset: 0 })), [
         `first ${queue}`,

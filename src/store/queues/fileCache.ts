@@ -55,7 +55,10 @@ export class FileCache {
   #borrow(path: string, create: boolean): Held {
     let held = this.#held.get(path)
     if (held === undefined) {
-      held = { file: this.#disk.open(path, { create }), users: 0, evicted: false }
+      const open = (): Promise<DiskFile> => this.#disk.open(path, { create })
+      // An open could overtake the close that makes room for it.
+      const file = this.#held.size < this.#filesMax ? open() : this.#evictOldest().then(open)
+      held = { file, users: 0, evicted: false }
       // Each user gets the error. Without users there is nobody to report it to.
       held.file.catch(() => {})
     } else {
@@ -63,15 +66,13 @@ export class FileCache {
     }
     held.users += 1
     this.#held.set(path, held)
-    if (this.#held.size > this.#filesMax) this.#evictOldest()
     return held
   }
 
-  #evictOldest(): void {
+  async #evictOldest(): Promise<void> {
     for (const [path, held] of this.#held) {
       this.#held.delete(path)
-      void this.#evict(held)
-      return
+      return this.#evict(held)
     }
   }
 
