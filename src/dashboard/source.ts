@@ -9,7 +9,7 @@ import {
   type TopicConfig
 } from '../client/index.ts'
 import { Recent } from '../client/parts.ts'
-import type { Clock } from '../platform/index.ts'
+import { afterAwake, type Clock } from '../platform/index.ts'
 import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
 import type { Past } from './history/history.ts'
@@ -191,7 +191,7 @@ export class ClusterSource {
 
   #answers(address: string): Promise<boolean> {
     return new Promise(resolve => {
-      const timer = this.clock.after(SILENT_MS, () => resolve(false))
+      const timer = afterAwake(this.clock, SILENT_MS, () => resolve(false))
       const end = (answers: boolean): void => {
         timer.cancel()
         resolve(answers)

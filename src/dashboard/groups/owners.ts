@@ -1,5 +1,5 @@
 import { type ClientConnection, type MessageQueue, queueKey } from '../../client/index.ts'
-import { pause } from '../../platform/index.ts'
+import { afterAwake } from '../../platform/index.ts'
 import { ConsumerRunningInfo } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 
@@ -41,7 +41,8 @@ export async function ownersOf(
     for (const [queue] of info?.mqTable ?? []) owners.add(clientId, queue)
     for (const [queue] of info?.mqPopTable ?? []) owners.add(clientId, queue)
   })
-  await Promise.race([Promise.all(asked), pause(source.clock, ANSWER_MS)])
+  const silence = new Promise<void>(resolve => afterAwake(source.clock, ANSWER_MS, resolve))
+  await Promise.race([Promise.all(asked), silence])
   return owners
 }
 
