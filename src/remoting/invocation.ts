@@ -6,7 +6,8 @@ import type { ResponseReceiver } from './types.ts'
 /** An own request that waits for its answer. */
 class Invocation extends Deadline {
   readonly opaque: number
-  readonly receiver: ResponseReceiver
+  /** null when the request has ended. */
+  receiver: ResponseReceiver | null
   readonly timeoutMs: number
   readonly sinceTick: number
   readonly #owner: Invocations
@@ -67,29 +68,30 @@ export class Invocations {
   answered(response: RemotingCommand): boolean {
     const invocation = this.#waiting.get(response.opaque)
     if (invocation === undefined) return false
-    this.#forget(invocation)
-    invocation.receiver.answered(response)
+    this.#forget(invocation)?.answered(response)
     return true
   }
 
   expired(invocation: Invocation): void {
-    this.#forget(invocation)
     const message = `${this.#remoteAddress} did not answer within ${Math.ceil(invocation.timeoutMs)} ms`
-    invocation.receiver.failed(new RemotingError('LMQ_REQUEST_TIMEOUT', message))
+    this.#forget(invocation)?.failed(new RemotingError('LMQ_REQUEST_TIMEOUT', message))
     this.#unanswered(invocation.sinceTick, invocation.timeoutMs)
   }
 
   /** Fails all requests, because the connection is gone. */
   fail(error: RemotingError): void {
-    for (const invocation of [...this.#waiting.values()]) {
-      this.#forget(invocation)
-      invocation.receiver.failed(error)
-    }
+    for (const invocation of [...this.#waiting.values()]) this.#forget(invocation)?.failed(error)
   }
 
-  #forget(invocation: Invocation): void {
+  /** Ends a request. Returns its receiver; null if it has ended before. */
+  #forget(invocation: Invocation): ResponseReceiver | null {
+    const { receiver } = invocation
+    // Discarded tables of the Map still point to the invocation, until a full collection. Through
+    // the receiver they would keep the answer's body, and cause such a collection for each 64 MiB.
+    invocation.receiver = null
     this.#waiting.delete(invocation.opaque)
     this.#wheel.remove(invocation)
+    return receiver
   }
 }
 
