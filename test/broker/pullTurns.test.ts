@@ -1,7 +1,7 @@
 import t from 'tap'
 import { Pull } from '../../src/broker/pull/pull.ts'
 import { PullTurns } from '../../src/broker/pull/turns.ts'
-import { PullHeader } from '../../src/protocol/index.ts'
+import { GATEWAY_GROUP, PullHeader } from '../../src/protocol/index.ts'
 import type { Connection } from '../../src/remoting/index.ts'
 import { HandClock } from '../helpers/handClock.ts'
 
@@ -13,9 +13,10 @@ function turnsOf(tookMs: number) {
     done.push(pull.offset)
     clock.pass(tookMs)
   })
-  const take = (offset: number, subscription = '*'): void => {
+  const take = (offset: number, subscription = '*', group = 'g'): void => {
     const header = new PullHeader()
     header.queueOffset = offset
+    header.consumerGroup = group
     header.subscription = subscription
     turns.take(new Pull(header, {} as Connection, clock.nowMs), true)
   }
@@ -69,4 +70,14 @@ t.test('what waits is bounded by its number and by its size', async t => {
     while (which.endTurn() > 0);
     t.equal(which === clock ? done.length : long.done.length, count)
   }
+})
+
+t.test("a gateway's pulls have a larger share, but overtake nobody", async t => {
+  const { clock, done, take } = turnsOf(0.15)
+  for (let offset = 0; offset < 8; offset++) take(offset, '*', offset === 6 ? 'g' : GATEWAY_GROUP)
+  t.strictSame(done, [0, 1, 2, 3])
+  clock.endTurn()
+  t.strictSame(done, [0, 1, 2, 3, 4, 5])
+  clock.endTurn()
+  t.strictSame(done, [0, 1, 2, 3, 4, 5, 6, 7])
 })

@@ -1,10 +1,16 @@
 import type { Clock } from '../../platform/index.ts'
+import { GATEWAY_GROUP } from '../../protocol/index.ts'
 import type { Pull } from './pull.ts'
 
 /**
  * Time that pulls may take in one turn of the event loop, before the sockets are read again, ms.
  */
 const SHARE_MS = 0.05
+/**
+ * The same for a gateway's pulls. One entry wakes those of all its queues: answered in one turn,
+ * they take one socket write here, and one for each subscriber there.
+ */
+const GATEWAY_SHARE_MS = 0.5
 /**
  * Pulls that may wait, and the characters of their names and expressions. Beyond it a pull is
  * evaluated at once.
@@ -42,7 +48,7 @@ export class PullTurns {
 
   take(pull: Pull, first: boolean): void {
     this.#askTurnEnd()
-    if (this.#mustWait() && this.#hasRoom()) {
+    if (this.#mustWait(pull) && this.#hasRoom()) {
       this.#waiting.push({ pull, first })
       this.#waitingCharacters += charactersOf(pull)
     } else this.#runNow(pull, first)
@@ -54,8 +60,8 @@ export class PullTurns {
     this.#runWaiting()
   }
 
-  #mustWait(): boolean {
-    return !this.#ended && (this.#waiting.length > 0 || this.#usedMs >= SHARE_MS)
+  #mustWait(pull: Pull): boolean {
+    return !this.#ended && (this.#waiting.length > 0 || this.#usedMs >= shareOf(pull))
   }
 
   #hasRoom(): boolean {
@@ -78,8 +84,9 @@ export class PullTurns {
 
   #runWaiting(): void {
     let done = 0
-    while (done < this.#waiting.length && (this.#usedMs < SHARE_MS || this.#ended)) {
+    while (done < this.#waiting.length) {
       const { pull, first } = this.#waiting[done]!
+      if (this.#usedMs >= shareOf(pull) && !this.#ended) break
       done += 1
       this.#waitingCharacters -= charactersOf(pull)
       this.#runNow(pull, first)
@@ -92,6 +99,10 @@ export class PullTurns {
     this.#run(pull, first)
     this.#usedMs += this.#clock.monotonicMs() - beganMs
   }
+}
+
+function shareOf({ group }: Pull): number {
+  return group === GATEWAY_GROUP ? GATEWAY_SHARE_MS : SHARE_MS
 }
 
 function charactersOf(pull: Pull): number {
