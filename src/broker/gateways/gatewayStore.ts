@@ -53,7 +53,6 @@ const REPEATED_WITHIN_MS = 600_000
 const TWINS_MAX = 16
 /** Topics that a gateway's message creates. */
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
-const HEAD = { flag: 0, sysFlag: 0, reconsumeTimes: 0 }
 
 const FULL: SendRefusal = {
   code: ResponseCode.SYSTEM_BUSY,
@@ -341,10 +340,12 @@ class GatewayRequest {
       ? queueOfPriority(priority, topic.writeQueueNums)
       : this.#broker.topics.queueFor(topic, message.spread)
     if (queueId === null) return MOVED
+    // Spreading a constant into it would be a tenth of the leader's work for the message.
+    const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }
     return (
       intake.refusal(topic, queueId, this.#address) ??
       intake.check(topic, queueId, false, IN_PLACE) ??
-      intake.keptInput(topic, { ...HEAD, bornTimestamp: message.bornTimestamp }, bornHost, body)
+      intake.keptInput(topic, head, bornHost, body)
     )
   }
 }

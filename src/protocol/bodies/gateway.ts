@@ -158,7 +158,11 @@ export function gatewayMessageBytes(message: GatewayMessage, topicBytes: number)
  */
 export function encodeGatewayStore(head: GatewayHead, messages: readonly GatewayMessage[]): Buffer {
   const headBytes = GatewayHead.encode(head)
-  const topics = messages.map(({ topic }) => Buffer.from(topic))
+  const topics: Buffer[] = []
+  for (let at = 0; at < messages.length; at++) {
+    const { topic } = messages[at]!
+    topics.push(at > 0 && topic === messages[at - 1]!.topic ? topics[at - 1]! : Buffer.from(topic))
+  }
   let size = 4 + headBytes.length
   for (const [at, message] of messages.entries())
     size += gatewayMessageBytes(message, topics[at]!.length)
@@ -205,18 +209,32 @@ export function decodeGatewayStore(bytes: Buffer | null): {
     const start = take(length)
     return bytes.subarray(start, start + length)
   }
+  /** Returns `last` if the next bytes equal it: messages in a row mostly share topic and host. */
+  const partOr = (last: Buffer, length: number): Buffer => {
+    let same = 0
+    if (length === last.length) while (same < length && bytes[at + same] === last[same]) same++
+    if (same === 0 || same < length) return part(length)
+    take(length)
+    return last
+  }
   const head = GatewayHead.decode(part(getUint32(bytes, take(4))))
   const messages: GatewayMessage[] = []
+  let topicBytes = part(0)
+  let bornHost = topicBytes
+  let topic = ''
   while (at < end) {
-    const topic = part(getUint16(bytes, take(2))).toString('utf8')
+    const before = topicBytes
+    topicBytes = partOr(before, getUint16(bytes, take(2)))
+    if (topicBytes !== before) topic = topicBytes.toString('utf8')
     const numbersAt = take(13)
     const spread = getInt32(bytes, numbersAt)
     if (spread < 0) throw new ProtocolError('LMQ_BAD_BODY', 'the spread of a message is negative')
+    bornHost = partOr(bornHost, bytes[numbersAt + 12]!)
     messages.push({
       topic,
       spread,
       bornTimestamp: getInt64(bytes, numbersAt + 4),
-      bornHost: part(bytes[numbersAt + 12]!),
+      bornHost,
       properties: part(getUint16(bytes, take(2))),
       body: part(getUint32(bytes, take(4)))
     })
