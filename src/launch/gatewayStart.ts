@@ -1,7 +1,13 @@
 import { join } from 'node:path'
 import { Command } from 'commander'
 import { isRefusal } from '../client/index.ts'
-import { type Logger, type Platform, reasonOf } from '../platform/index.ts'
+import {
+  allowGarbage,
+  collectYoungAlone,
+  type Logger,
+  type Platform,
+  reasonOf
+} from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { main, serve } from './lifetime.ts'
@@ -9,6 +15,8 @@ import { tryPorts } from './places.ts'
 import { programOptions } from './programOptions.ts'
 
 const START_FAILED = 255
+/** Garbage that may gather before a full collection. */
+const GARBAGE_BYTES = 64 * 1024 * 1024
 
 interface Options {
   configFile?: string
@@ -52,6 +60,8 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
         .option('-n, --namesrvAddr <addresses>', 'Name servers, separated by ";"')
         .helpOption('-h, --help', 'Print help')
     )
+    allowGarbage(GARBAGE_BYTES)
+    collectYoungAlone()
     const environment = readEnvironment()
     const logging = openLogging(environment)
     const logger = logging.logger(program.protocol.toLowerCase())

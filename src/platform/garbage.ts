@@ -23,3 +23,11 @@ export function allowGarbage(bytes: number): void {
   look()
   setInterval(look, LOOK_PERIOD_MS).unref()
 }
+
+/**
+ * Collects the young generation without V8's worker threads. That is faster if little survives:
+ * on busy cores, the event loop would wait for workers that have lost their core.
+ */
+export function collectYoungAlone(): void {
+  setFlagsFromString('--no-parallel-scavenge')
+}
