@@ -11,6 +11,7 @@ export { isCuredByLeader, LEADER_WITHIN_MS, patiently } from './cluster/patientl
 export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
 export { unknownGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'
+export { unpackBody } from './message/compression.ts'
 export { type ReceivedMessage, readMessages } from './message/received.ts'
 export { type ResolvedOptions, resolveOptions } from './options.ts'
 export { changeLiteSubscription } from './read/lite.ts'
@@ -32,7 +33,7 @@ export {
   popLite,
   popNotification
 } from './read/pop.ts'
-export { type PullResult, pull } from './read/pull.ts'
+export { type PulledReader, type PullResult, pull, pullAs, readReceived } from './read/pull.ts'
 export {
   accepts,
   type Subscription,

@@ -1,5 +1,5 @@
 import { type MessageQueue, queueKey, type ReceivedMessage } from '../client/index.ts'
-import type { ClientInstance, Subscription } from '../client/parts.ts'
+import { type ClientInstance, readReceived, type Subscription } from '../client/parts.ts'
 import type { Origin, OriginPart } from './feed.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 import { beginOf, Tail } from './tail.ts'
@@ -18,7 +18,7 @@ interface Reader {
 }
 
 interface Waiting {
-  readonly tail: Tail
+  readonly tail: Tail<ReceivedMessage>
   readonly byTag: Map<string, Map<Reader, (messages: readonly ReceivedMessage[]) => void>>
 }
 
@@ -84,7 +84,10 @@ export class Tails {
       return result.messages
     }
     waits?.()
-    const waiting = known ?? { tail: new Tail(this.#backend, queue, offset), byTag: new Map() }
+    const waiting = known ?? {
+      tail: new Tail(this.#backend, queue, offset, readReceived),
+      byTag: new Map()
+    }
     return new Promise(resolve => {
       waiting.byTag.set(tag, (waiting.byTag.get(tag) ?? new Map()).set(reader, resolve))
       if (known === undefined) void this.#follow(waiting)

@@ -1,11 +1,12 @@
-import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
+import type { MessageQueue } from '../client/index.ts'
 import {
   type ClientInstance,
   LEADER_WITHIN_MS,
   offsetByTime,
+  type PulledReader,
   type PullResult,
   patiently,
-  pull,
+  pullAs,
   queueEdge,
   type Subscription,
   tagSubscription
@@ -45,16 +46,17 @@ export function beginOf(
  * Reads a queue once for all its readers at this gateway: a broker holds a limited number of pulls.
  * Readers that are behind `position` read the past, and hold nobody up.
  */
-export class Tail {
+export class Tail<Message extends { readonly queueOffset: number }> {
   readonly queue: MessageQueue
   /** Offset of the next new message. The owner moves it when it has passed messages on. */
   position: number
   readonly #backend: ClientInstance
+  readonly #read: PulledReader<Message>
   readonly #all: Subscription
   /** Monotonic time since which reads fail, ms; null if the last one succeeded. */
   #failingMs: number | null = null
   /** Callers of `messageAt` by offset, oldest first. */
-  readonly #wanted = new Map<number, ((message: ReceivedMessage | null) => void)[]>()
+  readonly #wanted = new Map<number, ((message: Message | null) => void)[]>()
   /** Offset that was wanted last. */
   #newest = 0
   /** Offsets that running pulls cover, `end` excluded. */
@@ -62,11 +64,17 @@ export class Tail {
   /** Whether the next pull is for the newest caller. */
   #isNewestNext: boolean = false
   /** Messages of the last such pull. */
-  #page = new Map<number, ReceivedMessage>()
+  #page = new Map<number, Message>()
   #isClosed: boolean = false
 
-  constructor(backend: ClientInstance, queue: MessageQueue, position: number) {
+  constructor(
+    backend: ClientInstance,
+    queue: MessageQueue,
+    position: number,
+    read: PulledReader<Message>
+  ) {
     this.#backend = backend
+    this.#read = read
     this.queue = queue
     this.position = position
     this.#all = tagSubscription(queue.topic, '*', 0)
@@ -87,7 +95,7 @@ export class Tail {
   }
 
   /** Waits for messages at `position`. Resolves to null after a pause if that fails. */
-  readNew(): Promise<PullResult | null> {
+  readNew(): Promise<PullResult<Message> | null> {
     // A held pull would not show for long that the queue can be read again.
     const suspendMs = this.#failingMs === null ? SUSPEND_MS : 0
     return this.#once(() => this.#pull(this.position, MESSAGES_PER_PULL, this.#all, suspendMs))
@@ -98,7 +106,7 @@ export class Tail {
     offset: number,
     subscription = this.#all,
     maxMessages = MESSAGES_PER_PULL
-  ): Promise<PullResult | null> {
+  ): Promise<PullResult<Message> | null> {
     return this.#once(async () => {
       const result = await this.#pull(offset, maxMessages, subscription, 0)
       // While there is no leader, the member that answers may not have them yet.
@@ -109,7 +117,7 @@ export class Tail {
   }
 
   /** Resolves to one old message; null if it was deleted. Callers share their pulls. */
-  async messageAt(offset: number): Promise<ReceivedMessage | null> {
+  async messageAt(offset: number): Promise<Message | null> {
     return (
       this.#page.get(offset) ??
       new Promise(resolve => {
@@ -177,9 +185,10 @@ export class Tail {
     maxMessages: number,
     subscription: Subscription,
     suspendMs: number
-  ): Promise<PullResult> {
-    const options = { group: GATEWAY_GROUP, queue: this.queue, offset, maxMessages }
-    return pull(this.#backend, { ...options, subscription, suspendMs })
+  ): Promise<PullResult<Message>> {
+    const { queue } = this
+    const options = { group: GATEWAY_GROUP, queue, offset, maxMessages, subscription, suspendMs }
+    return pullAs(this.#backend, options, this.#read)
   }
 
   /** Repeats a call until it has a result. Resolves to null if the tail is closed before. */

@@ -1,5 +1,5 @@
-import type { ReceivedMessage } from '../client/parts.ts'
 import { type Clock, pause } from '../platform/index.ts'
+import type { PulledMessage } from './pulled.ts'
 
 /** Readers that come back within `GATHER_MS`, from which on more are expected. */
 const CROWD = 16
@@ -22,7 +22,7 @@ export interface Part {
   readonly offset: number
   readonly nextOffset: number
   /** At least those that the readers of the pass subscribe to, and the last one. */
-  readonly messages: readonly ReceivedMessage[]
+  readonly messages: readonly PulledMessage[]
   /** Size of all that were read. */
   readonly bytes: number
 }
@@ -33,7 +33,7 @@ interface Missed<Reader> {
   readonly isStuck: boolean
   positionOf(reader: Reader): number
   readPast(offset: number): Promise<Part | null>
-  passMissed(message: ReceivedMessage, isServed: (reader: Reader) => boolean): void
+  passMissed(message: PulledMessage, isServed: (reader: Reader) => boolean): void
   advance(reader: Reader, offset: number): void
 }
 
@@ -156,7 +156,7 @@ export class CatchUp<Reader> {
     let horizon = Number.POSITIVE_INFINITY
     await Promise.all(
       [...this.#earliest()].map(async ([source, offset]) => {
-        const messages: ReceivedMessage[] = []
+        const messages: PulledMessage[] = []
         for (let nextOffset = offset, bytes = 0; ; ) {
           const part = await source.readPast(nextOffset)
           if (part === null) return

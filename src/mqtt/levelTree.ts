@@ -36,7 +36,7 @@ export class LevelTree<Value> {
 
   /** Visits the values of all filters that match the topic. */
   matchTopic(topic: string, visit: (value: Value) => void): void {
-    visitFilters(this.#root, topic.split('/'), 0, visit)
+    visitFilters(this.#root, topic, 0, visit)
   }
 
   /** Visits the values of all topics that match the filter. */
@@ -58,25 +58,33 @@ function remove<Value>(node: Node<Value>, levels: readonly string[], at: number)
   if (node.children!.size === 0) node.children = null
 }
 
+/** Returns the end of the level that begins at `at`. Splitting names costs more than matching. */
+function levelEnd(name: string, at: number): number {
+  const slash = name.indexOf('/', at)
+  return slash < 0 ? name.length : slash
+}
+
+/** `at`: beginning of the topic's next level; beyond its length if there is none. */
 function visitFilters<Value>(
   { children, value }: Node<Value>,
-  levels: readonly string[],
+  topic: string,
   at: number,
   visit: (value: Value) => void
 ): void {
-  const level = levels[at]
-  if (level === undefined && value !== undefined) visit(value)
+  const isOver = at > topic.length
+  if (isOver && value !== undefined) visit(value)
   if (children === null) return
   // Wildcards at the beginning do not match topics such as `$SYS` (MQTT 4.7.2).
-  const takesWildcards = at > 0 || !level!.startsWith('$')
+  const takesWildcards = at > 0 || !topic.startsWith('$')
   // `a/#` matches `a` too.
   const rest = takesWildcards ? children.get('#') : undefined
   if (rest?.value !== undefined) visit(rest.value)
-  if (level === undefined) return
-  const named = children.get(level)
-  if (named !== undefined) visitFilters(named, levels, at + 1, visit)
+  if (isOver || (rest !== undefined && children.size === 1)) return
+  const end = levelEnd(topic, at)
+  const named = children.get(topic.slice(at, end))
+  if (named !== undefined) visitFilters(named, topic, end + 1, visit)
   const any = takesWildcards ? children.get('+') : undefined
-  if (any !== undefined) visitFilters(any, levels, at + 1, visit)
+  if (any !== undefined) visitFilters(any, topic, end + 1, visit)
 }
 
 function visitTopics<Value>(
@@ -102,12 +110,16 @@ function visitTopics<Value>(
 
 /** Whether a topic filter matches a topic. */
 export function matches(filter: string, topic: string): boolean {
-  const wanted = filter.split('/')
-  const levels = topic.split('/')
-  if (topic.startsWith('$') && wanted[0] !== levels[0]) return false
-  for (const [at, level] of wanted.entries()) {
+  if (topic.startsWith('$') && !filter.startsWith('$')) return false
+  let at = 0
+  for (let from = 0; from <= filter.length; ) {
+    const level = filter.slice(from, levelEnd(filter, from))
     if (level === '#') return true
-    if (at === levels.length || (level !== '+' && level !== levels[at])) return false
+    if (at > topic.length) return false
+    const end = levelEnd(topic, at)
+    if (level !== '+' && level !== topic.slice(at, end)) return false
+    from += level.length + 1
+    at = end + 1
   }
-  return wanted.length === levels.length
+  return at > topic.length
 }

@@ -3,10 +3,9 @@
  * queues, but in one log: the publisher's gateway notes where predecessors may be, and the
  * subscribers' gateways pass on those queues in the order of the log.
  */
-import type { ReceivedMessage } from '../client/parts.ts'
 import { afterAwake, type Clock } from '../platform/index.ts'
-import { afterOf } from './message.ts'
 import { rocketTopicOf } from './names.ts'
+import type { PulledMessage } from './pulled.ts'
 
 /** Longest wait of messages for their predecessors in a queue that cannot be read, ms. */
 export const ORDER_WITHIN_MS = 5_000
@@ -40,12 +39,12 @@ export interface Merged {
   readonly position: number
   readonly isStuck: boolean
   end(): Promise<number>
-  pass(message: ReceivedMessage): void
+  pass(message: PulledMessage): void
 }
 
 /** Messages of one pull that wait for their turn. */
 interface Batch {
-  readonly messages: readonly ReceivedMessage[]
+  readonly messages: readonly PulledMessage[]
   at: number
   readonly passed: () => void
 }
@@ -65,8 +64,8 @@ export class Merge {
   }
 
   /** Resolves when the messages are passed on; at once if none has a predecessor elsewhere. */
-  async pass(source: Merged, messages: readonly ReceivedMessage[]): Promise<void> {
-    if (messages.every(message => afterOf(message) === undefined)) {
+  async pass(source: Merged, messages: readonly PulledMessage[]): Promise<void> {
+    if (messages.every(message => message.after === undefined)) {
       for (const message of messages) source.pass(message)
       return
     }
@@ -100,7 +99,7 @@ export class Merge {
       const [source, batch] = first
       const message = batch.messages[batch.at]!
       if (message.commitLogOffset > last) return
-      const after = afterOf(message)
+      const { after } = message
       if (after !== undefined && !asked.has(after)) {
         await this.#whileMoving(this.#ask(asked, ends), () => ends.size)
         continue
@@ -148,7 +147,7 @@ export class Merge {
     const topics = new Set<string>()
     const lists = new Set<string>()
     for (const { messages } of this.#waiting.values())
-      for (const message of messages) lists.add(afterOf(message) ?? '')
+      for (const message of messages) lists.add(message.after ?? '')
     for (const list of lists)
       for (const topic of list.split(',', TRAIL_MAX))
         if (!asked.has(topic) && rocketTopicOf(topic) === topic) topics.add(topic)

@@ -5,7 +5,7 @@ import {
   ORIGIN_MQTT_TOPIC,
   propertiesText
 } from '../protocol/index.ts'
-import { mqttTopicOf, tagOf } from './names.ts'
+import { mqttTopicOf, type Properties, TOPIC_PROPERTIES, tagOf } from './names.ts'
 
 /** Properties of a message in MQTT 5. */
 export type PublishProperties = NonNullable<IPublishPacket['properties']>
@@ -32,7 +32,7 @@ export interface MqttMessage {
  * Names of a message's properties in RocketMQ. The first two are those of apache/rocketmq-mqtt
  * (`Constants`).
  */
-const Name = {
+export const Name = {
   qos: 'qosLevel',
   publisher: 'clientId',
   retain: 'mqttRetain',
@@ -68,7 +68,8 @@ export function isStorable(text: string): boolean {
 }
 
 /** Whether a client's message may have these properties. Strict subscribers refuse wildcards. */
-export function areStorable(properties: PublishProperties = {}): boolean {
+export function areStorable(properties: PublishProperties | undefined): boolean {
+  if (properties === undefined) return true
   const { contentType = '', responseTopic = '' } = properties
   return isStorable(contentType) && isStorable(responseTopic) && !/[+#]/.test(responseTopic)
 }
@@ -120,43 +121,55 @@ export interface StoredMqttMessage {
   readonly properties: ReadonlyMap<string, string>
 }
 
-/** Returns the RocketMQ topics in which a message may have predecessors, separated by commas. */
-export function afterOf({ properties }: StoredMqttMessage): string | undefined {
-  return properties.get(Name.after)
-}
-
 /** Returns a stored message as subscribers get it. */
 export function readMessage(stored: StoredMqttMessage): MqttMessage {
-  return new ReadMessage(stored)
+  return new DecodedMessage(stored)
 }
 
-class ReadMessage implements MqttMessage {
+/** Properties that the constructor of `ReadMessage` reads. */
+export const READ_AT_ONCE = [Name.qos, Name.retain, Name.expirySeconds, ...TOPIC_PROPERTIES]
+
+/** A stored message. Fields that few subscribers need are read when the first one does. */
+export abstract class ReadMessage implements MqttMessage {
   readonly topic: string
-  readonly payload: Buffer
   readonly qos: QoS
   readonly retain: boolean
-  readonly publisher: string | null
   readonly bornMs: number
   readonly expiresMs: number | null
-  readonly #stored: ReadonlyMap<string, string>
   #properties: PublishProperties | null | undefined = undefined
 
-  constructor({ topic, body, bornTimestamp, properties }: StoredMqttMessage) {
+  constructor(rocketTopic: string, bornMs: number, properties: Properties) {
     const seconds = properties.get(Name.expirySeconds)
-    this.topic = mqttTopicOf(topic, properties)
-    this.payload = body
+    this.topic = mqttTopicOf(rocketTopic, properties)
     this.qos = qosOf(properties.get(Name.qos))
-    this.retain = properties.has(Name.retain)
-    this.publisher = properties.get(Name.publisher) ?? null
-    this.bornMs = bornTimestamp
-    this.expiresMs = seconds === undefined ? null : bornTimestamp + Number(seconds) * 1_000
-    this.#stored = properties
+    this.retain = properties.get(Name.retain) !== undefined
+    this.bornMs = bornMs
+    this.expiresMs = seconds === undefined ? null : bornMs + Number(seconds) * 1_000
+  }
+
+  abstract readonly payload: Buffer
+  /** All properties in RocketMQ. */
+  protected abstract readonly stored: ReadonlyMap<string, string>
+
+  get publisher(): string | null {
+    return this.stored.get(Name.publisher) ?? null
   }
 
   /** Read once for all subscribers of MQTT 5; the others have none. */
   get properties(): PublishProperties | null {
-    if (this.#properties === undefined) this.#properties = publishProperties(this.#stored)
+    if (this.#properties === undefined) this.#properties = publishProperties(this.stored)
     return this.#properties
+  }
+}
+
+class DecodedMessage extends ReadMessage {
+  readonly payload: Buffer
+  protected readonly stored: ReadonlyMap<string, string>
+
+  constructor({ topic, body, bornTimestamp, properties }: StoredMqttMessage) {
+    super(topic, bornTimestamp, properties)
+    this.payload = body
+    this.stored = properties
   }
 }
 

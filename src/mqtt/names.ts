@@ -25,10 +25,21 @@ const LEVELS_MAX = 128
 const KNOWN_MAX = 10_000
 /** RocketMQ topics by first level. */
 const known = new Map<string, string>()
+/** The last lookup: messages in a row mostly share their first level. */
+let lastFirst = GATEWAY_TOPIC
+let lastRocketTopic = GATEWAY_TOPIC
 
 /** Returns the RocketMQ topic that holds the messages of an MQTT topic or filter. */
 export function rocketTopicOf(topic: string): string {
-  const first = firstLevelOf(topic)
+  const { length } = lastFirst
+  if (!topic.startsWith(lastFirst) || (topic.length > length && topic[length] !== '/')) {
+    lastFirst = firstLevelOf(topic)
+    lastRocketTopic = rocketTopicOfLevel(lastFirst)
+  }
+  return lastRocketTopic
+}
+
+function rocketTopicOfLevel(first: string): string {
   const found = known.get(first)
   if (found !== undefined) return found
   const isName =
@@ -52,13 +63,23 @@ export function tagOf(topic: string, rocketTopic: string): string {
   return rocketTopic === GATEWAY_TOPIC ? topic : topic.slice(rocketTopic.length + 1)
 }
 
+/** Properties of a stored message, by name. */
+export type Properties = Pick<ReadonlyMap<string, string>, 'get'>
+
+/** Properties that `mqttTopicOf` reads. */
+export const TOPIC_PROPERTIES: readonly string[] = [
+  ORIGIN_MQTT_TOPIC,
+  MessageProperty.INNER_MULTI_DISPATCH,
+  MessageProperty.TAGS
+]
+
 /**
  * Returns the MQTT topic of a stored message. One that a RocketMQ producer sent has the topic in
  * `originMqttTopic`, in the light queue that it names (`%LMQ%Topic%a%b`, as for
  * apache/rocketmq-mqtt), or in its tag: tag `a/b` of `Topic` is `Topic/a/b`. A tag that MQTT does
  * not allow does not count: strict clients would disconnect, and get the message again.
  */
-export function mqttTopicOf(rocketTopic: string, properties: ReadonlyMap<string, string>): string {
+export function mqttTopicOf(rocketTopic: string, properties: Properties): string {
   const named = properties.get(ORIGIN_MQTT_TOPIC)
   // Permissions are those of the RocketMQ topic.
   if (named !== undefined && isTopicName(named) && rocketTopicOf(named) === rocketTopic)
@@ -107,6 +128,8 @@ export function whyUnsupported(text: string): string | null {
   if (text === NOTICE_TOPIC) return 'the topic is reserved for gateways'
   if (CONTROL.test(text) || text.includes(NOT_UTF8))
     return 'the topic has a control character or is not UTF-8'
+  // A character takes three bytes at most, and only slashes add levels.
+  if (text.length < LEVELS_MAX) return null
   if (Buffer.byteLength(text) > NAME_BYTES_MAX)
     return `the topic has more than ${NAME_BYTES_MAX} bytes`
   let levels = 1

@@ -6,6 +6,8 @@ import type { Source } from './source.ts'
 /** Most packet identifiers in use, whatever the client allows. */
 const WINDOW_MAX = 1_000
 const ID_MAX = 65_535
+/** Packet identifiers after which the Map of messages in flight is replaced. */
+const RENEW_IDS = 2_048
 /** Positions of waiting messages; for further ones the queue is searched again. */
 const BACKLOG_MAX = 256
 /** Positions while the client is connected, which needs them soon. */
@@ -77,7 +79,7 @@ export interface OutboxHost {
 /** Messages for one client: those that it has not acknowledged, and positions of those after. */
 export class Outbox<Reader> {
   readonly #host: OutboxHost
-  readonly inFlight = new Map<number, Delivery<Reader>>()
+  inFlight = new Map<number, Delivery<Reader>>()
   backlog: Delivery<Reader>[] = []
   /** Retained messages in `backlog`. */
   #retained: Set<MqttMessage> | null = null
@@ -280,7 +282,7 @@ export class Outbox<Reader> {
   /** Reads a message again; null if it is gone, or the client may no longer have it. */
   async #read({ source, offset, message }: Delivery<Reader>): Promise<MqttMessage | null> {
     if (source !== null)
-      return (await this.#host.mayRead(source.queue.topic)) ? source.fetch(offset) : null
+      return (await this.#host.mayRead(source.queue.topic)) ? source.messageAt(offset) : null
     const may = message !== null && (await this.#host.mayRead(rocketTopicOf(message.topic)))
     return may ? message : null
   }
@@ -379,6 +381,9 @@ export class Outbox<Reader> {
   }
 
   #newId(): number {
+    // After a full collection, V8 allocates a Map's tables in the old generation for good. Even
+    // discarded ones then keep their deliveries, and each young collection has to copy them.
+    if (this.#lastId % RENEW_IDS === RENEW_IDS - 1) this.inFlight = new Map(this.inFlight)
     do this.#lastId = (this.#lastId % ID_MAX) + 1
     while (this.inFlight.has(this.#lastId) || this.#reserved?.has(this.#lastId))
     return this.#lastId

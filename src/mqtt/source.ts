@@ -1,10 +1,11 @@
-import type { ClientInstance, ReceivedMessage } from '../client/parts.ts'
+import type { ClientInstance } from '../client/parts.ts'
 import { beginOf, Tail } from '../gateway/index.ts'
 import { afterAwake } from '../platform/index.ts'
 import type { MessageQueue } from '../protocol/index.ts'
 import type { CatchUp, Part } from './catchUp.ts'
 import { type Merge, ORDER_WITHIN_MS } from './merge.ts'
-import { type MqttMessage, readMessage } from './message.ts'
+import type { MqttMessage } from './message.ts'
+import { type PulledMessage, readPulled } from './pulled.ts'
 
 /** Longest wait of a new subscriber for a source whose reads fail, ms. */
 const FAILING_MAX_MS = 2_000
@@ -47,7 +48,7 @@ export interface SourceHost<Reader> {
  * Passes a queue's messages to this gateway's subscribers, in order with those of other queues. A
  * reader that cannot follow has a position of its own; late readers are served together.
  */
-export class Source<Reader> extends Tail {
+export class Source<Reader> extends Tail<PulledMessage> {
   /** Name in stored sessions. */
   readonly key: string
   readonly #host: SourceHost<Reader>
@@ -61,7 +62,7 @@ export class Source<Reader> extends Tail {
   readonly #awaited = new Set<{ readonly offset: number; readonly reached: () => void }>()
 
   constructor(queue: MessageQueue, position: number, host: SourceHost<Reader>, lane: Lane<Reader>) {
-    super(host.backend, queue, position)
+    super(host.backend, queue, position, readPulled)
     this.#lane = lane
     this.key = `${queue.topic} ${queue.brokerName} ${queue.queueId}`
     this.#host = host
@@ -209,12 +210,6 @@ export class Source<Reader> extends Tail {
     })
   }
 
-  /** Returns a single message; null if it was deleted. */
-  async fetch(offset: number): Promise<MqttMessage | null> {
-    const stored = await this.messageAt(offset)
-    return stored === null ? null : readMessage(stored)
-  }
-
   /** Passes a message on. Its failure must not end the reading of all others. */
   #handle(pass: () => void): void {
     try {
@@ -226,14 +221,14 @@ export class Source<Reader> extends Tail {
   }
 
   /** Passes on a new message. */
-  pass(stored: ReceivedMessage): void {
+  pass(stored: PulledMessage): void {
     if (this.isClosed) return
     this.position = stored.queueOffset + 1
-    this.#handle(() => this.#host.arrived(this, stored.queueOffset, readMessage(stored)))
+    this.#handle(() => this.#host.arrived(this, stored.queueOffset, stored))
   }
 
   /** Passes on a message to the late readers that wait for it, if `isServed` names them. */
-  passMissed(stored: ReceivedMessage, isServed: (reader: Reader) => boolean): void {
+  passMissed(stored: PulledMessage, isServed: (reader: Reader) => boolean): void {
     const at = stored.queueOffset
     const { catchUp } = this.#lane
     const wants = (reader: Reader): boolean => {
@@ -250,7 +245,7 @@ export class Source<Reader> extends Tail {
       late.offset = at
       catchUp.pause(reader)
     }
-    this.#handle(() => this.#host.missed(this, at, readMessage(stored), wants, full))
+    this.#handle(() => this.#host.missed(this, at, stored, wants, full))
   }
 
   /** Reads messages that this source has passed. Resolves to null after a pause if that fails. */
@@ -268,10 +263,10 @@ export class Source<Reader> extends Tail {
     return { offset, messages, bytes, nextOffset: nextOffset > offset ? nextOffset : this.position }
   }
 
-  #isWanted(stored: ReceivedMessage): boolean {
+  #isWanted(stored: PulledMessage): boolean {
     let isWanted = true
     this.#handle(() => {
-      isWanted = this.#host.isWanted?.(this, readMessage(stored)) ?? true
+      isWanted = this.#host.isWanted?.(this, stored) ?? true
     })
     return isWanted
   }

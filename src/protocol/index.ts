@@ -189,6 +189,7 @@ export {
   ORIGIN_MQTT_TOPIC,
   orderKeyOf,
   PROPERTIES_BYTES_MAX,
+  PropertyFinder,
   propertiesText
 } from './properties.ts'
 export { changePropertiesFile, parsePropertiesFile, writePropertiesFile } from './propertiesFile.ts'

@@ -139,6 +139,65 @@ export function findProperty(
   return found
 }
 
+/** Finds a few properties in one pass over raw bytes, and decodes only those that are read. */
+export class PropertyFinder {
+  readonly #names: readonly string[]
+  readonly #encoded: readonly Buffer[]
+  /** Start and end of each name's value; 0 and 0 if it is missing. */
+  readonly #ranges: number[]
+  #bytes: Buffer = Buffer.alloc(0)
+
+  constructor(names: readonly string[]) {
+    this.#names = names
+    this.#encoded = names.map(name => Buffer.from(name))
+    this.#ranges = names.flatMap(() => [0, 0])
+  }
+
+  /** Reads encoded properties by the rules of `decodeProperties`, and forgets the last ones. */
+  scan(bytes: Buffer, start: number, end: number): void {
+    const ranges = this.#ranges
+    this.#bytes = bytes
+    for (let i = 0; i < ranges.length; i++) ranges[i] = 0
+    for (let at = start; at < end; ) {
+      let nameEnd = at
+      while (nameEnd < end && bytes[nameEnd] !== NAME_END && bytes[nameEnd] !== PAIR_END) nameEnd++
+      let pairEnd = nameEnd
+      while (pairEnd < end && bytes[pairEnd] !== PAIR_END) pairEnd++
+      const place = nameEnd + 1 < pairEnd ? this.#placeOf(at, nameEnd - at) : -1
+      if (place >= 0) {
+        ranges[2 * place] = nameEnd + 1
+        ranges[2 * place + 1] = pairEnd
+      }
+      at = pairEnd + 1
+    }
+  }
+
+  #placeOf(at: number, length: number): number {
+    const bytes = this.#bytes
+    for (let place = 0; place < this.#encoded.length; place++) {
+      const name = this.#encoded[place]!
+      if (name.length !== length) continue
+      let matched = 0
+      while (matched < length && bytes[at + matched] === name[matched]) matched++
+      if (matched === length) return place
+    }
+    return -1
+  }
+
+  /** Returns a value; undefined if it is missing. Throws a RangeError for a name not looked for. */
+  get(name: string): string | undefined {
+    const place = this.#names.indexOf(name)
+    if (place < 0) throw new RangeError(`the property ${name} is not looked for`)
+    const start = this.#ranges[2 * place]!
+    const end = this.#ranges[2 * place + 1]!
+    if (start === end) return undefined
+    const first = this.#bytes[start]!
+    return end === start + 1 && first < 0x80
+      ? String.fromCharCode(first)
+      : this.#bytes.toString('utf8', start, end)
+  }
+}
+
 /**
  * Computes Java's `String.hashCode` of UTF-8 bytes: over UTF-16 units, 32 bits signed; 0 for an
  * empty range. It is the tags code of consume queues and subscriptions.

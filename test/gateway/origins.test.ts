@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type ClientInstance, tagSubscription } from '../../src/client/parts.ts'
+import { type ClientInstance, readReceived, tagSubscription } from '../../src/client/parts.ts'
 import {
   type Added,
   type Engine,
@@ -179,7 +179,7 @@ t.test('readers of single old messages share their pulls', async t => {
     if (code === RequestCode.PULL_MESSAGE) pulls += 1
     return call(address, code, ...rest)
   }
-  const tail = new Tail(backend, queue, offsets.length)
+  const tail = new Tail(backend, queue, offsets.length, readReceived)
   const wanted = [...offsets, ...offsets].reverse()
   const found = await Promise.all(wanted.map(offset => tail.messageAt(offset)))
   t.strictSame(
@@ -190,7 +190,12 @@ t.test('readers of single old messages share their pulls', async t => {
 })
 
 t.test('a reader of an old message does not wait for all scattered ones before it', async t => {
-  const tail = new Tail({} as ClientInstance, { topic: 'T', brokerName: 'b', queueId: 0 }, 1e6)
+  const tail = new Tail(
+    {} as ClientInstance,
+    { topic: 'T', brokerName: 'b', queueId: 0 },
+    1e6,
+    readReceived
+  )
   const pulls: (() => void)[] = []
   tail.readOld = queueOffset =>
     new Promise(resolve => pulls.push(() => resolve({ messages: [{ queueOffset }] } as never)))

@@ -1,6 +1,5 @@
 /** The work for a fleet's messages does not grow with its sessions that are away. */
 import t from 'tap'
-import type { PullResult } from '../../src/client/parts.ts'
 import { CatchUp } from '../../src/mqtt/catchUp.ts'
 import type { MqttMessage } from '../../src/mqtt/message.ts'
 import { Router } from '../../src/mqtt/router.ts'
@@ -100,22 +99,16 @@ t.test('sessions that trickle in do not send the reading back, and miss nothing'
     router.add(session, { filter: `Fleet/${got.push(own) - 1}` } as Subscription)
     source.continueAt(session, 0, false)
   }
-  const tags = Array.from({ length: 1_000 }, (_, n) => new Map([['TAGS', String(n)]]))
+  const topics = Array.from({ length: 1_000 }, (_, n) => `Fleet/${n}`)
   let pulls = 0
   source.readOld = async offset => {
     await turn()
     if (++pulls % 2 === 0 && got.length < 15) comeBack()
-    const messages = tags.map((properties, n) => {
+    const messages = topics.map((topic, n) => {
       const at = offset + n
-      return {
-        topic: 'Fleet',
-        queueOffset: at,
-        commitLogOffset: at,
-        storeSizeBytes: 2_000,
-        properties
-      }
+      return { topic, queueOffset: at, commitLogOffset: at, storeSizeBytes: 2_000 }
     })
-    return { messages, nextOffset: offset + tags.length } as unknown as PullResult
+    return { messages, nextOffset: offset + topics.length } as never
   }
   const advances = t.capture(source, 'advance', source.advance)
   for (let n = 0; n < 10; n++) comeBack()

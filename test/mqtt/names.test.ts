@@ -38,6 +38,10 @@ t.test('filters match topics as MQTT 4.7 says', async t => {
     const found: string[] = []
     topics.matchFilter(filter, each => found.push(each))
     t.strictSame(found, isMatch ? [topic] : [], `${filter} finds ${topic}`)
+    const filters = new LevelTree<string>()
+    filters.set(filter, filter)
+    filters.matchTopic(topic, each => found.push(each))
+    t.equal(found.length, isMatch ? 2 : 0, `${topic} finds ${filter}`)
   }
 })
 

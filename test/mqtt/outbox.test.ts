@@ -88,9 +88,9 @@ t.test('a client that comes back has its waiting messages read together', async 
   const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
   const outbox = new Outbox<object>(host as Partial<OutboxHost> as OutboxHost)
   const answers: (() => void)[] = []
-  const fetch = (offset: number) =>
+  const messageAt = (offset: number) =>
     new Promise(resolve => answers.push(() => resolve(message(String(offset), 1))))
-  const queue = { queue: { topic: 'a' }, fetch } as Source<object>
+  const queue = { queue: { topic: 'a' }, messageAt } as Source<object>
   for (const offset of [0, 500, 900]) outbox.offer(queue, offset, message('', 1), grant)
   const sent: string[] = []
   const publish = ({ payload }: MqttMessage): boolean => sent.push(String(payload)) > 0
@@ -99,4 +99,15 @@ t.test('a client that comes back has its waiting messages read together', async 
   for (const answer of answers.toReversed()) answer()
   await new Promise(resolve => setImmediate(resolve))
   t.strictSame(sent, ['0', '500', '900'])
+})
+
+t.test('a message stays in flight while thousands pass it', async t => {
+  const { outbox, link, sent, arrives } = connected()
+  link.receiveMaximum = 2
+  arrives('slow', 1)
+  for (let id = 2; id <= 5_000; id++) {
+    arrives('', 1)
+    outbox.acknowledged(id)
+  }
+  t.strictSame([sent.length, [...outbox.inFlight.keys()]], [5_000, [1]])
 })

@@ -6,6 +6,7 @@ import {
   findProperty,
   javaHash,
   javaHashOfBytes,
+  PropertyFinder,
   propertiesText
 } from '../../src/protocol/index.ts'
 
@@ -63,4 +64,20 @@ t.test('tag hashes are Java’s', async t => {
     t.equal(javaHash(tag), hash, tag)
   }
   t.equal(javaHash('polygenelubricants'), -2_147_483_648)
+})
+
+t.test('a finder agrees with the decoder on every short text', async t => {
+  const names = ['a', 'aa', 'ä']
+  const finder = new PropertyFinder(names)
+  const differing: string[] = []
+  const check = (text: string): void => {
+    const bytes = Buffer.from(`a${text}a`)
+    finder.scan(bytes, 1, bytes.length - 1)
+    const decoded = decodeProperties(Buffer.from(text))
+    if (names.some(name => finder.get(name) !== decoded.get(name))) differing.push(text)
+    if (text.length < 7) for (const next of 'aä\u0001\u0002') check(text + next)
+  }
+  check('')
+  t.strictSame(differing, [])
+  t.throws(() => finder.get('b'), RangeError)
 })

@@ -34,11 +34,11 @@ export interface PullOptions {
 }
 
 /** Result of one pull. */
-export interface PullResult {
+export interface PullResult<Message = ReceivedMessage> {
   /** `offsetIllegal` means that the requested offset does not exist: continue at `nextOffset`. */
   readonly status: 'found' | 'noNewMessage' | 'noMatchedMessage' | 'offsetIllegal'
   /** In the order of the queue; empty unless `found`. */
-  readonly messages: readonly ReceivedMessage[]
+  readonly messages: readonly Message[]
   /** Offset of the next pull. */
   readonly nextOffset: number
   /** Offset of the queue's oldest message. */
@@ -49,6 +49,16 @@ export interface PullResult {
   readonly suggestedBrokerId: number
 }
 
+/**
+ * Decodes the body of a pull's answer. Messages of a logical queue are stored with the number and
+ * offsets of a physical one: `offsetDelta` is added to their offsets. It is null for other queues.
+ */
+export type PulledReader<Message> = (
+  body: Buffer,
+  queue: MessageQueue,
+  offsetDelta: number | null
+) => readonly Message[]
+
 const STATUS: ReadonlyMap<number, PullResult['status']> = new Map([
   [ResponseCode.SUCCESS, 'found'],
   [ResponseCode.PULL_NOT_FOUND, 'noNewMessage'],
@@ -58,15 +68,28 @@ const STATUS: ReadonlyMap<number, PullResult['status']> = new Map([
 
 /** Sends one PULL_MESSAGE (11). Rejects with a ClientError if the answer has no offsets. */
 export function pull(instance: ClientInstance, options: PullOptions): Promise<PullResult> {
+  return pullAs(instance, options, readReceived)
+}
+
+/** As `pull`, for callers that decode the messages themselves. */
+export function pullAs<Message>(
+  instance: ClientInstance,
+  options: PullOptions,
+  read: PulledReader<Message>
+): Promise<PullResult<Message>> {
   const { namespace } = instance
   const trace = {
     group: namespace.plain(options.group),
     topic: namespace.plain(options.queue.topic)
   }
-  return traceReceive(trace, () => pullOnce(instance, options))
+  return traceReceive(trace, () => pullOnce(instance, options, read))
 }
 
-async function pullOnce(instance: ClientInstance, options: PullOptions): Promise<PullResult> {
+async function pullOnce<Message>(
+  instance: ClientInstance,
+  options: PullOptions,
+  read: PulledReader<Message>
+): Promise<PullResult<Message>> {
   const { queue, subscription, suspendMs = 0, commitOffset = null, brokerId = LEADER_ID } = options
   const { address, id } = await source(instance, queue, brokerId)
   // Only the leader stores offsets.
@@ -92,15 +115,23 @@ async function pullOnce(instance: ClientInstance, options: PullOptions): Promise
     },
     { timeoutMs: suspendMs + ANSWER_MARGIN_MS }
   )
-  return readPullAnswer(address, queue, answer)
+  return readPullAnswer(address, queue, answer, read)
 }
 
-function readPullAnswer(address: string, queue: MessageQueue, answer: RemotingCommand): PullResult {
+function readPullAnswer<Message>(
+  address: string,
+  queue: MessageQueue,
+  answer: RemotingCommand,
+  read: PulledReader<Message>
+): PullResult<Message> {
   const status = STATUS.get(answer.code)
   if (status === undefined) throw refused(address, answer.code, answer.remark)
+  const { body, extFields } = answer
+  const delta = Number(extFields?.['offsetDelta'] ?? Number.NaN)
+  const offsetDelta = Number.isNaN(delta) ? null : delta
   return {
     status,
-    messages: status === 'found' ? messagesOf(queue, answer) : [],
+    messages: status === 'found' && body !== null ? read(body, queue, offsetDelta) : [],
     nextOffset: numberField(address, answer, 'nextBeginOffset'),
     minOffset: numberField(address, answer, 'minOffset'),
     maxOffset: numberField(address, answer, 'maxOffset'),
@@ -108,18 +139,14 @@ function readPullAnswer(address: string, queue: MessageQueue, answer: RemotingCo
   }
 }
 
-/**
- * Returns the messages of a pull. Those of a logical queue are stored with the number and offsets
- * of a physical one.
- */
-function messagesOf(queue: MessageQueue, { body, extFields }: RemotingCommand): ReceivedMessage[] {
+/** Decodes pulled messages as consumers get them. */
+export const readReceived: PulledReader<ReceivedMessage> = (body, queue, offsetDelta) => {
   const messages = readMessages(body, queue.brokerName)
-  const delta = Number(extFields?.['offsetDelta'] ?? Number.NaN)
-  if (Number.isNaN(delta)) return messages
+  if (offsetDelta === null) return messages
   return messages.map(message => ({
     ...message,
     queue: { ...message.queue, queueId: queue.queueId },
-    queueOffset: message.queueOffset + delta
+    queueOffset: message.queueOffset + offsetDelta
   }))
 }
 

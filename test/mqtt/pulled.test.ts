@@ -1,0 +1,63 @@
+import { deflateSync } from 'node:zlib'
+import t from 'tap'
+import { readReceived } from '../../src/client/parts.ts'
+import { type MqttMessage, readMessage } from '../../src/mqtt/message.ts'
+import { readPulled } from '../../src/mqtt/pulled.ts'
+import { encodeHost, encodeProperties, MessageSysFlag } from '../../src/protocol/index.ts'
+import { storedMessageSize, writeStoredMessage } from '../../src/protocol/storedMessage.ts'
+
+const QUEUE = { topic: 'Plant', brokerName: 'b', queueId: 0 }
+const PROPERTIES: Record<string, string>[] = [
+  {},
+  { originMqttTopic: 'Plant/ä', qosLevel: '0', clientId: 'c', mqttRetain: 'true', mqttAfter: 'A' },
+  { originMqttTopic: 'Plants/a', TAGS: 'a/b', qosLevel: '1', mqttExpirySeconds: '60' },
+  { INNER_MULTI_DISPATCH: '%LMQ%Plant%a%', mqttContentType: 'text', own: 'value' },
+  { RETRY_TOPIC: 'Other', TAGS: 'x' }
+]
+
+/** Every other one is compressed, and has an IPv6 host. */
+function stored(properties: Record<string, string>, n: number): Buffer {
+  const body = Buffer.from(`body ${n}`)
+  const isOdd = n % 2 === 1
+  const fields = {
+    topicBytes: Buffer.from(QUEUE.topic),
+    queueId: 0,
+    flag: 0,
+    queueOffset: n,
+    sysFlag: isOdd ? MessageSysFlag.compressed : 0,
+    bornTimestamp: 1_800_000_000_000 + n,
+    bornHost: encodeHost(isOdd ? '::1' : '10.0.0.1', 1),
+    storeTimestamp: 1,
+    storeHost: encodeHost('10.0.0.2', 2),
+    reconsumeTimes: 0,
+    preparedTransactionOffset: 0,
+    body: isOdd ? deflateSync(body) : body,
+    properties: encodeProperties(Object.entries(properties))
+  }
+  const bytes = Buffer.alloc(storedMessageSize(fields))
+  writeStoredMessage(bytes, 0, fields)
+  return bytes
+}
+
+function fieldsOf(message: MqttMessage): unknown[] {
+  const { topic, payload, qos, retain, publisher, bornMs, expiresMs, properties } = message
+  return [topic, String(payload), qos, retain, publisher, bornMs, expiresMs, properties]
+}
+
+t.test('messages that are read in place equal those that are decoded', async t => {
+  const body = Buffer.concat(PROPERTIES.map(stored))
+  const pulled = readPulled(body, QUEUE, 100)
+  const decoded = readReceived(body, QUEUE, 100)
+  t.strictSame(pulled.map(fieldsOf), decoded.map(readMessage).map(fieldsOf))
+  t.strictSame(
+    pulled.map(({ queueOffset, topic, after }) => [queueOffset, topic, after]),
+    [
+      [100, 'Plant', undefined],
+      [101, 'Plant/ä', 'A'],
+      [102, 'Plant/a/b', undefined],
+      [103, 'Plant/a', undefined],
+      [104, 'Other/x', undefined]
+    ]
+  )
+  t.throws(() => readPulled(body.subarray(0, -1), QUEUE, null), { code: 'LMQ_BAD_BODY' })
+})
