@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { connect, DeadLetter } from '../../src/client/index.ts'
 import type { Group } from '../../src/dashboard/groups/groups.ts'
@@ -43,6 +44,11 @@ t.test('a stuck key is found, retried, skipped and rewound', async t => {
   t.match(progress, /^<b> +HELD +2 +20\d\d-.* given up after delivery 1 to .*use retryKey/m)
   t.notMatch(await run('consumerProgress', '-k', 'good'), /HELD/)
   t.match(await console.json<Group>('/groups/workers'), { lag: 2, keyed: [{ stuckKeys: 1 }] })
+  while (!(await admin.nameServers.topics()).includes('%RETRY%workers')) await pause(20)
+  t.match((await mqadmin('consumerProgress', '-n', nameServer)).text, /^workers .* 2$/m)
+  // The console keeps this list for a moment.
+  const listed = () => console.json<{ rows: { lag: number }[] }>('/groups?q=workers')
+  while ((await listed()).rows[0]?.lag !== 2) await pause(100)
   t.match(await console.text('/groups/workers'), /&lt;b&gt;.*Given up after delivery 1/s)
   t.match(await console.text(path), 'Retry now')
   t.strictSame((await console.json<Keys>(`${path}?q=good`)).list, [])

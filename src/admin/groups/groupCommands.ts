@@ -325,6 +325,23 @@ export function diffOf(offset: OffsetWrapper): number {
   return offset.brokerOffset - offset.consumerOffset
 }
 
+/** Returns the group's lag in these queues, and its keys in the topics that are ordered by key. */
+async function lagOf(
+  { admin, args }: CommandContext,
+  group: string,
+  table: QueueTable<OffsetWrapper>
+): Promise<{ total: number; keyed: Map<string, KeyProgress> }> {
+  const keyed = new Map<string, KeyProgress>()
+  for (const topic of new Set(table.map(([queue]) => queue.topic))) {
+    const keys = await keysOf(admin, group, topic, args.get('k'))
+    if (keys !== null) keyed.set(topic, keys)
+  }
+  // Offsets stay at the oldest open message, while other keys have gone on.
+  let total = [...keyed.values()].reduce((sum, { lag }) => sum + lag, 0)
+  for (const [queue, offset] of table) if (!keyed.has(queue.topic)) total += diffOf(offset)
+  return { total, keyed }
+}
+
 async function printProgress(
   context: CommandContext,
   group: string,
@@ -344,15 +361,8 @@ async function printProgress(
     ? '%-64<64s  %-32<32s  %-4s  %-20s  %-20s  %-20s %-20s  %s%n'
     : '%-64<64s  %-32<32s  %-4s  %-20s  %-20s  %-20s  %s%n'
   context.print(line, ...before, ...(showClient ? ['#Client IP'] : []), '#Diff', '#LastTime')
-  const keyed = new Map<string, KeyProgress>()
-  for (const topic of new Set(table.map(([queue]) => queue.topic))) {
-    const keys = await keysOf(admin, group, topic, args.get('k'))
-    if (keys !== null) keyed.set(topic, keys)
-  }
-  // Offsets stay at the oldest open message, while other keys have gone on.
-  let total = [...keyed.values()].reduce((sum, { lag }) => sum + lag, 0)
+  const { total, keyed } = await lagOf(context, group, table)
   for (const [queue, offset] of table.sort(([a], [b]) => compareQueues(a, b))) {
-    if (!keyed.has(queue.topic)) total += diffOf(offset)
     context.print(
       line,
       queue.topic,
@@ -428,6 +438,7 @@ async function printAllProgress(context: CommandContext): Promise<void> {
     if ((await routeOrNull(context, topic)) === null) continue
     const { table, tps } = await progressOf(context, group, null)
     const connection = await connectionOrNull(context, group)
+    const behind = table.filter(([, offset]) => diffOf(offset) !== 0)
     const versions = connection?.connectionSet.map(client => client.version) ?? []
     const passive = connection?.consumeType === 'CONSUME_PASSIVELY'
     context.print(
@@ -438,7 +449,7 @@ async function printAllProgress(context: CommandContext): Promise<void> {
       connection === null ? '' : passive ? 'PUSH' : 'PULL',
       passive ? connection.messageModel : '',
       Math.round(tps),
-      table.reduce((sum, [, offset]) => sum + diffOf(offset), 0)
+      (await lagOf(context, group, behind)).total
     )
   }
 }

@@ -15,6 +15,7 @@ import type { TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import type { Pace } from '../dispatch/largeAnswers.ts'
+import { keyProgress } from '../keyed/index.ts'
 import { StatName } from '../stats/index.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { success, topicUnknown } from './refusals.ts'
@@ -145,7 +146,7 @@ const brokerConsumeStats: Handler = {
           const stats = ConsumeStats.of()
           if (isSummed) {
             await pace.step(settings.writeQueueNums)
-            addSum(stats, group, settings, broker)
+            await addSum(stats, group, settings, broker)
           } else await addTopic(stats, group, settings, settings.writeQueueNums, broker, pace)
           for (const [, { brokerOffset, consumerOffset, pullOffset }] of stats.offsetTable) {
             list.totalDiff += brokerOffset - consumerOffset
@@ -164,12 +165,12 @@ const brokerConsumeStats: Handler = {
  * Adds one entry for all queues of a topic, without what is in flight. An offset beyond the end of
  * its queue does not hide the lag of the others.
  */
-function addSum(
+async function addSum(
   stats: ConsumeStats,
   group: string,
   { topicName: topic, writeQueueNums }: TopicSettings,
   broker: BrokerContext
-): void {
+): Promise<void> {
   const { store, config } = broker
   const offsets = store.tables.offsets.get(`${topic}@${group}`)
   let [brokerOffset, consumerOffset] = [0, 0]
@@ -178,6 +179,9 @@ function addSum(
     brokerOffset += end
     consumerOffset += Math.min(end, Math.max(0, offsets?.get(queueId) ?? 0))
   }
+  // Offsets stay at the oldest open message, while other keys have gone on.
+  if (store.tables.keyed.find(topic, group) !== undefined)
+    consumerOffset = brokerOffset - (await keyProgress(store, topic, group, 0)).lag
   const sum = { brokerOffset, consumerOffset, pullOffset: consumerOffset, lastTimestamp: 0 }
   const { brokerName } = config.settings
   stats.offsetTable.push([{ brokerName, queueId: ALL_QUEUES, topic }, sum])
