@@ -109,6 +109,8 @@ if [ "${1:-}" = --grpc ]; then
   test/interop/grpc/run.sh "$namesrv" "127.0.0.1:$proxy_port" "${@:2}"
   exit
 fi
+# The topic's name follows.
+export MAKE_KEYED="'$PWD/bin/mqadmin' updateTopic -n $namesrv -c RaftCluster -a +order.by=KEY -t"
 if [ "${1:-}" = --mqtt ]; then
   $try start mqtt >&2
   test/interop/mqtt/suite.py "$PAHO_TESTING" "$((1883 + PORT_OFFSET))" "${@:2}"

@@ -36,6 +36,7 @@ public class Jms {
         test(wanted, "shared", Jms::shared);
         test(wanted, "sharedInUse", Jms::sharedInUse);
         test(wanted, "groups", Jms::groups);
+        if (System.getenv("MAKE_KEYED") != null) test(wanted, "keys", Jms::keys);
         test(wanted, "clientAcknowledge", Jms::clientAcknowledge);
         test(wanted, "manyUnacknowledged", Jms::manyUnacknowledged);
         test(wanted, "recover", Jms::recover);
@@ -358,6 +359,50 @@ public class Jms {
             Thread.sleep(20);
         equal(got.size(), 60);
         equal(got.stream().distinct().count(), 6L);
+    }
+
+    /** A key whose message is not acknowledged waits alone, and each key keeps its order over three consumers. */
+    private static void keys(Connection connection) throws Exception {
+        String name = name();
+        equal(new ProcessBuilder("sh", "-c", System.getenv("MAKE_KEYED") + " " + name).start().waitFor(), 0);
+        Session session = connection.createSession();
+        Queue queue = session.createQueue(name);
+        MessageProducer producer = session.createProducer(queue);
+        List<String> sent = new ArrayList<>();
+        for (int i = 0; i < 20; i++)
+            for (String key : List.of("s", "a", "b")) {
+                Message message = session.createTextMessage(key + i);
+                message.setStringProperty("JMSXGroupID", key);
+                producer.send(message);
+                sent.add(key + i);
+            }
+        List<String> got = Collections.synchronizedList(new ArrayList<>());
+        try (Connection slow = new JmsConnectionFactory(url + "?jms.prefetchPolicy.all=0").createConnection()) {
+            slow.start();
+            Message held = slow.createSession(Session.CLIENT_ACKNOWLEDGE).createConsumer(queue).receive(SOON);
+            got.add(textOf(held));
+            for (int i = 0; i < 3; i++)
+                connection.createSession().createConsumer(queue).setMessageListener(message -> {
+                    try {
+                        got.add(textOf(message));
+                    } catch (JMSException e) {
+                        throw new RuntimeException(e);
+                    }
+                });
+            for (long end = System.currentTimeMillis() + SOON; got.size() < 41 && System.currentTimeMillis() < end; )
+                Thread.sleep(20);
+            Thread.sleep(NOTHING);
+            equal(got.size(), 41);
+            equal(ofKey(got, textOf(held).substring(0, 1)), List.of(textOf(held)));
+            held.acknowledge();
+        }
+        for (long end = System.currentTimeMillis() + SOON; got.size() < 60 && System.currentTimeMillis() < end; )
+            Thread.sleep(20);
+        for (String key : List.of("s", "a", "b")) equal(ofKey(got, key), ofKey(sent, key));
+    }
+
+    private static List<String> ofKey(List<String> texts, String key) {
+        return List.copyOf(texts).stream().filter(text -> text.startsWith(key)).toList();
     }
 
     private static void manyUnacknowledged(Connection connection) throws Exception {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh PORT NAME_SERVER [CASE ...]: runs Jms.java with Apache Qpid JMS against the gateway at PORT of this machine, once with
 # jakarta.jms and once with javax.jms, and prints TAP. KILL_LEADER and KILL_GATEWAY are commands for the case "failover".
-# RESTART_GATEWAY is one for the case "restart".
+# RESTART_GATEWAY is one for the case "restart". MAKE_KEYED, followed by a name, makes the topic for the case "keys".
 # Built into INTEROP_CACHE (or "ledgermq-interop" in the XDG cache folder), again when a source has changed.
 set -eu
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"

@@ -52,6 +52,7 @@ public class Hive {
         test(wanted, "receiveMaximum", Hive::receiveMaximum);
         test(wanted, "overlap", Hive::overlap);
         test(wanted, "shared", Hive::shared);
+        if (System.getenv("MAKE_KEYED") != null) test(wanted, "keys", Hive::keys);
         test(wanted, "large", Hive::large);
         test(wanted, "refusals", Hive::refusals);
         test(wanted, "cuts", Hive::cuts);
@@ -282,6 +283,46 @@ public class Hive {
         equal(new java.util.HashSet<>(got).size(), 100);
         for (Mqtt5BlockingClient each : members) each.disconnect();
         other.disconnect();
+    }
+
+    /** An MQTT topic whose message is not acknowledged waits alone, and each keeps its order over the members. */
+    private static void keys(String topic) throws Exception {
+        equal(new ProcessBuilder("sh", "-c", System.getenv("MAKE_KEYED") + " " + topic).start().waitFor(), 0);
+        String filter = "$share/crew/" + topic + "/#";
+        Mqtt5BlockingClient slow = client();
+        slow.connectWith().restrictions().receiveMaximum(1).applyRestrictions().send();
+        List<String> sent = new ArrayList<>();
+        List<String> got = Collections.synchronizedList(new ArrayList<>());
+        Mqtt5BlockingClient other = connected();
+        List<Mqtt5BlockingClient> members = List.of(connected(), connected());
+        try (Mqtt5Publishes publishes = slow.publishes(MqttGlobalPublishFilter.ALL, true)) {
+            slow.subscribeWith().topicFilter(filter).qos(MqttQos.AT_LEAST_ONCE).send();
+            for (int i = 0; i < 20; i++)
+                for (String key : List.of("s", "a", "b")) {
+                    other.publishWith().topic(topic + "/" + key).qos(MqttQos.AT_LEAST_ONCE).payload((key + i).getBytes()).send();
+                    sent.add(key + i);
+                }
+            Mqtt5Publish held = next(publishes);
+            got.add(text(held));
+            for (Mqtt5BlockingClient member : members)
+                member.toAsync().subscribeWith().topicFilter(filter).qos(MqttQos.AT_LEAST_ONCE)
+                    .callback(message -> got.add(text(message))).send().get(SOON, TimeUnit.SECONDS);
+            for (long end = System.currentTimeMillis() + SOON * 1_000; got.size() < 41 && System.currentTimeMillis() < end; ) Thread.sleep(20);
+            Thread.sleep(500);
+            equal(got.size(), 41);
+            equal(ofKey(got, text(held).substring(0, 1)), List.of(text(held)));
+            slow.unsubscribeWith().topicFilter(filter).send();
+            held.acknowledge();
+            for (long end = System.currentTimeMillis() + SOON * 1_000; got.size() < 60 && System.currentTimeMillis() < end; ) Thread.sleep(20);
+        }
+        for (String key : List.of("s", "a", "b")) equal(ofKey(got, key), ofKey(sent, key));
+        for (Mqtt5BlockingClient each : members) each.disconnect();
+        slow.disconnect();
+        other.disconnect();
+    }
+
+    private static List<String> ofKey(List<String> texts, String key) {
+        return List.copyOf(texts).stream().filter(text -> text.startsWith(key)).toList();
     }
 
     private static void large(String topic) throws Exception {

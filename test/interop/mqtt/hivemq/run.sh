@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # run.sh PORT [CASE ...]: runs Hive.java with HiveMQ's client against the gateway at PORT of this machine, and prints TAP.
-# RESTART_GATEWAY is a command for the case "restart".
+# RESTART_GATEWAY is a command for the case "restart". MAKE_KEYED, followed by a name, makes the topic for the case "keys".
 # Built into INTEROP_CACHE (or "ledgermq-interop" in the XDG cache folder), again when a source has changed.
 set -eu
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
