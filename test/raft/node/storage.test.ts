@@ -7,6 +7,11 @@ async function three(t: Test): Promise<{ cluster: Cluster; leader: TestNode }> {
   const leader = await cluster.leader()
   leader.propose('a')
   await cluster.agreeOn(['a'])
+  // Two disks commit it. A fault that is planted next must not hit the third one's write.
+  await until(
+    () => cluster.nodes.every(({ raft }) => raft.durableIndex >= raft.appliedIndex),
+    'all disks to have it'
+  )
   return { cluster, leader }
 }
 
@@ -85,10 +90,14 @@ t.test('the end of a node is told although its disk hangs', async t => {
     letGo = () => resolve(null)
   })
   let failed = false
-  leader.platform.trouble = operation => {
+  const bIndex = leader.raft.status().lastIndex + 1
+  leader.platform.trouble = async operation => {
     if (failed) return hang
-    failed = operation === 'sync'
-    return Promise.resolve(failed ? systemError('EIO') : null)
+    if (operation !== 'sync') return null
+    failed = true
+    // This may be a sync of the hard state, which must not end the leader before it has sent 'b'.
+    await until(() => cluster.nodes.every(node => node.raft.status().lastIndex >= bIndex), 'b')
+    return systemError('EIO')
   }
   leader.propose('b')
   await until(() => leader.fatals.length > 0, 'the leader to end')
