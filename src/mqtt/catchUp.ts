@@ -9,12 +9,21 @@ const LULL_MAX_MS = 1_200
 /** Longest wait for the rest of a crowd, besides two lulls, ms. */
 const GATHER_MAX_MS = 2_000
 /** Rough speed of a pass. */
-const MESSAGES_PER_MS = 50
+const MESSAGES_PER_MS = 150
 /** Longest wait of a few readers for a pass of many that is beyond their positions, ms. */
 const PASS_MAX_MS = 5_000
-/** A round reads on in a queue until it has found so many messages, or read so many bytes. */
+/**
+ * A round reads on in a queue until it has found so many messages or one for each reader, or has
+ * read so many bytes.
+ */
 const ROUND_MESSAGES = 512
 const ROUND_BYTES = 4 * 1_024 * 1_024
+/**
+ * A round serves a crowd in shifts, each in a turn of the event loop: other clients wait less, and
+ * the output is written before a collection has to copy it. Each shift looks at all messages.
+ */
+const SHIFT_READERS_MIN = 1_024
+const SHIFTS_MAX = 8
 
 /** Messages of a queue that late readers have missed. */
 export interface Part {
@@ -25,6 +34,13 @@ export interface Part {
   readonly messages: readonly PulledMessage[]
   /** Size of all that were read. */
   readonly bytes: number
+}
+
+/** A message that a round has read. */
+interface Found<Reader> {
+  readonly source: Missed<Reader>
+  readonly part: Part
+  readonly message: PulledMessage
 }
 
 /** A queue with late readers; see `Source`. */
@@ -51,6 +67,8 @@ export class CatchUp<Reader> {
   readonly #awake = new Set<Reader>()
   /** Those of them that the present pass serves. They join between two rounds only. */
   readonly served = new Set<Reader>()
+  /** Those that are offered messages at this moment; some may have left `served`. */
+  shift: ReadonlySet<Reader> = this.served
   /** Late readers that a pass has filled up: they are slow, and no sign of a crowd. */
   readonly #slow = new Set<Reader>()
   /** Monotonic time at which the pass began, ms. */
@@ -105,7 +123,7 @@ export class CatchUp<Reader> {
         this.#passMs = this.#clock.monotonicMs()
         for (const reader of this.#awake) this.served.add(reader)
       } else if (waiting > 0) this.#admit()
-      this.#serve(await this.#read())
+      await this.#serve(await this.#read())
     }
     this.#isRunning = false
   }
@@ -154,6 +172,7 @@ export class CatchUp<Reader> {
     const parts = new Map<Missed<Reader>, Part>()
     /** Position in the log at which a queue has stopped: the others need not read beyond it. */
     let horizon = Number.POSITIVE_INFINITY
+    const messagesMax = Math.max(ROUND_MESSAGES, this.served.size)
     await Promise.all(
       [...this.#earliest()].map(async ([source, offset]) => {
         const messages: PulledMessage[] = []
@@ -166,7 +185,7 @@ export class CatchUp<Reader> {
           parts.set(source, { offset, nextOffset, messages, bytes })
           const last = part.messages.at(-1)?.commitLogOffset
           if (nextOffset >= source.position || last === undefined) return
-          if (messages.length >= ROUND_MESSAGES || bytes >= ROUND_BYTES)
+          if (messages.length >= messagesMax || bytes >= ROUND_BYTES)
             horizon = Math.min(horizon, last)
           if (last >= horizon) return
         }
@@ -175,21 +194,33 @@ export class CatchUp<Reader> {
     return parts
   }
 
-  #serve(parts: ReadonlyMap<Missed<Reader>, Part>): void {
-    const limits = new Map([...this.served].map(reader => [reader, this.#limitOf(reader, parts)]))
-    const missed = [...parts].flatMap(([source, part]) =>
-      part.messages
-        .filter(({ queueOffset }) => queueOffset < source.position)
-        .map(message => ({ source, part, message }))
+  async #serve(parts: ReadonlyMap<Missed<Reader>, Part>): Promise<void> {
+    const found = [...parts].flatMap(([source, part]) =>
+      part.messages.map(message => ({ source, part, message }))
     )
-    missed.sort((a, b) => a.message.commitLogOffset - b.message.commitLogOffset)
-    for (const { source, part, message } of missed)
+    found.sort((a, b) => a.message.commitLogOffset - b.message.commitLogOffset)
+    const readers = [...this.served]
+    const size = Math.max(SHIFT_READERS_MIN, Math.ceil(readers.length / SHIFTS_MAX))
+    for (let at = 0; at < readers.length; at += size) {
+      if (at > 0) await new Promise<void>(resolve => this.#clock.turnEnd(resolve))
+      this.shift = new Set(readers.slice(at, at + size).filter(reader => this.served.has(reader)))
+      this.#serveShift(parts, found)
+      this.shift = this.served
+    }
+  }
+
+  #serveShift(parts: ReadonlyMap<Missed<Reader>, Part>, found: readonly Found<Reader>[]): void {
+    const limits = new Map([...this.shift].map(reader => [reader, this.#limitOf(reader, parts)]))
+    for (const { source, part, message } of found) {
+      // A source may have moved on since the last shift.
+      if (message.queueOffset >= source.position) continue
       source.passMissed(
         message,
         reader =>
           message.commitLogOffset <= (limits.get(reader) ?? -1) &&
           source.positionOf(reader) >= part.offset
       )
+    }
     for (const [reader, limit] of limits) {
       if (!this.served.has(reader)) continue
       for (const source of this.#sources.get(reader)!) {

@@ -130,7 +130,7 @@ export class Router {
       const sessions =
         missedAt === null
           ? subscribers.onTime(source)
-          : (source.catchingUp.size < subscribers.size ? source.catchingUp : subscribers).keys()
+          : (source.shift.size < subscribers.size ? source.shift : subscribers).keys()
       for (const session of sessions) {
         const subscription = subscribers.get(session)
         if (

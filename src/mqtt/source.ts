@@ -103,6 +103,11 @@ export class Source<Reader> extends Tail<PulledMessage> {
     return this.#lane.catchUp.served
   }
 
+  /** Those of them that are offered missed messages at this moment. */
+  get shift(): ReadonlySet<Reader> {
+    return this.#lane.catchUp.shift
+  }
+
   isLate(reader: Reader): boolean {
     return this.#late.size > 0 && this.#late.has(reader)
   }

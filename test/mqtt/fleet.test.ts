@@ -124,7 +124,7 @@ t.test('sessions that trickle in do not send the reading back, and miss nothing'
 
 t.test('a crowd that has far to read is awaited through a lull', async t => {
   const { clock, source, reads, sessions } = fleet()
-  source.position = 100_000
+  source.position = 300_000
   source.advance = () => {}
   for (const session of sessions.slice(0, 100)) source.resume(session)
   reads[0]!()
@@ -141,4 +141,43 @@ t.test('a crowd that has far to read is awaited through a lull', async t => {
   t.equal(reads.length, 1)
   await pass(500)
   t.strictSame([reads.length, source.catchingUp.size], [2, 1_000])
+})
+
+t.test('a crowd is served in shifts, and misses nothing that arrives between two', async t => {
+  const clock = new FakeClock()
+  const lane = { catchUp: new CatchUp<MqttSession>(clock) }
+  const router = new Router({ known: () => true, ask: async () => {} })
+  const host = {
+    backend: { closed: false },
+    arrived: router.arrived.bind(router),
+    missed: router.missed.bind(router)
+  } as SourceHost<MqttSession>
+  const queue = { topic: 'Fleet', brokerName: 'b', queueId: 0 }
+  const source = new Source(queue, 2, host, lane as never)
+  const messages = [0, 1, 2].map(at => ({ ...MESSAGE, queueOffset: at, commitLogOffset: at }))
+  // The first round has a single reader. The second one reads beyond the source's position.
+  source.readOld = async () => ({ messages, nextOffset: 3 }) as never
+  const got = Array.from({ length: 3_000 }, (): number[] => [])
+  const sessions = got.map(own => {
+    const offer = (_: unknown, offset: number): boolean => own.push(offset) > 0
+    const session = { changed() {}, offer } as unknown as MqttSession
+    router.add(session, { filter: MESSAGE.topic } as Subscription)
+    source.continueAt(session, 0, false)
+    return session
+  })
+  const shifts: (() => void)[] = []
+  clock.turnEnd = shift => void shifts.push(shift)
+  while (shifts.length === 0) {
+    await turn()
+    clock.advance(50)
+  }
+  t.equal(source.returns, 1 + 1_024)
+  source.pass(messages[2] as never)
+  source.forget(sessions[2_999]!)
+  for (const shift of shifts) {
+    shift()
+    await turn()
+  }
+  t.strictSame(got.pop(), [], 'one has left meanwhile')
+  t.strictSame([...new Set(got.map(String))], ['0,1,2'])
 })
