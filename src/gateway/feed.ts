@@ -1,7 +1,8 @@
 import type { ReceivedMessage } from '../client/index.ts'
-import { LEADER_WITHIN_MS } from '../client/parts.ts'
-import { type Clock, type Logger, pause, reasonOf, type Timer } from '../platform/index.ts'
+import { type Clock, type Logger, pause, type Timer } from '../platform/index.ts'
 import { FIRST_PLACE, javaHash } from '../protocol/index.ts'
+import type { Item, Origin } from './origin.ts'
+import { PartReads } from './partReads.ts'
 
 /** Messages that a feed holds for its consumers, above which it reads no more. */
 const READY_MAX = 1_000
@@ -13,82 +14,11 @@ const UNWANTED_BYTES_MAX = 64 * 1024 * 1024
 const SEARCH_FROM = 256
 /** Memory that a waiting message takes besides its stored size, bytes. */
 const ITEM_BYTES = 2_048
-const RETRY_MS = 200
-/** Time after which a read that waits for new messages means that nothing is there, ms. */
-const NOTHING_MS = 100
-/** Longest time for which a read reserves room, ms: a silent broker must not stop the others. */
-const RESERVE_MS = 500
 /**
  * Numbers that the names of message groups share, a power of two. Messages of one go to one
  * consumer.
  */
 const GROUPS = 1_024
-/** Messages of a read that may have left others behind. */
-const READ_FULL = 32
-
-/** A message on its way to a consumer. */
-export interface Item {
-  readonly message: ReceivedMessage
-  readonly priority: number
-  /** Number of the message group; null for none. */
-  readonly group: number | null
-  /** Time and log position at which it was stored first. */
-  readonly storedMs: number
-  readonly position: number
-  /** Number of deliveries that failed. */
-  failures: number
-  /** Number of this arrival or return, see `Consumer.seen`. */
-  stamp: number
-}
-
-/** Source of a feed's messages, in parts that are read side by side. */
-export interface Origin {
-  /** Whether all parts have an end, as for a browser. */
-  readonly ends?: boolean
-  /** Whether the brokers order by key: they give out one message of a message group at a time. */
-  readonly byKey?: boolean
-  /** Calls `add` for each part, also for those that appear later. */
-  open(add: (part: OriginPart) => void): Promise<void>
-  close?(): void
-  accepted?(item: Item): void
-  /** Takes back a message that no consumer here will get. */
-  givenBack?(item: Item): void
-  /** Takes a message that failed too often, or that its consumer refused. */
-  dead?(item: Item): void
-  /** Leaves a message to another gateway. */
-  passedOn?(item: Item): void
-  /** Takes over messages that another gateway has passed on. */
-  taken?(messages: readonly ReceivedMessage[]): void
-}
-
-export interface Wish {
-  /** Whether most of the messages will be unwanted. */
-  readonly isSearching: boolean
-  /** Missing if the feed reads ahead. */
-  readonly countMax?: number | undefined
-  /** The part calls it when it has found nothing, before it waits for new messages. */
-  readonly waits?: () => void
-}
-
-export interface OriginPart {
-  /**
-   * Resolves to new messages, after a while also to none; null at the end of a part that has one.
-   * Without an end, fewer than `READ_FULL` mean that no others were there. Rejects if the
-   * part cannot be read now.
-   */
-  read(wish: Wish): Promise<readonly ReceivedMessage[] | null>
-}
-
-/** State of a part's last read. Times are monotonic, ms. */
-interface Read {
-  begunMs: number
-  /** Begin of the last read that found the end. */
-  endSeenMs: number
-  /** Time from which on a drain does not wait for this part. */
-  quietMs: number
-  /** Room of the consumers that is kept for its messages. */
-  reserved: number
-}
 
 /** A client that takes messages of a feed. */
 export interface Consumer {
@@ -149,8 +79,7 @@ export class Feed {
   #told = 0
   #isClosed: boolean = false
   #isOver: boolean = false
-  #wake: (() => void)[] = []
-  readonly #reads = new Set<Read>()
+  readonly #reads: PartReads
   #isOffering: boolean = false
   /** The first `count` waiting messages have no stamp above `stamp`: few consumers look at them. */
   #checked = { count: 0, stamp: 0 }
@@ -164,7 +93,18 @@ export class Feed {
   constructor(origin: Origin, options: FeedOptions) {
     this.#origin = origin
     this.#options = options
-    this.opened = origin.open(part => void this.#follow(part))
+    const { clock, logger, roomOfConsumers } = options
+    this.#reads = new PartReads({
+      clock,
+      logger,
+      isClosed: () => this.#isClosed,
+      isFull: () => this.consumers.size === 0 || this.#isFull,
+      isSearching: () => this.#isSearching,
+      room: () => roomOfConsumers && roomOfConsumers() - this.#ready.length,
+      arrived: messages => this.#arrived(messages),
+      offer: () => this.offer()
+    })
+    this.opened = origin.open(part => void this.#reads.follow(part))
     // Its users handle a failure.
     this.opened.catch(() => {})
   }
@@ -187,7 +127,7 @@ export class Feed {
   close(isOver = false): void {
     this.#isClosed = true
     this.#isOver = isOver
-    this.#wakeAll()
+    this.#reads.wake()
     this.#origin.close?.()
     for (const timer of this.#paused.values()) timer.cancel()
     for (const item of this.#ready) this.#leave(item)
@@ -319,7 +259,7 @@ export class Feed {
     for (const consumer of wanting) consumer.seen = this.#stamp
     this.#isOffering = false
     this.#tell(this.#told >= stamp ? from : 0)
-    this.#wakeAll()
+    this.#reads.wake()
   }
 
   #takerOf(item: Item, wanting: readonly Consumer[]): Consumer | undefined {
@@ -378,7 +318,7 @@ export class Feed {
       this.#readyBytes -= item.message.storeSizeBytes
       this.#origin.passedOn?.(item)
     }
-    this.#wakeAll()
+    this.#reads.wake()
     return [...passed]
   }
 
@@ -397,13 +337,7 @@ export class Feed {
     const sinceMs = clock.monotonicMs()
     for (;;) {
       this.offer()
-      const nowMs = clock.monotonicMs()
-      const isRead =
-        this.#origin.ends === true
-          ? this.#reads.size === 0
-          : [...this.#reads].every(
-              ({ endSeenMs, quietMs }) => endSeenMs >= sinceMs || nowMs > quietMs
-            )
+      const isRead = this.#origin.ends === true ? this.#reads.areOver : this.#reads.areRead(sinceMs)
       if (!consumer.wants || isRead || this.#isClosed) break
       await pause(clock, 10)
     }
@@ -454,61 +388,6 @@ export class Feed {
     return true
   }
 
-  /** Room of the consumers that reads under way may fill. */
-  get #reserved(): number {
-    const sinceMs = this.#options.clock.monotonicMs() - RESERVE_MS
-    let count = 0
-    for (const { begunMs, reserved } of this.#reads) if (begunMs > sinceMs) count += reserved
-    return count
-  }
-
-  async #follow(part: OriginPart): Promise<void> {
-    const { clock, logger, roomOfConsumers } = this.#options
-    const quietMs = clock.monotonicMs() + NOTHING_MS
-    const read = { begunMs: 0, endSeenMs: Number.NEGATIVE_INFINITY, quietMs, reserved: 0 }
-    this.#reads.add(read)
-    const release = (untilMs: number): void => {
-      if (read.reserved > 0) this.#wakeAll()
-      read.reserved = 0
-      read.quietMs = untilMs
-    }
-    const waits = (): void => release(clock.monotonicMs() + NOTHING_MS)
-    /** End of the patience with reads that fail; null if the last one succeeded. */
-    let patienceMs: number | null = null
-    while (!this.#isClosed) {
-      const room = roomOfConsumers?.()
-      const countMax = room === undefined ? undefined : room - this.#ready.length - this.#reserved
-      if (this.consumers.size === 0 || this.#isFull || (countMax ?? 1) <= 0) {
-        // Clients also get room when messages of other feeds end, which nobody tells this one.
-        const timer = room === undefined ? null : clock.after(RETRY_MS, () => this.offer())
-        await new Promise<void>(resolve => this.#wake.push(resolve))
-        timer?.cancel()
-        continue
-      }
-      read.begunMs = clock.monotonicMs()
-      read.quietMs = patienceMs ?? read.begunMs + LEADER_WITHIN_MS
-      // Only messages that came back are read in larger numbers.
-      read.reserved = Math.min(countMax ?? 0, READ_FULL)
-      try {
-        const messages = await part.read({ isSearching: this.#isSearching, countMax, waits })
-        if (messages === null) break
-        if (messages.length < READ_FULL) read.endSeenMs = read.begunMs
-        patienceMs = null
-        release(read.begunMs + NOTHING_MS)
-        this.#arrived(messages)
-        // Parts that waited for room go first.
-        if (room !== undefined) await Promise.resolve()
-      } catch (error) {
-        if (this.#isClosed) break
-        patienceMs ??= clock.monotonicMs() + LEADER_WITHIN_MS
-        release(patienceMs)
-        logger.debug('A queue cannot be read, trying again', { reason: reasonOf(error) })
-        await pause(clock, RETRY_MS)
-      }
-    }
-    this.#reads.delete(read)
-  }
-
   #arrived(messages: readonly ReceivedMessage[]): void {
     const { groupOf, priorityOf } = this.#options
     for (const message of messages) {
@@ -527,12 +406,6 @@ export class Feed {
       else this.#insert(item)
     }
     this.offer()
-  }
-
-  #wakeAll(): void {
-    const waiting = this.#wake
-    this.#wake = []
-    for (const wake of waiting) wake()
   }
 }
 

@@ -2,7 +2,7 @@ import type { ReceivedMessage } from '../client/index.ts'
 import type { PoppedMessage } from '../client/parts.ts'
 import type { Timer } from '../platform/index.ts'
 import { decodePopHandle, RetryMark } from '../protocol/index.ts'
-import type { Item, Origin, OriginPart, Wish } from './feed.ts'
+import type { Item, Origin, OriginPart, Wish } from './origin.ts'
 import { type GatewayPops, INVISIBLE_MS, MESSAGES_PER_POP, type Target } from './pops.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 

@@ -19,13 +19,11 @@ export { Engine, type GatewayOptions, NO_HOST } from './engine.ts'
 export {
   type Consumer,
   Feed,
-  type FeedOptions,
-  type Item,
-  type Origin,
-  type OriginPart
+  type FeedOptions
 } from './feed.ts'
 export { GroupOrigin, isPopped, type Subscribed } from './groupOrigin.ts'
 export { GatewayNotices } from './notices.ts'
+export type { Item, Origin, OriginPart } from './origin.ts'
 export { Peers, type Positions } from './peers.ts'
 export { GatewayPops } from './pops.ts'
 export { ReadingOrigin, Tails } from './readingOrigin.ts'

@@ -1,6 +1,6 @@
 import { type MessageQueue, queueKey, type ReceivedMessage } from '../client/index.ts'
 import { type ClientInstance, readReceived, type Subscription } from '../client/parts.ts'
-import type { Origin, OriginPart } from './feed.ts'
+import type { Origin, OriginPart } from './origin.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 import { beginOf, Tail } from './tail.ts'
 
