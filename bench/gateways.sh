@@ -63,6 +63,10 @@ each() {
 }
 case "$what" in
   rate)
+    # V8 optimizes a broker's work for each entry only after several 100 000 messages.
+    if [[ "$servers" = *gateway* ]]; then
+      node build/bench/mqttLoad.js "${ports[gateway]}" 10 8 64 256 0 "${pids[gateway]}" | sed 's/^/warm-up: /'
+    fi
     for rate in 0 10000; do
       for _ in $(seq "${2:-3}"); do each 5 8 64 256 "$rate" PID; done
     done

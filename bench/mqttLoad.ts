@@ -11,7 +11,7 @@
  * which ping twice a minute, and prints how much the memory of process PID has grown. For SECONDS,
  * it then connects those that are lost to the other ports. The third form leaves sessions without a
  * connection, publishes BROADCASTS messages for all and one for each, and lets RETURNING of them come
- * back at once. `mqtt.sh` starts the servers for all three.
+ * back at once. `gateways.sh` starts the servers for all three.
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
