@@ -26,6 +26,8 @@ export interface MqttMessage {
   readonly expiresMs: number | null
   /** Properties except for expiry, topic alias and subscription identifiers. */
   readonly properties: PublishProperties | null
+  /** Copies its bytes, so that keeping it does not keep the whole answer of a pull. */
+  detach?(): void
 }
 
 /**

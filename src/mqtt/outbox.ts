@@ -116,6 +116,7 @@ export class Outbox<Reader> {
     }
     const isSmall = message.payload.length <= HELD_BYTES_MAX
     const isHeld = link !== null && (isSmall || this.backlog.length < HELD_MAX)
+    if (isHeld && this.backlog.length > 0) message.detach?.()
     this.#wait({
       source,
       offset,

@@ -30,8 +30,8 @@ export class PulledMessage extends ReadMessage {
   readonly storeSizeBytes: number
   /** RocketMQ topics in which it may have predecessors, separated by commas; see `Merge`. */
   readonly after: string | undefined
-  readonly #bytes: Buffer
-  readonly #at: number
+  #bytes: Buffer
+  #at: number
   #payload: Buffer | null = null
   #stored: ReadonlyMap<string, string> | null = null
 
@@ -54,6 +54,15 @@ export class PulledMessage extends ReadMessage {
       this.#payload = unpackBody(body, getSysFlag(this.#bytes, this.#at)).body
     }
     return this.#payload
+  }
+
+  detach(): void {
+    if (this.#bytes.buffer.byteLength === this.storeSizeBytes) return
+    const own = Buffer.allocUnsafeSlow(this.storeSizeBytes)
+    this.#bytes.copy(own, 0, this.#at)
+    this.#bytes = own
+    this.#at = 0
+    this.#payload = null
   }
 
   protected get stored(): ReadonlyMap<string, string> {

@@ -55,6 +55,7 @@ export class Retained {
 
   /** Keeps a message that was published as a retained one. */
   put(message: MqttMessage): void {
+    message.detach?.()
     const { topic, payload, expiresMs } = message
     if (payload.length === 0) this.#delete(topic)
     else {
