@@ -21,6 +21,8 @@ import { Wills } from './wills.ts'
 
 /** Time for another gateway to give up a session, ms. */
 const RELEASE_WITHIN_MS = 1_500
+/** The same with the time that reads take: a CONNECT must be answered within ten seconds. Ms. */
+const RELEASE_MAX_MS = 7_000
 /**
  * Interval at which this gateway looks whether that has happened: the first one, and the longest.
  */
@@ -255,15 +257,16 @@ export class Sessions implements SessionHost {
     if (!this.gateways.answers(owner)) return present
     askFor(clientId, owner)
     let lookMs = RELEASE_LOOK_MS.first
-    // Only the pauses count: the other gateway has to wait for a slow broker too.
+    const endMs = clock.monotonicMs() + RELEASE_MAX_MS
+    // The pauses count first: the other gateway has to wait for a slow broker too.
     let pausedMs = 0
     while (stored?.record.owner === owner && this.gateways.answers(owner)) {
       await pause(clock, lookMs)
       pausedMs += lookMs
       lookMs = Math.min(2 * lookMs, RELEASE_LOOK_MS.longest)
       stored = await this.#log.read(clientId)
-      if (pausedMs >= RELEASE_WITHIN_MS && stored?.record.owner === owner)
-        this.gateways.unanswered(owner)
+      const isLate = pausedMs >= RELEASE_WITHIN_MS || clock.monotonicMs() >= endMs
+      if (isLate && stored?.record.owner === owner) this.gateways.unanswered(owner)
     }
     if (stored === null) return null
     // Another user may have begun one there meanwhile, or a third gateway may have taken it: a

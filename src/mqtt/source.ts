@@ -7,10 +7,10 @@ import { type Merge, ORDER_WITHIN_MS } from './merge.ts'
 import type { MqttMessage } from './message.ts'
 import { type PulledMessage, readPulled } from './pulled.ts'
 
-/** Longest wait of a new subscriber for a source whose reads fail, ms. */
-const FAILING_MAX_MS = 2_000
-/** The same for a source that does not move although no read fails, ms. */
-const STANDSTILL_MAX_MS = 10_000
+/** Longest wait of a new subscriber for a source that does not move, ms. */
+const STANDSTILL_MAX_MS = 2_000
+/** The same for one that moves: the subscriber's other packets wait meanwhile, pings too. Ms. */
+const CATCH_UP_MAX_MS = 6_000
 
 /** Parts that the queues of one broker group share, because they are in one log. */
 export interface Lane<Reader> {
@@ -72,7 +72,6 @@ export class Source<Reader> extends Tail<PulledMessage> {
   async follow(): Promise<void> {
     while (!this.isClosed) {
       const result = await this.readNew()
-      if (this.failedForMs > FAILING_MAX_MS) for (const { reached } of this.#awaited) reached()
       if (result === null) continue
       await this.#lane.merge.pass(this, result.messages)
       if (this.isClosed) return
@@ -195,8 +194,8 @@ export class Source<Reader> extends Tail<PulledMessage> {
   }
 
   /**
-   * Resolves when everything that was stored before the call was passed on. Gives up if reads fail
-   * or hang: subscribers may get older messages then, but need not wait for a broker.
+   * Resolves when everything that was stored before the call was passed on. Gives up after a while:
+   * subscribers may get older messages then, but need not wait for a broker.
    */
   async caughtUp(): Promise<void> {
     const { backend } = this.#host
@@ -205,12 +204,15 @@ export class Source<Reader> extends Tail<PulledMessage> {
     if (end <= this.position) return
     await new Promise<void>(resolve => {
       const reached = (): void => {
-        timer.cancel()
+        for (const timer of timers) timer.cancel()
         this.#awaited.delete(awaited)
         resolve()
       }
       const awaited = { offset: end, reached }
-      const timer = afterAwake(clock, STANDSTILL_MAX_MS, reached, () => this.position)
+      const timers = [
+        afterAwake(clock, STANDSTILL_MAX_MS, reached, () => this.position),
+        afterAwake(clock, CATCH_UP_MAX_MS, reached)
+      ]
       this.#awaited.add(awaited)
     })
   }

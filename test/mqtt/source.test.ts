@@ -9,8 +9,6 @@ async function behind() {
   const clock = new FakeClock()
   const backend = {
     platform: { clock },
-    logger: { debug() {} },
-    routes: { refresh: async () => null },
     replica: async () => 'broker',
     caller: { ask: async () => ({ extFields: { offset: '100' } }) }
   }
@@ -32,21 +30,18 @@ async function behind() {
   return { clock, source, waitsAfter }
 }
 
-t.test('a new subscriber waits for a slow source, but not for one that stands still', async t => {
-  const { clock, source, waitsAfter } = await behind()
+t.test('a new subscriber waits two seconds for a source that stands still', async t => {
+  const { clock, waitsAfter } = await behind()
   clock.stall(60_000)
-  for (const position of [1, 2]) {
-    t.equal(await waitsAfter(9_000), true)
-    source.position = position
-  }
-  t.equal(await waitsAfter(10_100), false)
+  t.equal(await waitsAfter(1_500), true, 'a stall of the gateway does not count')
+  t.equal(await waitsAfter(600), false)
 })
 
-t.test('a new subscriber waits two seconds for a source whose reads fail', async t => {
+t.test('a new subscriber waits six seconds for a source that moves', async t => {
   const { source, waitsAfter } = await behind()
-  t.after(() => source.close())
-  // The backend cannot pull.
-  void source.follow()
-  t.equal(await waitsAfter(1_500), true)
-  t.equal(await waitsAfter(1_000), false)
+  for (const position of [1, 2, 3]) {
+    t.equal(await waitsAfter(1_800), true)
+    source.position = position
+  }
+  t.equal(await waitsAfter(700), false)
 })
