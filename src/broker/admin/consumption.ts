@@ -15,7 +15,7 @@ import type { TopicSettings } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import type { Pace } from '../dispatch/largeAnswers.ts'
-import { keyProgress } from '../keyed/index.ts'
+import { keyLag } from '../keyed/index.ts'
 import { StatName } from '../stats/index.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { success, topicUnknown } from './refusals.ts'
@@ -144,10 +144,8 @@ const brokerConsumeStats: Handler = {
         for (const settings of topics) {
           if (live !== null && !live.has(settings.topicName)) continue
           const stats = ConsumeStats.of()
-          if (isSummed) {
-            await pace.step(settings.writeQueueNums)
-            await addSum(stats, group, settings, broker)
-          } else await addTopic(stats, group, settings, settings.writeQueueNums, broker, pace)
+          if (isSummed) await addSum(stats, group, settings, broker, pace)
+          else await addTopic(stats, group, settings, settings.writeQueueNums, broker, pace)
           for (const [, { brokerOffset, consumerOffset, pullOffset }] of stats.offsetTable) {
             list.totalDiff += brokerOffset - consumerOffset
             list.totalInflightDiff += pullOffset - consumerOffset
@@ -169,9 +167,12 @@ async function addSum(
   stats: ConsumeStats,
   group: string,
   { topicName: topic, writeQueueNums }: TopicSettings,
-  broker: BrokerContext
+  broker: BrokerContext,
+  pace: Pace
 ): Promise<void> {
   const { store, config } = broker
+  const keys = store.tables.keyed.find(topic, group)?.keys
+  await pace.step(writeQueueNums + (keys?.size ?? 0))
   const offsets = store.tables.offsets.get(`${topic}@${group}`)
   let [brokerOffset, consumerOffset] = [0, 0]
   for (let queueId = 0; queueId < writeQueueNums; queueId++) {
@@ -180,8 +181,7 @@ async function addSum(
     consumerOffset += Math.min(end, Math.max(0, offsets?.get(queueId) ?? 0))
   }
   // Offsets stay at the oldest open message, while other keys have gone on.
-  if (store.tables.keyed.find(topic, group) !== undefined)
-    consumerOffset = brokerOffset - (await keyProgress(store, topic, group, 0)).lag
+  if (keys !== undefined) consumerOffset = brokerOffset - (await keyLag(store, topic, group))
   const sum = { brokerOffset, consumerOffset, pullOffset: consumerOffset, lastTimestamp: 0 }
   const { brokerName } = config.settings
   stats.offsetTable.push([{ brokerName, queueId: ALL_QUEUES, topic }, sum])

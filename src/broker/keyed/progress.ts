@@ -21,6 +21,16 @@ interface Listed {
   readonly isStuck: boolean
 }
 
+/** Counts a group's open messages in a topic that it reads by key. */
+export async function keyLag(store: Store, topic: string, group: string): Promise<number> {
+  const { cursor = 0, keys } = store.tables.keyed.find(topic, group) ?? {}
+  let lag = 0
+  for (const record of keys?.values() ?? []) lag += openMessages(record)
+  const log = topicLog(store, topic)
+  const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
+  return lag + countFrom(log, await offsetsAt(log, cursor, consumed))
+}
+
 /** Lists up to `limit` keys, or `only` this one. */
 export async function keyProgress(
   store: Store,
@@ -32,7 +42,7 @@ export async function keyProgress(
   const { cursor = 0, keys = new Map<string, KeyState>() } =
     store.tables.keyed.find(topic, group) ?? {}
   const nowMs = store.raft.timeMs()
-  const sums = { lag: 0, inFlight: 0, keys: keys.size, stuckKeys: 0 }
+  const sums = { inFlight: 0, keys: keys.size, stuckKeys: 0 }
   const stuck: Record<string, number> = {}
   let floor = cursor
   let unread = cursor
@@ -42,7 +52,6 @@ export async function keyProgress(
     const state = stateOf(record, nowMs)
     const isStuck = state !== 'IN_FLIGHT' && state !== 'WAITING'
     const { out } = record
-    sums.lag += openMessages(record)
     if (out?.state === 'given' && out.visibleMs > nowMs && out.isVoid !== true)
       sums.inFlight += out.given
     if (isStuck) stuck[state] = (stuck[state] ?? 0) + 1
@@ -56,9 +65,8 @@ export async function keyProgress(
     listed = listed.sort(byUrgency).slice(0, limit)
     last = listed.at(-1)
   }
-  const log = topicLog(store, topic)
   const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
-  sums.lag += countFrom(log, await offsetsAt(log, cursor, consumed))
+  const lag = await keyLag(store, topic, group)
   const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed)
   const list: KeyInfo[] = []
   for (const { record, ...each } of listed.sort(byUrgency).slice(0, limit)) {
@@ -79,7 +87,7 @@ export async function keyProgress(
     })
   }
   const oldestTimestamp = await timeFrom(floor)
-  return { ...sums, oldestTimestamp, list, stuck, unreadTimestamp: await timeFrom(unread) }
+  return { lag, ...sums, oldestTimestamp, list, stuck, unreadTimestamp: await timeFrom(unread) }
 }
 
 function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {
