@@ -61,6 +61,21 @@ t.test('a signature fits with any length of key and body, in both serializations
   t.strictSame(wrong, [])
 })
 
+/** Puts further fields before those of a binary header. */
+function withFields(bytes: Buffer, fields: Buffer): Frame {
+  const mapAt = 8 + 17 + 4
+  const longer = Buffer.concat([bytes.subarray(0, mapAt), fields, bytes.subarray(mapAt)])
+  for (const at of [0, 4, mapAt - 4]) longer.writeInt32BE(bytes.readInt32BE(at) + fields.length, at)
+  return frameOf(longer)
+}
+
+t.test('fields may come twice, as from the Java client, but not with another value', async t => {
+  const bytes = send(7, { serializeType: SerializeType.ROCKETMQ })
+  const topic = (name: string): Buffer => Buffer.from(`\0\x01b\0\0\0\x06${name}`, 'latin1')
+  t.equal(passes(withFields(bytes, topic('Signed'))), true)
+  t.equal(passes(withFields(bytes, topic('Signet'))), false)
+})
+
 t.test('a changed frame passes only if its decoded request does', async t => {
   const wrong: string[] = []
   let passed = 0

@@ -49,6 +49,12 @@ class FieldPlace {
     this.at = at
     this.length = length
   }
+
+  equals(source: Buffer, at: number, length: number): boolean {
+    if (length !== this.length) return false
+    for (let i = 0; i < length; i++) if (source[at + i] !== this.source[this.at + i]) return false
+    return true
+  }
 }
 
 /**
@@ -88,23 +94,27 @@ export class SignedValues extends HotHeader {
   ): boolean {
     const name = names.text(keySource, keyAt, keyBytes)
     if (name === AccessField.ACCESS_KEY) this.accessKey = names.text(source, at, length)
-    const field = name === AccessField.SIGNATURE ? this.signature : this.#insert(name)
-    field?.set(source, at, length)
-    return field !== null
+    if (name !== AccessField.SIGNATURE) return this.#insert(name, source, at, length)
+    this.signature.set(source, at, length)
+    return true
   }
 
-  /** Returns the place for a new field; null if the name is taken or there are too many. */
-  #insert(name: string): FieldPlace | null {
-    if (this.count === FIELDS_MAX) return null
+  /** Returns false if the name has another value already, or if there are too many fields. */
+  #insert(name: string, source: Buffer, at: number, length: number): boolean {
     const { fields } = this
-    let at = this.count
-    while (at > 0 && fields[at - 1]!.name > name) at--
-    if (at > 0 && fields[at - 1]!.name === name) return null
+    let place = this.count
+    while (place > 0 && fields[place - 1]!.name > name) place--
+    // A signed binary header of the Java client (4.9.8, `rocketMQProtocolEncode`) has each field
+    // of a send twice: from the header's class, and from `extFields`.
+    if (place > 0 && fields[place - 1]!.name === name)
+      return fields[place - 1]!.equals(source, at, length)
+    if (this.count === FIELDS_MAX) return false
     const field = fields[this.count]!
-    for (let i = this.count++; i > at; i--) fields[i] = fields[i - 1]!
-    fields[at] = field
+    for (let i = this.count++; i > place; i--) fields[i] = fields[i - 1]!
+    fields[place] = field
     field.name = name
-    return field
+    field.set(source, at, length)
+    return true
   }
 
   override complete(): boolean {
