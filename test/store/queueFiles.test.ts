@@ -1,5 +1,6 @@
 import t from 'tap'
 import { createRealPlatform, type Disk, type DiskFile } from '../../src/platform/index.ts'
+import { FileCache } from '../../src/store/queues/fileCache.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { bodies, message, openLeader, pull, Waiter } from './helpers.ts'
 
@@ -63,3 +64,16 @@ for (const { openFilesMax, stay } of [
     t.equal(counts.open, 0, 'all are closed at the end')
   })
 }
+
+t.test('a file with a slow user counts against the limit while others pass it', async t => {
+  const { disk, counts } = watched()
+  const cache = new FileCache(disk, 2)
+  const directory = t.testdir()
+  const use = (n: number, work = async (): Promise<void> => {}): Promise<void> =>
+    cache.use(`${directory}/consumequeue-${n}`, true, work)
+  await use(0, async () => {
+    for (const n of [1, 2, 3]) await use(n)
+  })
+  await cache.closeAll()
+  t.strictSame(counts, { opened: 4, open: 0, most: 2 })
+})

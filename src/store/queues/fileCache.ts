@@ -1,6 +1,6 @@
 /**
- * Limits the number of open files by closing the least recently used one. A file in use is closed
- * after its last user.
+ * Limits the number of open files by closing the least recently used idle one. The limit is
+ * exceeded only while all are in use: the oldest is then closed after its last user.
  */
 import type { Disk, DiskFile } from '../../platform/index.ts'
 
@@ -70,10 +70,8 @@ export class FileCache {
   }
 
   async #evictOldest(): Promise<void> {
-    for (const [path, held] of this.#held) {
-      this.#held.delete(path)
-      return this.#evict(held)
-    }
+    for (const [path, { users }] of this.#held) if (users === 0) return this.drop(path)
+    for (const path of this.#held.keys()) return this.drop(path)
   }
 
   async #evict(held: Held): Promise<void> {
