@@ -21,3 +21,9 @@ export function needs(...names: string[]): { skip: string | false } {
   if (isUsualRun) return { skip: `needs ${names[0]}, and scripts/test.sh --all` }
   return { skip: findProgram(...names) === undefined && `${names[0]} is not installed` }
 }
+
+/**
+ * Options for a test that costs seconds of CPU time, and repeats at more depth what a cheaper one
+ * checks. Only `scripts/test.sh --all` runs it.
+ */
+export const thorough = { skip: isUsualRun && 'needs scripts/test.sh --all' }
