@@ -10,6 +10,7 @@ import {
   subscribeQueues
 } from '../client/parts.ts'
 import type { Engine, GatewayPops, Origin, OriginPart } from '../gateway/index.ts'
+import { endOfTurn } from '../platform/index.ts'
 import { GATEWAY_GROUP, popRetryTopics, RequestCode } from '../protocol/index.ts'
 
 const MESSAGES_PER_PULL = 32
@@ -36,7 +37,7 @@ export class BrowsingOrigin implements Origin {
     const { topic } = this.#subscription
     // The client must not see what it has acknowledged before, as `rhea` tells at the end of a
     // turn.
-    await new Promise<void>(resolve => this.#pops.clock.turnEnd(resolve))
+    await endOfTurn(this.#pops.clock)
     await this.#pops.told()
     const route = await this.#backend.routes.refresh(topic)
     if (route === null) return

@@ -11,7 +11,7 @@ import {
   ReadingOrigin,
   type Subscribed
 } from '../gateway/index.ts'
-import { type Listener, reasonOf, type Socket, type Timer } from '../platform/index.ts'
+import { endOfTurn, type Listener, reasonOf, type Socket, type Timer } from '../platform/index.ts'
 import { popRetryTopics } from '../protocol/index.ts'
 import { Access, UNAUTHORIZED } from './access.ts'
 import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
@@ -107,21 +107,20 @@ export class AmqpGateway {
 
   async #stop(): Promise<void> {
     const { clock } = this.#options.platform
-    const turnEnd = (): Promise<void> => new Promise(resolve => clock.turnEnd(resolve))
     const closed = this.#listener?.close()
     await this.#engine.flushed()
     await this.#engine.pops.announceStop()
     for (const { feed } of this.#feeds.values()) feed.stop()
     for (const socket of this.#sockets) socket.destroy()
     await closed
-    while (this.#sockets.size > 0) await turnEnd()
+    while (this.#sockets.size > 0) await endOfTurn(clock)
     this.#exchange?.close()
     this.#subscriptions?.close()
     this.#notices?.close()
     // Transactions and notices may have been under way.
     await this.#engine.flushed()
     // Consumers give their messages back at the end of a turn.
-    await turnEnd()
+    await endOfTurn(clock)
     for (const { feed, closing } of this.#feeds.values()) {
       closing?.cancel()
       feed.close()

@@ -1,5 +1,5 @@
 import type { AccessGate } from '../access/index.ts'
-import { type Logger, ownVersion, type Platform } from '../platform/index.ts'
+import { endOfTurn, type Logger, ownVersion, type Platform } from '../platform/index.ts'
 import { isSlave, RequestCode } from '../protocol/index.ts'
 import type { Membership, RaftStatus } from '../raft/index.ts'
 import type { RemotingClient, RemotingServer } from '../remoting/index.ts'
@@ -501,7 +501,8 @@ export class Broker implements BrokerContext {
     this.#forwarder.stop()
     this.#sends.open.stop()
     this.#sends.copies?.stop()
-    await this.#turn()
+    // The last answers are written then.
+    await endOfTurn(this.platform.clock)
     await this.server.stop()
     this.migration?.close()
     // Even after a second stop() the leadership is offered, but pending requests are not awaited.
@@ -511,12 +512,5 @@ export class Broker implements BrokerContext {
     for (const service of this.#leaderServices) service.stop()
     await this.client.close()
     this.logger.info('Broker stopped', { broker: this.config.settings.brokerName })
-  }
-
-  /** Waits for the end of this turn, when the last answers are written. */
-  #turn(): Promise<void> {
-    return new Promise(resolve => {
-      this.platform.clock.turnEnd(resolve)
-    })
   }
 }

@@ -16,7 +16,7 @@ import {
   tagSubscription,
   topicOrder
 } from '../client/parts.ts'
-import { type Clock, reasonOf, type Timer } from '../platform/index.ts'
+import { type Clock, endOfTurn, reasonOf, type Timer } from '../platform/index.ts'
 import {
   encodeGatewayStore,
   GATEWAY_STORE,
@@ -243,7 +243,7 @@ export class GatewayPops {
     do {
       await this.told()
       // Readers give back what has just arrived.
-      await new Promise<void>(resolve => clock.turnEnd(resolve))
+      await endOfTurn(clock)
     } while (this.#underWay.size > 0 || this.#finished.size > 0)
     this.#endReports()
   }

@@ -1,6 +1,6 @@
 /** Downloads and verifies blocks of stored segments (R-H6), a limited number at a time. */
 import { crc32 } from 'node:zlib'
-import type { Platform } from '../platform/index.ts'
+import { endOfTurn, type Platform } from '../platform/index.ts'
 import type { BucketReader, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 import { BLOCK_BYTES, decodeSums, partName, type Range, type Sums, sumsName } from './layout.ts'
@@ -73,7 +73,7 @@ export class Downloads {
     if (bytes !== places.at(-1)!.end - first)
       throw new Error(`${name} is damaged: it has another size`)
     for (const [i, place] of places.entries()) {
-      if (i > 0) await new Promise<void>(resolve => clock.turnEnd(resolve))
+      if (i > 0) await endOfTurn(clock)
       const at = place.first - part.first
       if (crc32(buffers[i]!) !== crcs[at / BLOCK_BYTES])
         throw new Error(`${name} is damaged in the MiB from byte ${at} on`)

@@ -3,7 +3,14 @@
  * history push nothing out of the log's memory. A block that follows a used one starts the download
  * of the next ones.
  */
-import { type Blocks, type Clock, type Platform, pause, reasonOf } from '../platform/index.ts'
+import {
+  type Blocks,
+  type Clock,
+  endOfTurn,
+  type Platform,
+  pause,
+  reasonOf
+} from '../platform/index.ts'
 import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
@@ -145,7 +152,7 @@ export class HistoryReader implements BucketReader {
         if (takenBytes < BLOCK_BYTES / 4) continue
         // The caller looks at each message, and this member serves clients meanwhile.
         if (entries.length > 0) yield entries
-        await new Promise<void>(resolve => this.#clock.turnEnd(resolve))
+        await endOfTurn(this.#clock)
         entries = []
         takenBytes = 0
       }

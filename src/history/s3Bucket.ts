@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { AwsV4Signer } from 'aws4fetch'
 import {
   type Clock,
+  endOfTurn,
   type HttpAnswer,
   HttpClient,
   type HttpRequest,
@@ -114,7 +115,7 @@ export class S3Bucket implements Bucket {
     // With it the store refuses a body that was damaged on its way.
     const hash = createHash('md5')
     for (let at = 0; at < bytes.length; at += HASH_BYTES) {
-      if (at > 0) await new Promise<void>(resolve => clock.turnEnd(resolve))
+      if (at > 0) await endOfTurn(clock)
       hash.update(bytes.subarray(at, at + HASH_BYTES))
     }
     const headers = {

@@ -1,4 +1,4 @@
-import { type Clock, pause } from '../platform/index.ts'
+import { type Clock, endOfTurn, pause } from '../platform/index.ts'
 import type { PulledMessage } from './pulled.ts'
 
 /** Readers that come back within `GATHER_MS`, from which on more are expected. */
@@ -218,7 +218,7 @@ export class CatchUp<Reader> {
     const readers = [...this.served]
     const size = Math.max(SHIFT_READERS_MIN, Math.ceil(readers.length / SHIFTS_MAX))
     for (let at = 0; at < readers.length; at += size) {
-      if (at > 0) await new Promise<void>(resolve => this.#clock.turnEnd(resolve))
+      if (at > 0) await endOfTurn(this.#clock)
       this.shift = new Set(readers.slice(at, at + size).filter(reader => this.served.has(reader)))
       this.#serveShift(parts, found)
       this.shift = this.served

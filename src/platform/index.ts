@@ -35,7 +35,7 @@ export {
 } from './network.ts'
 export { OwnPorts } from './ownPorts.ts'
 export { ownVersion } from './ownVersion.ts'
-export { pause } from './pause.ts'
+export { endOfTurn, pause } from './pause.ts'
 export {
   createBackgroundPlatform,
   createRealPlatform,

@@ -6,3 +6,8 @@ export function pause(clock: Clock, delayMs: number): Promise<void> {
     clock.after(delayMs, resolve)
   })
 }
+
+/** Resolves at the end of this turn of the event loop. */
+export function endOfTurn(clock: Pick<Clock, 'turnEnd'>): Promise<void> {
+  return new Promise(resolve => clock.turnEnd(resolve))
+}

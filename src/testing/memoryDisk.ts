@@ -1,5 +1,12 @@
 import { basename, dirname } from 'node:path'
-import type { Clock, Disk, DiskFile, DiskSpace, FileInfo } from '../platform/index.ts'
+import {
+  type Clock,
+  type Disk,
+  type DiskFile,
+  type DiskSpace,
+  endOfTurn,
+  type FileInfo
+} from '../platform/index.ts'
 import { compareText } from '../protocol/index.ts'
 
 /** Size of the disk. A broker refuses messages when it is nearly full. */
@@ -116,9 +123,7 @@ export class MemoryDisk implements Disk {
 
   /** As on a real disk, nothing is done in the same turn: loops over files let others work. */
   #turn(): Promise<void> {
-    return new Promise(resolve => {
-      this.#clock.turnEnd(resolve)
-    })
+    return endOfTurn(this.#clock)
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Clock, Turns } from '../../platform/index.ts'
+import { type Clock, endOfTurn, Turns } from '../../platform/index.ts'
 import { type RemotingCommand, ResponseCode, response } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 
@@ -69,9 +69,7 @@ export class Pace {
     this.#steps += queues
     if (this.#steps < QUEUES_AT_ONCE) return null
     this.#steps = 0
-    return new Promise(resolve => {
-      this.#clock.turnEnd(resolve)
-    })
+    return endOfTurn(this.#clock)
   }
 }
 

@@ -7,6 +7,8 @@
  * Requests that arrive meanwhile share the next round. If a command fails, or the log has changed
  * otherwise, all that is in memory is built again from the log's records.
  */
+
+import { endOfTurn } from '../../platform/index.ts'
 import { DueAlarm } from '../due/index.ts'
 import { CHANGEOVER_LOOK_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
@@ -109,7 +111,7 @@ export class Dispatcher {
 
   async #work(): Promise<void> {
     while (this.#isAsked && this.#stopped === null) {
-      await new Promise<void>(resolve => this.#host.clock.turnEnd(resolve))
+      await endOfTurn(this.#host.clock)
       if (this.#stopped !== null) break
       this.#isAsked = false
       const owed: Owed = { operations: [], pops: [] }

@@ -1,3 +1,4 @@
+import { endOfTurn } from '../../platform/index.ts'
 import {
   orderFreeMs,
   type PopAck,
@@ -40,9 +41,7 @@ export class InFlight {
   async settle(): Promise<void> {
     if (this.#pending === 0) return
     const { store, platform } = this.#broker
-    await new Promise<void>(resolve => {
-      platform.clock.turnEnd(resolve)
-    })
+    await endOfTurn(platform.clock)
     // An empty command: it is applied after all of them.
     await store.execute({ type: 'popAcks', acks: [] })
   }
@@ -152,9 +151,7 @@ export class InFlight {
     const { store, platform } = this.#broker
     this.#pending += 1
     try {
-      await new Promise<void>(resolve => {
-        platform.clock.turnEnd(resolve)
-      })
+      await endOfTurn(platform.clock)
       const acks = this.#acks
       this.#acks = []
       this.#leaving = null

@@ -1,4 +1,4 @@
-import { Turns } from '../../platform/index.ts'
+import { endOfTurn, Turns } from '../../platform/index.ts'
 import { ResponseCode, response } from '../../protocol/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { Handler } from '../dispatch/handler.ts'
@@ -22,7 +22,7 @@ export function inTurns(handler: Handler): Handler {
         return response(ResponseCode.SYSTEM_BUSY, `${OF_USER_MAX} searches of yours wait already`)
       return turns.run(line, async () => {
         // Searches in memory would follow each other without a pause for other requests.
-        await new Promise<void>(resolve => broker.platform.clock.turnEnd(resolve))
+        await endOfTurn(broker.platform.clock)
         return caller.connection.closed ? null : await handler.handle(request, caller, broker)
       })
     }

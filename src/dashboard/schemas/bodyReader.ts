@@ -1,5 +1,5 @@
 import type { ReceivedMessage } from '../../client/index.ts'
-import { type Clock, reasonOf, TooMuchWorkError, within } from '../../platform/index.ts'
+import { type Clock, endOfTurn, reasonOf, TooMuchWorkError, within } from '../../platform/index.ts'
 import { BYTES_PER_STEP, type Decode, Work } from './decode.ts'
 
 /** Larger bodies are not decoded, bytes. */
@@ -49,7 +49,7 @@ export class BodyReader {
   async rest(): Promise<void> {
     if (this.#turnSteps < TURN_STEPS) return
     this.#turnSteps = 0
-    await new Promise<void>(resolve => this.#clock.turnEnd(resolve))
+    await endOfTurn(this.#clock)
   }
 
   read(message: ReceivedMessage): ReadableBody {

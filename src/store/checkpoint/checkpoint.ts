@@ -10,7 +10,7 @@
  * topic was deleted, and at a stop. After a power loss a start returns to the last synced index; no
  * queue was removed since then.
  */
-import { type Clock, type Logger, pause, type Timer } from '../../platform/index.ts'
+import { type Clock, endOfTurn, type Logger, pause, type Timer } from '../../platform/index.ts'
 import type { CompactedCapture } from '../compacted/compactedTable.ts'
 import type { StoreCounters } from '../counters.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
@@ -324,7 +324,7 @@ export class Checkpoints {
     }
     // Only once, before queues that were created again with the same names have checksums.
     capture.removedChecks ??= await this.#checksOf(capture.removed)
-    const turn = (): Promise<void> => new Promise(resolve => clock.turnEnd(resolve))
+    const turn = (): Promise<void> => endOfTurn(clock)
     capture.compactedRecords ??= (await capture.compacted?.records(state, turn)) ?? []
     for (let i = 0; i < capture.queues.length; i++) {
       const queue = capture.queues[i]!

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path'
 import { Level } from 'level'
-import { type Disk, giveToMe, type Logger, type Platform } from '../../platform/index.ts'
+import { type Disk, endOfTurn, giveToMe, type Logger, type Platform } from '../../platform/index.ts'
 import {
   type KeyValueChange,
   type KeyValueStore,
@@ -185,8 +185,7 @@ class LevelStore implements KeyValueStore {
     let bytes = 0
     try {
       for (const { key, value } of changes) {
-        if (++count % CHANGES_A_TURN === 0)
-          await new Promise<void>(resolve => this.#platform.clock.turnEnd(resolve))
+        if (++count % CHANGES_A_TURN === 0) await endOfTurn(this.#platform.clock)
         if (value === null) batch._del(key)
         else batch._put(key, value)
         bytes += key.length + (value?.length ?? 0)

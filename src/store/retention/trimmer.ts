@@ -6,7 +6,7 @@
  *
  * With a history, queues and key index follow its start instead of the log's.
  */
-import type { Clock, Logger } from '../../platform/index.ts'
+import { type Clock, endOfTurn, type Logger } from '../../platform/index.ts'
 import type { RaftNode } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
@@ -131,7 +131,7 @@ export class Trimmer {
     for (const queue of tables.light.all()) {
       tables.light.settle(queue)
       if (++looked % LIGHT_A_TURN !== 0) continue
-      await new Promise<void>(resolve => clock.turnEnd(resolve))
+      await endOfTurn(clock)
       if (this.#stopped) return
     }
   }

@@ -1,5 +1,5 @@
 /** Counts the messages that a deletion takes, and those of them that groups have not consumed. */
-import type { Clock } from '../../platform/index.ts'
+import { type Clock, endOfTurn } from '../../platform/index.ts'
 import { isSystemTopic, liteTopicOf, RETRY_PREFIX, topicTypeOf } from '../../protocol/index.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
@@ -39,7 +39,7 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
   const isOfHistory = range.from < host.tables.trim.position
   let looked = 0
   for (const { topic, name, queueId, readers: all, isLight } of queuesOf(host, null)) {
-    if (++looked % QUEUES_A_TURN === 0) await new Promise<void>(resolve => clock.turnEnd(resolve))
+    if (++looked % QUEUES_A_TURN === 0) await endOfTurn(clock)
     // A compacted topic loses only messages that newer ones have replaced.
     if (host.tables.compacted.has(topic)) continue
     const queue = readable.find(name, queueId)
