@@ -1,12 +1,12 @@
-import {
-  type BrokerContext,
-  type Caller,
-  type CopyStatus,
-  type Handler,
-  type Migration,
-  type OpenMigration,
-  type Submit,
-  type TakeOverAnswer
+import type {
+  BrokerContext,
+  Caller,
+  CopyStatus,
+  Handler,
+  Migration,
+  OpenMigration,
+  Submit,
+  TakeOverAnswer
 } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'

@@ -1,4 +1,4 @@
-import { type BrokerContext, type Caller, type Handler, type Submit } from '../../broker/index.ts'
+import type { BrokerContext, Caller, Handler, Submit } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
   HeartbeatData,
