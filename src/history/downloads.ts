@@ -1,6 +1,6 @@
 /** Downloads and verifies blocks of stored segments (R-H6), a limited number at a time. */
 import { crc32 } from 'node:zlib'
-import { endOfTurn, type Platform } from '../platform/index.ts'
+import { endOfTurn, type Platform, pause } from '../platform/index.ts'
 import type { BucketReader, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 import { BLOCK_BYTES, decodeSums, partName, type Range, type Sums, sumsName } from './layout.ts'
@@ -28,6 +28,8 @@ export class Downloads {
   readonly #waiting: Record<Purpose, (() => void)[]> = { consume: [], lookUp: [] }
   #turn: Purpose = 'consume'
   #running = 0
+  /** Downloads that have not joined `#waiting` yet, because of their delay. */
+  readonly #delayed: Record<Purpose, number> = { consume: 0, lookUp: 0 }
 
   constructor(platform: Pick<Platform, 'blocks' | 'clock'>, bucket: Bucket) {
     this.#platform = platform
@@ -36,14 +38,19 @@ export class Downloads {
 
   /** Whether too many downloads wait for another one to be added. */
   isCrowded(purpose: Purpose): boolean {
-    return this.#waiting[purpose].length >= WAITING_MAX
+    return this.#waiting[purpose].length + this.#delayed[purpose] >= WAITING_MAX
   }
 
   /**
-   * Downloads consecutive blocks of a part in one request. Each is held once in `platform.blocks`.
-   * Tries twice: stores refuse a request now and then.
+   * Downloads consecutive blocks of a part in one request, after `delayMs`. Each is held once in
+   * `platform.blocks`. Tries twice: stores refuse a request now and then.
    */
-  async get(places: readonly Place[], purpose: Purpose): Promise<Buffer[]> {
+  async get(places: readonly Place[], purpose: Purpose, delayMs: number): Promise<Buffer[]> {
+    if (delayMs > 0) {
+      this.#delayed[purpose] += 1
+      await pause(this.#platform.clock, delayMs)
+      this.#delayed[purpose] -= 1
+    }
     if (this.#running < DOWNLOADS_MAX) this.#running += 1
     else await new Promise<void>(resolve => this.#waiting[purpose].push(resolve))
     try {

@@ -3,14 +3,7 @@
  * history push nothing out of the log's memory. A block that follows a used one starts the download
  * of the next ones.
  */
-import {
-  type Blocks,
-  type Clock,
-  endOfTurn,
-  type Platform,
-  pause,
-  reasonOf
-} from '../platform/index.ts'
+import { type Blocks, type Clock, endOfTurn, type Platform, reasonOf } from '../platform/index.ts'
 import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
@@ -241,10 +234,8 @@ export class HistoryReader implements BucketReader {
   #load(places: readonly Place[], purpose: Purpose, isEarly: boolean): void {
     const bytes = places.at(-1)!.end - places[0]!.first
     const delayMs = purpose === 'consume' ? this.#pace.delayMs(bytes, AHEAD_RUNS) : 0
-    const download = (): Promise<Buffer[]> => this.#download(places, purpose)
-    const started = delayMs > 0 ? pause(this.#clock, delayMs).then(download) : download()
     this.#requests += 1
-    const blocks = started.finally(() => {
+    const blocks = this.#download(places, purpose, delayMs).finally(() => {
       this.#requests -= 1
     })
     for (const [i, { first }] of places.entries()) {
@@ -271,8 +262,8 @@ export class HistoryReader implements BucketReader {
     return added.bytes
   }
 
-  #download(places: readonly Place[], purpose: Purpose): Promise<Buffer[]> {
-    return this.#downloads.get(places, purpose).catch((error: unknown) => {
+  #download(places: readonly Place[], purpose: Purpose, delayMs = 0): Promise<Buffer[]> {
+    return this.#downloads.get(places, purpose, delayMs).catch((error: unknown) => {
       throw this.#failed(error)
     })
   }

@@ -149,3 +149,16 @@ t.test('sends come before downloads', async t => {
   Object.assign(member, { ready: true, limit: 0 })
   t.equal(await tookMs(5), 0, 'without a limit')
 })
+
+t.test('downloads that wait for sends count towards the limit', async t => {
+  const { reader, clock, member, send } = readerOf(64, 0)
+  member.limit = 64
+  send(1000)
+  const reads = Promise.allSettled(
+    Array.from({ length: 300 }, (_, i) => reader.read(128 * i, 8, 'consume'))
+  )
+  clock.advance(1000)
+  const refused = (await reads).filter(({ status }) => status === 'rejected')
+  t.equal(refused.length, 300 - 1 - 256, 'one starts at once, and 256 wait')
+  t.match(refused[0], { reason: { message: /too many reads wait/ } })
+})
