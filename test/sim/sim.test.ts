@@ -4,6 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t from 'tap'
 import type { RaftNode } from '../../src/raft/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import { Campaign } from './campaign.ts'
 import { guardGlobals } from './guard.ts'
 import { Judge } from './judge.ts'
@@ -41,15 +42,19 @@ async function traceInOtherProcess(seed: number): Promise<string> {
   return /traceHash: '(\w+)'/.exec(stdout)?.[1] ?? stdout
 }
 
-t.test('a seed gives the same run in each process, and another seed another one', async t => {
-  const there = await traceInOtherProcess(TRACED_SEED)
-  const cut = { untilMs: TRACED_MS, faults: null, lanes: new Set(['send0']) }
-  t.match(there, /^[0-9a-f]{16}$/)
-  t.equal((await runSeed(TRACED_SEED, undefined, cut)).traceHash, there)
-  const idle = { untilMs: 0, faults: new Set<string>(), lanes: new Set<string>() }
-  const one = await runSeed(TRACED_SEED, undefined, idle)
-  t.not((await runSeed(TRACED_SEED + 1, undefined, idle)).traceHash, one.traceHash)
-})
+t.test(
+  'a seed gives the same run in each process, and another seed another one',
+  thorough,
+  async t => {
+    const there = await traceInOtherProcess(TRACED_SEED)
+    const cut = { untilMs: TRACED_MS, faults: null, lanes: new Set(['send0']) }
+    t.match(there, /^[0-9a-f]{16}$/)
+    t.equal((await runSeed(TRACED_SEED, undefined, cut)).traceHash, there)
+    const idle = { untilMs: 0, faults: new Set<string>(), lanes: new Set<string>() }
+    const one = await runSeed(TRACED_SEED, undefined, idle)
+    t.not((await runSeed(TRACED_SEED + 1, undefined, idle)).traceHash, one.traceHash)
+  }
+)
 
 t.test('every rule that is counted and every planted bug has its place in the program', async t => {
   for (const rule of RULES) t.equal(placeTrouble(rule), null, nameOf(rule))
@@ -75,7 +80,7 @@ t.test('a seed makes a run that can be made short', async t => {
   t.strictSame([less.happened, less.acknowledged, less.violations], [[], 0, []])
 })
 
-t.test('a run without faults is calm', async t => {
+t.test('a run without faults is calm', thorough, async t => {
   const result = await runSeed(1, plan => ({
     ...plan,
     faults: new Map(),
@@ -107,7 +112,7 @@ t.test('messages come at their time soon after all clocks were put right', async
   t.ok(faults['clocksJump all']! > 0 && faults['timed delivered']! > 0)
 })
 
-t.test('an orderly group that gives messages back keeps up with the senders', async t => {
+t.test('an orderly group that gives messages back keeps up with the senders', thorough, async t => {
   const result = await runSeed(1, plan => ({
     ...plan,
     faults: new Map(),
