@@ -63,3 +63,9 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   rmSync(directory, { recursive: true })
   t.notMatch(await found('n0'), /siteSetAside/)
 })
+
+t.test('a new group takes no write before its first lease', async t => {
+  const broker = await startBroker(t, { siteWitness: '127.0.0.1:1' })
+  await serving(broker)
+  t.notOk(broker.acceptsWrites())
+})

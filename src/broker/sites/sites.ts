@@ -53,7 +53,8 @@ export class Sites {
   #hasLooked: boolean = false
   /** Monotonic time, ms; null without a witness. */
   #leaseEndMs: number | null = null
-  #witnessSays = 'was not asked yet'
+  /** null until the first question has ended. */
+  #witnessSays: string | null = null
   #isTakingOver: boolean = false
   #isSuperseded: boolean = false
   /** The last logged reason for ignoring a takeover. */
@@ -88,7 +89,7 @@ export class Sites {
 
   /** Why the lease is over; null if it is not. */
   get leaseProblem(): string | null {
-    if (!this.#hasLooked || !this.#isLeaseOver) return null
+    if (!this.#hasLooked || this.#witnessSays === null || !this.#isLeaseOver) return null
     return `the witness ${this.#witness} ${this.#witnessSays}`
   }
 
@@ -116,8 +117,9 @@ export class Sites {
     // A broker that copies the log passes through the configurations of the group before.
     const belongs = membership === 'learner' || membership === 'voter'
     const slaves = members.filter(member => belongs && isSlave(member) && member.id !== selfId)
+    // A log without an id needs a lease too: it may get a leader before the next look.
+    this.#leaseEndMs = this.#witness === '' ? null : (this.#leaseEndMs ?? Number.NEGATIVE_INFINITY)
     const hasWitness = this.#witness !== '' && logId !== ''
-    this.#leaseEndMs = hasWitness ? (this.#leaseEndMs ?? Number.NEGATIVE_INFINITY) : null
     const hasJoined = this.follows && belongs
     if (slaves.length === 0 && !hasWitness && !hasJoined) {
       this.#hasLooked = true
