@@ -37,6 +37,8 @@ export class FileIdentity implements TlsIdentity {
   readonly #logger: Logger
   #good: SecureContextOptions | null = null
   #lookedMs = Number.NEGATIVE_INFINITY
+  /** Start of the look whose result counts. An earlier one may end after it. */
+  #knownMs = Number.NEGATIVE_INFINITY
   /** Reason why the current files cannot be used; empty if they can. */
   #trouble = ''
 
@@ -53,10 +55,10 @@ export class FileIdentity implements TlsIdentity {
     try {
       const read = await this.#read()
       await this.#check(read)
-      this.#good = read
-      this.#told('')
+      if (this.#good === null || nowMs >= this.#knownMs) this.#good = read
+      this.#told('', nowMs)
     } catch (error) {
-      this.#told(reasonOf(error))
+      this.#told(reasonOf(error), nowMs)
       // Files are replaced one after the other. Until they match, the previous ones stay in use.
       if (this.#good === null) throw error
     }
@@ -64,7 +66,9 @@ export class FileIdentity implements TlsIdentity {
   }
 
   /** Logs a problem once, and its end. */
-  #told(trouble: string): void {
+  #told(trouble: string, lookedMs: number): void {
+    if (lookedMs < this.#knownMs) return
+    this.#knownMs = lookedMs
     if (trouble === this.#trouble) return
     this.#trouble = trouble
     const side = this.#side

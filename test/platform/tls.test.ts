@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -276,11 +276,16 @@ t.test('files that change are used by the next connection, once they fit togethe
       await ask(networkOf({ connects: true }), port, hello)
     } while (logger.lines.length < lines)
   }
+  // Such a look must not find the file empty.
+  const replace = (path: string, text: string): void => {
+    writeFileSync(`${path}.new`, text)
+    renameSync(`${path}.new`, path)
+  }
   const old = join(t.testdirName, 'old.pem')
   const { key, cert } = await makeCertificate()
   copyFileSync(server.certPath!, old)
   t.same(await ask(trusts(old), port, hello), hello)
-  writeFileSync(server.certPath!, cert)
+  replace(server.certPath!, cert)
   await lookUntilLines(1)
   t.same(await ask(trusts(old), port, hello), hello, 'its key is still the old one')
   const kept = 'New TLS files invalid: the previous certificate stays in use'
@@ -290,7 +295,7 @@ t.test('files that change are used by the next connection, once they fit togethe
   await lookUntilLines(1)
   t.same(await ask(trusts(old), port, hello), hello)
   t.equal(logger.lines.length, 1, 'said once')
-  writeFileSync(server.keyPath!, key)
+  replace(server.keyPath!, key)
   await lookUntilLines(2)
   t.same(await ask(trusts(server.certPath!), port, hello), hello)
   t.match(logger.lines[1], { level: 'info', message: 'TLS files valid again' })
