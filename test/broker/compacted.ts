@@ -1,6 +1,6 @@
 import type { Broker } from '../../src/broker/index.ts'
 import { decodeStoredMessages, RequestCode, type StoredMessage } from '../../src/protocol/index.ts'
-import { type Settings, until } from './helpers.ts'
+import { eventually, type Settings } from './helpers.ts'
 import { PopClient } from './popClient.ts'
 
 const SEGMENT_BYTES = 65_536
@@ -39,15 +39,20 @@ export class TableClient extends PopClient {
     }
   }
 
-  /** Resolves when the brokers' logs have lost all that they hold now. The first one leads. */
+  /**
+   * Resolves when the brokers' logs have lost all that they hold now. Later messages stay. The
+   * first broker leads.
+   */
   async turnOver(...brokers: [Broker, ...Broker[]]): Promise<void> {
     const [{ store }] = brokers
     const end = store.runtime().logEndPosition
     for (let i = 0; i < 3; i++) await this.send('Filler', Buffer.alloc(SEGMENT_BYTES / 2))
-    await until(() => {
-      expire(brokers[0])
+    await eventually(async () => {
+      await expire(brokers[0])
       return brokers.every(broker => broker.store.runtime().logStartPosition >= end)
     })
+    // The leader may still be carrying, which ends with another pass of the retention.
+    store.configure({ fileReservedMs: Number.POSITIVE_INFINITY })
   }
 }
 
@@ -57,8 +62,8 @@ export function textOf(messages: readonly StoredMessage[]): string {
     .join(' ')
 }
 
-/** Lets all full segments expire, and starts a pass of the retention. */
-export function expire({ store }: Broker): void {
+/** Lets all full segments expire, and resolves after a pass of the retention. */
+export async function expire({ store }: Broker): Promise<void> {
   store.configure({ fileReservedMs: -1 })
-  store.cleanExpired().catch(() => {})
+  await store.cleanExpired().catch(() => {})
 }

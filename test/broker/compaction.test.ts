@@ -277,7 +277,7 @@ t.test('compacted topics', async t => {
     for (let i = 0; i < 12; i++) await client.put('Huge', `k${i}=${'x'.repeat(30_000)}`)
     await broker.store.checkpoint()
     const isPinned = new Promise(resolve => broker.store.onPinned(resolve))
-    expire(broker)
+    await expire(broker)
     await isPinned
     await broker.store.checkpoint()
     freeBytes = 0

@@ -9,11 +9,20 @@ import {
   takeBackup
 } from '../../src/store/index.ts'
 import { expire, smallSegments, TableClient } from './compacted.ts'
-import { halt, newDirectory, platform, serving, startBroker, until } from './helpers.ts'
+import {
+  halt,
+  movedPlatform,
+  newDirectory,
+  platform,
+  serving,
+  startBroker,
+  until
+} from './helpers.ts'
 import { Group } from './threeMembers.ts'
 
 t.test('last values survive a snapshot, and a leader that dies while it carries', async t => {
-  const group = await Group.start(t, smallSegments)
+  const moved = movedPlatform()
+  const group = await Group.start(t, smallSegments, { platform: moved })
   const { leader, followers } = await group.settled()
   const [away, other] = followers as [Broker, Broker]
   const client = new TableClient(t, leader.address)
@@ -27,12 +36,15 @@ t.test('last values survive a snapshot, and a leader that dies while it carries'
   await until(() => back.store.queues.maxOffset('T', 0) === 7)
   t.equal(await new TableClient(t, back.address).table('T'), '2:c=1 3:a=2 4:b= 5:d=1 6:e=1')
 
+  // A snapshot keeps its segments for a minute after its last use.
+  moved.advance(60_000)
+  await until(() => leader.store.raft.status().snapshots.length === 0)
   const first = (await group.settled()).leader
   client.address = first.address
   const carries = new Promise<void>(resolve => first.store.onPinned(() => resolve()))
   for (let i = 0; i < 3; i++) await client.send('Filler', Buffer.alloc(32_768))
   await until(() => first.store.raft.status().peers.every(({ active }) => active))
-  const timer = setInterval(() => expire(first), 5)
+  const timer = setInterval(() => void expire(first), 5)
   await carries
   clearInterval(timer)
   await group.kill(first)

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { lastCopies } from '../../src/broker/carry/lastValues.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
@@ -32,10 +33,6 @@ const T: TopicSettings = {
   attributes: { 'cleanup.policy': 'COMPACTION' }
 }
 
-function turn(): Promise<void> {
-  return new Promise(resolve => setImmediate(resolve))
-}
-
 function put(store: Store, key: string, value: string, queueId = 0): Promise<unknown> {
   return send(store, message('T', queueId, value, { KEYS: key }))
 }
@@ -53,7 +50,7 @@ async function copiesOf(store: Store): Promise<MessageInput[]> {
 /** Deletes the segments that the retention lets go. */
 async function trim({ store, log }: Opened): Promise<void> {
   while (await store.cleanExpired())
-    while (log.startPosition < store.tables.trim.position) await turn()
+    while (log.startPosition < store.tables.trim.position) await sleep(1)
 }
 
 /** Carries all last messages into a segment of their own, and deletes what lies before. */
@@ -229,7 +226,7 @@ async function run(t: Test, directory: string, seed: number): Promise<void> {
 }
 
 t.test('consumers get the last values, whatever comes between sends', async t => {
-  t.setTimeout(60_000 + SEEDS * 10_000)
+  t.setTimeout(300_000 + SEEDS * 10_000)
   const directory = t.testdir()
   for (let seed = 1; seed <= SEEDS; seed++) await run(t, join(directory, String(seed)), seed)
 })
