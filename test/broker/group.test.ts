@@ -5,6 +5,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../src/protocol/index.ts'
+import { steady } from '../helpers/steady.ts'
 import { halt, platform, TestClient, until } from './helpers.ts'
 import { Group } from './threeMembers.ts'
 
@@ -216,7 +217,8 @@ t.test(
 )
 
 t.test('a transfer of the leadership fails no write before or during it', async t => {
-  const group = await Group.start(t)
+  // A transfer waits only a quarter of a second for the last commit.
+  const group = await Group.start(t, {}, { platform: steady(platform) })
   const { leader } = await group.settled()
   const client = new TestClient(t, leader.address)
   await client.send('T', 'first')
