@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import net, { type Server } from 'node:net'
 
 /** Below the range from which the system gives out ports: there another program's outgoing connection may take a free one at any time. */
@@ -5,7 +6,20 @@ const FIRST = 22_000
 /** Brokers open two more ports: two below their own, and the next one for slaves. */
 const PORTS_APART = 4
 const PORTS_PER_PART = 33 * PORTS_APART
-const PARTS = 80
+/** The parts end below the ports of `freePortOffset`. */
+const PARTS = 60
+/**
+ * Values of PORT_OFFSET, 100 apart. They keep name servers, masters and slaves below the ports that
+ * the system gives out, and Raft ports above them. Of those between, Linux prefers even ones for
+ * connections and the lower half for listeners, which leaves the odd ones of a group's members.
+ */
+const OFFSETS = Array.from({ length: 14 }, (_, at) => 20_400 + 100 * at)
+/** Ports of `scripts/fast-try.sh` without an offset. */
+const FAST_TRY_PORTS = [
+  9876, 10_911, 10_931, 10_951, 10_971, 30_911, 30_921, 30_931, 40_911, 40_912, 40_913
+]
+/** Listening on this port plus an offset reserves the offset. */
+const OFFSET_LOCK_PORT = 9800
 
 /**
  * The first port of this process's part. Listening on it reserves the part: a port may be free only
@@ -24,10 +38,7 @@ export async function freePorts(count: number): Promise<number[]> {
     next += PORTS_APART
     const port = first + (next % PORTS_PER_PART)
     if (port === first || ports.includes(port)) continue
-    const server = await listenAt(port)
-    if (server === null) continue
-    await new Promise(resolve => server.close(resolve))
-    ports.push(port)
+    if (await isFree(port)) ports.push(port)
   }
   return ports
 }
@@ -45,15 +56,40 @@ export async function eightFreePorts(): Promise<number> {
   }
 }
 
+/** Resolves to a PORT_OFFSET for `scripts/fast-try.sh` that no other test on this machine has. */
+export async function freePortOffset(): Promise<number> {
+  for (const offset of OFFSETS) {
+    if (!(await reserve(OFFSET_LOCK_PORT + offset))) continue
+    // A killed test has left its cluster, which `clean` ends.
+    if (existsSync(`/tmp/rmqstore-${offset}`)) return offset
+    const free = await Promise.all(FAST_TRY_PORTS.map(port => isFree(port + offset)))
+    if (!free.includes(false)) return offset
+  }
+  throw new Error(`all ${OFFSETS.length} port offsets are taken`)
+}
+
+/** Resolves to whether this process may use a broker's default port, until it ends. */
+export async function reserveDefaultPort(): Promise<boolean> {
+  return (await reserve(FIRST - 1)) && (await isFree(10_911))
+}
+
 async function takePart(): Promise<number> {
   for (let at = 0; at < PARTS; at++) {
     const port = FIRST + at * PORTS_PER_PART
-    const server = await listenAt(port)
-    if (server === null) continue
-    server.unref()
-    return port
+    if (await reserve(port)) return port
   }
   throw new Error(`${PARTS} processes of the tests have taken all ports`)
+}
+
+/** Listens until the process ends. Resolves to false if somebody else does. */
+async function reserve(port: number): Promise<boolean> {
+  return (await listenAt(port))?.unref() !== undefined
+}
+
+async function isFree(port: number): Promise<boolean> {
+  const server = await listenAt(port)
+  if (server !== null) await new Promise(resolve => server.close(resolve))
+  return server !== null
 }
 
 /** null: somebody does. */

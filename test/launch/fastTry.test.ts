@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import process from 'node:process'
 import t, { type Test } from 'tap'
 import { parsePortOffset } from '../../src/launch/fastTry/layout.ts'
+import { freePortOffset } from '../helpers/freePorts.ts'
 import {
   bin,
   type Ended,
@@ -14,12 +15,9 @@ import {
 
 const script = `${root}/scripts/fast-try.sh`
 
-/**
- * Raft ports from 61011 on lie beyond those that the system gives out. Of these, Linux prefers even
- * ones for connections and the lower half for listeners, which leaves 51011, 51021 and 51031.
- */
-const OFFSET = 20_100
-const OTHER_OFFSET = 20_200
+const OFFSET = await freePortOffset()
+const OTHER_OFFSET = await freePortOffset()
+const [N0, N1, N2] = [30_911, 30_921, 30_931].map(port => port + OFFSET)
 
 function fastTry(t: Test, offset: number | string, ...argv: string[]): Promise<Ended> {
   return runProgram(t, script, argv, { env: { PORT_OFFSET: String(offset) } })
@@ -57,7 +55,10 @@ t.test('the life of a cluster', async t => {
     const text = await verb()
     for (const name of ['namesrv', 'n0', 'n1', 'n2'])
       t.match(text, new RegExp(`^${name} is up on port \\d+ \\(process \\d+\\)\\.$`, 'm'))
-    t.match(text, /^The leader is n[012] on port 510[123]1 \(after \d+ ms\)\.$/m)
+    t.match(
+      text,
+      new RegExp(`^The leader is n[012] on port (${N0}|${N1}|${N2}) \\(after \\d+ ms\\)\\.$`, 'm')
+    )
     for (let i = 0; i < 5; i++) t.match(text, `Sent and received "Hello from message ${i}" (queue `)
     t.match(text, /^#Cluster Name +#Broker Name/m)
     t.equal(text.match(/^RaftCluster +RaftNode00 /gm)?.length, 3)
@@ -100,11 +101,11 @@ t.test('the life of a cluster', async t => {
   })
 
   t.test('restart of one broker, and a change by mqadmin that outlives it', async t => {
-    const address = /(\S+):51011 /.exec(await mqadmin('clusterList'))?.[1]
+    const address = new RegExp(`(\\S+):${N0} `).exec(await mqadmin('clusterList'))?.[1]
     await mqadmin(
       'updateBrokerConfig',
       '-b',
-      `${address}:51011`,
+      `${address}:${N0}`,
       '-k',
       'fileReservedTime',
       '-v',
@@ -112,9 +113,9 @@ t.test('the life of a cluster', async t => {
     )
     const pid = pidOf('n0')
     const text = await verb('restart', 'n0')
-    t.match(text, /^n0 has stopped\.\nn0 is up on port 51011/m)
+    t.match(text, new RegExp(`^n0 has stopped\\.\nn0 is up on port ${N0}`, 'm'))
     t.not(pidOf('n0'), pid)
-    const shown = await mqadmin('getBrokerConfig', '-b', `${address}:51011`)
+    const shown = await mqadmin('getBrokerConfig', '-b', `${address}:${N0}`)
     t.match(shown, /^fileReservedTime += +71$/m)
     const copy = readFileSync(`${state}/conf/broker-n0.conf`, 'utf8')
     const sample = readFileSync(`${root}/conf/dledger/broker-n0.conf`, 'utf8')
@@ -127,18 +128,18 @@ t.test('the life of a cluster', async t => {
     t.equal(await verb('stop', 'n1'), 'n1 has stopped.\n')
     t.equal(await verb('stop', 'n1'), 'n1 is not running.\n')
     t.equal(await verb('kill', 'n1'), 'n1 is not running.\n')
-    t.match(await verb('status'), /^n1 +port 51021 +not running$/m)
+    t.match(await verb('status'), new RegExp(`^n1 +port ${N1} +not running$`, 'm'))
   })
 
   t.test(
     'the pid file of a dead process counts for nothing, even if its number lives on',
     async t => {
       writeFileSync(pidFile('n1'), `${process.pid}\n`)
-      t.match(await verb('status'), /^n1 +port 51021 +not running$/m)
+      t.match(await verb('status'), new RegExp(`^n1 +port ${N1} +not running$`, 'm'))
       t.equal(await verb('kill', 'n1'), 'n1 is not running.\n')
       t.notOk(existsSync(pidFile('n1')))
       writeFileSync(pidFile('n1'), 'garbage')
-      t.match(await verb('start', 'n1'), /^n1 is up on port 51021/)
+      t.match(await verb('start', 'n1'), new RegExp(`^n1 is up on port ${N1}`))
     }
   )
 
@@ -202,11 +203,15 @@ t.test('refusals are one sentence and a status', async t => {
   })
 
   t.test('a port that another program holds', async t => {
-    await holdPort(t, 30_911 + OTHER_OFFSET)
+    const port = 30_911 + OTHER_OFFSET
+    await holdPort(t, port)
     t.after(() => fastTry(t, OTHER_OFFSET, 'clean'))
     const { status, stderr } = await fastTry(t, OTHER_OFFSET, 'start', 'n0')
     t.equal(status, 1)
-    t.match(stderr, /^Port 51111, which n0 needs, is in use by another program\. .*PORT_OFFSET=/)
+    t.match(
+      stderr,
+      new RegExp(`^Port ${port}, which n0 needs, is in use by another program\\. .*PORT_OFFSET=`)
+    )
     t.equal(stderr.trimEnd().split('\n').length, 1)
   })
 
@@ -228,7 +233,7 @@ t.test('refusals are one sentence and a status', async t => {
     t.after(() => rmSync(state, { force: true }))
     const { status, stderr } = await fastTry(t, OTHER_OFFSET, 'start')
     t.equal(status, 1)
-    t.match(stderr, /^Expected a directory at \/tmp\/rmqstore-20200\S*, found something else\.\n$/)
+    t.match(stderr, new RegExp(`^Expected a directory at ${state}\\S*, found something else\\.\n$`))
   })
 
   t.test('an old Node.js', async t => {

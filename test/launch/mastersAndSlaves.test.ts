@@ -1,9 +1,9 @@
 import t from 'tap'
 import { TestClient } from '../broker/helpers.ts'
+import { freePortOffset } from '../helpers/freePorts.ts'
 import { root, runProgram } from './programs.ts'
 
-/** Its ports lie below those that the system gives to outgoing connections. */
-const OFFSET = 20_300
+const OFFSET = await freePortOffset()
 
 t.setTimeout(480_000)
 

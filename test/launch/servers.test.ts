@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { openBrokerConfig } from '../../src/launch/brokerConfig.ts'
 import { readEnvironment } from '../../src/launch/environment.ts'
 import { platform, TestClient, until } from '../broker/helpers.ts'
-import { freePort } from '../helpers/freePorts.ts'
+import { freePort, reserveDefaultPort } from '../helpers/freePorts.ts'
 import { answers, bin, holdPort, mqadmin, Program, runProgram } from './programs.ts'
 
 /** Statuses of the original: -3 for a start that was refused. */
@@ -168,7 +168,7 @@ t.test('mqbroker', async t => {
     t.equal((await again.ended).status, 0)
   })
 
-  const taken = (await answers(10_911)) ? 'port 10911 is taken on this machine' : false
+  const taken = (await reserveDefaultPort()) ? false : 'port 10911 is taken on this machine'
   const title = 'without any file: the single broker of DefaultCluster on port 10911'
   t.test(title, { skip: taken }, async t => {
     const program = new Program(t, bin('mqbroker'), ['-n', '127.0.0.1:1'])
