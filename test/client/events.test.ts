@@ -1,11 +1,13 @@
 import t from 'tap'
 import { type ClientEvents, connect, PushConsumer } from '../../src/client/index.ts'
-import { platform } from '../broker/helpers.ts'
+import { eventually, platform } from '../broker/helpers.ts'
 import { Collector, startCluster, until } from './cluster.ts'
 
 t.test('a client tells which broker it lost and who leads now, but of no error', async t => {
   const cluster = await startCluster(t, 3)
-  const leader = await cluster.settled()
+  await cluster.settled()
+  const { admin } = cluster
+  await eventually(async () => (await admin.addresses('C')).length === 3)
   const errors: string[] = []
   const mq = await connect(cluster.nameServer, {
     onError: ({ message }) => errors.push(message),
@@ -28,12 +30,18 @@ t.test('a client tells which broker it lost and who leads now, but of no error',
   await mq.send('Watched', 1)
   await until(() => rebalanced.items.some(({ added }) => added[0]?.topic === 'Watched'))
   t.match(rebalanced.items[0], { group: 'watching', removed: [] })
-  t.ok(connected.items.includes(leader.address))
   stop()
+  // A stall may have changed the leader.
+  await until(() => cluster.brokers.every(({ address }) => connected.items.includes(address)))
+  const leader = await cluster.settled()
   await cluster.kill(leader)
-  const now = await cluster.settled()
+  await cluster.settled()
   await mq.send('Watched', 2)
-  await until(() => leaders.items.some(({ address }) => address === now.address))
+  await until(() =>
+    cluster.brokers.some(
+      now => now.isLeader() && leaders.items.some(({ address }) => address === now.address)
+    )
+  )
   await until(() => lost.items.some(({ address }) => address === leader.address))
   t.strictSame(errors, [])
 })

@@ -53,10 +53,15 @@ t.test('a consumer whose broker stays away tells onError once', async t => {
   const broker = await cluster.settled()
   await cluster.topic('Gone', 4)
   let nowMs = 0
+  let stepMs = 0
+  const monotonicMs = (): number => {
+    nowMs += stepMs
+    return nowMs
+  }
   const logger = new RecordingLogger()
   const errors: string[] = []
   await using mq = await connect(cluster.nameServer, {
-    platform: { ...platform, clock: { ...platform.clock, monotonicMs: () => nowMs } },
+    platform: { ...platform, clock: { ...platform.clock, monotonicMs } },
     logger,
     onError: ({ message }) => errors.push(message)
   })
@@ -67,12 +72,13 @@ t.test('a consumer whose broker stays away tells onError once', async t => {
   await until(() => pulls() >= 8)
   t.strictSame(errors, [])
   // A change of the route begins the wait anew.
-  const timer = setInterval(() => {
-    if (errors.length === 0) nowMs += 1_000
-  }, 10)
-  await until(() => errors.length > 0)
-  clearInterval(timer)
+  await until(() => {
+    if (errors.length === 0) nowMs += 500
+    return errors.length > 0
+  })
   const before = pulls()
   await until(() => pulls() >= before + 4)
   t.equal(errors.length, 1)
+  // The retry queue may have come after the commit. `close` repeats its own until a time has passed.
+  stepMs = 1_000
 })

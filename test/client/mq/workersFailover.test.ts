@@ -52,7 +52,7 @@ t.test('a rate limit, progress and the reason of a key outlast the counting lead
       if (seen.size < seen.add(value).size) distinct.add(value)
     })
   await calls.reach(MESSAGES / 2)
-  await first.kill(first.leader())
+  await first.kill(await first.settled())
   await distinct.reach(MESSAGES)
   // A slow machine can only make calls later.
   t.strictSame(
@@ -85,7 +85,7 @@ t.test('the next broker group counts when the first one has lost its majority', 
     })
 
   const lostMs = performance.now()
-  await first.kill(first.leader())
+  await first.kill(await first.settled())
   await first.kill(first.brokers[0]!)
   await until(() => !first.brokers[0]!.isLeader())
   const queue = { topic: 'Mail', brokerName: 'b', queueId: 0 }
