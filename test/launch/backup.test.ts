@@ -8,7 +8,7 @@ import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { RequestCode, ResponseCode, type StoredMessage } from '../../src/protocol/index.ts'
 import { openStore, type Store } from '../../src/store/index.ts'
-import { platform, serving, startBroker, TestClient, until } from '../broker/helpers.ts'
+import { eventually, platform, serving, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { Group } from '../broker/threeMembers.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 import { fingerprint, messagesOf, pull, raftOptions } from '../store/helpers.ts'
@@ -246,7 +246,9 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     t.match(await start('pod', namesrvAddr), { status: 0, out: /Restored into/ })
     t.match(await start('pod', '127.0.0.1:1'), { status: 0, out: /^Nothing .* has a store/ })
     await serving(await startBroker(t, { namesrvAddr }))
-    while (!(await mqadmin('clusterList', '-n', namesrvAddr)).out.includes('127.0.0.1'));
+    await eventually(async () =>
+      (await mqadmin('clusterList', '-n', namesrvAddr)).out.includes('127.0.0.1')
+    )
     const lost = await start('lostVolume', `127.0.0.1:1;${namesrvAddr}`)
     t.match(lost, { status: 0, out: /^Nothing was restored: b is running at/ })
     t.equal(await platform.disk.exists(join(root, 'lostVolume')), false)

@@ -146,7 +146,9 @@ t.test(
     await (await startCluster()).close()
     console.log('closed another one')`
     const given = ['--no-warnings', '--input-type=module', '--eval', program]
-    const { stdout } = await promisify(execFile)(process.execPath, given, { timeout: PATIENCE_MS })
+    // It loads a whole broker first.
+    const limit = { timeout: 4 * PATIENCE_MS }
+    const { stdout } = await promisify(execFile)(process.execPath, given, limit)
     t.equal(stdout, 'received\nclosed another one\n')
   }
 )

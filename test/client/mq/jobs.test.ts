@@ -1,17 +1,25 @@
 import t from 'tap'
 import { Admin, connect, type Delivery, RetryLater } from '../../../src/client/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
+import { eventually } from '../../broker/helpers.ts'
 import { mqadmin } from '../../launch/programs.ts'
-import { Collector } from '../cluster.ts'
+import { Collector, PATIENCE_MS } from '../cluster.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
+/** For large messages, and a thousand sends at a time. */
+const PATIENT = { callTimeoutMs: PATIENCE_MS, sendTimeoutMs: PATIENCE_MS }
 
 t.test('jobs in the cluster for tests', async t => {
-  const cluster = await startCluster({ settings: { maxRepeatingJobs: '20' } })
+  // No retry falls due unless the test moves the clock.
+  const messageDelayLevel = Array(18).fill('1h').join(' ')
+  const cluster = await startCluster({ settings: { maxRepeatingJobs: '20', messageDelayLevel } })
   const problems = new Collector<string>()
-  const mq = await connect(cluster.address, { onError: error => problems.add(error.message) })
-  const admin = new Admin({ nameServers: cluster.address })
+  const mq = await connect(cluster.address, {
+    ...PATIENT,
+    onError: error => problems.add(error.message)
+  })
+  const admin = new Admin({ nameServers: cluster.address, callTimeoutMs: PATIENCE_MS })
   t.teardown(async () => {
     await Promise.all([mq.close(), admin.close()])
     await cluster.close()
@@ -25,12 +33,11 @@ t.test('jobs in the cluster for tests', async t => {
     return got
   }
   /** Resolves to the waiting retry of a message, when there is one with this number. */
-  const retryOf = async (topic: string, messageId: string, number = 1) => {
-    for (;;) {
+  const retryOf = (topic: string, messageId: string, number = 1) =>
+    eventually(async () => {
       const [found] = await admin.jobs.waiting(topic, { messageId })
-      if (found?.reconsumeTimes === number) return found
-    }
-  }
+      return found?.reconsumeTimes === number && found
+    })
 
   t.test('ten replicas define one job, which is changed and removed by its key', async t => {
     const options = { key: 'report', timeZone: 'Asia/Tokyo', tag: 'daily' }
@@ -66,10 +73,10 @@ t.test('jobs in the cluster for tests', async t => {
     await create('Often')
     await mq.every('0 * * * *', 'Often', 1)
     cluster.advance(200 * HOUR_MS)
-    while ((await mq.repeatingJobs('Often'))[0]!.nextAtMs <= cluster.nowMs);
+    await eventually(async () => (await mq.repeatingJobs('Often'))[0]!.nextAtMs > cluster.nowMs)
     t.equal(await admin.messages.maxOffset({ topic: 'Often', brokerName: 'test', queueId: 0 }), 100)
     await admin.deleteTopic('TestCluster', 'Often')
-    while ((await mq.repeatingJobs()).length > 0);
+    await eventually(async () => (await mq.repeatingJobs()).length === 0)
   })
 
   t.test('jobs are refused with the reason, and one topic leaves room for others', async t => {
@@ -247,15 +254,20 @@ t.test('jobs in the cluster for tests', async t => {
 
   t.test('a large message is found after many retries', async t => {
     await create('Large')
-    await mq.consume('Large', { group: 'large' }, () => Promise.reject(new Error('no')))
-    const large = await connect(cluster.address, { compressFromBytes: 4_194_304 })
+    const calls = new Collector<null>()
+    await mq.consume('Large', { group: 'large' }, () => {
+      calls.add(null)
+      throw new Error('no')
+    })
+    const large = await connect(cluster.address, { ...PATIENT, compressFromBytes: 4_194_304 })
     t.teardown(() => large.close())
     const { messageId } = await large.send('Large', 'x'.repeat(4_000_000))
-    for (let number = 1; number < 5; number++) {
+    for (let number = 1; number <= 5; number++) {
+      // Each look for the retry reads all copies.
+      await calls.reach(number)
       await retryOf('Large', messageId, number)
-      await admin.jobs.retryNow('Large', 'large', messageId)
+      if (number < 5) await admin.jobs.retryNow('Large', 'large', messageId)
     }
-    await retryOf('Large', messageId, 5)
     t.ok((await mq.cancel('Large', { messageId })).inTime)
   })
 
