@@ -62,9 +62,8 @@ export class SlotFile {
     }
     const decoded = slots.map(slot => decodeSlot(slot, format.magic))
     const newest = decoded.filter(slot => slot !== null).sort((a, b) => b.sequence - a.sequence)[0]
-    const damaged = slots.filter(
-      (slot, at) => decoded[at] === null && slot.some(byte => byte !== 0)
-    )
+    const zeros = Buffer.alloc(format.slotBytes)
+    const damaged = slots.filter((slot, at) => decoded[at] === null && !slot.equals(zeros))
     return new SlotFile(files, format, newest, damaged.length)
   }
 
