@@ -377,10 +377,13 @@ export class MemoryDisk {
 
   flush(inode: Inode, taken: Snapshot): void {
     inode.durable = grown(inode.durable, taken.length)
-    for (const [sector, bytes] of taken.sectors) {
-      bytes.copy(inode.durable, sector * SECTOR_BYTES)
-      const now = inode.cached.subarray(sector * SECTOR_BYTES, (sector + 1) * SECTOR_BYTES)
-      if (now.equals(bytes)) inode.dirty.delete(sector)
+    for (const [position, bytes] of taken.runs) {
+      bytes.copy(inode.durable, position)
+      const isSame = (from: number, to: number): boolean =>
+        bytes.compare(inode.cached, position + from, position + to, from, to) === 0
+      const isAllSame = isSame(0, bytes.length)
+      for (let at = 0; at < bytes.length; at += SECTOR_BYTES)
+        if (isAllSame || isSame(at, at + SECTOR_BYTES)) inode.dirty.delete(sectorOf(position + at))
     }
     inode.durableLength = taken.length
   }
@@ -408,7 +411,9 @@ export class MemoryDisk {
 
 interface Snapshot {
   readonly length: number
-  readonly sectors: Map<number, Buffer>
+  readonly sectors: readonly number[]
+  /** Bytes of adjacent sectors, by position. */
+  readonly runs: Map<number, Buffer>
 }
 
 class Mounted implements Disk {
@@ -527,8 +532,8 @@ class MountedFile implements DiskFile {
   async appendDurably(buffers: readonly Buffer[], position: number): Promise<void> {
     const end = endOf(buffers, position)
     const padding = Buffer.alloc(appendBlockEnd(end) - end)
-    const { cached } = this.#inode
-    if (cached.subarray(end, end + padding.length).some(byte => byte !== 0)) {
+    const behind = this.#inode.cached.subarray(end, end + padding.length)
+    if (!behind.equals(padding.subarray(0, behind.length))) {
       throw new Error(`${this.path}: bytes behind an append that ends at ${end} are not zero`)
     }
     await this.writeDurably([...buffers, padding], position)
@@ -543,7 +548,7 @@ class MountedFile implements DiskFile {
     try {
       await this.#run('sync', 0, () => this.#disk.flush(this.#inode, taken))
     } catch (error) {
-      for (const sector of taken.sectors.keys()) this.#inode.dirty.delete(sector)
+      for (const sector of taken.sectors) this.#inode.dirty.delete(sector)
       throw error
     }
   }
@@ -566,21 +571,24 @@ const sectorOf = (position: number): number => Math.floor(position / SECTOR_BYTE
 
 /** Returns what a sync of the bytes from `from` to `to` would write to the disk. Default: all. */
 function snapshot(inode: Inode, from = 0, to = inode.length): Snapshot {
-  const sectors = new Map<number, Buffer>()
+  const sectors: number[] = []
   const { dirty, cached } = inode
-  const copy = (sector: number): void => {
-    const at = sector * SECTOR_BYTES
-    sectors.set(sector, Buffer.from(cached.subarray(at, at + SECTOR_BYTES)))
-  }
   const first = sectorOf(from)
   const end = sectorOf(to + SECTOR_BYTES - 1)
   // Zeros written ahead of a log leave many dirty sectors, of which a write brings along few.
   if (end - first < dirty.size) {
-    for (let sector = first; sector < end; sector++) if (dirty.has(sector)) copy(sector)
+    for (let sector = first; sector < end; sector++) if (dirty.has(sector)) sectors.push(sector)
   } else {
-    for (const sector of dirty) if (sector >= first && sector < end) copy(sector)
+    for (const sector of dirty) if (sector >= first && sector < end) sectors.push(sector)
   }
-  return { length: Math.max(inode.durableLength, to), sectors }
+  const runs = new Map<number, Buffer>()
+  for (let start = 0, next = 1; start < sectors.length; next++) {
+    if (sectors[next] === sectors[next - 1]! + 1) continue
+    const at = sectors[start]! * SECTOR_BYTES
+    runs.set(at, Buffer.from(cached.subarray(at, at + (next - start) * SECTOR_BYTES)))
+    start = next
+  }
+  return { length: Math.max(inode.durableLength, to), sectors, runs }
 }
 
 function loseSectors(inode: Inode, survives: () => boolean): void {

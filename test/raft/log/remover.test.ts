@@ -14,7 +14,7 @@ async function filled(files: Record<string, number>): Promise<MemoryDisk> {
   const disk = new MemoryDisk()
   for (const [path, bytes] of Object.entries(files)) {
     const file = await disk.mount().open(path, { create: true })
-    await file.write([Buffer.alloc(bytes, 1)], 0)
+    await file.truncate(bytes)
     await file.close()
   }
   return disk
