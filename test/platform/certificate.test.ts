@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
 import { createRealPlatform, expiryOf, writeMemberCertificates } from '../../src/platform/index.ts'
+import { useQuickKeys } from '../helpers/quickKeys.ts'
 
 const { disk } = createRealPlatform()
 const DAY_MS = 86_400_000
@@ -10,6 +11,7 @@ const DAY_MS = 86_400_000
 t.test(
   "members' certificates are signed by an authority that stays until a new one is wanted",
   async t => {
+    useQuickKeys(t)
     const directory = join(t.testdir(), 'tls')
     const read = async (name: string): Promise<string> =>
       (await disk.readFile(join(directory, name))).toString()

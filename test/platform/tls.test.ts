@@ -16,6 +16,7 @@ import {
   type TlsFiles,
   type TlsSettings
 } from '../../src/platform/index.ts'
+import { useQuickKeys } from '../helpers/quickKeys.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
 const NO_FILES = TLS_DEFAULTS.server
@@ -224,6 +225,7 @@ t.test('a handshake that is none, or ends early, costs its connection only', asy
 })
 
 t.test('certificates count where they are verified', async t => {
+  useQuickKeys(t)
   t.testdir()
   const [server, friend, stranger] = await Promise.all([
     identity(t, 'server'),
@@ -254,6 +256,7 @@ t.test('certificates count where they are verified', async t => {
 })
 
 t.test('files that change are used by the next connection, once they fit together', async t => {
+  useQuickKeys(t)
   t.testdir()
   const server = await identity(t, 'server')
   const logger = new RecordingLogger()

@@ -7,6 +7,7 @@ import {
   writeMemberCertificates
 } from '../../../src/platform/index.ts'
 import type { RaftOptions } from '../../../src/raft/index.ts'
+import { useQuickKeys } from '../../helpers/quickKeys.ts'
 import { Cluster, type TestNode, until } from './cluster.ts'
 
 const { disk } = createRealPlatform()
@@ -29,6 +30,7 @@ function settings(directory: string, id: string, isRequired = true): TlsSettings
 const only = (tls?: TlsSettings): Partial<RaftOptions> => (tls === undefined ? {} : { tls })
 
 t.test('a running group gets TLS, one member after the other, and then refuses others', async t => {
+  useQuickKeys(t)
   const cluster = await Cluster.of(t, 3)
   const ours = await certificates(t, 'ours')
   const theirs = await certificates(t, 'theirs')
@@ -65,6 +67,7 @@ t.test('a running group gets TLS, one member after the other, and then refuses o
 })
 
 t.test('certificates and their authority are exchanged while the group runs', async t => {
+  useQuickKeys(t)
   const cluster = await Cluster.of(t, 3)
   const directory = await certificates(t, 'one')
   const tls = new Map(IDS.map(id => [id, settings(directory, id)]))
