@@ -104,8 +104,11 @@ t.test(
     const { storages, put } = await writer(t, cluster)
     await put('gateways', record.owner, { round: 1, atMs: Date.now(), positions: {} })
     await put('sessions', 'a', record)
-    // A larger step would be a pause of the leader, which does not count.
-    while ((await storages.home.dead(['dead'])).length === 0) platform.advance(900)
+    // The leader looks once a second. It would not count larger steps, which look like a pause.
+    while ((await storages.home.dead(['dead'])).length === 0) {
+      platform.advance(90)
+      await new Promise(resolve => setTimeout(resolve, 100))
+    }
     const backend = backendOf(t, cluster)
     const living = await GatewayStorages.open(backend, 'MQTT_GATEWAY')
     await living.home.change({ space: GATEWAY_SPACE, key: 'any' })
@@ -114,7 +117,8 @@ t.test(
     const client = new MqttClient(t, port, 4)
     t.equal((await client.connect({ clientId: 'a', clean: false })).sessionPresent, true)
     t.equal(notices(cluster), 0, 'nobody was asked for the session')
-    while ((await storages.home.read(`${GATEWAY_SPACE}gateways`, record.owner)) !== undefined);
+    while ((await storages.home.read(`${GATEWAY_SPACE}gateways`, record.owner)) !== undefined)
+      await new Promise(resolve => setTimeout(resolve, 100))
     for (const each of [storages, living]) each.close()
   }
 )

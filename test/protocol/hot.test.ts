@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import {
   CommandFlag,
@@ -190,7 +191,8 @@ t.test('a mutated send never scans to something else than the general way reads'
       sendHeaderFromCommand(decodeCommand(mutated), general)
       const got = sendFields(scanned) as { properties: string }
       const wanted = sendFields(general) as { properties: string }
-      t.strictSame(got, wanted, file)
+      // An assertion for each mutant would take seconds.
+      if (!isDeepStrictEqual(got, wanted)) t.strictSame(got, wanted, file)
       both++
     }
   }
