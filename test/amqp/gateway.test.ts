@@ -5,6 +5,7 @@ import { subscriptionGroup, subscriptionKey } from '../../src/amqp/addresses.ts'
 import { Descriptor, OtherOutcome } from '../../src/amqp/library.ts'
 import { Admin } from '../../src/client/index.ts'
 import { type Cluster, consume, producerOf, startCluster, until } from '../client/cluster.ts'
+import { sized } from '../helpers/needs.ts'
 import {
   connect,
   control,
@@ -78,7 +79,7 @@ t.test('a producer gets new credit before the old one is used up', async t => {
   sender.on('accepted', () => {
     accepted += 1
   })
-  const count = 2_500
+  const count = sized(1_200, 2_500)
   for (let sent = 0; sent < count; sent++) {
     if (!sender.sendable()) await next(sender, 'sendable')
     sender.send({ body: sent })

@@ -1,6 +1,7 @@
 import type rhea from 'rhea'
 import t from 'tap'
 import { consume, startCluster } from '../client/cluster.ts'
+import { thorough } from '../helpers/needs.ts'
 import { connect, JMS, next, send, startGateway } from './amqpClient.ts'
 
 t.test('a message that waits at two gateways for a leader is stored once', async t => {
@@ -28,31 +29,35 @@ t.test('a message that waits at two gateways for a leader is stored once', async
   )
 })
 
-t.test('a message that waits twice at one gateway for a leader is stored once', async t => {
-  const cluster = await startCluster(t, 3)
-  await cluster.settled()
-  await cluster.topic('Waiting', 1)
-  const { got } = await consume(t, cluster, 'Waiting')
-  const { port } = await startGateway(t, cluster.nameServer)
-  const open = async (): Promise<rhea.Sender> =>
-    (await connect(t, port, JMS)).open_sender('Waiting')
-  const [other, first, second] = await Promise.all([open(), open(), open()])
-  t.equal(await send(other, { message_id: 'ID:1', body: '1' }), 'accepted')
-  const killed = cluster.kill(cluster.leader())
-  const holdsUp = send(other, { message_id: 'ID:2', body: '2' })
-  // The gateway has it, and sends the next ones together.
-  await next(other.connection.open_sender('Waiting'), 'sender_open')
-  const sent = { message_id: 'ID:3', body: '3' }
-  // The client has lost the connection of the first one.
-  const answers = await Promise.all([holdsUp, send(first, sent), send(second, sent)])
-  t.strictSame(answers, ['accepted', 'accepted', 'accepted'])
-  await killed
-  t.equal(await send(second, { message_id: 'ID:4', body: '4' }), 'accepted')
-  t.strictSame(
-    (await got.reach(4)).map(({ body }) => String(body)),
-    ['1', '2', '3', '4']
-  )
-})
+t.test(
+  'a message that waits twice at one gateway for a leader is stored once',
+  thorough,
+  async t => {
+    const cluster = await startCluster(t, 3)
+    await cluster.settled()
+    await cluster.topic('Waiting', 1)
+    const { got } = await consume(t, cluster, 'Waiting')
+    const { port } = await startGateway(t, cluster.nameServer)
+    const open = async (): Promise<rhea.Sender> =>
+      (await connect(t, port, JMS)).open_sender('Waiting')
+    const [other, first, second] = await Promise.all([open(), open(), open()])
+    t.equal(await send(other, { message_id: 'ID:1', body: '1' }), 'accepted')
+    const killed = cluster.kill(cluster.leader())
+    const holdsUp = send(other, { message_id: 'ID:2', body: '2' })
+    // The gateway has it, and sends the next ones together.
+    await next(other.connection.open_sender('Waiting'), 'sender_open')
+    const sent = { message_id: 'ID:3', body: '3' }
+    // The client has lost the connection of the first one.
+    const answers = await Promise.all([holdsUp, send(first, sent), send(second, sent)])
+    t.strictSame(answers, ['accepted', 'accepted', 'accepted'])
+    await killed
+    t.equal(await send(second, { message_id: 'ID:4', body: '4' }), 'accepted')
+    t.strictSame(
+      (await got.reach(4)).map(({ body }) => String(body)),
+      ['1', '2', '3', '4']
+    )
+  }
+)
 
 t.test('a session of Qpid JMS has the same queue on another channel', async t => {
   const cluster = await startCluster(t, 1)

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { Producer, PushConsumer, type ReceivedMessage } from '../../src/client/index.ts'
 import { hostText, parseOffsetMessageId } from '../../src/protocol/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import { QueueReader } from '../helpers/readers.ts'
 import { Collector, PATIENCE_MS, startCluster } from './cluster.ts'
 
@@ -72,7 +73,7 @@ t.test('a failover passes unnoticed (3 brokers)', async t => {
   t.strictSame(missing(), [], 'nothing acknowledged is missing')
 })
 
-t.test('requests, times and shared queues outlive a leader (3 brokers)', async t => {
+t.test('requests, times and shared queues outlive a leader (3 brokers)', thorough, async t => {
   const cluster = await startCluster(t, 3, { recallMessageEnable: 'true' })
   const leader = await cluster.settled()
   for (const topic of ['Asked', 'Timed', 'Pulled']) await cluster.topic(topic, 2)

@@ -27,3 +27,8 @@ export function needs(...names: string[]): { skip: string | false } {
  * checks. Only `scripts/test.sh --all` runs it.
  */
 export const thorough = { skip: isUsualRun && 'needs scripts/test.sh --all' }
+
+/** Returns a number of seeds, rounds or messages: `usual`, or `all` with `scripts/test.sh --all`. */
+export function sized(usual: number, all: number): number {
+  return isUsualRun ? usual : all
+}

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { type Cluster, startCluster } from '../client/cluster.ts'
+import { sized } from '../helpers/needs.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 let cluster: Cluster
@@ -20,7 +21,7 @@ async function unsubscribe(client: MqttClient, filter: string): Promise<void> {
 
 for (const qos of [0, 1, 2] as const)
   t.test(`a QoS ${qos} subscription begins when it is made`, async t => {
-    const devices = Array.from({ length: 12 }, async (_, i) => {
+    const devices = Array.from({ length: sized(6, 12) }, async (_, i) => {
       const device = new MqttClient(t, port)
       await device.connect({ clientId: `device${qos}-${i}` })
       const other = new MqttClient(t, i % 2 === 0 ? port : elsewhere)
@@ -49,7 +50,7 @@ t.test('a subscription that is made again loses nothing', async t => {
   await device.subscribe('Renewed/#')
   const other = new MqttClient(t, elsewhere)
   await other.connect({ clientId: 'steady' })
-  const count = 300
+  const count = sized(80, 300)
   const published = (async () => {
     for (let i = 0; i < count; i++) await other.publish('Renewed/x', String(i))
   })()

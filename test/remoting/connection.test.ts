@@ -20,6 +20,7 @@ import {
 } from '../../src/remoting/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { sized } from '../helpers/needs.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
@@ -391,7 +392,7 @@ t.test('nothing more is read from a client that does not read its answers', asyn
   })
   const peer = await connect(t, server)
   peer.socket.pause()
-  const count = 2_000
+  const count = sized(400, 2_000)
   const frames = Array.from({ length: count }, (_, n) => bytesOf(numbered(request(BIG), n)))
   peer.write(Buffer.concat(frames))
   await until(() => [...server.connections].some(one => one.bufferedBytes > 1_048_576))

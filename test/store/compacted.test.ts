@@ -4,6 +4,7 @@ import t, { type Test } from 'tap'
 import { lastCopies } from '../../src/broker/carry/lastValues.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import type { MessageInput, Store, TopicSettings } from '../../src/store/index.ts'
+import { sized } from '../helpers/needs.ts'
 import { Dice } from '../sim/dice.ts'
 import {
   bodies,
@@ -18,7 +19,7 @@ import {
 } from './helpers.ts'
 
 /** `COMPACTED_SEEDS=500` runs more. */
-const SEEDS = Number(process.env['COMPACTED_SEEDS'] ?? 3)
+const SEEDS = Number(process.env['COMPACTED_SEEDS'] ?? sized(1, 3))
 const STEPS = 150
 const QUEUES = 2
 const OPTIONS = { fileReservedMs: -1, consumeQueueFileBytes: 2_000, indexEnabled: false }

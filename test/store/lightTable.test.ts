@@ -3,6 +3,7 @@ import t from 'tap'
 import type { KeyValueChange } from '../../src/store/index.ts'
 import { LightTable } from '../../src/store/light/lightTable.ts'
 import { MemoryState } from '../../src/testing/memoryState.ts'
+import { thorough } from '../helpers/needs.ts'
 
 /** Loads a table like a start. */
 async function load(state: MemoryState): Promise<LightTable> {
@@ -48,7 +49,7 @@ t.test('the table of light queues', async t => {
     table.append(queue, queue.maxOffset, message, position)
   }
 
-  t.test('is the same after a start, and its journal stays short', async t => {
+  t.test('is the same after a start, and its journal stays short', thorough, async t => {
     const state = new MemoryState()
     let table = new LightTable()
     const names = Array.from({ length: 30_000 }, (_, i) => `%LMQ%${i}`)

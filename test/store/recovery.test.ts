@@ -10,6 +10,7 @@ import {
 import type { Command } from '../../src/store/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { FakeLog } from '../helpers/fakeRaft.ts'
+import { sized } from '../helpers/needs.ts'
 import {
   bodies,
   fingerprint,
@@ -207,7 +208,7 @@ function randomCommand(random: (limit: number) => number): Command {
 }
 
 /** CI plays more. */
-const SEEDS = Number(process.env['RECOVERY_SEEDS'] ?? 2)
+const SEEDS = Number(process.env['RECOVERY_SEEDS'] ?? sized(1, 2))
 
 for (let seed = 1; seed <= SEEDS; seed++) {
   t.test(`kills at any moment lose and double nothing (seed ${seed})`, async t => {

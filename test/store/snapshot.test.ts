@@ -14,6 +14,7 @@ import {
   type StoreOptions
 } from '../../src/store/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { steady } from '../helpers/steady.ts'
 import { TIMINGS } from '../raft/node/cluster.ts'
 import {
@@ -315,6 +316,7 @@ t.test(
 
 t.test(
   'a member whose disk was wiped comes back by itself, is equal to the others, and leads',
+  thorough,
   async t => {
     const group = await Group.of(t)
     await group.leader()

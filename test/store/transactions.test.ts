@@ -5,6 +5,7 @@ import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import type { TransactionInDoubt } from '../../src/store/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
+import { thorough } from '../helpers/needs.ts'
 import { message, openFake, openLeader, send, Waiter } from './helpers.ts'
 
 const HALF = 'RMQ_SYS_TRANS_HALF_TOPIC'
@@ -159,7 +160,7 @@ t.test('a half message in doubt keeps its part of the log, even when the disk is
   await store.stop()
 })
 
-t.test('a hundred thousand in doubt cost little memory', async t => {
+t.test('a hundred thousand in doubt cost little memory', thorough, async t => {
   const { store } = await openLeader(t.testdir())
   await send(store, half('first'))
   setFlagsFromString('--expose-gc')

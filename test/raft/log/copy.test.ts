@@ -19,10 +19,11 @@ import { encodeConfiguration } from '../../../src/raft/wire/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { generator } from '../../helpers/generator.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
+import { sized } from '../../helpers/needs.ts'
 import { DIRECTORY, logOptions, Process, readAll, SEGMENT_BYTES } from './harness.ts'
 
 const UNITS = 64
-const SEEDS = Number(process.env['CRASH_SEEDS'] ?? 10)
+const SEEDS = Number(process.env['CRASH_SEEDS'] ?? sized(3, 10))
 const STATE = Buffer.from('what was derived from the log '.repeat(200))
 const CONFIGURATION = {
   version: 1,

@@ -7,9 +7,10 @@ import {
 } from '../../../src/raft/log/index.ts'
 import { generator } from '../../helpers/generator.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
+import { sized } from '../../helpers/needs.ts'
 import { isClearBehind, Process, readAll, SEGMENT_BYTES } from './harness.ts'
 
-const SEEDS = Number(process.env['CRASH_SEEDS'] ?? 6)
+const SEEDS = Number(process.env['CRASH_SEEDS'] ?? sized(2, 6))
 const FIRST_SEED = Number(process.env['CRASH_SEED'] ?? 1)
 const LIVES = 6
 

@@ -11,6 +11,7 @@ import {
 } from '../../../src/raft/log/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
+import { sized } from '../../helpers/needs.ts'
 import {
   DATA,
   DIRECTORY,
@@ -74,7 +75,7 @@ for (const bootId of ['boot-1', 'boot-2']) {
     `a bad end is not forgotten by a start that fails, at whatever it does (${bootId})`,
     async t => {
       let failsAt = 0
-      for (let isOpen = false; !isOpen; failsAt += 1) {
+      for (let isOpen = false; !isOpen; failsAt += failsAt < 12 ? 1 : sized(5, 1)) {
         const { disk, made } = await dead(NO_WITNESS)
         // After a power loss the mark may be an older one.
         if (bootId === 'boot-2') await notTold(disk, ENTRIES - 1)
@@ -600,7 +601,7 @@ t.test(
   'a power loss during the start after a kill: what was only in the page cache is no damage',
   async t => {
     const isData = (path: string): boolean => path.startsWith(`${DATA}/0`)
-    for (let seed = 1; seed <= 40; seed++) {
+    for (let seed = 1; seed <= sized(15, 40); seed++) {
       const disk = new MemoryDisk({ seed })
       const first = await Process.start(disk, NO_WITNESS)
       for (let i = 0; i < 5; i++) first.append(500)

@@ -1,6 +1,7 @@
 import t, { type Test } from 'tap'
 import { EntryKind, NotLeaderError } from '../../../src/raft/index.ts'
 import { generator } from '../../helpers/generator.ts'
+import { sized } from '../../helpers/needs.ts'
 import { Cluster, type ClusterOptions, type TestNode, TIMINGS, until } from './cluster.ts'
 
 async function running(t: Test, size: number, options: ClusterOptions = {}): Promise<Cluster> {
@@ -95,12 +96,12 @@ t.test('a killed leader is replaced at once, and catches up when it is back', as
   await cluster.agreeOn(['a', 'b', 'c', 'd'])
 })
 
-t.test('ten leaders are killed in a row: nothing that was applied is lost or doubled', async t => {
+t.test('leaders are killed in a row: nothing that was applied is lost or doubled', async t => {
   const cluster = await running(t, 3)
   const texts: string[] = []
   const gapsMs: number[] = []
   let leader = await cluster.leader()
-  for (let round = 0; round < 10; round += 1) {
+  for (let round = 0; round < sized(4, 10); round += 1) {
     const mine = numbered(`r${round}-`, 20)
     await send(leader, mine, 100)
     texts.push(...mine)
@@ -263,7 +264,7 @@ t.test('whatever is killed or stopped, all apply one sequence and lose nothing o
       }
     }
   }
-  const endMs = performance.now() + Number(process.env['CHAOS_MS'] ?? 3000)
+  const endMs = performance.now() + Number(process.env['CHAOS_MS'] ?? sized(1000, 3000))
   while (performance.now() < endMs || truth.length <= 20) {
     const enoughMs = performance.now() + random() * 300
     await until(() => performance.now() > enoughMs, 'time to pass')

@@ -1,6 +1,7 @@
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { thorough } from '../../helpers/needs.ts'
 import { Cluster, type ClusterOptions, type TestNode, TIMINGS, until } from './cluster.ts'
 
 const SMALL = { segmentBytes: 16 * 1024, tailCacheBytes: 64 * 1024 }
@@ -106,6 +107,7 @@ t.test('a wiped founder takes its snapshot from a leader that its file does not 
 
 t.test(
   'who is wiped after a snapshot gets another one when the log lost its beginning since',
+  thorough,
   async t => {
     const { cluster, texts, leader, away, other } = await threeOf(t)
     const goOn = async (count: number): Promise<void> => {

@@ -18,6 +18,7 @@ import {
   WireError
 } from '../../../src/raft/wire/index.ts'
 import { generator } from '../../helpers/generator.ts'
+import { sized } from '../../helpers/needs.ts'
 import { spoiltBlocks } from '../../helpers/spoiltBlocks.ts'
 
 const reply: HelloReply = {
@@ -305,7 +306,8 @@ t.test('mutated, cut and random streams give frames or a WireError, nothing else
   )
   let frames = 0
   let errors = 0
-  for (let run = 0; run < 20_000; run += 1) {
+  const runs = sized(4_000, 20_000)
+  for (let run = 0; run < runs; run += 1) {
     const bytes = Buffer.from(
       run % 5 === 0
         ? Buffer.from(Array.from({ length: 64 }, () => Math.floor(random() * 256)))
@@ -331,5 +333,5 @@ t.test('mutated, cut and random streams give frames or a WireError, nothing else
       if (!(error instanceof WireError)) throw error
     }
   }
-  t.ok(frames > 10_000 && errors > 1000, `${frames} frames, ${errors} errors`)
+  t.ok(frames > runs / 2 && errors > runs / 20, `${frames} frames, ${errors} errors`)
 })
