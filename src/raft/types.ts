@@ -142,6 +142,8 @@ export interface RaftOptions {
    * false.
    */
   warmSegments?: boolean
+  /** Bytes of zeros ahead of the log and in the spare, without `warmSegments`. Default 64 MiB. */
+  zerosAheadBytes?: number
   preferredLeaderId: string | null
   /** Address for clients, told to the other members. */
   brokerAddress: string

@@ -22,6 +22,7 @@ import {
   SubscriptionData,
   sendExtFields
 } from '../../src/protocol/index.ts'
+import { openRaft } from '../../src/raft/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { clockOfLog, MovedClock } from '../../src/testing/movedClock.ts'
 import { freePorts } from '../helpers/freePorts.ts'
@@ -48,6 +49,11 @@ export const small: Settings = {
   tailCacheBytes: '4194304',
   flushDiskType: 'ASYNC_FLUSH',
   shutdownGraceSeconds: '5'
+}
+
+/** Spares each broker two whole segments of zeros. */
+const fewZeros: NonNullable<BrokerOptions['doors']> = {
+  openNode: (raft, ...rest) => openRaft({ ...raft, zerosAheadBytes: 262_144 }, ...rest)
 }
 
 let rootDirectory: string | null = null
@@ -91,6 +97,7 @@ export async function startBroker(
   const broker = await openBroker(config, host, logger, {
     openMigration,
     openHistory: config.settings.history === null ? undefined : brokerHistory(config, host.clock),
+    doors: fewZeros,
     ...rest
   })
   // Segments expire when a test says so, not when it happens to run at four in the morning.
@@ -159,14 +166,14 @@ export function serving(broker: Broker): Promise<void> {
   return until(() => broker.isLeader() && broker.topics.find('TBW102') !== undefined)
 }
 
-/** Looks each 5 ms; for what has no event to wait for. */
+/** Looks each 5 ms, and each 20 ms in a long wait; for what has no event to wait for. */
 export async function until(condition: () => boolean, timeoutMs = PATIENCE_MS): Promise<void> {
   const endMs = platform.clock.monotonicMs() + timeoutMs
-  while (!condition()) {
+  for (let looks = 0; !condition(); looks++) {
     if (platform.clock.monotonicMs() > endMs)
       throw new Error(`not within ${timeoutMs} ms: ${condition}`)
     await new Promise<void>(resolve => {
-      platform.clock.after(5, resolve)
+      platform.clock.after(looks < 40 ? 5 : 20, resolve)
     })
   }
 }

@@ -31,7 +31,7 @@ export async function openRaft(
   machine: StateMachine
 ): Promise<RaftNode> {
   checkOptions(options)
-  const { platform, logger } = options
+  const { platform, logger, zerosAheadBytes } = options
   const timings: RaftTimings = { ...DEFAULT_TIMINGS, ...TRANSPORT_TIMINGS, ...options.timings }
   const log = await openLog({
     disk: platform.disk,
@@ -42,6 +42,7 @@ export async function openRaft(
     segmentBytes: options.segmentBytes,
     flushMode: options.flushMode,
     flushIntervalMs: options.flushIntervalMs,
+    ...(zerosAheadBytes === undefined ? {} : { prepare: { aheadBytes: zerosAheadBytes } }),
     ...(options.warmSegments === true ? { prepare: WARM } : {}),
     tailCacheBytes: options.tailCacheBytes,
     blocks: platform.blocks,
