@@ -168,6 +168,7 @@ t.test('a broker decides each request for each user and each kind of name', asyn
       ['no names', { ...own, ...ids, topic: '', group: '' }, ['topic', 'group', 'id']],
       ['own names', own, []]
     ]
+    const fields = new Map(kinds.map(([kind, named]) => [kind, fieldsOf(named)]))
     for (const { name, code, level: least, touches } of rows)
       for (const [kind, named, foreign] of kinds) {
         // A client id is its user's, also for operators.
@@ -177,7 +178,7 @@ t.test('a broker decides each request for each user and each kind of name', asyn
         // Without names, a handler may refuse an operator's request as malformed first.
         if (level === 'operator' && isOwnId && kind === 'no names') continue
         logger.lines.length = 0
-        const answer = await client.ask(code, fieldsOf(named), bodyOf(code, named))
+        const answer = await client.ask(code, fields.get(kind)!, bodyOf(code, named))
         const isRefused =
           answer.code === ResponseCode.NO_PERMISSION &&
           logger.lines.some(({ message }) => message === 'Access denied')

@@ -19,8 +19,12 @@ import { Searcher } from '../../src/broker/filter/searcher.ts'
 import type { Node, OrderOperator } from '../../src/broker/filter/syntax.ts'
 import { parseDouble, parseInteger, parseLong } from '../../src/broker/filter/values.ts'
 import { encodeProperties } from '../../src/protocol/index.ts'
+import { sized } from '../helpers/needs.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { Dice } from '../robustness/dice.ts'
+
+/** Rounds of the tests with random input. */
+const ROUNDS = sized(3_000, 20_000)
 
 type Properties = Record<string, string>
 
@@ -494,7 +498,7 @@ t.test('the short ways give what the general way gives', async t => {
       () => ({ kind: 'nothing', operand: property(), depth: 2 })
     ])()
   const seen = new Set<number>()
-  for (let i = 0; i < 20_000; i++) {
+  for (let i = 0; i < ROUNDS; i++) {
     const scan = new PropertyLookup()
     const within = compiling(scan)
     const equalNodes = [anything(), anything()] as const
@@ -597,7 +601,7 @@ t.test(
     ]
     let compiled = 0
     let matched = 0
-    for (let i = 0; i < 20_000; i++) {
+    for (let i = 0; i < ROUNDS; i++) {
       const expression = dice.chance(1, 4)
         ? Array.from({ length: dice.below(40) }, () => dice.pick(soup)).join('')
         : randomExpression(dice, dice.below(6))
@@ -623,8 +627,8 @@ t.test(
         if (filter.matchesProperties(bytes, 0, bytes.length)) matched += 1
       }
     }
-    t.ok(compiled > 2_000, `${compiled} compiled`)
-    t.ok(matched > 500, `${matched} matched`)
+    t.ok(compiled > ROUNDS / 10, `${compiled} compiled`)
+    t.ok(matched > ROUNDS / 40, `${matched} matched`)
   }
 )
 

@@ -74,9 +74,9 @@ t.test('emptied namespaces count too, so that nobody can fill the memory with th
   const { disk } = createRealPlatform()
   const silent: Disk = { ...disk, async writeFileAtomic() {} }
   const table = await KvTable.open(silent, `${t.testdir()}/kvConfig.json`)
-  const name = 'n'.repeat(1_000_000)
+  const name = 'n'.repeat(6_000_000)
   await t.rejects(async () => {
-    for (let n = 0; n < 20; n++) {
+    for (let n = 0; n < 3; n++) {
       await table.put(`${name}${n}`, 'k', 'v')
       await table.delete(`${name}${n}`, 'k')
     }
@@ -88,11 +88,11 @@ t.test('a value that is written again and again takes its room once', async t =>
   const silent: Disk = { ...disk, async writeFileAtomic() {} }
   const table = await KvTable.open(silent, `${t.testdir()}/kvConfig.json`)
   const value = 'v'.repeat(9_000_000)
-  for (let n = 0; n < 5; n++) await table.put('n', 'k', value)
-  for (let n = 0; n < 5; n++) {
-    await table.delete('n', 'k')
-    await table.put('n', 'k', value)
-  }
+  // The table has room for one such value, not for two.
+  await table.put('n', 'k', value)
+  await table.put('n', 'k', value)
+  await table.delete('n', 'k')
+  await table.put('n', 'k', value)
   await t.rejects(async () => table.put('n', 'other', value), /the KV table is full/)
 })
 
