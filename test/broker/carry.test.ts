@@ -8,6 +8,7 @@ import {
   RequestCode,
   Version
 } from '../../src/protocol/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import {
   halt,
   movedPlatform,
@@ -169,26 +170,30 @@ t.test('no message that waits keeps a full disk from losing old ones', async t =
   await check(t, client, waiting)
 })
 
-t.test('a leader that goes while messages are carried on loses and doubles none', async t => {
-  const group = await Group.start(t, settings, { platform })
-  const { leader, followers } = await group.settled()
-  const client = new PopClient(t, leader.address)
-  client.version = Version.V5_0_0
-  const waiting = await wait(client, leader)
-  await fill(client, 4)
-  const isMoving = new Promise<void>(resolve => leader.store.onPinned(() => resolve()))
-  isFull = true
-  t.teardown(() => {
+t.test(
+  'a leader that goes while messages are carried on loses and doubles none',
+  thorough,
+  async t => {
+    const group = await Group.start(t, settings, { platform })
+    const { leader, followers } = await group.settled()
+    const client = new PopClient(t, leader.address)
+    client.version = Version.V5_0_0
+    const waiting = await wait(client, leader)
+    await fill(client, 4)
+    const isMoving = new Promise<void>(resolve => leader.store.onPinned(() => resolve()))
+    isFull = true
+    t.teardown(() => {
+      isFull = false
+    })
+    await isMoving
+    await group.kill(leader)
+    const { leader: next } = await group.settled()
+    await until(
+      () => followers.every(({ store }) => store.runtime().logStartPosition >= waiting.end),
+      PATIENCE_MS
+    )
     isFull = false
-  })
-  await isMoving
-  await group.kill(leader)
-  const { leader: next } = await group.settled()
-  await until(
-    () => followers.every(({ store }) => store.runtime().logStartPosition >= waiting.end),
-    PATIENCE_MS
-  )
-  isFull = false
-  client.address = next.address
-  await check(t, client, waiting)
-})
+    client.address = next.address
+    await check(t, client, waiting)
+  }
+)

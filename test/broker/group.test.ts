@@ -5,6 +5,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../src/protocol/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import { steady } from '../helpers/steady.ts'
 import { halt, platform, TestClient, until } from './helpers.ts'
 import { Group } from './threeMembers.ts'
@@ -275,6 +276,7 @@ t.test('a graceful stop of the leader costs no send and doubles none', async t =
 
 t.test(
   'delayed messages come exactly once when the leader changes before they are due',
+  thorough,
   async t => {
     const group = await Group.start(t, { messageDelayLevel: '1s' })
     const { leader, followers } = await group.settled()

@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises'
 import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 import {
   halt,
@@ -66,26 +67,32 @@ t.test('members with raftJoin come and go by themselves', async t => {
   t.equal((await new TestClient(t, founder.address).send('T', 'last')).code, 0)
 })
 
-t.test('a member that an operator removes stays out until it is started again', async t => {
-  const { server } = await startNameServer(t)
-  const settings = await memberSettings(2, {
-    namesrvAddr: `127.0.0.1:${server.port}`,
-    raftJoin: 'true'
-  })
-  const open = (at: number): Promise<Broker> => startBroker(t, settings[at])
-  const brokers = await Promise.all([open(0), open(1)])
-  await until(() => brokers.some(broker => broker.isLeader()))
-  const leader = brokers.find(broker => broker.isLeader())!
-  await serving(leader)
-  const other = brokers.find(broker => broker !== leader)!
-  const { selfId } = other.store.raft.status()
-  await until(() => other.isMember() && other.store.raft.status().leaderId !== null)
-  await new Promise(resolve => setTimeout(resolve, 1_100))
-  t.match(await leader.store.raft.changeMembership({ op: 'remove', id: selfId }), { refusal: null })
-  await until(() => other.store.raft.status().membership === 'removed')
-  await new Promise(resolve => setTimeout(resolve, 1_500))
-  t.equal(voters(leader), leader.store.raft.status().selfId)
-  await halt(other)
-  await open(Number(selfId.slice(1)))
-  await until(() => voters(leader) === 'n0,n1')
-})
+t.test(
+  'a member that an operator removes stays out until it is started again',
+  thorough,
+  async t => {
+    const { server } = await startNameServer(t)
+    const settings = await memberSettings(2, {
+      namesrvAddr: `127.0.0.1:${server.port}`,
+      raftJoin: 'true'
+    })
+    const open = (at: number): Promise<Broker> => startBroker(t, settings[at])
+    const brokers = await Promise.all([open(0), open(1)])
+    await until(() => brokers.some(broker => broker.isLeader()))
+    const leader = brokers.find(broker => broker.isLeader())!
+    await serving(leader)
+    const other = brokers.find(broker => broker !== leader)!
+    const { selfId } = other.store.raft.status()
+    await until(() => other.isMember() && other.store.raft.status().leaderId !== null)
+    await new Promise(resolve => setTimeout(resolve, 1_100))
+    t.match(await leader.store.raft.changeMembership({ op: 'remove', id: selfId }), {
+      refusal: null
+    })
+    await until(() => other.store.raft.status().membership === 'removed')
+    await new Promise(resolve => setTimeout(resolve, 1_500))
+    t.equal(voters(leader), leader.store.raft.status().selfId)
+    await halt(other)
+    await open(Number(selfId.slice(1)))
+    await until(() => voters(leader) === 'n0,n1')
+  }
+)

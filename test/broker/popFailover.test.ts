@@ -1,6 +1,7 @@
 import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import { halt, movedPlatform, PATIENCE_MS, platform, until } from './helpers.ts'
 import { PopClient, type Popped } from './popClient.ts'
 import { Group } from './threeMembers.ts'
@@ -175,6 +176,7 @@ t.test('a poll of a member that leads no more ends, and asked again waits at the
 
 t.test(
   'pops and acknowledgements under way when their leader goes lose nothing and double nothing',
+  thorough,
   async t => {
     const group = await Group.start(t)
     const { leader, followers } = await group.settled()

@@ -14,6 +14,7 @@ import {
   Version
 } from '../../src/protocol/index.ts'
 import type { RemotingClient } from '../../src/remoting/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 import { halt, platform, serving, startBroker, TestClient, until } from './helpers.ts'
@@ -276,21 +277,25 @@ t.test('names that are too long for a route cost the other topics nothing', asyn
   })
 })
 
-t.test('more topics than a frame can name have routes at a name server that begins', async t => {
-  const first = await startNameServer(t)
-  const { port } = first.server
-  await first.stop()
-  const broker = await startBroker(t, { namesrvAddr: `127.0.0.1:${port}` })
-  await serving(broker)
-  const names = Array.from({ length: 27_000 }, (_, n) => `${'t'.repeat(250)}${n}`.slice(-255))
-  for (let at = 0; at < names.length; at += 1_000)
-    await Promise.all(
-      names
-        .slice(at, at + 1_000)
-        .map(name => broker.store.execute({ type: 'putTopic', topic: newTopic(name, 3) }))
-    )
-  await startNameServer(t, { settings: { listenPort: String(port) } })
-  const routes = new Routes(t, port)
-  t.match((await routes.wait(names[0]!)).queueDatas[0], { perm: 6, writeQueueNums: 3 })
-  t.ok(await routes.find(names.at(-1)!))
-})
+t.test(
+  'more topics than a frame can name have routes at a name server that begins',
+  thorough,
+  async t => {
+    const first = await startNameServer(t)
+    const { port } = first.server
+    await first.stop()
+    const broker = await startBroker(t, { namesrvAddr: `127.0.0.1:${port}` })
+    await serving(broker)
+    const names = Array.from({ length: 27_000 }, (_, n) => `${'t'.repeat(250)}${n}`.slice(-255))
+    for (let at = 0; at < names.length; at += 1_000)
+      await Promise.all(
+        names
+          .slice(at, at + 1_000)
+          .map(name => broker.store.execute({ type: 'putTopic', topic: newTopic(name, 3) }))
+      )
+    await startNameServer(t, { settings: { listenPort: String(port) } })
+    const routes = new Routes(t, port)
+    t.match((await routes.wait(names[0]!)).queueDatas[0], { perm: 6, writeQueueNums: 3 })
+    t.ok(await routes.find(names.at(-1)!))
+  }
+)

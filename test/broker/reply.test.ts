@@ -10,6 +10,7 @@ import {
   response,
   sendExtFields
 } from '../../src/protocol/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import { halt, serving, startBroker, TestClient, until } from './helpers.ts'
 import { Group } from './threeMembers.ts'
 
@@ -186,7 +187,7 @@ t.test('a reply is pushed to the client that asked', async t => {
     t.equal(received.length, 0, 'nothing of it was pushed')
   })
 
-  t.test('askers that hang cost a bounded share of memory', async t => {
+  t.test('askers that hang cost a bounded share of memory', thorough, async t => {
     const hanging = new TestClient(t, broker.address, 'hanging@1')
     let asked = 0
     const waiting: ((answer: RemotingCommand) => void)[] = []

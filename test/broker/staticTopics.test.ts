@@ -25,6 +25,7 @@ import {
   producerOf,
   startCluster
 } from '../client/cluster.ts'
+import { thorough } from '../helpers/needs.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { register } from '../namesrv/helpers.ts'
 import { movedPlatform, platform, type StartOptions, TestClient, until } from './helpers.ts'
@@ -76,7 +77,7 @@ function newClient(t: Test, broker: Broker): TestClient {
 const bodiesOf = ({ body }: RemotingCommand): string[] =>
   body === null ? [] : decodeStoredMessages(body).map(message => message.body.toString())
 
-t.test('queues move to a new group while both groups change their leaders', async t => {
+t.test('queues move to a new group while both groups change their leaders', thorough, async t => {
   const { a, b } = await twoGroups(t, 3)
   t.testdir()
   await mqadmin(t, a, 'updateStaticTopic -b a -t Moving -qn 4')
@@ -337,17 +338,21 @@ t.test('a late message is stored once although its leader dies before it notes t
   t.equal(owner.store.queues.maxOffset('Once', 0), 2)
 })
 
-t.test('a late message is stored once although its queue has come back meanwhile', async t => {
-  const { a, second, commit } = await sentOnByDyingLeader(t)
-  await mqadmin(t, a, 'remappingStaticTopic -b a -t Once')
-  t.match(await commit(second), { code: ResponseCode.SUCCESS })
-  t.equal(second.store.tables.transactions.size, 0)
-  t.equal(second.store.queues.maxOffset('Once', 1), 0, 'the other group has it')
-  await newClient(t, second).send('Once', 'after')
-  const { got } = await consume(t, a, 'Once')
-  const bodies = (await got.reach(3)).map(({ body }) => body.toString())
-  t.same(bodies, ['before', 'decided', 'after'])
-})
+t.test(
+  'a late message is stored once although its queue has come back meanwhile',
+  thorough,
+  async t => {
+    const { a, second, commit } = await sentOnByDyingLeader(t)
+    await mqadmin(t, a, 'remappingStaticTopic -b a -t Once')
+    t.match(await commit(second), { code: ResponseCode.SUCCESS })
+    t.equal(second.store.tables.transactions.size, 0)
+    t.equal(second.store.queues.maxOffset('Once', 1), 0, 'the other group has it')
+    await newClient(t, second).send('Once', 'after')
+    const { got } = await consume(t, a, 'Once')
+    const bodies = (await got.reach(3)).map(({ body }) => body.toString())
+    t.same(bodies, ['before', 'decided', 'after'])
+  }
+)
 
 t.test('a message that waits for a removed part of its queue reaches consumers', async t => {
   const { a } = await twoGroups(t)

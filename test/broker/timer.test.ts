@@ -11,6 +11,7 @@ import {
   ResponseCode,
   type StoredMessage
 } from '../../src/protocol/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import { bin, Program } from '../launch/programs.ts'
 import {
   halt,
@@ -330,6 +331,7 @@ t.test('what waits survives a restart, and what came does not come again', async
 
 t.test(
   'a kill loses and doubles nothing that waits, and none of it is early or held up',
+  thorough,
   async t => {
     const directory = newDirectory()
     mkdirSync(directory, { recursive: true })
@@ -397,7 +399,7 @@ t.test(
   }
 )
 
-t.test('a failover neither loses nor doubles what waits', async t => {
+t.test('a failover neither loses nor doubles what waits', thorough, async t => {
   const group = await Group.start(t, { recallMessageEnable: 'true' })
   const { leader, followers } = await group.settled()
   const client = new TestClient(t, followers[0]!.address)

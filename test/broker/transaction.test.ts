@@ -10,6 +10,7 @@ import {
   ResponseCode,
   type StoredMessage
 } from '../../src/protocol/index.ts'
+import { thorough } from '../helpers/needs.ts'
 import {
   halt,
   leaderOf,
@@ -462,7 +463,7 @@ t.test('questions about transactions in doubt', async t => {
     )
   })
 
-  t.test('a thousand that fall due together are each asked about once', async t => {
+  t.test('a thousand that fall due together are each asked about once', thorough, async t => {
     const broker = await startBroker(t, alone)
     await serving(broker)
     const client = new TransactionClient(t, broker.address)
@@ -539,7 +540,7 @@ t.test('an end after the leader changed is honoured, once, whoever gets it', asy
   t.equal(`${message!.storeHost.address}:${message!.storeHost.port}`, next.address)
 })
 
-t.test('a leader change between question and commit asks nothing twice', async t => {
+t.test('a leader change between question and commit asks nothing twice', thorough, async t => {
   const { leader, followers } = await startGroup(t, {
     forwardHoldMillis: '1500',
     forwardTimeoutMillis: '200',
@@ -579,24 +580,28 @@ t.test('a leader change between question and commit asks nothing twice', async t
   t.strictSame(await producer.bodies('Tx'), ['U-1'])
 })
 
-t.test('commits under way when their leader goes are neither lost nor doubled', async t => {
-  const { leader, followers } = await startGroup(t)
-  const client = new TransactionClient(t, leader.address)
-  const halves = await Promise.all(
-    Array.from({ length: 200 }, (_, i) => client.half('Tx', `U-${i}`))
-  )
-  const ends = halves.map(half => client.end(half, COMMIT).catch(() => null))
-  await until(() => inDoubt(leader) < 190)
-  await halt(leader)
-  await Promise.all(ends)
-  const next = await leaderOf(followers)
-  client.address = next.address
-  for (const half of halves) {
-    const { code } = await client.end(half, COMMIT)
-    t.ok(code === 0 || code === ResponseCode.SYSTEM_ERROR, 'now, or it was before')
+t.test(
+  'commits under way when their leader goes are neither lost nor doubled',
+  thorough,
+  async t => {
+    const { leader, followers } = await startGroup(t)
+    const client = new TransactionClient(t, leader.address)
+    const halves = await Promise.all(
+      Array.from({ length: 200 }, (_, i) => client.half('Tx', `U-${i}`))
+    )
+    const ends = halves.map(half => client.end(half, COMMIT).catch(() => null))
+    await until(() => inDoubt(leader) < 190)
+    await halt(leader)
+    await Promise.all(ends)
+    const next = await leaderOf(followers)
+    client.address = next.address
+    for (const half of halves) {
+      const { code } = await client.end(half, COMMIT)
+      t.ok(code === 0 || code === ResponseCode.SYSTEM_ERROR, 'now, or it was before')
+    }
+    const bodies = await client.bodies('Tx')
+    t.equal(bodies.length, 200)
+    t.equal(new Set(bodies).size, 200)
+    await until(() => followers.every(broker => inDoubt(broker) === 0))
   }
-  const bodies = await client.bodies('Tx')
-  t.equal(bodies.length, 200)
-  t.equal(new Set(bodies).size, 200)
-  await until(() => followers.every(broker => inDoubt(broker) === 0))
-})
+)

@@ -12,6 +12,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { halt, newDirectory, platform, TestClient, until } from '../broker/helpers.ts'
 import { type Cluster, startCluster } from '../client/cluster.ts'
+import { thorough } from '../helpers/needs.ts'
 import { caughtUp, copyOf, copySettings, differences, mqadmin } from './copies.ts'
 import { checkLightMaster, lightMasters } from './imports.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
@@ -116,7 +117,7 @@ t.test('clients go on while a group takes the place of their master', async t =>
   )
 })
 
-t.test('clients go on at a member that leads no more', async t => {
+t.test('clients go on at a member that leads no more', thorough, async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const group = await startCluster(t, 3, copySettings(master.address))
   const first = await leaderOf(group)
@@ -182,40 +183,44 @@ t.test('a new leader goes on with the copy', async t => {
   t.match(await mqadmin('haStatus', '-b', follower.address), copied, 'asked anywhere')
 })
 
-for (const [moment, key, value] of [
-  ['while the master takes no writes', 'brokerRole', 'SLAVE'],
-  ['when it has the place', 'brokerName', 'broker-a-replaced']
+for (const [moment, key, value, options] of [
+  ['while the master takes no writes', 'brokerRole', 'SLAVE', {}],
+  ['when it has the place', 'brokerName', 'broker-a-replaced', thorough]
 ] as const)
-  t.test(`the group takes the master's place although its leader dies ${moment}`, async t => {
-    const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
-    const own = new Map(master.settings)
-    const group = await startCluster(t, 3, copySettings(master.address))
-    const first = await leaderOf(group)
-    await caughtUp(first)
-    if (value === 'SLAVE') {
-      // The last bytes do not arrive before the leader is dead.
-      master.sendTo(0)
-      await new TestClient(t, master.address).send('Fill0', 'the last one', { queueId: 3 })
+  t.test(
+    `the group takes the master's place although its leader dies ${moment}`,
+    options,
+    async t => {
+      const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+      const own = new Map(master.settings)
+      const group = await startCluster(t, 3, copySettings(master.address))
+      const first = await leaderOf(group)
+      await caughtUp(first)
+      if (value === 'SLAVE') {
+        // The last bytes do not arrive before the leader is dead.
+        master.sendTo(0)
+        await new TestClient(t, master.address).send('Fill0', 'the last one', { queueId: 3 })
+      }
+      let killed: Promise<void> | null = null
+      let restored: Map<string, string> | null = null
+      master.configured = () => {
+        if (master.settings.get(key) === value)
+          killed ??= group.kill(first).then(() => master.sendTo(Number.POSITIVE_INFINITY))
+        else if (killed !== null) restored ??= new Map(master.settings)
+      }
+      const other = group.brokers.find(broker => broker !== first)!
+      t.match(await mqadmin('raftPromote', '-b', other.address), /has taken the place/)
+      await until(() => killed !== null)
+      await killed
+      t.strictSame(restored, value === 'SLAVE' ? own : null, 'the master has its place meanwhile')
+      const second = await leaderOf(group)
+      const offset = String(master.ends.get('Fill0/3'))
+      const sent = await new TestClient(t, second.address).send('Fill0', 'own', { queueId: 3 })
+      t.equal(sent.extFields?.['queueOffset'], offset)
+      t.equal(second.store.tables.transactions.size, 1, 'a transaction in doubt')
+      await until(() => master.settings.get('brokerName') === 'broker-a-replaced')
     }
-    let killed: Promise<void> | null = null
-    let restored: Map<string, string> | null = null
-    master.configured = () => {
-      if (master.settings.get(key) === value)
-        killed ??= group.kill(first).then(() => master.sendTo(Number.POSITIVE_INFINITY))
-      else if (killed !== null) restored ??= new Map(master.settings)
-    }
-    const other = group.brokers.find(broker => broker !== first)!
-    t.match(await mqadmin('raftPromote', '-b', other.address), /has taken the place/)
-    await until(() => killed !== null)
-    await killed
-    t.strictSame(restored, value === 'SLAVE' ? own : null, 'the master has its place meanwhile')
-    const second = await leaderOf(group)
-    const offset = String(master.ends.get('Fill0/3'))
-    const sent = await new TestClient(t, second.address).send('Fill0', 'own', { queueId: 3 })
-    t.equal(sent.extFields?.['queueOffset'], offset)
-    t.equal(second.store.tables.transactions.size, 1, 'a transaction in doubt')
-    await until(() => master.settings.get('brokerName') === 'broker-a-replaced')
-  })
+  )
 
 t.test('a master that is killed while clients move keeps its place', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')

@@ -1,6 +1,7 @@
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { halt, newDirectory, type Settings, TestClient, until } from '../broker/helpers.ts'
+import { thorough } from '../helpers/needs.ts'
 import { caughtUp, copyOf, differences, mqadmin } from './copies.ts'
 import { DLedgerGroup } from './dledgerGroup.ts'
 
@@ -63,24 +64,36 @@ t.test('a group copies a running DLedger group and takes its place', async t => 
   t.strictSame(bodies.slice(-2), ['meanwhile', 'own'])
 })
 
-t.test('a DLedger group that elects another leader in the meantime keeps its place', async t => {
-  const group = await DLedgerGroup.start(t)
-  const broker = await copyOfGroup(t, group, { shutdownGraceSeconds: '1' })
-  await caughtUp(broker)
-  const old = group.members.map(({ broker }) => new Map(broker.settings))
-  const promoted = mqadmin('raftPromote', '-b', broker.address)
-  await until(() => group.leader.settings.get('listenPort') === broker.address.split(':')[1])
-  group.lead('n2')
-  t.match(await promoted, /keeps its place: .+ is no longer the leader of its DLedger group/)
-  await until(
-    () => group.members[0]!.broker.settings.get('listenPort') === old[0]!.get('listenPort')
-  )
-  t.equal(group.members[0]!.broker.settings.get('brokerRole'), 'SLAVE', 'DLedger gave it this role')
-  for (const { broker } of group.members) t.equal(broker.settings.get('brokerName'), 'RaftNode00')
+t.test(
+  'a DLedger group that elects another leader in the meantime keeps its place',
+  thorough,
+  async t => {
+    const group = await DLedgerGroup.start(t)
+    const broker = await copyOfGroup(t, group, { shutdownGraceSeconds: '1' })
+    await caughtUp(broker)
+    const old = group.members.map(({ broker }) => new Map(broker.settings))
+    const promoted = mqadmin('raftPromote', '-b', broker.address)
+    await until(() => group.leader.settings.get('listenPort') === broker.address.split(':')[1])
+    group.lead('n2')
+    t.match(await promoted, /keeps its place: .+ is no longer the leader of its DLedger group/)
+    await until(
+      () => group.members[0]!.broker.settings.get('listenPort') === old[0]!.get('listenPort')
+    )
+    t.equal(
+      group.members[0]!.broker.settings.get('brokerRole'),
+      'SLAVE',
+      'DLedger gave it this role'
+    )
+    for (const { broker } of group.members) t.equal(broker.settings.get('brokerName'), 'RaftNode00')
 
-  await caughtUp(broker)
-  t.match(await mqadmin('raftPromote', '-b', broker.address), /has taken/, 'the next try succeeds')
-})
+    await caughtUp(broker)
+    t.match(
+      await mqadmin('raftPromote', '-b', broker.address),
+      /has taken/,
+      'the next try succeeds'
+    )
+  }
+)
 
 t.test('a DLedger group whose leader dies in the middle keeps its place', async t => {
   const group = await DLedgerGroup.start(t)
