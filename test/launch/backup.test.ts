@@ -1,6 +1,7 @@
 /** mqadmin backup and restore: a running group of three is copied, and every message compared. */
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
@@ -67,7 +68,11 @@ async function fill(t: Test, broker: Broker, waves: number): Promise<void> {
         if (answer.code !== ResponseCode.SERVICE_NOT_AVAILABLE && !isLate) return answer
       }
     })
-    for (const answer of await Promise.all(sends)) t.equal(answer.code, 0, answer.remark ?? '')
+    const refused = (await Promise.all(sends)).filter(({ code }) => code !== 0)
+    t.strictSame(
+      refused.map(({ code, remark }) => `${code} ${remark}`),
+      []
+    )
   }
 }
 
@@ -84,6 +89,18 @@ async function messages(store: Store): Promise<StoredMessage[]> {
     }
   }
   return all
+}
+
+/** Shows tap only the first difference: it takes a second to compare hundreds of bodies. */
+function sameMessages(
+  t: Test,
+  found: StoredMessage[],
+  wanted: StoredMessage[],
+  text = 'the same messages'
+): void {
+  t.equal(found.length, wanted.length, text)
+  const at = wanted.findIndex((message, i) => !isDeepStrictEqual(found[i], message))
+  if (at >= 0) t.strictSame(found[at], wanted[at], text)
 }
 
 /** Opens a restored store as its broker does, and returns what is in it. */
@@ -171,19 +188,20 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   })
   t.test('the last backup', async t => {
     const { messages, rest } = await contentOf(await restored('last'))
-    t.strictSame(messages, last)
+    sameMessages(t, messages, last)
     t.strictSame(rest, await derived(leader.store))
   })
   t.test('a time between two backups', async t => {
     const found = await contentOf(await restored('between', '-t', String(untilMs)))
-    t.strictSame(found.messages, middle)
+    sameMessages(t, found.messages, middle)
   })
   t.test(
     'a time before the first backup, because the log still begins with its first entry',
     async t => {
       const early = first[Math.floor(first.length / 6)]!.storeTimestamp
       const found = await contentOf(await restored('early', '-t', String(early)))
-      t.strictSame(
+      sameMessages(
+        t,
         found.messages,
         first.filter(({ storeTimestamp }) => storeTimestamp <= early)
       )
@@ -202,7 +220,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     t.ok([...objects.keys()].every(key => key.startsWith('backups/mq/g/')))
     const file = await configFile(root, 'objects')
     await done(t, 'restore', '-d', bucket, '-c', file, '-y')
-    t.strictSame((await contentOf(join(root, 'objects'))).messages, last)
+    sameMessages(t, (await contentOf(join(root, 'objects'))).messages, last)
   })
   t.test('old backups are removed, except the last one before the time to keep', async t => {
     const { disk } = platform
@@ -223,7 +241,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     t.match(await backup('-k', '14'), /removed old backups: 1\./)
     for (const kind of ['points', 'state']) t.equal((await disk.list(join(folder, kind))).length, 2)
     const found = await contentOf(await restored('kept', '-t', String(untilMs)))
-    t.strictSame(found.messages, last, 'that time is after the backups now')
+    sameMessages(t, found.messages, last, 'that time is after the backups now')
   })
   t.test('all but the last backups are removed, unless they are young enough', async t => {
     const count = async (kind: string): Promise<number> =>
@@ -232,7 +250,11 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     t.notMatch(await backup('-k', '14', '-l', '1'), /removed/)
     t.match(await backup('-l', '1'), /removed old backups: [23]\./)
     t.strictSame([await count('points'), await count('state')], [1, 1])
-    t.strictSame((await contentOf(await restored('newest'))).messages, await messages(leader.store))
+    sameMessages(
+      t,
+      (await contentOf(await restored('newest'))).messages,
+      await messages(leader.store)
+    )
     t.match(await mqadmin('backup', '-b', leader.address, '-d', place, '-l', '0'), { status: 1 })
   })
   t.test('a restore before each start happens once, and never beside a running group', async t => {

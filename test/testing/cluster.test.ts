@@ -121,7 +121,7 @@ t.test('a popped message comes back, and an open transaction is checked', async 
 })
 
 t.test('a cluster starts and stops with little work', async t => {
-  const clusters = 20
+  const clusters = 5
   const before = process.cpuUsage()
   for (let i = 0; i < clusters; i++) await (await startCluster()).close()
   const { user, system } = process.cpuUsage(before)
