@@ -1,7 +1,8 @@
 import { spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
+import t, { type Test } from 'tap'
+import { thorough } from '../helpers/needs.ts'
 import { startCluster } from './cluster.ts'
 
 const FOLDER = 'examples'
@@ -88,19 +89,22 @@ t.test('the examples run and say what they should', { timeout: LIMIT_MS }, async
     recallMessageEnable: 'true'
   })
   await cluster.settled()
-  const check = async ([name, lines, until]: Expected): Promise<void> => {
+  const check = async (t: Test, [name, lines, until]: Expected): Promise<void> => {
     const { status, out, err } = await run(name, cluster.nameServer, until)
     t.match(err, WARNINGS[name] ?? /^$/, name)
     t.equal(status, 0, name)
     t.match(out, lines, name)
   }
-  for (const each of IN_ORDER) await check(each)
-  // Some at a time, so that they do not wait for each other's seconds.
-  const waiting = [...SIDE_BY_SIDE]
-  const worker = async (): Promise<void> => {
-    for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) await check(next)
-  }
-  await Promise.all([worker(), worker(), worker()])
+  for (const each of IN_ORDER) await check(t, each)
+  await t.test('those with topics of their own', { ...thorough, timeout: LIMIT_MS }, async t => {
+    // Some at a time, so that they do not wait for each other's seconds.
+    const waiting = [...SIDE_BY_SIDE]
+    const worker = async (): Promise<void> => {
+      for (let next = waiting.shift(); next !== undefined; next = waiting.shift())
+        await check(t, next)
+    }
+    await Promise.all([worker(), worker(), worker()])
+  })
   const known = new Set([...IN_ORDER, ...SIDE_BY_SIDE].map(([name]) => `${name}.js`))
   const all = readdirSync(FOLDER).filter(name => name.endsWith('.js'))
   t.strictSame(new Set(all), known, 'each example is run')

@@ -5,6 +5,7 @@ import t from 'tap'
 import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { TestClient } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { answers, bin, mqadmin, Program, runProgram } from './programs.ts'
 
 // Many processes one after the other, on a machine that may be slow.
@@ -68,7 +69,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
   t.strictSame([await answers(ports['a']!), await answers(ports['c']!)], [false, false])
 })
 
-t.test('brokers end with their container, even if it is killed', async t => {
+t.test('brokers end with their container, even if it is killed', thorough, async t => {
   const home = t.testdir()
   const port = await freePort()
   const file = join(home, 'a.conf')
@@ -82,13 +83,17 @@ t.test('brokers end with their container, even if it is killed', async t => {
   t.pass('its port is free')
 })
 
-t.test('a broker that does not start ends the container, and the others with it', async t => {
-  const home = t.testdir()
-  const file = join(home, 'wrong.conf')
-  writeFileSync(file, `brokerName=wrong\nflushDiskType=NEVER\nstorePathRootDir=${home}/wrong\n`)
-  const { status, stderr } = await runProgram(t, bin('mqbrokercontainer'), ['-b', file], {
-    env: { JAVA_OPT_EXT: '' }
-  })
-  t.equal(status, 253)
-  t.match(stderr, /flushDiskType/)
-})
+t.test(
+  'a broker that does not start ends the container, and the others with it',
+  thorough,
+  async t => {
+    const home = t.testdir()
+    const file = join(home, 'wrong.conf')
+    writeFileSync(file, `brokerName=wrong\nflushDiskType=NEVER\nstorePathRootDir=${home}/wrong\n`)
+    const { status, stderr } = await runProgram(t, bin('mqbrokercontainer'), ['-b', file], {
+      env: { JAVA_OPT_EXT: '' }
+    })
+    t.equal(status, 253)
+    t.match(stderr, /flushDiskType/)
+  }
+)

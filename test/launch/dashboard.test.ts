@@ -2,6 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { freePort } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { bin, Program, runProgram } from './programs.ts'
 
 t.test('mqdashboard serves what its file says until it is stopped', async t => {
@@ -22,7 +23,7 @@ t.test('mqdashboard serves what its file says until it is stopped', async t => {
   t.equal((await program.ended).status, 0)
 })
 
-t.test('mqdashboard says what is missing or wrong', async t => {
+t.test('mqdashboard says what is missing or wrong', thorough, async t => {
   const nothing = await runProgram(t, bin('mqdashboard'))
   t.equal(nothing.status, 255)
   t.match(nothing.stderr, /^No name server is given: use -n host:port/)

@@ -19,6 +19,7 @@ import {
   TestClient,
   until
 } from '../broker/helpers.ts'
+import { thorough } from '../helpers/needs.ts'
 import { unpack } from '../store/archive.ts'
 
 const MESSAGES = 40
@@ -62,7 +63,7 @@ async function imported(t: Test, archive: string): Promise<{ root: string; broke
   return { root, broker }
 }
 
-t.test('exportStore continues the queues of the old broker', async t => {
+t.test('exportStore continues the queues of the old broker', thorough, async t => {
   const { root, broker } = await imported(t, 'master-4.9.7.tgz')
   const client = new TestClient(t, broker.address)
   const body = 'x'.repeat(4_000)

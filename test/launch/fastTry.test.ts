@@ -1,8 +1,10 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
+import { setTimeout as pause } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { parsePortOffset } from '../../src/launch/fastTry/layout.ts'
 import { freePortOffset } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import {
   bin,
   type Ended,
@@ -18,6 +20,8 @@ const script = `${root}/scripts/fast-try.sh`
 const OFFSET = await freePortOffset()
 const OTHER_OFFSET = await freePortOffset()
 const [N0, N1, N2] = [30_911, 30_921, 30_931].map(port => port + OFFSET)
+/** Each `status` starts a process, and an election takes about a second. */
+const STATUS_PAUSE_MS = 700
 
 function fastTry(t: Test, offset: number | string, ...argv: string[]): Promise<Ended> {
   return runProgram(t, script, argv, { env: { PORT_OFFSET: String(offset) } })
@@ -46,6 +50,7 @@ t.test('the life of a cluster', async t => {
     for (;;) {
       const name = /^(n\d) .*, leader$/m.exec(await verb('status'))?.[1]
       if (name !== undefined) return name
+      await pause(STATUS_PAUSE_MS)
     }
   }
   const pidFile = (name: string): string => `${state}/run/${name}.pid`
@@ -67,7 +72,7 @@ t.test('the life of a cluster', async t => {
     t.match(text, `State and logs: ${state}`)
   })
 
-  t.test('start again finds everything running', async t => {
+  t.test('start again finds everything running', thorough, async t => {
     const before = ['namesrv', 'n0', 'n1', 'n2'].map(pidOf)
     const text = await verb('start')
     for (const name of ['namesrv', 'n0', 'n1', 'n2'])
@@ -124,7 +129,7 @@ t.test('the life of a cluster', async t => {
     t.notMatch(sample, 'fileReservedTime')
   })
 
-  t.test('stop of one member; once more is no error', async t => {
+  t.test('stop of one member; once more is no error', thorough, async t => {
     t.equal(await verb('stop', 'n1'), 'n1 has stopped.\n')
     t.equal(await verb('stop', 'n1'), 'n1 is not running.\n')
     t.equal(await verb('kill', 'n1'), 'n1 is not running.\n')
@@ -133,6 +138,7 @@ t.test('the life of a cluster', async t => {
 
   t.test(
     'the pid file of a dead process counts for nothing, even if its number lives on',
+    thorough,
     async t => {
       writeFileSync(pidFile('n1'), `${process.pid}\n`)
       t.match(await verb('status'), new RegExp(`^n1 +port ${N1} +not running$`, 'm'))
@@ -143,7 +149,7 @@ t.test('the life of a cluster', async t => {
     }
   )
 
-  t.test('a broker that ends at its start is reported with its reason', async t => {
+  t.test('a broker that ends at its start is reported with its reason', thorough, async t => {
     await verb('stop', 'n2')
     const file = `${state}/conf/broker-n2.conf`
     const text = readFileSync(file, 'utf8')
@@ -181,7 +187,7 @@ t.test('refusals are one sentence and a status', async t => {
       t.throws(() => parsePortOffset(offset), { message: sentence(offset) })
   })
 
-  t.test('unknown words', async t => {
+  t.test('unknown words', thorough, async t => {
     for (const argv of [['begin'], ['start', 'n0', 'n1'], ['toString']]) {
       const { status, stdout, stderr } = await fastTry(t, OTHER_OFFSET, ...argv)
       t.equal(status, 1)
@@ -202,7 +208,7 @@ t.test('refusals are one sentence and a status', async t => {
     t.match(stdout, 'PORT_OFFSET=1000')
   })
 
-  t.test('a port that another program holds', async t => {
+  t.test('a port that another program holds', thorough, async t => {
     const port = 30_911 + OTHER_OFFSET
     await holdPort(t, port)
     t.after(() => fastTry(t, OTHER_OFFSET, 'clean'))
@@ -226,7 +232,7 @@ t.test('refusals are one sentence and a status', async t => {
     t.ok(existsSync(`${log}/00000000000000000000`))
   })
 
-  t.test('a state directory that cannot be one', async t => {
+  t.test('a state directory that cannot be one', thorough, async t => {
     const state = `/tmp/rmqstore-${OTHER_OFFSET}`
     rmSync(state, { recursive: true, force: true })
     writeFileSync(state, 'a file in its place')

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { type ProcessEntry, parsePs, processesOf } from '../../src/launch/processList.ts'
 import { shutdown } from '../../src/launch/shutdown.ts'
+import { thorough } from '../helpers/needs.ts'
 import { bin, root, runProgram } from './programs.ts'
 
 // Many processes one after the other, on a machine that may be slow.
@@ -42,6 +43,7 @@ t.test('a folder with a space in its name, commands behind symbolic links', asyn
 
 t.test(
   "the commands of RocketMQ's guides: by way of sh, classes behind options for Java",
+  thorough,
   async t => {
     const commands: [argv: string[], says: RegExp][] = [
       [['bin/mqbroker', '-m'], /^listenPort=10911$/m],
@@ -74,7 +76,7 @@ t.test(
 )
 
 t.test('ROCKETMQ_HOME of the environment holds', async t => {
-  const { stdout } = await runProgram(t, bin('mqbroker'), ['-p'], {
+  const { stdout } = await runProgram(t, 'sh', [bin('mqbroker'), '-p'], {
     env: { ROCKETMQ_HOME: '/opt/rocketmq' }
   })
   t.match(stdout, 'rocketmqHome=/opt/rocketmq\n')
@@ -97,7 +99,7 @@ t.test('a command that sends ends when no name server answers', async t => {
   t.match(stderr, /^mqadmin sendMessage: no name server answers/)
 })
 
-t.test('a reader that goes away ends a command without a word', async t => {
+t.test('a reader that goes away ends a command without a word', thorough, async t => {
   for (const argv of [
     [bin('mqbroker'), '-p'],
     [bin('mqadmin'), 'help'],

@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { freePort } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { MqttClient } from '../mqtt/mqttClient.ts'
 import { bin, Program, runProgram } from './programs.ts'
 
@@ -75,7 +76,7 @@ t.test('what a device was promised outlives its gateway and the broker', async t
   t.equal((await second.gateway.ended).status, 0)
 })
 
-t.test('a gateway that cannot start says why in one sentence', async t => {
+t.test('a gateway that cannot start says why in one sentence', thorough, async t => {
   const root = t.testdir({ bad: 'mqttPort=a', none: 'mqttPort=1' })
   const run = async (...argv: string[]): Promise<string> => {
     const { stderr, status } = await runProgram(t, bin('mqmqtt'), argv)

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { Producer } from '../../src/client/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { bin, Program } from './programs.ts'
 
 /** Returns the files and folders that another user can read, write or enter. */
@@ -43,22 +44,24 @@ t.test('no other user of the machine can read what servers write', async t => {
   await producer.close()
   t.strictSame(openOnes(store, join(home, 'logs')), [])
 
-  // As an older version left it, or a copy.
   first.child.kill('SIGTERM')
   await first.ended
-  execFileSync('chmod', ['-R', 'a+rX', store])
-  const second = await startBroker(t, conf)
-  t.strictSame(openOnes(store), [])
 
-  // A folder that also has other things stays as it is.
-  second.child.kill('SIGTERM')
-  await second.ended
-  mkdirSync(join(store, 'photos'))
-  execFileSync('chmod', ['-R', 'a+rX', store])
-  chmodSync(join(store, 'photos'), 0o755)
-  const third = await startBroker(t, conf)
-  t.strictSame(new Set(openOnes(store)), new Set([store, join(store, 'photos')]))
-  // It would write while its directory is removed.
-  third.child.kill('SIGTERM')
-  await third.ended
+  await t.test('a store that an older version or a copy left open is closed', thorough, async t => {
+    execFileSync('chmod', ['-R', 'a+rX', store])
+    const second = await startBroker(t, conf)
+    t.strictSame(openOnes(store), [])
+
+    // A folder that also has other things stays as it is.
+    second.child.kill('SIGTERM')
+    await second.ended
+    mkdirSync(join(store, 'photos'))
+    execFileSync('chmod', ['-R', 'a+rX', store])
+    chmodSync(join(store, 'photos'), 0o755)
+    const third = await startBroker(t, conf)
+    t.strictSame(new Set(openOnes(store)), new Set([store, join(store, 'photos')]))
+    // It would write while its directory is removed.
+    third.child.kill('SIGTERM')
+    await third.ended
+  })
 })

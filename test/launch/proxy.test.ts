@@ -7,6 +7,7 @@ import { makeCertificate } from '../../src/platform/certificate.ts'
 import { parseProxySettings } from '../../src/proxy/index.ts'
 import { Code, Permission } from '../../src/proxy/wire/index.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { RpcClient } from '../proxy/rpcClient.ts'
 import { bin, mqadmin, Program, runProgram } from './programs.ts'
 
@@ -72,7 +73,7 @@ t.test('a proxy as a process', async t => {
   })
 })
 
-t.test('a proxy that cannot start says why in one sentence', async t => {
+t.test('a proxy that cannot start says why in one sentence', thorough, async t => {
   const root = t.testdir({ bad: '{"grpcServerPort":"a"}', none: '{"grpcServerPort":1}' })
   const run = async (...argv: string[]): Promise<string> => {
     const { stderr, status } = await runProgram(t, bin('mqproxy'), argv)
@@ -103,7 +104,7 @@ t.test('the file of a proxy is read as RocketMQ reads it', async t => {
   t.throws(() => read('[]'), /expected object/)
 })
 
-t.test('a proxy shows the certificate that its file names', async t => {
+t.test('a proxy shows the certificate that its file names', thorough, async t => {
   const { key, cert } = await makeCertificate()
   const root = t.testdir({ 'its.key': String(key), 'its.crt': String(cert) })
   const port = await freePort()

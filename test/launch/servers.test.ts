@@ -4,8 +4,9 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { openBrokerConfig } from '../../src/launch/brokerConfig.ts'
 import { readEnvironment } from '../../src/launch/environment.ts'
-import { platform, TestClient, until } from '../broker/helpers.ts'
+import { eventually, platform, TestClient, until } from '../broker/helpers.ts'
 import { freePort, reserveDefaultPort } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { answers, bin, holdPort, mqadmin, Program, runProgram } from './programs.ts'
 
 /** Statuses of the original: -3 for a start that was refused. */
@@ -34,6 +35,13 @@ async function brokerFile(t: Test, lines = ''): Promise<{ file: string; port: nu
       `mappedFileSizeCommitLog=8388608\nflushDiskType=ASYNC_FLUSH\n${lines}`
   )
   return { file, port }
+}
+
+/** Waits until the name server has a route for the topic, which may be after the broker's boot. */
+function routed(topic: string, namesrv: string): Promise<boolean> {
+  return eventually(
+    async () => (await mqadmin('topicRoute', '-t', topic, '-n', namesrv)).status === 0
+  )
 }
 
 // Many processes one after the other, on a machine that may be slow.
@@ -68,18 +76,22 @@ t.test('mqnamesrv', async t => {
       t.match(stdout, option)
   })
 
-  t.test('a file that is not there, a port that is taken, an option that is none', async t => {
-    const missing = await runProgram(t, bin('mqnamesrv'), ['-c', '/nowhere/ns.conf'])
-    t.equal(missing.status, START_FAILED)
-    t.equal(missing.stderr, '/nowhere/ns.conf does not exist.\n')
-    const { port, file } = await startNamesrv(t)
-    const second = await runProgram(t, bin('mqnamesrv'), ['-c', file])
-    t.equal(second.status, START_FAILED)
-    t.equal(second.stderr, `Port ${port} is in use by another program: set another listenPort.\n`)
-    const unknown = await runProgram(t, bin('mqnamesrv'), ['--quick'])
-    t.equal(unknown.status, 1)
-    t.match(unknown.stderr, "unknown option '--quick'")
-  })
+  t.test(
+    'a file that is not there, a port that is taken, an option that is none',
+    thorough,
+    async t => {
+      const missing = await runProgram(t, bin('mqnamesrv'), ['-c', '/nowhere/ns.conf'])
+      t.equal(missing.status, START_FAILED)
+      t.equal(missing.stderr, '/nowhere/ns.conf does not exist.\n')
+      const { port, file } = await startNamesrv(t)
+      const second = await runProgram(t, bin('mqnamesrv'), ['-c', file])
+      t.equal(second.status, START_FAILED)
+      t.equal(second.stderr, `Port ${port} is in use by another program: set another listenPort.\n`)
+      const unknown = await runProgram(t, bin('mqnamesrv'), ['--quick'])
+      t.equal(unknown.status, 1)
+      t.match(unknown.stderr, "unknown option '--quick'")
+    }
+  )
 })
 
 t.test('mqbroker', async t => {
@@ -107,10 +119,53 @@ t.test('mqbroker', async t => {
     t.equal(await answers(port - 2), true, 'clients with vipChannelEnabled')
     const answer = await fetch(`http://127.0.0.1:${metricsPort}/metrics`)
     t.match(await answer.text(), /^rocketmq_broker_permission\{cluster="DefaultCluster",.*\} 6$/m)
+    await routed('TBW102', namesrv)
     const env = { NAMESRV_ADDR: namesrv }
     const list = await runProgram(t, bin('mqadmin'), ['clusterList'], { env })
     t.match(list.stdout, new RegExp(`^DefaultCluster +broker-a +0 +127\\.0\\.0\\.1:${port} `, 'm'))
 
+    for (const body of ['one', 'two', 'three'])
+      t.equal(
+        (await mqadmin('sendMessage', '-t', 'TopicTest', '-p', body, '-n', namesrv)).status,
+        0
+      )
+
+    const update = ['updateBrokerConfig', '-b', `127.0.0.1:${port}`, '-k', 'fileReservedTime']
+    const updated = await mqadmin(...update, '-v', '71', '-n', namesrv)
+    t.equal(updated.status, 0)
+    t.match(
+      readFileSync(file, 'utf8'),
+      /^# a broker of its own\nbrokerName=broker-a\nlistenPort=\d+\n(.*\n)*colour=green\nfileReservedTime=71\n$/
+    )
+
+    program.child.kill('SIGINT')
+    // A producer that went away is none to wait for.
+    program.child.kill('SIGINT')
+    t.equal((await program.ended).status, 0)
+
+    const again = new Program(t, bin('mqbroker'), ['-c', file, '-n', namesrv])
+    await again.says(/boot success/)
+    const shown = await mqadmin('getBrokerConfig', '-b', `127.0.0.1:${port}`, '-n', namesrv)
+    t.match(shown.text, /^fileReservedTime += +71$/m)
+    await routed('TopicTest', namesrv)
+    const status = await mqadmin('topicStatus', '-t', 'TopicTest', '-n', namesrv)
+    const counts = [...status.text.matchAll(/^broker-a +\d+ +0 +(\d+) /gm)].map(row =>
+      Number(row[1])
+    )
+    t.equal(
+      counts.reduce((sum, count) => sum + count, 0),
+      3,
+      'what was stored is there again'
+    )
+    again.child.kill('SIGTERM')
+    t.equal((await again.ended).status, 0)
+  })
+
+  t.test("RocketMQ's quick start sends and receives its messages", thorough, async t => {
+    const env = { NAMESRV_ADDR: `127.0.0.1:${(await startNamesrv(t)).port}` }
+    const { file } = await brokerFile(t)
+    await new Program(t, bin('mqbroker'), ['-c', file], { env }).says(/boot success/)
+    await routed('TBW102', env.NAMESRV_ADDR)
     const produced = await runProgram(
       t,
       bin('tools.sh'),
@@ -136,36 +191,6 @@ t.test('mqbroker', async t => {
     while (new Set(consumer.stdout.match(/UNIQ_KEY=[0-9A-F]{32}/g)).size < 1000)
       await once(consumer.child.stdout!, 'data')
     t.strictSame([produced.stderr, consumer.stderr], ['', ''])
-    consumer.child.kill('SIGKILL')
-
-    const update = ['updateBrokerConfig', '-b', `127.0.0.1:${port}`, '-k', 'fileReservedTime']
-    const updated = await mqadmin(...update, '-v', '71', '-n', namesrv)
-    t.equal(updated.status, 0)
-    t.match(
-      readFileSync(file, 'utf8'),
-      /^# a broker of its own\nbrokerName=broker-a\nlistenPort=\d+\n(.*\n)*colour=green\nfileReservedTime=71\n$/
-    )
-
-    program.child.kill('SIGINT')
-    // The consumer's connection is gone; a producer that went away is none to wait for.
-    program.child.kill('SIGINT')
-    t.equal((await program.ended).status, 0)
-
-    const again = new Program(t, bin('mqbroker'), ['-c', file, '-n', namesrv])
-    await again.says(/boot success/)
-    const shown = await mqadmin('getBrokerConfig', '-b', `127.0.0.1:${port}`, '-n', namesrv)
-    t.match(shown.text, /^fileReservedTime += +71$/m)
-    const status = await mqadmin('topicStatus', '-t', 'TopicTest', '-n', namesrv)
-    const counts = [...status.text.matchAll(/^broker-a +\d+ +0 +(\d+) /gm)].map(row =>
-      Number(row[1])
-    )
-    t.equal(
-      counts.reduce((sum, count) => sum + count, 0),
-      1000,
-      'what was stored is there again'
-    )
-    again.child.kill('SIGTERM')
-    t.equal((await again.ended).status, 0)
   })
 
   const taken = (await reserveDefaultPort()) ? false : 'port 10911 is taken on this machine'
@@ -219,6 +244,9 @@ t.test('mqbroker', async t => {
     t.equal(bad.status, START_FAILED)
     t.match(bad.stderr, /^maxMessageSize = much: use a whole number from \d+ to \d+$/m)
     t.match(bad.stderr, /^flushDiskType = SOMETIMES: use one of SYNC_FLUSH, ASYNC_FLUSH$/m)
+  })
+
+  t.test('refuses a missing file, a wrong address and a wrong log level', thorough, async t => {
     const missing = await runProgram(t, bin('mqbroker'), ['-c', '/nowhere/broker.conf'])
     t.equal(missing.status, START_FAILED)
     t.equal(missing.stderr, '/nowhere/broker.conf does not exist.\n')
@@ -246,7 +274,7 @@ t.test('mqbroker', async t => {
   const tried = await runProgram(t, 'unshare', [...namespace, 'mount -t tmpfs none /mnt']).catch(
     () => null
   )
-  const skip = tried?.status === 0 ? false : 'nobody may mount here'
+  const skip = thorough.skip || (tried?.status !== 0 && 'nobody may mount here')
   t.test('a store on a file system that is read-only', { skip }, async t => {
     const { file } = await brokerFile(t)
     const home = join(t.testdirName, 'broker')
@@ -264,15 +292,19 @@ t.test('mqbroker', async t => {
     )
   })
 
-  t.test("a container's user: unknown, without a home, or with one that is not his", async t => {
-    const { file } = await brokerFile(t)
-    const unknown = { HOME: '/dev/null', LEDGERMQ_LOG_DIR: undefined }
-    const program = new Program(t, bin('mqbroker'), ['-c', file], { env: unknown })
-    await program.says(/boot success/)
-    t.equal(program.stdout.match(/WARN broker - Log file cannot be written/g)?.length, 1)
-  })
+  t.test(
+    "a container's user: unknown, without a home, or with one that is not his",
+    thorough,
+    async t => {
+      const { file } = await brokerFile(t)
+      const unknown = { HOME: '/dev/null', LEDGERMQ_LOG_DIR: undefined }
+      const program = new Program(t, bin('mqbroker'), ['-c', file], { env: unknown })
+      await program.says(/boot success/)
+      t.equal(program.stdout.match(/WARN broker - Log file cannot be written/g)?.length, 1)
+    }
+  )
 
-  t.test('-Duser.home moves everything that has no path of its own', async t => {
+  t.test('-Duser.home moves everything that has no path of its own', thorough, async t => {
     const env = { JAVA_OPT_EXT: '-Xms1g -Duser.home=/opt -server', HOME: '/root' }
     const broker = await runProgram(t, bin('mqbroker'), ['-p'], { env })
     t.match(broker.stdout, /^storePathRootDir=\/opt\/store$/m)
@@ -318,7 +350,7 @@ t.test('mqbroker', async t => {
     }
   )
 
-  t.test('a second signal hurries a leader that waits for its clients', async t => {
+  t.test('a second signal hurries a leader that waits for its clients', thorough, async t => {
     const { file, port } = await brokerFile(t, 'shutdownGraceSeconds=300\n')
     const program = new Program(t, bin('mqbroker'), ['-c', file])
     await program.says(/boot success/)
@@ -329,7 +361,7 @@ t.test('mqbroker', async t => {
     t.equal((await program.ended).status, 0)
   })
 
-  t.test('goes on serving when the reader of its output goes away', async t => {
+  t.test('goes on serving when the reader of its output goes away', thorough, async t => {
     const { file, port } = await brokerFile(t)
     const program = new Program(t, bin('mqbroker'), ['-c', file])
     await program.says(/boot success/)

@@ -8,6 +8,7 @@ import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { RequestCode, request } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { freePort } from '../helpers/freePorts.ts'
+import { thorough } from '../helpers/needs.ts'
 import { BrokerGroup, TOPIC } from './brokerGroup.ts'
 import { bin, Program } from './programs.ts'
 
@@ -76,7 +77,7 @@ t.test('a single broker', async t => {
     t.not(brokerOf(supervisor), broker)
   })
 
-  await t.test('ends with its supervisor, and another one starts at once', async t => {
+  await t.test('ends with its supervisor, and another one starts at once', thorough, async t => {
     program.child.kill('SIGKILL')
     await program.ended
     const next = await start()

@@ -1,5 +1,6 @@
 import process from 'node:process'
 import t from 'tap'
+import { thorough } from '../helpers/needs.ts'
 import { FuzzRun } from './fuzzRun.ts'
 import { judge } from './judge.ts'
 
@@ -11,6 +12,7 @@ const PATIENCE_MS = 15_000
 
 t.test(
   `${SECONDS} s of hostile requests and noise: all answered or dropped, and a well-behaved client does not notice`,
+  thorough,
   async t => {
     const seed = Number(process.env['FUZZ_SEED'] ?? SEED)
     t.comment(`seed ${seed}: FUZZ_SEED=${seed} or npm run fuzz -- --members 1 --seed ${seed}`)

@@ -16,6 +16,7 @@ import {
 } from '../../src/protocol/index.ts'
 import type { Connection } from '../../src/remoting/index.ts'
 import { serving, startBroker, TestClient, until } from '../broker/helpers.ts'
+import { thorough } from '../helpers/needs.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { ask, register, seen, startNameServer } from '../namesrv/helpers.ts'
@@ -151,7 +152,7 @@ t.test('offsets and locks of names that do not exist are not kept', async t => {
   t.equal(await lock('G', [{ brokerName, topic: 'T', queueId: 0 }]), 1)
 })
 
-t.test('one connection cannot take all places of held pulls', async t => {
+t.test('one connection cannot take all places of held pulls', thorough, async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   await client.send('T', 'x')
@@ -260,65 +261,69 @@ t.test(
   }
 )
 
-t.test('questions about all queues of a very wide topic keep nobody else waiting', async t => {
-  const broker = await startServing(t)
-  const [curious, other] = [
-    new TestClient(t, broker.address, 'curious'),
-    new TestClient(t, broker.address, 'other')
-  ]
-  for (const [topic, queues] of [
-    ['Wide', 20_000],
-    ['Wider', 65_536]
-  ] as const) {
-    // Requests make no topics as wide as this; stores that come from elsewhere may have them.
-    await broker.store.execute({ type: 'putTopic', topic: newTopic(topic, queues) })
-    const commit = { consumerGroup: 'G', topic, queueId: 0, commitOffset: 0 }
-    t.equal((await curious.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
-  }
-  for (const [topic, code, remark] of [
-    ['Wide', 0, null],
-    ['New', ResponseCode.SYSTEM_ERROR, /readQueueNums 20000: use 0 to 4096/]
-  ] as const) {
-    const counts = { readQueueNums: 20_000, writeQueueNums: 20_000 }
-    const changed = await curious.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
-      topic,
-      ...counts,
-      perm: 6
+t.test(
+  'questions about all queues of a very wide topic keep nobody else waiting',
+  thorough,
+  async t => {
+    const broker = await startServing(t)
+    const [curious, other] = [
+      new TestClient(t, broker.address, 'curious'),
+      new TestClient(t, broker.address, 'other')
+    ]
+    for (const [topic, queues] of [
+      ['Wide', 20_000],
+      ['Wider', 65_536]
+    ] as const) {
+      // Requests make no topics as wide as this; stores that come from elsewhere may have them.
+      await broker.store.execute({ type: 'putTopic', topic: newTopic(topic, queues) })
+      const commit = { consumerGroup: 'G', topic, queueId: 0, commitOffset: 0 }
+      t.equal((await curious.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
+    }
+    for (const [topic, code, remark] of [
+      ['Wide', 0, null],
+      ['New', ResponseCode.SYSTEM_ERROR, /readQueueNums 20000: use 0 to 4096/]
+    ] as const) {
+      const counts = { readQueueNums: 20_000, writeQueueNums: 20_000 }
+      const changed = await curious.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+        topic,
+        ...counts,
+        perm: 6
+      })
+      t.equal(changed.code, code, topic)
+      if (remark !== null) t.match(changed.remark, remark)
+    }
+    let answered = 0
+    const questions = Array.from({ length: 6 }, async (_, n) => {
+      const answer =
+        n % 2 === 0
+          ? await curious.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'Wide' }, null, 60_000)
+          : await curious.ask(
+              RequestCode.GET_CONSUME_STATS,
+              { consumerGroup: 'G', topicList: 'Wide;'.repeat(1_000) },
+              null,
+              60_000
+            )
+      answered += 1
+      t.equal(answer.code, 0, answer.remark ?? '')
+      t.ok(answer.body!.length > 20_000 * 50)
     })
-    t.equal(changed.code, code, topic)
-    if (remark !== null) t.match(changed.remark, remark)
+    const sent = other.send('T', 'x')
+    // Round trips that need no disk are counted: a send takes as long as its syncs.
+    for (let n = 0; n < 3; n++)
+      t.equal((await other.ask(RequestCode.GET_MAX_OFFSET, { topic: 'Wide', queueId: 0 })).code, 0)
+    t.ok(answered < 3, `${answered} large answers before three small ones`)
+    t.equal((await sent).code, 0)
+    await Promise.all(questions)
+    for (const [code, fields] of [
+      [RequestCode.GET_CONSUME_STATS, { consumerGroup: 'G' }],
+      [RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: 'false' }]
+    ] as const) {
+      const refused = await curious.ask(code, fields)
+      t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
+      t.match(refused.remark, /^85536 queues do not fit an answer, the limit is 80000$/)
+    }
   }
-  let answered = 0
-  const questions = Array.from({ length: 6 }, async (_, n) => {
-    const answer =
-      n % 2 === 0
-        ? await curious.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'Wide' }, null, 60_000)
-        : await curious.ask(
-            RequestCode.GET_CONSUME_STATS,
-            { consumerGroup: 'G', topicList: 'Wide;'.repeat(1_000) },
-            null,
-            60_000
-          )
-    answered += 1
-    t.equal(answer.code, 0, answer.remark ?? '')
-    t.ok(answer.body!.length > 20_000 * 50)
-  })
-  const sent = other.send('T', 'x')
-  // Round trips that need no disk are counted: a send takes as long as its syncs.
-  for (let n = 0; n < 3; n++)
-    t.equal((await other.ask(RequestCode.GET_MAX_OFFSET, { topic: 'Wide', queueId: 0 })).code, 0)
-  t.ok(answered < 3, `${answered} large answers before three small ones`)
-  t.equal((await sent).code, 0)
-  await Promise.all(questions)
-  for (const [code, fields] of [
-    [RequestCode.GET_CONSUME_STATS, { consumerGroup: 'G' }],
-    [RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: 'false' }]
-  ] as const) {
-    const refused = await curious.ask(code, fields)
-    t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
-    t.match(refused.remark, /^85536 queues do not fit an answer, the limit is 80000$/)
-  }
-})
+)
 
 t.test(
   'one topic that a name server cannot take costs the others of its table nothing',
@@ -381,7 +386,7 @@ function registrationOf(brokerName: string, topics: readonly string[]): Registra
   }
 }
 
-t.test('the end of a connection that registered many brokers costs what they had', t => {
+t.test('the end of a connection that registered many brokers costs what they had', thorough, t => {
   const table = new RouteTable({ deleteMissingTopics: () => true })
   const outcomes = new Set<string>()
   const register = (brokerName: string, topics: string[], connection: Connection | null): void => {
