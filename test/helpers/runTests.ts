@@ -48,6 +48,8 @@ const ALL_ONLY = [
   // Every kind of consumer through the console takes seconds; dashboard/find has the basics.
   'dashboard/fates.',
   'dashboard/fallbacks.',
+  // It tests the programs of the benchmark.
+  'bench/loads.',
   // They need HAProxy, keepalived, tar or npm.
   'ha/',
   'launch/release.',
@@ -154,17 +156,19 @@ async function runInTurn(index: number): Promise<void> {
     await start(file, file.replace('.test.js', '').replaceAll('/', '-')).ended
     tellTime(file, startedMs)
   }
-  for (let round = 1; shared.length > 0; round += 1) await runShared(`shared-${index}-${round}`)
+  for (let round = 1; shared.length > 0; round += 1) await runShared(index, round)
 }
 
 /** Runs files in one process, until none is left or the process ends. */
-async function runShared(name: string): Promise<void> {
+async function runShared(index: number, round: number): Promise<void> {
   // The name keeps the test directories of two such processes apart.
+  const name = `shared-${index}-${round}`
   const { child, ended } = start('helpers/severalFiles.js', name, [name])
   let file: string | undefined
   let startedMs = 0
   const next = (): void => {
-    file = shared.shift()
+    // The last files compute, and keep a core busy while all others wait for timers.
+    file = index === jobs - 1 ? shared.pop() : shared.shift()
     startedMs = performance.now()
     if (file === undefined) child.disconnect()
     else child.send(pathToFileURL(resolve(ROOT, file)).href)
