@@ -6,6 +6,7 @@ import {
   type Logger,
   type Platform,
   pause,
+  type Socket,
   silentLogger,
   TLS_DEFAULTS
 } from '../platform/index.ts'
@@ -17,9 +18,9 @@ import { clockOfLog, MovedClock } from './movedClock.ts'
 
 const HOST = '127.0.0.1'
 /**
- * Turns of the event loop, each 1 ms at least, in which the log must not grow before a step of
- * `advanceUntil`, and the most that a step waits for that. A time would be too short on a busy
- * machine.
+ * Turns of the event loop, each 1 ms at least, in which no request may come and no entry be applied
+ * before a step of `advanceUntil`, and the most that a step waits for that. A time would be too
+ * short on a busy machine.
  */
 const QUIET_TURNS = 20
 const TURNS_MAX = 200
@@ -62,20 +63,20 @@ export class TestCluster {
   readonly address: string
   readonly #clock: MovedClock
   readonly #stop: () => Promise<void>
-  /** Counts the changes of the log. */
-  #applies = 0
+  /** Returns a number that grows with each request and each applied entry. */
+  readonly #activity: () => number
 
   /** @internal */
   constructor(
     address: string,
     clock: MovedClock,
-    onApplied: (listener: () => void) => void,
+    activity: () => number,
     stop: () => Promise<void>
   ) {
     this.address = address
     this.#clock = clock
     this.#stop = stop
-    onApplied(() => this.#applies++)
+    this.#activity = activity
   }
 
   /** Time of day in the cluster, ms since 1970. */
@@ -119,12 +120,13 @@ export class TestCluster {
     }
     event.then(settle, settle)
     for (let step = 0; step < STEPS_MAX; step++) {
-      // Clients go first: a failed delivery may fall due before all else.
+      // Clients go first: a failed delivery may fall due before all else, and a jump would end the
+      // invisible time of a message that is on its way.
       for (let turn = 0, quiet = 0; quiet < QUIET_TURNS && turn < TURNS_MAX; turn++) {
-        const applies = this.#applies
+        const activity = this.#activity()
         await pause(this.#clock, 1)
         if (isSettled) return event
-        quiet = applies === this.#applies ? quiet + 1 : 0
+        quiet = activity === this.#activity() ? quiet + 1 : 0
       }
       const { untilWorkMs } = this.#clock
       this.advance(
@@ -146,7 +148,8 @@ export function startCluster(options: TestClusterOptions = {}): Promise<TestClus
 
 async function start(options: TestClusterOptions): Promise<TestCluster> {
   const { settings = {}, logger = silentLogger } = options
-  const platform = testPlatform()
+  let receptions = 0
+  const platform = testPlatform(() => receptions++)
   const clock = platform.clock
   const home = { userHome: '/home', rocketmqHome: '/home' }
   const nameServerEntries = new Map([
@@ -184,23 +187,42 @@ async function start(options: TestClusterOptions): Promise<TestCluster> {
     await stop()
     throw error
   }
-  const { store } = broker
-  return new TestCluster(address, clock, store.onApplied.bind(store), () => {
+  const { raft } = broker.store
+  const activity = (): number => receptions + raft.status().appliedIndex
+  return new TestCluster(address, clock, activity, () => {
     stopping ??= inForeground(stop())
     return stopping
   })
 }
 
-/** The machine's loopback network without TLS, whose certificate would take 0.4 s to make. */
-function testPlatform(): Platform & { clock: MovedClock } {
+/**
+ * Returns the machine's loopback network without TLS, whose certificate would take 0.4 s to make.
+ * `onReceived` is called when bytes of a client arrive.
+ */
+function testPlatform(onReceived: () => void): Platform & { clock: MovedClock } {
   const real = createBackgroundPlatform({ ...TLS_DEFAULTS, mode: 'disabled' })
   const clock = new MovedClock(real.clock)
   const network = {
     ...real.network,
     listen: (options, onConnection) =>
-      real.network.listen({ ...options, resetOnDeath: false, supervised: false }, onConnection)
+      real.network.listen({ ...options, resetOnDeath: false, supervised: false }, socket => {
+        observe(socket, onReceived)
+        onConnection(socket)
+      })
   } satisfies Platform['network']
   return { ...real, clock, network, disk: new MemoryDisk(clock), host: MACHINE }
+}
+
+function observe(socket: Socket, onReceived: () => void): void {
+  const onData = socket.onData.bind(socket)
+  socket.onData = reception =>
+    onData({
+      room: () => reception.room(),
+      received: bytes => {
+        onReceived()
+        reception.received(bytes)
+      }
+    })
 }
 
 /** Resolves when the broker leads and the name server knows its topics. */

@@ -1,7 +1,9 @@
 import { execFile } from 'node:child_process'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import t from 'tap'
 import {
+  Admin,
   connect,
   Producer,
   RetryLater,
@@ -85,6 +87,26 @@ t.test('the clock jumps to each due time, however far, and no further', async t 
     [3, 1]
   )
   t.equal(Math.round((cluster.nowMs - beganMs) / 3_600_000), 4 * 24)
+})
+
+t.test('the clock does not jump while a client is at work', async t => {
+  await using cluster = await startCluster()
+  await using mq = await connect(cluster.address)
+  await mq.send('Later', 'in a day', { delayMs: DAY_MS })
+  const admin = new Admin({ nameServers: cluster.address })
+  t.teardown(() => admin.close())
+  const read = () => admin.messages.maxOffset({ topic: 'Later', brokerName: 'test', queueId: 0 })
+  await read()
+  const advances = t.capture(cluster, 'advance', cluster.advance)
+  // Reads add nothing to the log. They take more turns than the clock waits for in silence.
+  const work = async (): Promise<void> => {
+    for (let i = 0; i < 12; i++) {
+      await read()
+      for (let turn = 0; turn < 3; turn++) await sleep(1)
+    }
+  }
+  await cluster.advanceUntil(work())
+  t.equal(advances().length, 0)
 })
 
 t.test('a popped message comes back, and an open transaction is checked', async t => {
