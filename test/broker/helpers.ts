@@ -8,6 +8,7 @@ import {
   createRealPlatform,
   type Logger,
   type Platform,
+  pause,
   silentLogger
 } from '../../src/platform/index.ts'
 import {
@@ -172,9 +173,7 @@ export async function until(condition: () => boolean, timeoutMs = PATIENCE_MS): 
   for (let looks = 0; !condition(); looks++) {
     if (platform.clock.monotonicMs() > endMs)
       throw new Error(`not within ${timeoutMs} ms: ${condition}`)
-    await new Promise<void>(resolve => {
-      platform.clock.after(looks < 40 ? 5 : 20, resolve)
-    })
+    await pause(platform.clock, looks < 40 ? 5 : 20)
   }
 }
 

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { Gateways } from '../../src/broker/pop/gateways.ts'
 import { GatewayStorages } from '../../src/gateway/index.ts'
@@ -107,7 +108,7 @@ t.test(
     // The leader looks once a second. It would not count larger steps, which look like a pause.
     while ((await storages.home.dead(['dead'])).length === 0) {
       platform.advance(90)
-      await new Promise(resolve => setTimeout(resolve, 100))
+      await sleep(100)
     }
     const backend = backendOf(t, cluster)
     const living = await GatewayStorages.open(backend, 'MQTT_GATEWAY')
@@ -118,7 +119,7 @@ t.test(
     t.equal((await client.connect({ clientId: 'a', clean: false })).sessionPresent, true)
     t.equal(notices(cluster), 0, 'nobody was asked for the session')
     while ((await storages.home.read(`${GATEWAY_SPACE}gateways`, record.owner)) !== undefined)
-      await new Promise(resolve => setTimeout(resolve, 100))
+      await sleep(100)
     for (const each of [storages, living]) each.close()
   }
 )

@@ -4,7 +4,7 @@ import { DueQueue } from '../../../src/broker/due/dueQueue.ts'
 import { Dispatcher } from '../../../src/broker/keyed/dispatcher.ts'
 import type { KeyedHost, KeyedLimits } from '../../../src/broker/keyed/host.ts'
 import type { Operation } from '../../../src/broker/keyed/operations.ts'
-import { getPhysicalOffset } from '../../../src/protocol/index.ts'
+import { compareText, getPhysicalOffset } from '../../../src/protocol/index.ts'
 import { loadRecord, takeDirtyRecords } from '../../../src/store/checkpoint/tablesCodec.ts'
 import type { Command, KeyValueChange } from '../../../src/store/index.ts'
 import { decodeCommands, encodeCommand } from '../../../src/store/state/commandCodec.ts'
@@ -268,5 +268,5 @@ function textOf(tables: Tables): string {
   const { serial, cursor, keys = [] } = tables.keyed.find(TOPIC, GROUP) ?? {}
   const offsets = [...(tables.offsets.get(`${TOPIC}@${GROUP}`) ?? [])]
   const records = [...keys, ...offsets].map(record => JSON.stringify(record))
-  return `${serial} ${cursor} ${tables.keyed.shares.total} ${records.sort((a, b) => (a < b ? -1 : 1))}`
+  return `${serial} ${cursor} ${tables.keyed.shares.total} ${records.sort(compareText)}`
 }
