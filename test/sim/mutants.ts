@@ -3,6 +3,9 @@
  * meant for: the cores' schedules or the whole cluster's, or the golden scripts where a schedule cannot tell. One that is not
  * found is a hole in the simulation.
  *
+ * A bug counts as found only if a checker reports it and the same seed or test passes without the bug. A crash, a
+ * timeout, or an edit that no longer matches the code is reported as such and fails the run.
+ *
  *   npm run sim:mutants -- [--only M10,M12] [--seeds 1..100] [--core-seeds 1..20000] [--workers 2]
  *
  * Ends with a table in Markdown: bug, found by, seeds needed, what was broken.
@@ -12,70 +15,13 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { HARMLESS, MUTANTS, type Mutant } from './mutantList.ts'
+import { campaignVerdict, testVerdict, type Verdict } from './verdict.ts'
 
 const COPY = `build-mutant-${process.pid}`
 const TEXT_MAX = 110
-
-function plant({ edits }: Mutant): void {
-  rmSync(COPY, { recursive: true, force: true })
-  for (const folder of ['src', 'test'])
-    cpSync(`build/${folder}`, `${COPY}/${folder}`, { recursive: true })
-  for (const { file, from, to } of edits) {
-    const path = `${COPY}/src/${file}`
-    const text = readFileSync(path, 'utf8')
-    const places = text.split(from).length - 1
-    if (places !== 1) throw new Error(`${file} has ${places} times: ${from}`)
-    writeFileSync(
-      path,
-      text.replace(from, () => to)
-    )
-  }
-}
-
-interface Hunt {
-  readonly found: boolean
-  readonly seeds: string
-  readonly how: string
-}
-
-/** Resolves to the output. */
-function play(command: readonly string[]): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, command, { env: { ...process.env, TZ: 'UTC' } })
-    let output = ''
-    child.stdout.on('data', (chunk: Buffer) => {
-      output += chunk.toString()
-    })
-    child.on('error', reject)
-    child.on('close', () => resolve(output))
-  })
-}
-
-async function hunt(mutant: Mutant, seeds: string, workers: string): Promise<Hunt> {
-  if (mutant.by === 'golden' || mutant.by === 'test') {
-    const isGolden = mutant.by === 'golden'
-    const test = isGolden ? 'raft/core/golden.test.js' : mutant.test
-    const output = await play([`${COPY}/test/${test}`])
-    // The exit status would also count a test that does not load.
-    const how = /^ *not ok \d+ - (.*)$/m.exec(output)?.[1]
-    const by = isGolden ? 'golden script' : test
-    return { found: how !== undefined, seeds: '–', how: `${by}: ${how}` }
-  }
-  const command = [`${COPY}/test/sim/main.js`, '--seeds', seeds, '--workers', workers, '--first']
-  if (mutant.by === 'core') command.push('--depth', 'core')
-  if (mutant.with !== undefined) command.push('--with', mutant.with.join())
-  if (mutant.flush !== undefined) command.push('--flush', mutant.flush)
-  const output = await play(command)
-  // The lowest seed of all that were running when the first one failed: the one that a sequential
-  // run would have met.
-  const failed = [...output.matchAll(/^seed (\d+)(?: FAILED|: its process)/gm)].map(m =>
-    Number(m[1])
-  )
-  const first = Math.min(...failed)
-  const how = /FAILED.*\n\s+(?:at [\d.]+ ms: )?(.*)/.exec(output)?.[1] ?? output.slice(-200)
-  const firstSeed = Number(/^\d+/.exec(seeds)?.[0] ?? 1)
-  return { found: failed.length > 0, seeds: String(first - firstSeed + 1), how }
-}
+const GOLDEN = 'raft/core/golden.test.js'
+/** tap's own limit of 30 s is too short for a busy machine. */
+const ENVIRONMENT = { ...process.env, TZ: 'UTC', TAP_BAIL: '1', TAP_TIMEOUT: '1800' }
 
 const { values } = parseArgs({
   options: {
@@ -85,27 +31,98 @@ const { values } = parseArgs({
     workers: { type: 'string', default: '2' }
   }
 })
+
+/** Returns why the bug cannot be planted, or null. */
+function plant({ edits }: Mutant): string | null {
+  rmSync(COPY, { recursive: true, force: true })
+  for (const folder of ['src', 'test'])
+    cpSync(`build/${folder}`, `${COPY}/${folder}`, { recursive: true })
+  for (const { file, from, to } of edits) {
+    const path = `${COPY}/src/${file}`
+    const text = readFileSync(path, 'utf8')
+    const matches = text.split(from).length - 1
+    if (matches !== 1) return `${file} has ${matches} times: ${from}`
+    writeFileSync(
+      path,
+      text.replace(from, () => to)
+    )
+  }
+  return null
+}
+
+/** Resolves to the output. */
+function play(command: readonly string[]): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const child = spawn(process.execPath, command, { env: ENVIRONMENT })
+    let output = ''
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.on('data', (chunk: Buffer) => {
+        output += chunk.toString()
+      })
+    }
+    child.on('error', reject)
+    child.on('close', () => resolve(output))
+  })
+}
+
+function testOf({ by, test }: Mutant): string | undefined {
+  return by === 'golden' ? GOLDEN : test
+}
+
+async function hunt(build: string, mutant: Mutant, seeds: string): Promise<Verdict> {
+  const test = testOf(mutant)
+  if (test !== undefined) return testVerdict(await play([`${build}/test/${test}`]))
+  const command = [`${build}/test/sim/main.js`, '--seeds', seeds, '--workers', values.workers]
+  if (mutant.by === 'core') command.push('--depth', 'core')
+  if (mutant.with !== undefined) command.push('--with', mutant.with.join())
+  if (mutant.flush !== undefined) command.push('--flush', mutant.flush)
+  return campaignVerdict(await play([...command, '--first']))
+}
+
+/** Test files that have passed without a planted bug. */
+const passing = new Set<string>()
+
+async function judge(mutant: Mutant, seeds: string): Promise<Verdict> {
+  const stale = plant(mutant)
+  if (stale !== null) return { kind: 'broken', report: stale, seed: null }
+  const verdict = await hunt(COPY, mutant, seeds)
+  const test = testOf(mutant)
+  if (verdict.kind !== 'found' || (test !== undefined && passing.has(test))) return verdict
+  const control = await hunt('build', mutant, String(verdict.seed))
+  if (control.kind !== 'missed')
+    return { ...control, kind: 'broken', report: `fails without the bug too: ${control.report}` }
+  if (test !== undefined) passing.add(test)
+  return verdict
+}
+
+function rowOf(mutant: Mutant, seeds: string, { kind, report, seed }: Verdict): string {
+  const { id, bug, by } = mutant
+  const needed = {
+    found: seed === null ? '–' : String(seed - Number.parseInt(seeds, 10) + 1),
+    missed: '**not found**',
+    broken: '**no verdict**'
+  }[kind]
+  const source = by === 'golden' ? 'golden script: ' : by === 'test' ? `${mutant.test}: ` : ''
+  const text = (source + report.replace(/^Error: /, '')).replaceAll('|', '/').replaceAll('\n', ' ')
+  return `| ${id} | ${bug} | ${by} | ${needed} | ${text.slice(0, TEXT_MAX).trim()} |`
+}
+
 const chosen = values.only?.split(',')
+const unknown = chosen?.filter(id => !MUTANTS.some(mutant => mutant.id === id)) ?? []
+if (unknown.length > 0) throw new Error(`There is no planted bug ${unknown.join(', ')}.`)
 const missed: string[] = []
 const rows: string[] = []
 for (const mutant of MUTANTS) {
-  const { id, bug, by } = mutant
-  if (chosen !== undefined && !chosen.includes(id)) continue
-  plant(mutant)
-  const seeds = by === 'core' ? values['core-seeds'] : values.seeds
-  const { found, seeds: needed, how } = await hunt(mutant, seeds, values.workers)
-  if (!found) missed.push(id)
-  const what = how
-    .replace(/^Error: /, '')
-    .replaceAll('|', '/')
-    .slice(0, TEXT_MAX)
-  const row = `| ${id} | ${bug} | ${by} | ${found ? needed : `**not found** in ${seeds}`} | ${found ? what : ''} |`
-  rows.push(row)
-  console.log(row)
+  if (chosen !== undefined && !chosen.includes(mutant.id)) continue
+  const seeds = mutant.by === 'core' ? values['core-seeds'] : values.seeds
+  const verdict = await judge(mutant, seeds)
+  if (verdict.kind !== 'found') missed.push(mutant.id)
+  rows.push(rowOf(mutant, seeds, verdict))
+  console.log(rows.at(-1))
 }
 rmSync(COPY, { recursive: true, force: true })
 console.log(
-  `\n| bug | planted | found by | seeds needed | what was broken |\n|---|---|---|---|---|\n${rows.join('\n')}`
+  `\n| bug | planted | found by | seeds needed | reported as |\n|---|---|---|---|---|\n${rows.join('\n')}`
 )
 for (const [id, why] of Object.entries(HARMLESS)) console.log(`${id}: ${why}`)
 if (missed.length > 0) console.log(`missed: ${missed.join(' ')}`)
