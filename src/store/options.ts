@@ -64,7 +64,7 @@ export interface StoreOptions {
   /** Time for which consumer offsets are collected before they are proposed (R-A2). Default 100. */
   offsetCommitIntervalMs?: number
   /** Opens the state database. Default: LevelDB in `state`. */
-  openState?: (directory: string) => Promise<KeyValueStore>
+  openState?: ((directory: string) => Promise<KeyValueStore>) | undefined
   /** Opens the Raft node. Default: `openRaft`. */
   openNode?: (
     options: RaftOptions,

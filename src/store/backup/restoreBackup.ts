@@ -20,6 +20,7 @@ import {
 import { loadState } from '../checkpoint/stateDump.ts'
 import { openLevelStore } from '../database/levelStore.ts'
 import { DERIVED_DIRECTORIES, rebuildStore } from '../offline/rebuildStore.ts'
+import type { StoreOptions } from '../options.ts'
 import { percentOf } from '../repair/percent.ts'
 import { readStoreTime, STORE_TIME_REACH_BYTES } from '../storedMessageView.ts'
 import { lockStore } from '../storeLock.ts'
@@ -47,7 +48,7 @@ export interface BackupPlan {
   readonly timeMs: number
 }
 
-export interface RestoreBackupOptions {
+export interface RestoreBackupOptions extends Pick<StoreOptions, 'openState'> {
   readonly platform: Platform
   readonly logger: Logger
   readonly target: BackupTarget
@@ -217,7 +218,8 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
     await copyNewLog({ ...place, segmentBytes }, manifest, await partsOf(options))
     const install = await pendingInstall(disk, clock, unfinished)
     if (plan.base !== null) {
-      const state = await openLevelStore(join(directory, 'state'), platform, logger)
+      const path = join(directory, 'state')
+      const state = await (options.openState?.(path) ?? openLevelStore(path, platform, logger))
       await loadState(disk, state, install!, bootId).finally(() => state.close())
     }
     group = await makeNewGroup({ ...place, selfId, raftAddress, cutFrom: null })
@@ -231,6 +233,7 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
     platform,
     logger,
     directory,
+    openState: options.openState,
     everything: false,
     progress: (index, last) => options.progress('queues', percentOf(index, last))
   })

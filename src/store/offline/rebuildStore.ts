@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
 import { openForReading, readHardState, UnusableLogError } from '../../raft/index.ts'
 import { openOffline } from '../openStore.ts'
+import type { StoreOptions } from '../options.ts'
 import { lockStore } from '../storeLock.ts'
 import { mustBeStore } from './checkStore.ts'
 import { OfflineNode } from './offlineNode.ts'
@@ -13,7 +14,7 @@ import { OfflineNode } from './offlineNode.ts'
 /** Directories of the store with derived files. */
 export const DERIVED_DIRECTORIES = ['state', 'consumequeue', 'index'] as const
 
-export interface RebuildOptions {
+export interface RebuildOptions extends Pick<StoreOptions, 'openState'> {
   readonly platform: Platform
   readonly logger: Logger
   readonly directory: string
@@ -62,6 +63,7 @@ export async function rebuildStore(options: RebuildOptions): Promise<RebuildRepo
     platform,
     logger,
     directory,
+    openState: options.openState,
     raft: {
       group: '',
       selfId: '',
