@@ -58,7 +58,7 @@ export function costs(
   watched: readonly Watched[],
   before: readonly number[],
   messages: number
-): { cpuMicrosPerMessage: Record<string, number>; residentMb: Record<string, number> } {
+): Record<'cpuMicrosPerMessage' | 'residentMb' | 'anonymousMb', Record<string, number>> {
   return {
     cpuMicrosPerMessage: Object.fromEntries(
       watched.map(({ name, pid }, i) => [
@@ -66,7 +66,8 @@ export function costs(
         Math.round(((cpuSeconds(pid) - before[i]!) * 1e8) / messages) / 100
       ])
     ),
-    residentMb: Object.fromEntries(watched.map(({ name, pid }) => [name, residentMb(pid)]))
+    residentMb: Object.fromEntries(watched.map(({ name, pid }) => [name, residentMb(pid)])),
+    anonymousMb: Object.fromEntries(watched.map(({ name, pid }) => [name, anonymousMb(pid)]))
   }
 }
 

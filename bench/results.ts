@@ -3,6 +3,7 @@ import type { Case } from './cases.ts'
 import { medianOf, type Series } from './figures.ts'
 import type { Load, Options } from './options.ts'
 import type { Start } from './start.ts'
+import type { WarmUp } from './warmUp.ts'
 import type { Report } from './window.ts'
 
 /** All systems under one load. */
@@ -20,6 +21,7 @@ export interface Result {
   rows: Row[]
   cases: Case[]
   starts: Start[]
+  warmUps: (WarmUp & { load: string; system: string })[]
 }
 
 /** The same in the file of `--json`. */

@@ -1,7 +1,7 @@
 /**
  * Measures a cluster of three real processes beside the floor and its peers, all on this machine, in rounds that take turns:
  *
- *   npm run bench -- [--quick] [--rows LIST] [--seconds 10] [--rounds 5] [--peers nats,rocketmq] [--space warm,fresh] [--no-floor] [--json FILE]
+ *   npm run bench -- [--quick] [--rows LIST] [--seconds 10] [--rounds 5] [--peers nats,rocketmq,rocketmq5,kafka] [--space warm,fresh] [--no-floor] [--json FILE]
  *   npm run bench -- --guard
  *
  * bench/README.md says what the rows and columns are, and the other options. Takes PORT_OFFSET (default 21000) for our clusters.

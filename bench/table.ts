@@ -3,13 +3,22 @@ import os from 'node:os'
 import process from 'node:process'
 import { CASES_HEAD, type Case, caseLine, doubt, lastRefusal } from './cases.ts'
 import { fillBacklog, readBacklog, readDuring, sendToGroups } from './consume.ts'
-import { PAIRS_HEAD, pairLine, type Series, TABLE_HEAD, tableLine } from './figures.ts'
+import {
+  known,
+  medianOf,
+  PAIRS_HEAD,
+  pairLine,
+  type Series,
+  TABLE_HEAD,
+  tableLine
+} from './figures.ts'
 import { longBacklog, manyClients, manyQueues } from './flat.ts'
 import { Floor } from './floor.ts'
 import { LedgerMq, PLACES } from './ledgermq.ts'
 import { openLoop } from './openLoop.ts'
 import { LOADS, type Load, type Options, type PeerName, type RowName } from './options.ts'
 import { measureProducer, resolveProducer } from './peers/javaProducer.ts'
+import { kafkaSystems } from './peers/kafka.ts'
 import { Nats } from './peers/nats.ts'
 import { RocketMq } from './peers/rocketmq.ts'
 import { type Result, type Row, save } from './results.ts'
@@ -17,13 +26,21 @@ import { takeTurns } from './rounds.ts'
 import { measurePairs, measureRow, start, startPeers, stop, warmUp } from './running.ts'
 import { STARTS_HEAD, startLine, startTimes } from './start.ts'
 import type { System } from './system.ts'
+import { WARM_UP_HEAD, warmUntilLevel, warmUpLine } from './warmUp.ts'
+
+/** RocketMQ rejects sends that have waited 200 ms, and its benchmark producer then sleeps for 3 s. */
+const NO_FAST_FAILURE = ['waitTimeMillsInSendQueue=10000', 'osPageCacheBusyTimeOutMills=10000']
 
 const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
   nats: () => [new Nats('always'), new Nats('default')],
   rocketmq: ({ rows }) => [
-    new RocketMq(),
-    ...(rows.includes('secured') ? [new RocketMq({ security: 'accounts' })] : [])
-  ]
+    new RocketMq({ more: NO_FAST_FAILURE }),
+    ...(rows.includes('secured')
+      ? [new RocketMq({ more: NO_FAST_FAILURE, security: 'accounts' })]
+      : [])
+  ],
+  rocketmq5: () => [new RocketMq({ version: '5.5.0', mode: 'controller', more: NO_FAST_FAILURE })],
+  kafka: kafkaSystems
 }
 
 /** Rows that have clusters of their own. */
@@ -54,7 +71,8 @@ export async function table(options: Options): Promise<void> {
     options,
     rows: [],
     cases: [],
-    starts: []
+    starts: [],
+    warmUps: []
   }
   const times = options.pairs > 0 ? `${options.pairs} pairs` : `${options.rounds} rounds`
   console.log(`${machine()}; load on the same machine; medians of ${times} of ${options.seconds} s`)
@@ -65,6 +83,8 @@ export async function table(options: Options): Promise<void> {
   if (FLAT_ROWS.some(row => options.rows.includes(row))) await flatness(options, result)
   if (options.rows.includes('start')) await starting(options, result)
   printPairs(result.rows)
+  printMemory(result)
+  printWarmUps(result)
   printDoubts(result)
 }
 
@@ -77,7 +97,6 @@ async function besidePeers(options: Options, result: Result): Promise<void> {
   for (const system of [...ours, ...variants, ...floors]) await start(system)
   const peers = await startPeers(options.peers.flatMap(peer => PEERS[peer](options)))
   const systems = [...ours, ...variants, ...floors, ...peers]
-  await warmUp(systems)
 
   for (const line of TABLE_HEAD) console.log(line)
   const add = async (row: Row): Promise<void> => {
@@ -86,7 +105,13 @@ async function besidePeers(options: Options, result: Result): Promise<void> {
     await save(result)
   }
   const loads = LOADS.filter(({ row }) => asked(row))
-  for (const load of loads) await add(await measureRow(load, systems, options))
+  for (const load of loads) {
+    for (const system of systems) {
+      const done = await warmUntilLevel(system, load, load === loads[0])
+      if (done !== null) result.warmUps.push({ load: load.name, system: system.name, ...done })
+    }
+    await add(await measureRow(load, systems, options))
+  }
   if (asked('java')) {
     const row = await javaRow(systems, options)
     if (row !== null) await add(row)
@@ -239,6 +264,25 @@ async function printCases(
     result.cases.push(...cases)
     await save(result)
   }
+}
+
+/** Prints the leaders' memory under the first load. */
+function printMemory({ rows: [first] }: Result): void {
+  if (first === undefined) return
+  console.log(`\n| system, ${first.load.name} | leader MiB without mapped files |\n|---|---|`)
+  for (const { system, reports } of first.series) {
+    const mib = medianOf(reports, report => report.anonymousMb?.['leader'])
+    console.log(`| ${system} | ${known(mib, value => value.toFixed(0))} |`)
+  }
+}
+
+function printWarmUps({ rows, warmUps }: Result): void {
+  const lines = warmUps.map(each => warmUpLine(each.load, each.system, each))
+  for (const { load, series } of rows)
+    for (const { system, reports } of series)
+      for (const report of reports)
+        if (report.warmUp !== undefined) lines.push(warmUpLine(load.name, system, report.warmUp))
+  if (lines.length > 0) console.log(['', ...WARM_UP_HEAD, ...lines].join('\n'))
 }
 
 /** Prints why figures are doubtful. */

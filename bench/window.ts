@@ -1,6 +1,7 @@
 import hdr from 'hdr-histogram-js'
 import { costs, cpuOf, type Watched } from './processes.ts'
 import { nowUs } from './slots.ts'
+import type { WarmUp } from './warmUp.ts'
 
 /** Report that every load program prints as one line of JSON, for any system. */
 export interface Report {
@@ -19,6 +20,10 @@ export interface Report {
   /** User and system CPU time of each process within the window, divided by the messages acknowledged in it. */
   cpuMicrosPerMessage: Record<string, number>
   residentMb: Record<string, number>
+  /** Resident memory without mapped files. */
+  anonymousMb?: Record<string, number>
+  /** Set by a load program that warms up until its rate is level. */
+  warmUp?: WarmUp
 }
 
 const LATENCY_US_MAX = 60_000_000

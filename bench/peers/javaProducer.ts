@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { costs, cpuOf, watchedProcesses } from '../processes.ts'
 import { type Security, USER } from '../security.ts'
 import { Children, makeDirectory, pidArgs, type Target } from '../system.ts'
+import { isLevel } from '../warmUp.ts'
 import type { Report } from '../window.ts'
 import { CLIENT_VERSION, JAVA_17_FLAGS, mavenCache, resolveClassPath } from './rocketmq.ts'
 
@@ -19,6 +20,8 @@ const THREADS = 64
 const HEAP = '1g'
 /** It prints what it sent in the ten seconds before. */
 const SECONDS_PER_LINE = 10
+const LEVEL_LINES = 2
+const WARM_UP_LINES_MAX = 15
 const LOOK_MS = 50
 /** The first line comes after ten or twenty seconds. */
 const LINE_TIMEOUT_MS = 60_000
@@ -73,7 +76,7 @@ export function producerLines(output: string): ProducerLine[] {
   }))
 }
 
-/** Runs it for a line that does not count and as many others as the seconds need. Its latencies are means, and are left out. */
+/** Runs it until its rate is level, then for as many lines as the seconds need. Its latencies are means, and are left out. */
 export async function measureProducer(
   classPath: string,
   target: Target,
@@ -104,14 +107,24 @@ export async function measureProducer(
         await new Promise(resolve => setTimeout(resolve, LOOK_MS))
       }
     }
-    const first = await lines(1)
+    let first: ProducerLine[] = []
+    let rates: number[] = []
+    while (!isLevel(rates, LEVEL_LINES) && first.length < WARM_UP_LINES_MAX) {
+      first = await lines(first.length + 1)
+      rates = first.map(line => line.sendsPerSecond)
+    }
+    const level = isLevel(rates, LEVEL_LINES)
+    const warmUp = { seconds: first.length * SECONDS_PER_LINE, rates, level }
     const before = cpuOf(watched)
-    const counted = (await lines(1 + Math.ceil(seconds / SECONDS_PER_LINE))).slice(1)
+    const counted = (await lines(first.length + Math.ceil(seconds / SECONDS_PER_LINE))).slice(
+      first.length
+    )
     const rate = counted.reduce((sum, line) => sum + line.sendsPerSecond, 0) / counted.length
     const refused = counted.at(-1)!.refused - first.at(-1)!.refused
     return {
       messagesPerSecond: Math.round(rate),
       refused,
+      warmUp,
       ...(refused > 0 ? { lastRefusal: 'the producer does not say why' } : {}),
       ...costs(watched, before, rate * counted.length * SECONDS_PER_LINE)
     }

@@ -6,7 +6,7 @@ import process from 'node:process'
 import { promisify } from 'node:util'
 import { Admin } from '../../src/client/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
-import type { Load, Timing } from '../options.ts'
+import { LOADS, type Load, type Timing } from '../options.ts'
 import { type Security, USER } from '../security.ts'
 import {
   Children,
@@ -50,14 +50,18 @@ export const JAVA_17_FLAGS = [
 ]
 
 /**
- * RocketMQ with DLedger: three brokers and a name server, from the artifacts in Maven Central. Its configuration is that of
- * the samples in its `conf/dledger`, which acknowledge when a majority has the message in memory, before any fsync.
+ * RocketMQ: three brokers and a name server, from the artifacts in Maven Central.
+ *
+ * - `dledger`: the samples in its `conf/dledger`, which acknowledge when a majority has the message in memory, before any fsync.
+ * - `controller` (5.0 and later): the name server hosts the controller. The master acknowledges after its own fsync,
+ *   when one slave has the message too.
  */
 export class RocketMq implements System {
   readonly space = 'fresh'
   readonly name: string
   readonly security: Security
   readonly #version: string
+  readonly #mode: 'dledger' | 'controller'
   readonly #children = new Children()
   #directory = ''
   #namesrvAddress = ''
@@ -70,12 +74,15 @@ export class RocketMq implements System {
   /** `heap`: of each broker. `more`: lines for their configuration. */
   constructor({
     version = VERSION,
+    mode = 'dledger' as 'dledger' | 'controller',
     heap = '1g',
     more = [] as readonly string[],
     security = 'open' as Security
   } = {}) {
     this.security = security
-    this.name = `RocketMQ ${version} DLedger, no fsync${security === 'open' ? '' : ', accounts'}`
+    this.#mode = mode
+    const kind = mode === 'dledger' ? 'DLedger, no fsync' : 'controller, fsync'
+    this.name = `RocketMQ ${version} ${kind}${security === 'open' ? '' : ', accounts'}`
     this.#version = version
     this.#heap = heap
     this.#more = security === 'open' ? more : ['aclEnable=true', ...more]
@@ -93,14 +100,20 @@ export class RocketMq implements System {
     const namesrvPort = raftPort + NODES
     this.#namesrvAddress = `127.0.0.1:${namesrvPort}`
 
+    const peers = Array.from({ length: NODES }, (_, i) => `n${i}-127.0.0.1:${raftPort + i}`)
+    const controller = `enableControllerInNamesrv=true
+controllerDLegerGroup=controller
+controllerDLegerPeers=${peers[0]}
+controllerDLegerSelfId=n0
+controllerStorePath=${this.#directory}/controller
+`
     const namesrvFile = join(this.#directory, 'namesrv.conf')
     await writeFile(
       namesrvFile,
-      `listenPort=${namesrvPort}\nkvConfigPath=${this.#directory}/kvConfig.json\n`
+      `listenPort=${namesrvPort}\nkvConfigPath=${this.#directory}/kvConfig.json\n${this.#mode === 'controller' ? controller : ''}`
     )
     this.#java(classPath.text, '512m', 'org.apache.rocketmq.namesrv.NamesrvStartup', namesrvFile)
 
-    const peers = Array.from({ length: NODES }, (_, i) => `n${i}-127.0.0.1:${raftPort + i}`)
     for (let i = 0; i < NODES; i += 1) {
       const port = firstPort + i * PORTS_PER_BROKER + 2
       const file = join(this.#directory, `broker-n${i}.conf`)
@@ -115,6 +128,11 @@ export class RocketMq implements System {
       callTimeoutMs: CALL_TIMEOUT_MS
     })
     await until(START_TIMEOUT_MS, () => this.#leaderPort())
+    if (this.#mode === 'controller') {
+      // The master rejects sends until the slaves have joined its in-sync set.
+      const probe = { seconds: 1, warmupSeconds: 0, rate: null }
+      await until(START_TIMEOUT_MS, () => this.measure(LOADS[0]!, probe))
+    }
     return null
   }
 
@@ -184,18 +202,29 @@ export class RocketMq implements System {
 
   #config(i: number, port: number, namesrv: string, peers: readonly string[]): string {
     const store = join(this.#directory, `n${i}`)
+    const dledger = `enableDLegerCommitLog=true
+dLegerGroup=${LEDGER_NAME}
+dLegerPeers=${peers.join(';')}
+dLegerSelfId=n${i}
+sendMessageThreadPoolNums=16`
+    const controller = `enableControllerMode=true
+controllerAddr=${peers[0]!.replace('n0-', '')}
+brokerId=-1
+brokerRole=SLAVE
+haListenPort=${port + 1}
+flushDiskType=SYNC_FLUSH
+totalReplicas=${NODES}
+inSyncReplicas=2
+minInSyncReplicas=2`
     return `brokerClusterName=${LEDGER_CLUSTER}
 brokerName=${LEDGER_NAME}
 brokerIP1=127.0.0.1
+brokerIP2=127.0.0.1
 listenPort=${port}
 namesrvAddr=${namesrv}
 storePathRootDir=${store}
 storePathCommitLog=${store}/commitlog
-enableDLegerCommitLog=true
-dLegerGroup=${LEDGER_NAME}
-dLegerPeers=${peers.join(';')}
-dLegerSelfId=n${i}
-sendMessageThreadPoolNums=16
+${this.#mode === 'dledger' ? dledger : controller}
 ${this.#more.join('\n')}
 `
   }

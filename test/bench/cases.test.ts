@@ -99,6 +99,7 @@ const result: Result = {
     caseOf([report(500, { p99Ms: 5 })]),
     { ...caseOf([report(1, { p99Ms: 1 })]), row: 'groups' }
   ],
+  warmUps: [],
   starts: []
 }
 
