@@ -17,6 +17,8 @@ export interface System {
   readonly space: Space
   /** Left out: `open`. */
   readonly security?: Security
+  /** Shortest warm-up under its first load, in seconds; default 0. */
+  readonly warmUpSecondsMin?: number
   /** Resolves when it serves; otherwise to the reason why it is left out here. */
   start(): Promise<string | null>
   /** Resolves when the system does nothing of its own any more that would take the disk from the others; left out: it never does. */

@@ -193,11 +193,12 @@ async function javaRow(systems: readonly System[], options: Options): Promise<Ro
         await system.target!(),
         load.topic,
         load.sizeBytes,
-        options.seconds,
+        options.seconds * options.rounds,
         system.security
       )
   )
-  const reports = await takeTurns(options.rounds, systems, measures)
+  // One long round: each new producer needs a warm-up of its own.
+  const reports = await takeTurns(1, systems, measures)
   const series = able.map(({ name, space }, i) => ({ system: name, space, reports: reports[i]! }))
   return { load, series }
 }

@@ -8,6 +8,8 @@ const STEPS_MAX = 30
 /** The first load compiles most of the code; later ones only add their own paths. */
 const FIRST_STEP_SECONDS = 5
 const LATER_STEP_SECONDS = 2
+/** A JVM's rate stalls and dips while it compiles, which looks level for a while. */
+export const JVM_WARM_UP_SECONDS = 100
 
 /** The load that a system got before it was measured. */
 export interface WarmUp {
@@ -29,13 +31,14 @@ export function isLevel(rates: readonly number[], steps = LEVEL_STEPS): boolean 
  * Returns null if the system does not support the load.
  */
 export async function warmUntilLevel(
-  system: Pick<System, 'measure'>,
+  system: Pick<System, 'measure' | 'warmUpSecondsMin'>,
   load: Load,
   isFirstLoad: boolean
 ): Promise<WarmUp | null> {
   const seconds = isFirstLoad ? FIRST_STEP_SECONDS : LATER_STEP_SECONDS
   const rates: number[] = []
-  while (!isLevel(rates) && rates.length < STEPS_MAX) {
+  const stepsMin = isFirstLoad ? (system.warmUpSecondsMin ?? 0) / seconds : 0
+  while (rates.length < stepsMin || (!isLevel(rates) && rates.length < STEPS_MAX)) {
     const report = await system.measure(load, { seconds, warmupSeconds: 0, rate: null })
     if (report === null) return null
     rates.push(report.messagesPerSecond)

@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import type { Load, Timing } from '../options.ts'
 import { costs, cpuOf, watchedProcesses } from '../processes.ts'
 import { Children, freePorts, makeDirectory, type System } from '../system.ts'
+import { JVM_WARM_UP_SECONDS } from '../warmUp.ts'
 import type { Report } from '../window.ts'
 import { mavenClassPath } from './rocketmq.ts'
 
@@ -27,6 +28,7 @@ export function kafkaSystems(): System[] {
   return [false, true].map(fsync => ({
     name: `Kafka ${VERSION}, ${fsync ? 'fsync' : 'no fsync'}`,
     space: 'fresh',
+    warmUpSecondsMin: JVM_WARM_UP_SECONDS,
     start: () => (started ??= cluster.start()),
     measure: (load, timing) => cluster.measure(load, timing, fsync),
     stop: () => (stopped ??= cluster.stop())

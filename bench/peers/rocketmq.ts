@@ -19,6 +19,7 @@ import {
   type Target,
   until
 } from '../system.ts'
+import { JVM_WARM_UP_SECONDS } from '../warmUp.ts'
 import type { Report } from '../window.ts'
 
 const exec = promisify(execFile)
@@ -58,6 +59,7 @@ export const JAVA_17_FLAGS = [
  */
 export class RocketMq implements System {
   readonly space = 'fresh'
+  readonly warmUpSecondsMin = JVM_WARM_UP_SECONDS
   readonly name: string
   readonly security: Security
   readonly #version: string

@@ -2,14 +2,17 @@ import t from 'tap'
 import { LOADS } from '../../bench/options.ts'
 import { warmUntilLevel } from '../../bench/warmUp.ts'
 
-function warm(rateOf: (step: number) => number): ReturnType<typeof warmUntilLevel> {
+function warm(
+  rateOf: (step: number) => number,
+  warmUpSecondsMin = 0
+): ReturnType<typeof warmUntilLevel> {
   let step = 0
   const measure = async () => ({
     messagesPerSecond: rateOf(step++),
     cpuMicrosPerMessage: {},
     residentMb: {}
   })
-  return warmUntilLevel({ measure }, LOADS[0]!, true)
+  return warmUntilLevel({ measure, warmUpSecondsMin }, LOADS[0]!, true)
 }
 
 t.test('a warm-up outlasts a dip, and ends three steps after the last rise', async t => {
@@ -19,6 +22,10 @@ t.test('a warm-up outlasts a dip, and ends three steps after the last rise', asy
 
 t.test('a rate that keeps rising ends the warm-up at its limit, and is reported', async t => {
   t.match(await warm(step => 1.1 ** step), { seconds: 150, level: false })
+})
+
+t.test('an early plateau does not end the warm-up of a system with a minimum', async t => {
+  t.match(await warm(step => (step < 7 ? 10 : 50), 40), { seconds: 55, level: true })
 })
 
 t.test('a system without the load has no warm-up', async t => {
