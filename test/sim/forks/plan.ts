@@ -1,0 +1,35 @@
+import type { Dice } from '../dice.ts'
+
+export const FORKS = ['takeover', 'restore', 'recreate'] as const
+export type ForkKind = (typeof FORKS)[number]
+
+/** What a seed decides before the start. */
+export interface ForkPlan {
+  /** In their order. */
+  readonly forks: readonly ForkKind[]
+  /** Voters of the first site. */
+  readonly members: 1 | 3
+  readonly queues: number
+  /** With a witness, a site may be cut off and keep running while the other takes over. */
+  readonly hasWitness: boolean
+  /** Whether leaders are killed and replaced between the forks. */
+  readonly hasFaults: boolean
+  readonly latencyMs: number
+  /** Mean time between two sends. */
+  readonly sendPauseMs: number
+}
+
+const FORKS_MAX = 3
+
+/** Draws a plan with forks of the given kinds. */
+export function drawForkPlan(dice: Dice, kinds: readonly ForkKind[]): ForkPlan {
+  return {
+    forks: Array.from({ length: 1 + dice.below(FORKS_MAX) }, () => dice.pick(kinds)),
+    members: dice.chance(0.5) ? 3 : 1,
+    queues: 1 + dice.below(3),
+    hasWitness: dice.chance(0.4),
+    hasFaults: dice.chance(0.5),
+    latencyMs: dice.skewed(0.05, 10),
+    sendPauseMs: dice.skewed(40, 400)
+  }
+}
