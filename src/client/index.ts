@@ -58,7 +58,6 @@ export {
   isRefusal
 } from './errors.ts'
 export type { ClientEvents, EventListener } from './events.ts'
-export type { LiteFrom } from './keys/liteSubscriptions.ts'
 export type { Compression } from './message/compression.ts'
 export type { Body } from './message/json.ts'
 export type { Message } from './message/outgoing.ts'
@@ -84,6 +83,7 @@ export type {
   TransactionCheck
 } from './mq/transacting.ts'
 export { type ClientOptions, parseNameServers } from './options.ts'
+export type { LiteFrom } from './pop/liteSubscriptions.ts'
 export type { PullResult } from './read/pull.ts'
 export type { Progress, ProgressOptions } from './read/reports.ts'
 export type { RequestOptions } from './send/asking.ts'
