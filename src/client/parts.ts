@@ -14,6 +14,8 @@ export { runningInfoBody } from './consume/runningInfo.ts'
 export { unpackBody } from './message/compression.ts'
 export { type ReceivedMessage, readMessages } from './message/received.ts'
 export { type ResolvedOptions, resolveOptions } from './options.ts'
+export type { PopDelivery } from './pop/ackBatcher.ts'
+export { isNotInFlight, type Lease, type LeaseHolder, PopLeases } from './pop/popLeases.ts'
 export { changeLiteSubscription } from './read/lite.ts'
 export {
   commitOffset,
@@ -23,10 +25,8 @@ export {
   queueEdge
 } from './read/offsets.ts'
 export {
-  acknowledge,
   batchAckBody,
   changeInvisibleTime,
-  type Finished,
   type PoppedMessage,
   type PopTarget,
   pop,

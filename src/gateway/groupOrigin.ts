@@ -1,9 +1,15 @@
 import type { ReceivedMessage } from '../client/index.ts'
-import type { PoppedMessage } from '../client/parts.ts'
-import type { Timer } from '../platform/index.ts'
+import type { Lease, LeaseHolder, PoppedMessage } from '../client/parts.ts'
 import { decodePopHandle, RetryMark } from '../protocol/index.ts'
 import type { Item, Origin, OriginPart, Wish } from './origin.ts'
-import { type GatewayPops, INVISIBLE_MS, MESSAGES_PER_POP, type Target } from './pops.ts'
+import {
+  deliveryOf,
+  type GatewayPops,
+  INVISIBLE_MS,
+  MESSAGES_PER_POP,
+  RENEW_MS,
+  type Target
+} from './pops.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 
 /** Time until another gateway gets a message that nobody took here, ms. */
@@ -17,8 +23,6 @@ const SEARCHING_POPS_MAX = 64
 const SEARCHING_BYTES = 2 * 1024 * 1024
 /** Invisible time of their messages, ms. Most of them stay for long, and renewals cost an entry. */
 const SEARCHED_INVISIBLE_MS = 600_000
-/** Interval at which messages are renewed, see `GatewayPops.renew`, ms. */
-const RENEW_MS = 20_000
 /** Most messages with a longer invisible time that are renewed at once. */
 const LONG_RENEWALS_MAX = 10_000
 /** Interval at which the brokers are asked whether the topic orders by key, ms. */
@@ -50,26 +54,20 @@ interface Lane {
   checkMs: number
 }
 
-interface Held {
-  readonly message: PoppedMessage
-  readonly invisibleMs: number
-  /** Upper bound of the time since the pop or the last renewal, ms. */
-  ageMs: number
-}
-
 /**
  * Messages that a consumer group shares: the one place where gateways pop. They stay hidden from
  * other consumers until they are acknowledged or given back, however long clients keep them.
  */
-export class GroupOrigin implements Origin {
+export class GroupOrigin implements Origin, LeaseHolder {
   byKey: boolean = false
   readonly #pops: GatewayPops
   readonly #routes: Routes
   readonly #membership: Membership
   readonly #group: string
   /** Unacknowledged messages by their handle. */
-  readonly #held = new Map<string, Held>()
-  readonly #renewing: Timer
+  readonly #held = new Map<string, Lease>()
+  /** Renewals with a long invisible time in the check at the monotonic time `atMs`. */
+  #longRenewals = { atMs: 0, count: 0 }
   #followed: FollowedTopic | null = null
   #isClosed: boolean = false
 
@@ -78,7 +76,6 @@ export class GroupOrigin implements Origin {
     this.#routes = routes
     this.#membership = membership
     this.#group = membership.group
-    this.#renewing = pops.clock.every(RENEW_MS, () => this.#renew())
   }
 
   /** Number of unacknowledged messages. */
@@ -110,7 +107,6 @@ export class GroupOrigin implements Origin {
   close(): void {
     this.#isClosed = true
     this.#followed?.close()
-    if (this.#held.size === 0) this.#renewing.cancel()
   }
 
   /** Messages that came back are popped first, in any order: they are returned together. */
@@ -188,36 +184,35 @@ export class GroupOrigin implements Origin {
   /** Stops renewing the message, and returns it. */
   passedOn(item: Item): PoppedMessage {
     const message = item.message as PoppedMessage
+    const lease = this.#held.get(message.handle)
+    if (lease !== undefined) this.#pops.leases.end(lease)
     this.#held.delete(message.handle)
-    if (this.#held.size > 0) return message
-    this.#pops.holdsNone(this)
-    if (this.#isClosed) this.#renewing.cancel()
+    if (this.#held.size === 0) this.#pops.holdsNone(this)
     return message
   }
 
   taken(messages: readonly ReceivedMessage[]): void {
-    for (const message of messages.filter(isPopped)) {
-      this.#hold(message, INVISIBLE_MS)
-      // Otherwise it would come again as soon as the other gateway ends.
-      this.#pops.renew(this.#group, message)
-    }
+    // Without a renewal they would come again as soon as the other gateway ends.
+    for (const message of messages.filter(isPopped))
+      this.#pops.leases.renew(this.#hold(message, INVISIBLE_MS), INVISIBLE_MS)
   }
 
-  #hold(message: PoppedMessage, invisibleMs: number): void {
+  /** Renews a message if a third of its invisible time is over by the next check. */
+  renewalMs({ untilMs, invisibleMs }: Lease, nowMs: number): number | null {
+    if (3 * (untilMs - nowMs - RENEW_MS) > 2 * invisibleMs) return null
+    if (invisibleMs <= INVISIBLE_MS) return invisibleMs
+    if (this.#longRenewals.atMs !== nowMs) this.#longRenewals = { atMs: nowMs, count: 0 }
+    return ++this.#longRenewals.count > LONG_RENEWALS_MAX ? null : invisibleMs
+  }
+
+  #hold(message: PoppedMessage, invisibleMs: number): Lease {
+    const { leases } = this.#pops
     if (this.#held.size === 0) this.#pops.holds(this)
-    this.#held.set(message.handle, { message, invisibleMs, ageMs: 0 })
-  }
-
-  /** Renews the messages whose invisible time is over by a third. */
-  #renew(): void {
-    let long = 0
-    for (const held of this.#held.values()) {
-      const { message, invisibleMs } = held
-      held.ageMs += RENEW_MS
-      if (3 * held.ageMs < invisibleMs) continue
-      if (invisibleMs > INVISIBLE_MS && ++long > LONG_RENEWALS_MAX) continue
-      held.ageMs = 0
-      this.#pops.renew(this.#group, message, invisibleMs)
-    }
+    // A repeated pop returns the same handle.
+    const earlier = this.#held.get(message.handle)
+    if (earlier !== undefined) leases.end(earlier)
+    const lease = leases.hold(deliveryOf(this.#group, message), invisibleMs, this)
+    this.#held.set(message.handle, lease)
+    return lease
   }
 }

@@ -1,12 +1,11 @@
 import type { MessageQueue } from '../client/index.ts'
 import {
   atMost,
-  batchAckBody,
   type ClientInstance,
-  changeInvisibleTime,
   commitOffset,
-  type Finished,
   isCuredByLeader,
+  type PopDelivery,
+  PopLeases,
   type PoppedMessage,
   type PopTarget,
   patiently,
@@ -41,6 +40,8 @@ const WAIT_MS = 2_000
  * the brokers as much as dozens of messages.
  */
 const GATHER_MS = 10
+/** Interval at which messages are renewed, ms. */
+export const RENEW_MS = 20_000
 const RETRY_WITHIN_MS = 10_000
 /** Interval at which brokers learn that the gateway lives, while it has messages of theirs, ms. */
 const REPORT_MS = 1_000
@@ -58,10 +59,9 @@ export interface Target extends PopTarget {
  * reads it any more, and the gateway's stop has to wait for them too.
  */
 export class GatewayPops {
+  readonly leases: PopLeases
   readonly #backend: ClientInstance
-  /** Acknowledged messages by broker name. */
-  #finished = new Map<string, Finished[]>()
-  #timer: Timer | null = null
+  /** Pops and dead letters without a response. */
   readonly #underWay = new Set<Promise<void>>()
   /** Attempts without an answer. The next leader answers them with the same messages. */
   readonly #attempts = new WeakMap<PopTarget, string>()
@@ -74,6 +74,15 @@ export class GatewayPops {
 
   constructor(backend: ClientInstance) {
     this.#backend = backend
+    this.leases = new PopLeases(backend, {
+      checkMs: RENEW_MS,
+      // Clients keep their messages during an outage of the brokers.
+      renewsExpired: true,
+      ackDelayMs: GATHER_MS,
+      ackRetryMs: RETRY_WITHIN_MS,
+      routeTopic: ROUTE_TOPIC,
+      gateway: backend.clientId
+    })
   }
 
   get clock(): Clock {
@@ -184,36 +193,23 @@ export class GatewayPops {
     this.#reporting = null
   }
 
-  /** Keeps the message from coming again for `invisibleMs`. */
-  renew(group: string, message: PoppedMessage, invisibleMs = INVISIBLE_MS): void {
-    const renewing = changeInvisibleTime(this.#backend, group, message, invisibleMs, {
-      keepsHandle: true,
-      gateway: this.#backend.clientId
-    })
-    this.#tell(group, renewing)
-  }
-
   /** Acknowledges the message, together with others. */
-  acknowledge(group: string, { topic, handle, queue: { brokerName } }: PoppedMessage): void {
-    const finished = { group, topic, handle }
-    const others = this.#finished.get(brokerName)
-    if (others === undefined) this.#finished.set(brokerName, [finished])
-    else others.push(finished)
-    this.#timer ??= this.#backend.platform.clock.after(GATHER_MS, () => this.#flush())
+  acknowledge(group: string, message: PoppedMessage): void {
+    this.leases.acknowledge(deliveryOf(group, message))
   }
 
   /**
    * Lets another consumer have the message after `delayMs`, with so many more failed deliveries.
    */
   giveBack(group: string, message: PoppedMessage, delayMs: number, failures: number): void {
-    const how = { failures, gateway: this.#backend.clientId }
-    this.#tell(group, changeInvisibleTime(this.#backend, group, message, delayMs, how))
+    this.leases.release(deliveryOf(group, message), { delayMs, failures })
   }
 
   /** Makes the message a dead letter. */
   bury(group: string, message: PoppedMessage): void {
     const { topic, queue, commitLogOffset, messageId } = message
-    const burying = this.#ask(queue.brokerName, async address => {
+    const burying = patiently(this.#backend, ROUTE_TOPIC, RETRY_WITHIN_MS, async () => {
+      const address = await this.#backend.leader(ROUTE_TOPIC, queue.brokerName)
       await this.#backend.caller.ask(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
         offset: commitLogOffset,
         group,
@@ -228,13 +224,16 @@ export class GatewayPops {
       this.#backend.logger.warn('A message became a dead letter', { group, messageId })
       this.acknowledge(group, message)
     })
-    this.#tell(group, burying)
+    this.#await(
+      burying.catch((error: unknown) =>
+        this.#backend.logger.info('Messages may come again', { group, reason: reasonOf(error) })
+      )
+    )
   }
 
   /** Resolves when the brokers know what became of the messages until now. */
   async told(): Promise<void> {
-    this.#flush()
-    await Promise.all(this.#underWay)
+    await Promise.all([this.leases.flush(), ...this.#underWay])
   }
 
   /** Resolves when the brokers know what became of all messages. Close their readers before. */
@@ -244,38 +243,9 @@ export class GatewayPops {
       await this.told()
       // Readers give back what has just arrived.
       await endOfTurn(clock)
-    } while (this.#underWay.size > 0 || this.#finished.size > 0)
+    } while (this.#underWay.size > 0 || !this.leases.isFlushed)
+    this.leases.close()
     this.#endReports()
-  }
-
-  #flush(): void {
-    this.#timer?.cancel()
-    this.#timer = null
-    const finished = this.#finished
-    this.#finished = new Map()
-    for (const [brokerName, messages] of finished) {
-      const { group } = messages[0]!
-      const body = batchAckBody(group, brokerName, messages)
-      const sending = this.#ask(brokerName, address =>
-        this.#backend.caller.ask(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
-      )
-      this.#tell(group, sending)
-    }
-  }
-
-  #ask(brokerName: string, ask: (address: string) => Promise<unknown>): Promise<unknown> {
-    return patiently(this.#backend, ROUTE_TOPIC, RETRY_WITHIN_MS, async () =>
-      ask(await this.#backend.leader(ROUTE_TOPIC, brokerName))
-    )
-  }
-
-  #tell(group: string, request: Promise<unknown>): void {
-    const { logger } = this.#backend
-    this.#await(
-      request.catch((error: unknown) =>
-        logger.info('Messages may come again', { group, reason: reasonOf(error) })
-      )
-    )
   }
 
   /** `request` must not reject. */
@@ -283,6 +253,10 @@ export class GatewayPops {
     const ended = request.then(() => void this.#underWay.delete(ended))
     this.#underWay.add(ended)
   }
+}
+
+export function deliveryOf(group: string, { topic, handle, queue }: PoppedMessage): PopDelivery {
+  return { group, topic, handle, brokerName: queue.brokerName }
 }
 
 function optionsOf(group: string, { byKey = false }: Target): Parameters<typeof pop>[1] {

@@ -146,7 +146,14 @@ async function shared(brokerNames: string[]) {
     const handle = `0 1 1 0 0 b 0 ${popped.push(brokerName)}`
     return [{ handle, properties: new Map(), storeSizeBytes: 1 }]
   }
-  const pops = { clock, holds() {}, pop, notified: never, ordersByKey: async () => false }
+  const pops = {
+    clock,
+    leases: { hold() {} },
+    holds() {},
+    pop,
+    notified: never,
+    ordersByKey: async () => false
+  }
   const follow = (_: string, found: (added: Added) => Promise<void>) => ({
     opened: found({ queues: [], brokerNames, sinceMs: null })
   })

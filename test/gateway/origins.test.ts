@@ -265,7 +265,14 @@ t.test('a search doubles its pops while they are full, and needs few round trips
     }))
   }
   const no = async (): Promise<boolean> => false
-  const pops = { clock: new FakeClock(), holds() {}, pop, notified: no, ordersByKey: no }
+  const pops = {
+    clock: new FakeClock(),
+    leases: { hold() {} },
+    holds() {},
+    pop,
+    notified: no,
+    ordersByKey: no
+  }
   const follow = (_: string, found: (added: Added) => Promise<void>) => ({
     opened: found({ queues: [], brokerNames: ['b'], sinceMs: null })
   })

@@ -1,67 +1,70 @@
 import t from 'tap'
+import { ClientError, refused } from '../../src/client/errors.ts'
+import { PopLeases } from '../../src/client/parts.ts'
+import { ResponseCode } from '../../src/protocol/index.ts'
 import type { Owner } from '../../src/proxy/receive/deliveries.ts'
-import { type Hide, Renewals } from '../../src/proxy/receive/renewals.ts'
-import { CallRefusal } from '../../src/proxy/status.ts'
-import { Code } from '../../src/proxy/wire/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
+import { receiptText } from '../../src/proxy/receive/receipts.ts'
+import { LEASE_OPTIONS, Renewals } from '../../src/proxy/receive/renewals.ts'
+import { handleAt, LeaseBroker } from '../helpers/leaseBroker.ts'
 
 const MINUTE_MS = 60_000
 const owner: Owner = { group: 'G', topic: 'T' }
+const receiptAt = (offset: number): string => receiptText(handleAt(offset), 77, true)
+const R = receiptAt(0)
+/** Returns the handle of `R` after so many renewals, of which the last was for `minutes`. */
+const renewed = (count: number, minutes: number) => handleAt(0, minutes * MINUTE_MS, count)
+const turn = (): Promise<void> => new Promise(setImmediate)
 
 interface Change {
-  readonly receipt: string
+  readonly handle: unknown
   readonly invisibleMs: number
   readonly atMs: number
 }
 
-/** A broker that gives each receipt a new number, and says when it was asked. */
+/** `changes` has the renewals and releases that reached the broker. */
 function start(isAlive: boolean | null = true) {
-  const clock = new FakeClock()
+  const backend = new LeaseBroker()
+  const { clock, logger } = backend
   const changes: Change[] = []
   const broker = { isDown: false, isGone: false, answers: Promise.resolve() }
-  const hide: Hide = async (_owner, receipt, invisibleMs) => {
-    if (broker.isDown) throw new Error('no leader')
-    changes.push({ receipt, invisibleMs, atMs: clock.monotonicMs() })
+  const change = async (handle: unknown, invisibleMs: number): Promise<void> => {
+    if (broker.isDown) throw new ClientError('CONNECTION', 'no leader')
+    changes.push({ handle, invisibleMs, atMs: clock.monotonicMs() })
     await broker.answers
-    if (broker.isGone) throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'not in flight')
-    return `${receipt}'`
+    if (broker.isGone) throw refused('b', ResponseCode.NO_MESSAGE, 'not in flight')
   }
-  const logger = new RecordingLogger()
+  backend.respond = ({ fields }) => change(fields['extraInfo'], Number(fields['invisibleTime']))
   const renewals = new Renewals({
     clock,
     logger,
+    leases: new PopLeases(backend.instance, LEASE_OPTIONS),
     isAlive: () => isAlive,
-    hide,
-    renew: hide
+    hide: (_owner, { handle }, invisibleMs) => change(handle, invisibleMs)
   })
-  /** Lets time pass, and promises between the scans. */
-  const pass = async (ms: number): Promise<void> => {
-    for (let passed = 0; passed < ms; passed += 5_000) {
-      clock.advance(5_000)
-      await new Promise(setImmediate)
-    }
-  }
-  return { renewals, changes, broker, logger, pass }
+  return { renewals, changes, broker, logger, pass: (ms: number) => backend.pass(ms) }
 }
 
 t.test('a message stays hidden while its consumer works, longer each time', async t => {
   const { renewals, changes, pass } = start()
-  renewals.add('c', owner, 'r')
+  renewals.add('c', owner, R)
   await pass(21 * MINUTE_MS)
   t.strictSame(
-    changes.map(({ receipt, invisibleMs }) => [receipt, invisibleMs / MINUTE_MS]),
+    changes.map(({ handle, invisibleMs }) => [handle, invisibleMs / MINUTE_MS]),
     [
-      ['r', 1],
-      ["r'", 3],
-      ["r''", 5],
-      ["r'''", 10],
-      ["r''''", 30]
+      [handleAt(0), 1],
+      [renewed(1, 1), 3],
+      [renewed(2, 3), 5],
+      [renewed(3, 5), 10],
+      [renewed(4, 10), 30]
     ]
   )
   t.ok(changes[0]!.atMs >= 50_000 && changes[0]!.atMs < MINUTE_MS, 'in its last ten seconds')
-  t.equal(await renewals.settle('c', 'r'), "r'''''", 'the client still names it as it got it')
-  renewals.settled('c', 'r', true)
+  t.equal(
+    await renewals.settle('c', R),
+    `${renewed(5, 30)} 77`,
+    'the client still names it as it got it'
+  )
+  renewals.settled('c', R, true)
   t.equal(renewals.count, 0)
 })
 
@@ -71,22 +74,22 @@ t.test('an acknowledgement waits for a renewal under way, and stops the next', a
   broker.answers = new Promise(resolve => {
     answer = resolve
   })
-  renewals.add('c', owner, 'r')
+  renewals.add('c', owner, R)
   await pass(50_000)
   t.equal(changes.length, 1)
-  const settling = renewals.settle('c', 'r')
+  const settling = renewals.settle('c', R)
   answer()
-  t.equal(await settling, "r'")
+  t.equal(await settling, `${renewed(1, 1)} 77`)
   await pass(MINUTE_MS)
   t.equal(changes.length, 1, 'not while it is spoken of')
-  renewals.settled('c', 'r', false)
+  renewals.settled('c', R, false)
   await pass(5_000)
   t.equal(renewals.count, 0, 'its time is over: somebody else has it')
 })
 
 t.test('a failed renewal is tried again until the time of the message is over', async t => {
   const { renewals, changes, broker, pass } = start()
-  renewals.add('c', owner, 'r')
+  renewals.add('c', owner, R)
   broker.isDown = true
   await pass(50_000)
   broker.isDown = false
@@ -99,7 +102,7 @@ t.test('a failed renewal is tried again until the time of the message is over', 
 
 t.test('a message that was acknowledged at another proxy is forgotten in silence', async t => {
   const { renewals, changes, broker, logger, pass } = start()
-  renewals.add('c', owner, 'r')
+  renewals.add('c', owner, R)
   broker.isGone = true
   await pass(55_000)
   t.equal(changes.length, 1)
@@ -109,9 +112,10 @@ t.test('a message that was acknowledged at another proxy is forgotten in silence
 
 t.test('what a client held comes again soon when it is gone', async t => {
   const { renewals, changes } = start()
-  for (let i = 0; i < 100; i++) renewals.add('c', owner, `r${i}`)
-  renewals.add('other', owner, 'r')
-  await renewals.forget('c')
+  for (let i = 0; i < 100; i++) renewals.add('c', owner, receiptAt(i))
+  renewals.add('other', owner, R)
+  renewals.forget('c')
+  await turn()
   t.equal(changes.length, 100)
   t.ok(changes.every(({ invisibleMs }) => invisibleMs === 1_000))
   t.equal(renewals.count, 1)
@@ -119,28 +123,29 @@ t.test('what a client held comes again soon when it is gone', async t => {
 
 t.test('a message whose acknowledgement is pending is not released', async t => {
   const { renewals, changes } = start()
-  for (const receipt of ['acknowledged', 'held']) renewals.add('c', owner, receipt)
-  await renewals.settle('c', 'acknowledged')
-  await renewals.forget('c')
+  for (const receipt of [R, receiptAt(1)]) renewals.add('c', owner, receipt)
+  await renewals.settle('c', R)
+  renewals.forget('c')
+  await turn()
   t.strictSame(
-    changes.map(({ receipt }) => receipt),
-    ['held']
+    changes.map(({ handle }) => handle),
+    [handleAt(1)]
   )
-  renewals.settled('c', 'acknowledged', true)
+  renewals.settled('c', R, true)
   t.equal(renewals.count, 0)
 })
 
 t.test('what a crashed client held comes again before its time is over', async t => {
   const { renewals, changes, pass } = start(false)
-  renewals.add('c', owner, 'r')
+  renewals.add('c', owner, R)
   await pass(5_000)
-  t.strictSame(changes, [{ receipt: 'r', invisibleMs: 1_000, atMs: 5_000 }])
+  t.strictSame(changes, [{ handle: handleAt(0), invisibleMs: 1_000, atMs: 5_000 }])
   t.equal(renewals.count, 0)
 })
 
 t.test('a client whose end nobody tells is gone after two minutes of silence', async t => {
   const { renewals, changes, pass } = start(null)
-  renewals.add('c', owner, 'r')
+  renewals.add('c', owner, R)
   await pass(2 * MINUTE_MS + 5_000)
   t.strictSame(
     changes.map(({ invisibleMs }) => invisibleMs),
@@ -151,7 +156,7 @@ t.test('a client whose end nobody tells is gone after two minutes of silence', a
 
 t.test('nobody keeps a message for more than three hours', async t => {
   const { renewals, changes, pass } = start()
-  renewals.add('c', owner, 'r')
+  renewals.add('c', owner, R)
   await pass(3 * 60 * MINUTE_MS + 5_000)
   t.equal(changes.at(-1)?.invisibleMs, 1_000)
   t.equal(renewals.count, 0)
@@ -159,10 +164,10 @@ t.test('nobody keeps a message for more than three hours', async t => {
 
 t.test('who holds very many messages gets no more until some are acknowledged', async t => {
   const { renewals } = start()
-  for (let i = 0; i < 10_000; i++) renewals.add('c', owner, `r${i}`)
+  for (let i = 0; i < 10_000; i++) renewals.add('c', owner, receiptAt(i))
   t.ok(renewals.isFull('c'))
   t.notOk(renewals.isFull('other'))
-  renewals.settled('c', 'r7', true)
+  renewals.settled('c', receiptAt(7), true)
   t.notOk(renewals.isFull('c'))
 })
 
@@ -170,12 +175,13 @@ t.test(
   'a proxy that ends renews and releases nothing, but still knows what receipts stand for',
   async t => {
     const { renewals, changes, pass } = start()
-    renewals.add('c', owner, 'r')
+    renewals.add('c', owner, R)
     await pass(50_000)
     renewals.close()
     await pass(5 * MINUTE_MS)
-    await renewals.forget('c')
+    renewals.forget('c')
+    await turn()
     t.equal(changes.length, 1)
-    t.equal(await renewals.settle('c', 'r'), "r'")
+    t.equal(await renewals.settle('c', R), `${renewed(1, 1)} 77`)
   }
 )

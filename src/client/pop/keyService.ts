@@ -1,17 +1,16 @@
-import type { Timer } from '../../platform/index.ts'
-import { type Failure, ResponseCode } from '../../protocol/index.ts'
-import { patiently } from '../cluster/patiently.ts'
+import type { Failure } from '../../protocol/index.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { callListener, type ListenerCall, SUSPEND_DEFAULT_MS } from '../consume/listenerCall.ts'
 import type { RateLimit } from '../consume/rateLimit.ts'
 import { bury, levelDelayMs, sendBack } from '../consume/sendBack.ts'
 import type { Slots } from '../consume/slots.ts'
-import { asError, ClientError } from '../errors.ts'
-import { acknowledge, changeInvisibleTime, type PoppedMessage } from '../read/pop.ts'
+import type { PoppedMessage } from '../read/pop.ts'
 import { accepts } from '../read/subscription.ts'
 import type { Sender } from '../send/sender.ts'
 import { atMost } from '../sleeper.ts'
+import type { PopDelivery } from './ackBatcher.ts'
 import { type Lane, lanesOf } from './lane.ts'
+import { type LeaseHolder, PopLeases } from './popLeases.ts'
 
 /** Time after which the keys of a consumer that died go to others, ms. */
 export const HOLD_MS = 30_000
@@ -39,12 +38,10 @@ export class KeyService {
   readonly #sender: Sender
   /** Each with the end of its work. */
   readonly #lanes = new Map<Lane, Promise<void>>()
-  /** Requests about finished messages that have no answer yet. */
-  readonly #settling = new Set<Promise<void>>()
+  readonly #leases: PopLeases
   /** Broker groups whose messages went back for lack of permits. Their pops get permits first. */
   readonly throttled = new Set<string>()
   #onRoom: (() => void)[] = []
-  #renewal: Timer | null = null
   #isPaused: boolean = false
   #isStopped: boolean = false
 
@@ -52,6 +49,12 @@ export class KeyService {
     this.#sender = sender
     this.#group = group
     this.#slots = slots
+    this.#leases = new PopLeases(group.instance, {
+      checkMs: RENEWAL_MS,
+      // The next message of a key waits for the acknowledgement.
+      ackDelayMs: 0,
+      ackRetryMs: SETTLE_WITHIN_MS
+    })
   }
 
   /** Resolves to the number of further keys that can be handled now; 0 after `close`. */
@@ -66,14 +69,13 @@ export class KeyService {
 
   /** Takes the answer to a pop over. */
   add(messages: readonly PoppedMessage[]): void {
-    const { instance, options } = this.#group
-    const { clock } = instance.platform
-    const heldUntilMs = clock.monotonicMs() + HOLD_MS
+    const { options } = this.#group
     const lanesIn = (some: readonly PoppedMessage[]): Lane[] => [
-      ...lanesOf(some, options.liteTopics !== null, heldUntilMs)
+      ...lanesOf(some, options.liteTopics !== null)
     ]
     const lanes = options.orderly ? lanesIn(messages) : messages.flatMap(one => lanesIn([one]))
     for (const lane of lanes) {
+      this.#hold(lane)
       if (this.#isStopped) {
         this.#giveBack(lane, 0)
         continue
@@ -81,12 +83,12 @@ export class KeyService {
       const done = this.#slots
         .run(() => this.#work(lane))
         .finally(() => {
+          this.#endLeases(lane)
           this.#lanes.delete(lane)
           this.#wake()
         })
       this.#lanes.set(lane, done)
     }
-    if (!this.#isStopped) this.#renewal ??= clock.every(RENEWAL_MS, () => this.#renew())
   }
 
   /** Starts no further listener call for a lite topic whose subscription has ended. */
@@ -113,21 +115,20 @@ export class KeyService {
     this.#isStopped = true
     this.#wake()
     await atMost(clock, options.closeTimeoutMs, Promise.all(this.#lanes.values()))
-    this.#renewal?.cancel()
+    this.#leases.close()
     for (const lane of this.#lanes.keys()) {
       if (!lane.isLost) this.#giveBack(lane, 0)
       lane.lose()
     }
-    const settled = popsEnded.then(() => Promise.all(this.#settling))
+    const settled = popsEnded.then(() => this.#leases.flush())
     await atMost(clock, CLOSE_WITHIN_MS, settled)
   }
 
   async #work(lane: Lane): Promise<void> {
     const { options, subscriptions, instance, rateLimit, reporter } = this.#group
     const { messages } = lane
-    while (messages.length > 0 && instance.platform.clock.monotonicMs() < lane.heldUntilMs) {
+    while (messages.length > 0 && lane.isHeld(instance.platform.clock.monotonicMs())) {
       const subscription = subscriptions.get(lane.queue.topic)
-      if (lane.isLost) return
       if (this.#isHalted(lane) || subscription === undefined) return this.#giveBack(lane, 0)
       const batch = messages.slice(0, options.messagesPerCall)
       // Brokers compare only the hashes of tags, and none for lite topics.
@@ -146,8 +147,7 @@ export class KeyService {
         reporter.paused(call, pauseMs)
         return this.#giveBack(lane, pauseMs, batch.length, call.failure)
       }
-      for (const message of messages.splice(0, batch.length))
-        this.#settle(lane, message, handled => acknowledge(instance, options.group, handled))
+      for (const done of this.#endLeases(lane, batch.length)) this.#leases.acknowledge(done)
     }
   }
 
@@ -181,70 +181,46 @@ export class KeyService {
    * Lets the broker deliver the lane's messages again after `pauseMs`. The first `failed` count.
    */
   #giveBack(lane: Lane, pauseMs: number, failed = 0, failure: Failure | null = null): void {
-    const { instance, options } = this.#group
-    const messages = lane.messages.splice(0)
+    const deliveries = this.#endLeases(lane)
     // One request suspends a whole lite topic.
     const suspends = lane.liteTopic !== null && failed === 0
-    for (const [at, message] of (suspends ? messages.slice(0, 1) : messages).entries())
-      this.#settle(lane, message, handled =>
-        changeInvisibleTime(instance, options.group, handled, pauseMs, {
-          suspends,
-          failures: at < failed ? 1 : 0,
-          failure: at === 0 ? failure : null
-        })
-      )
+    for (const [at, delivery] of (suspends ? deliveries.slice(0, 1) : deliveries).entries())
+      this.#leases.release(delivery, {
+        delayMs: pauseMs,
+        suspends,
+        failures: at < failed ? 1 : 0,
+        failure: at === 0 ? failure : null,
+        retryMs: SETTLE_WITHIN_MS
+      })
   }
 
-  #settle(
-    { queue: { topic }, liteTopic }: Lane,
-    { handle, messageId }: PoppedMessage,
-    ask: (handled: { topic: string; handle: string; liteTopic: string | null }) => Promise<unknown>
-  ): void {
-    const { instance, options } = this.#group
-    const asked = patiently(instance, topic, SETTLE_WITHIN_MS, async () => {
-      await ask({ topic, handle, liteTopic })
-    })
-      .catch((error: unknown) =>
-        instance.logger.warn('The result of a message was not stored: it is delivered again', {
-          group: options.group,
-          messageId,
-          error: asError(error).message
-        })
-      )
-      .finally(() => this.#settling.delete(asked))
-    this.#settling.add(asked)
-  }
-
-  #renew(): void {
-    const nowMs = this.#group.instance.platform.clock.monotonicMs()
-    for (const lane of this.#lanes.keys()) {
-      if (lane.heldUntilMs <= nowMs) lane.lose()
-      else if (!lane.isLost && lane.heldUntilMs - nowMs <= HOLD_MS - RENEWAL_MS)
-        void this.#extend(lane, nowMs)
+  #hold(lane: Lane): void {
+    const { group } = this.#group.options
+    const { queue, liteTopic } = lane
+    const { topic, brokerName } = queue
+    const holder: LeaseHolder = {
+      renewalMs: ({ untilMs }, nowMs) => (untilMs - nowMs <= HOLD_MS - RENEWAL_MS ? HOLD_MS : null),
+      lost: () => this.#lose(lane)
+    }
+    for (const message of lane.messages) {
+      const delivery = { group, topic, brokerName, liteTopic, handle: message.handle }
+      lane.leases.set(message, this.#leases.hold(delivery, HOLD_MS, holder))
     }
   }
 
-  /** Is not repeated: a late renewal would replace the pause of a message that failed meanwhile. */
-  async #extend(lane: Lane, nowMs: number): Promise<void> {
-    const { instance, options } = this.#group
-    const { queue, liteTopic, messages } = lane
-    const renewed = await Promise.all(
-      messages.map(async message => {
-        const handled = { topic: queue.topic, handle: message.handle, liteTopic }
-        try {
-          await changeInvisibleTime(instance, options.group, handled, HOLD_MS, {
-            keepsHandle: true
-          })
-          return true
-        } catch (error) {
-          const isGone =
-            error instanceof ClientError && error.responseCode === ResponseCode.NO_MESSAGE
-          if (isGone && messages.includes(message)) lane.lose()
-          return isGone
-        }
-      })
-    )
-    if (!renewed.includes(false)) lane.heldUntilMs = nowMs + HOLD_MS
+  #lose(lane: Lane): void {
+    this.#endLeases(lane)
+    lane.lose()
+  }
+
+  /** Removes the first `count` messages from the lane, and stops renewing them. */
+  #endLeases(lane: Lane, count = lane.messages.length): PopDelivery[] {
+    return lane.messages.splice(0, count).map(message => {
+      const lease = lane.leases.get(message)!
+      lane.leases.delete(message)
+      this.#leases.end(lease)
+      return lease.delivery
+    })
   }
 
   #wake(): void {

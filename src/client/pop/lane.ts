@@ -1,6 +1,7 @@
 import { MessageProperty, orderKeyOf } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { PoppedMessage } from '../read/pop.ts'
+import type { Lease } from './popLeases.ts'
 
 /** Messages of one key or lite topic that one pop gave out, in their order. */
 export class Lane {
@@ -11,17 +12,22 @@ export class Lane {
   readonly messages: PoppedMessage[] = []
   /** The running listener call. */
   readonly calls = new Set<{ abort(): void }>()
-  /** Monotonic time up to which the broker gives the messages to nobody else, ms. */
-  heldUntilMs: number
+  /** The lease of each message in `messages`. */
+  readonly leases = new Map<PoppedMessage, Lease>()
   /** Starts no further listener call, and gives the rest back. */
   isLeaving: boolean = false
   /** Another member may have the messages: results do not count. */
   isLost: boolean = false
 
-  constructor(queue: MessageQueue, liteTopic: string | null, heldUntilMs: number) {
+  constructor(queue: MessageQueue, liteTopic: string | null) {
     this.queue = queue
     this.liteTopic = liteTopic
-    this.heldUntilMs = heldUntilMs
+  }
+
+  /** Returns whether the broker still delivers the messages to nobody else. */
+  isHeld(nowMs: number): boolean {
+    for (const { untilMs } of this.leases.values()) if (untilMs <= nowMs) return false
+    return !this.isLost
   }
 
   lose(): void {
@@ -31,18 +37,12 @@ export class Lane {
 }
 
 /** Sorts the answer to a pop into lanes. A message without a key has one of its own. */
-export function lanesOf(
-  messages: readonly PoppedMessage[],
-  isLite: boolean,
-  heldUntilMs: number
-): Iterable<Lane> {
+export function lanesOf(messages: readonly PoppedMessage[], isLite: boolean): Iterable<Lane> {
   const lanes = new Map<string | PoppedMessage, Lane>()
   for (const message of messages) {
     const property = (name: string) => message.properties.get(name)
     const key = isLite ? property(MessageProperty.LITE_TOPIC) : orderKeyOf(property)
-    const lane =
-      lanes.get(key ?? message) ??
-      new Lane(message.queue, isLite ? (key ?? null) : null, heldUntilMs)
+    const lane = lanes.get(key ?? message) ?? new Lane(message.queue, isLite ? (key ?? null) : null)
     lanes.set(key ?? message, lane)
     lane.messages.push(Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 }))
   }

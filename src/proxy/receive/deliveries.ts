@@ -1,20 +1,14 @@
-import { ClientError } from '../../client/index.ts'
 import {
-  acknowledge,
   type ClientInstance,
   changeInvisibleTime,
+  isNotInFlight,
+  type PopLeases,
   patiently
 } from '../../client/parts.ts'
-import {
-  decodeStoredMessage,
-  popRetryTopics,
-  RequestCode,
-  ResponseCode
-} from '../../protocol/index.ts'
+import { decodeStoredMessage, popRetryTopics, RequestCode } from '../../protocol/index.ts'
 import type { Call } from '../call.ts'
 import { CallRefusal, refusalOf } from '../status.ts'
 import { Code } from '../wire/index.ts'
-import { Acknowledging } from './acknowledging.ts'
 import { type Receipt, receiptText } from './receipts.ts'
 
 /** Time to wait for a new leader before the client gets an error, ms. */
@@ -23,12 +17,6 @@ const PATIENCE_MS = 10_000
 const ANSWER_MS = 200
 /** Sends the message to the dead letters. */
 const DEAD_LEVEL = -1
-/** Errors that no repetition cures. Clients give up only for INVALID_RECEIPT_HANDLE. */
-const HOPELESS: ReadonlySet<number | null> = new Set([
-  ResponseCode.MESSAGE_ILLEGAL,
-  ResponseCode.NO_MESSAGE,
-  ResponseCode.TOPIC_NOT_EXIST
-])
 
 /** Group and topic of a delivery. */
 export interface Owner {
@@ -41,11 +29,11 @@ export interface Owner {
  */
 export class Deliveries {
   readonly #backend: ClientInstance
-  readonly #acknowledging: Acknowledging
+  readonly #leases: PopLeases
 
-  constructor(backend: ClientInstance) {
+  constructor(backend: ClientInstance, leases: PopLeases) {
     this.#backend = backend
-    this.#acknowledging = new Acknowledging(backend)
+    this.#leases = leases
   }
 
   /** ms since 1970. */
@@ -63,11 +51,9 @@ export class Deliveries {
     { brokerName, handle, liteTopic }: Receipt,
     withinMs = PATIENCE_MS
   ): Promise<void> {
-    await this.#ask(topic, brokerName, withinMs, async () => {
-      // Brokers take no batches for lite topics.
-      if (liteTopic === null) await this.#acknowledging.send(brokerName, { group, topic, handle })
-      else await acknowledge(this.#backend, group, { topic, handle, liteTopic })
-    })
+    await this.#ask(topic, brokerName, withinMs, () =>
+      this.#leases.acknowledged({ group, topic, brokerName, handle, liteTopic })
+    )
   }
 
   /** Delivers the message again after `invisibleMs` from now. Resolves to the new receipt. */
@@ -173,8 +159,8 @@ export class Deliveries {
     try {
       return await patiently(this.#backend, topic, withinMs, run)
     } catch (error) {
-      if (error instanceof ClientError && HOPELESS.has(error.responseCode))
-        throw refusalOf(Code.INVALID_RECEIPT_HANDLE, error)
+      // Clients stop retrying only for this code.
+      if (isNotInFlight(error)) throw refusalOf(Code.INVALID_RECEIPT_HANDLE, error)
       throw error
     }
   }

@@ -113,7 +113,7 @@ export class Receiver {
     // Clients repeat an attempt whose answer was lost. They live, so renewals would hide its
     // messages for hours. Brokers repeat ordered and lite messages by themselves.
     if (last?.attemptId === asked.attemptId && !asked.isOrderly && !asked.isLite)
-      void this.#renewals.forget(call.clientId, last.receipts)
+      this.#renewals.forget(call.clientId, last.receipts)
     const popped = await this.#poll(instance, asked, waitMs, call)
     if (popped.length === 0) return this.#nothing('no new message')
     const delivered = await this.#sift(popped, asked, settings, request.autoRenew)

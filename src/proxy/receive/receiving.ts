@@ -1,3 +1,4 @@
+import { PopLeases } from '../../client/parts.ts'
 import type { Call } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
@@ -11,7 +12,7 @@ import { checkInvisible, RENEWED_INVISIBLE_MS } from './polling.ts'
 import { type Receipt, readReceipt } from './receipts.ts'
 import { Receiver } from './receiver.ts'
 import { Relays } from './relays.ts'
-import { Renewals } from './renewals.ts'
+import { LEASE_OPTIONS, Renewals } from './renewals.ts'
 
 /** Most messages of one AckMessage. Clients receive 32 at most. */
 const ENTRIES_MAX = 1_024
@@ -31,12 +32,13 @@ export class Receiving {
 
   constructor(context: ProxyContext) {
     const { backend, clients } = context
-    this.#deliveries = new Deliveries(backend)
+    const leases = new PopLeases(backend, LEASE_OPTIONS)
+    this.#deliveries = new Deliveries(backend, leases)
     this.#renewals = new Renewals({
       clock: backend.platform.clock,
       logger: backend.logger,
-      hide: (owner, receipt, ms) => this.#deliveries.hide(owner, readReceipt(receipt, 0), ms),
-      renew: (owner, receipt, ms) => this.#deliveries.renew(owner, readReceipt(receipt, 0), ms),
+      leases,
+      hide: (owner, receipt, ms) => this.#deliveries.hide(owner, receipt, ms),
       isAlive: id => {
         const client = clients.find(id)
         if (client === undefined) return null
@@ -112,7 +114,7 @@ export class Receiving {
 
   closed(client: ProxyClient): void {
     this.#relays.closed(client)
-    void this.#renewals.forget(client.id)
+    this.#renewals.forget(client.id)
   }
 
   close(): void {

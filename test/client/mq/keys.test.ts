@@ -120,7 +120,7 @@ t.test('a topic that orders by key, with one queue', async t => {
   t.test('handles the messages of one MQTT topic in turn', async t => {
     const message = (originMqttTopic: string) =>
       ({ properties: new Map(Object.entries({ originMqttTopic })) }) as unknown as PoppedMessage
-    const lanes = lanesOf(['a', 'b', 'a'].map(message), false, 0)
+    const lanes = lanesOf(['a', 'b', 'a'].map(message), false)
     t.strictSame(
       Array.from(lanes, ({ messages }) => messages.length),
       [2, 1]

@@ -1,0 +1,243 @@
+import type { Timer } from '../../platform/index.ts'
+import { type Failure, ResponseCode } from '../../protocol/index.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import { patiently } from '../cluster/patiently.ts'
+import { asError, ClientError } from '../errors.ts'
+import { changeInvisibleTime } from '../read/pop.ts'
+import { AckBatcher, type AckOptions, type PopDelivery } from './ackBatcher.ts'
+
+/** Responses to a message that is no longer in flight. No retry changes them. */
+const NOT_IN_FLIGHT: ReadonlySet<number | null> = new Set([
+  ResponseCode.MESSAGE_ILLEGAL,
+  ResponseCode.NO_MESSAGE,
+  ResponseCode.TOPIC_NOT_EXIST
+])
+
+/** Returns whether a broker rejected a request because the message is no longer in flight. */
+export function isNotInFlight(error: unknown): error is ClientError {
+  return error instanceof ClientError && NOT_IN_FLIGHT.has(error.responseCode)
+}
+
+/** Decides when its leases are renewed, and for how long. */
+export interface LeaseHolder {
+  /** Returns the next invisible time if the lease is due, ms, else null. May end the lease. */
+  renewalMs(lease: Lease, nowMs: number): number | null
+  /** Reports that the lease has expired or was revoked: another consumer may have the message. */
+  lost?(lease: Lease): void
+}
+
+/** The time for which a broker delivers a popped message to nobody else. Times are monotonic ms. */
+export class Lease {
+  readonly delivery: PopDelivery
+  readonly holder: LeaseHolder
+  readonly sinceMs: number
+  untilMs: number
+  /** Length of the current period, ms. */
+  invisibleMs: number
+  /** The newest handle. LedgerMQ's brokers accept the first one too, RocketMQ's do not. */
+  handle: string
+  renewals = 0
+  /** The renewal in progress, which never rejects. */
+  renewing: Promise<void> | null = null
+  /** A paused lease is neither renewed nor lost. */
+  isPaused = false
+
+  constructor(delivery: PopDelivery, holder: LeaseHolder, nowMs: number, invisibleMs: number) {
+    this.delivery = delivery
+    this.holder = holder
+    this.sinceMs = nowMs
+    this.untilMs = nowMs + invisibleMs
+    this.invisibleMs = invisibleMs
+    this.handle = delivery.handle
+  }
+}
+
+export interface PopLeasesOptions extends AckOptions {
+  /** Interval at which holders are asked which leases are due, ms. */
+  readonly checkMs: number
+  /** Most renewals in progress. Default: no limit besides the number of leases. */
+  readonly renewalsMax?: number
+  /** Time for which a renewal is retried while there is no leader, ms. Default 0. */
+  readonly renewalRetryMs?: number
+  /** Whether an expired lease is renewed, not lost, until the broker rejects that. */
+  readonly renewsExpired?: boolean
+  /** Name of the gateway that holds the messages, see `PopCall.gateway`. */
+  readonly gateway?: string
+}
+
+export interface ReleaseOptions {
+  /** Time until the message is delivered again, ms. */
+  readonly delayMs: number
+  /** Failed deliveries to add to its count. */
+  readonly failures: number
+  readonly failure?: Failure | null
+  /** Whether its whole lite topic waits. */
+  readonly suspends?: boolean
+  /** Time for which the request is retried while there is no leader, ms. Default 0. */
+  readonly retryMs?: number
+}
+
+/**
+ * Keeps popped messages invisible while they are processed, and batches their acknowledgements.
+ * The consumer, the gateways and the proxy differ only in their options and their `LeaseHolder`.
+ *
+ *   pop ──▶ hold ──▶ renewed when the holder says so ──▶ end ──▶ acknowledge or release
+ *                        └─ expired, or no longer in flight ──▶ lost
+ */
+export class PopLeases {
+  readonly #instance: ClientInstance
+  readonly #options: PopLeasesOptions
+  readonly #leases = new Set<Lease>()
+  readonly #acks: AckBatcher
+  readonly #requests = new Set<Promise<void>>()
+  /** Renewals that wait for `renewalsMax`, the next one last. Each check replaces them. */
+  #due: { readonly lease: Lease; readonly invisibleMs: number }[] = []
+  #renewalCount = 0
+  #warnedMs = Number.NEGATIVE_INFINITY
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(instance: ClientInstance, options: PopLeasesOptions) {
+    this.#instance = instance
+    this.#options = options
+    this.#acks = new AckBatcher(instance, options, request => this.#track(request))
+  }
+
+  /** Whether the brokers have responded to all acknowledgements and releases. */
+  get isFlushed(): boolean {
+    return this.#acks.isEmpty && this.#requests.size === 0
+  }
+
+  /** Starts to renew a message that was just popped for `invisibleMs`, until `end`. */
+  hold(delivery: PopDelivery, invisibleMs: number, holder: LeaseHolder): Lease {
+    const { clock } = this.#instance.platform
+    const lease = new Lease(delivery, holder, clock.monotonicMs(), invisibleMs)
+    if (this.#isClosed) return lease
+    this.#leases.add(lease)
+    this.#timer ??= clock.every(this.#options.checkMs, () => this.#check())
+    return lease
+  }
+
+  /** Stops renewing. The message stays invisible until the lease expires. */
+  end(lease: Lease): void {
+    this.#leases.delete(lease)
+  }
+
+  /** Renews a lease now. A failure leaves it as it is, for the next check. */
+  renew(lease: Lease, invisibleMs: number): void {
+    if (lease.renewing !== null || !this.#isActive(lease)) return
+    this.#renewalCount++
+    lease.renewing = this.#renew(lease, invisibleMs).then(() => {
+      lease.renewing = null
+      this.#renewalCount--
+      this.#renewDue()
+    })
+  }
+
+  /** Acknowledges a message in the next batch. Logs a failure. */
+  acknowledge(delivery: PopDelivery): void {
+    this.#acks.add(delivery, null)
+  }
+
+  /** Acknowledges a message in the next batch. Rejects with a ClientError. */
+  acknowledged(delivery: PopDelivery): Promise<void> {
+    return new Promise((resolve, reject) => this.#acks.add(delivery, { resolve, reject }))
+  }
+
+  /** Returns a message to the broker for redelivery. Logs a failure. */
+  release(delivery: PopDelivery, { delayMs, retryMs = 0, ...more }: ReleaseOptions): void {
+    // Earlier messages of its key must be acknowledged first.
+    this.#acks.flush()
+    const { group, topic } = delivery
+    const { gateway = null, routeTopic = topic } = this.#options
+    const request = patiently(this.#instance, routeTopic, retryMs, async () => {
+      await changeInvisibleTime(this.#instance, group, delivery, delayMs, { ...more, gateway })
+    })
+    const text = 'Releasing a message failed, it reappears when its invisible time is over'
+    this.#track(request.catch(error => this.#warn(text, delivery, error)))
+  }
+
+  /** Sends queued acknowledgements. Resolves when those and all earlier releases have ended. */
+  async flush(): Promise<void> {
+    this.#acks.flush()
+    await Promise.all(this.#requests)
+  }
+
+  /** Stops all renewals. Messages can still be acknowledged and released. */
+  close(): void {
+    this.#isClosed = true
+    this.#leases.clear()
+    this.#check()
+  }
+
+  #check(): void {
+    const nowMs = this.#instance.platform.clock.monotonicMs()
+    this.#due = []
+    if (this.#leases.size === 0) {
+      this.#timer?.cancel()
+      this.#timer = null
+    }
+    for (const lease of this.#leases) {
+      if (lease.isPaused) continue
+      if (lease.untilMs <= nowMs && this.#options.renewsExpired !== true) this.#lose(lease)
+      else if (lease.renewing === null) {
+        const invisibleMs = lease.holder.renewalMs(lease, nowMs)
+        if (invisibleMs !== null) this.#due.push({ lease, invisibleMs })
+      }
+    }
+    this.#due.reverse()
+    this.#renewDue()
+  }
+
+  #renewDue(): void {
+    const { renewalsMax = Number.POSITIVE_INFINITY } = this.#options
+    while (this.#renewalCount < renewalsMax && this.#due.length > 0) {
+      const { lease, invisibleMs } = this.#due.pop()!
+      this.renew(lease, invisibleMs)
+    }
+  }
+
+  async #renew(lease: Lease, invisibleMs: number): Promise<void> {
+    const { group, topic, liteTopic = null } = lease.delivery
+    const { gateway = null, routeTopic = topic, renewalRetryMs = 0 } = this.#options
+    const startMs = this.#instance.platform.clock.monotonicMs()
+    try {
+      await patiently(this.#instance, routeTopic, renewalRetryMs, async () => {
+        // A late retry would replace the delay of a message that was released meanwhile.
+        if (!this.#leases.has(lease)) return
+        const handled = { topic, handle: lease.handle, liteTopic }
+        const how = { keepsHandle: true, gateway }
+        lease.handle = await changeInvisibleTime(this.#instance, group, handled, invisibleMs, how)
+        lease.untilMs = startMs + invisibleMs
+        lease.invisibleMs = invisibleMs
+        lease.renewals++
+      })
+    } catch (error) {
+      if (!this.#isActive(lease)) return
+      if (isNotInFlight(error)) this.#lose(lease)
+      else this.#warn('Renewing the invisible time of a message failed', lease.delivery, error)
+    }
+  }
+
+  #isActive(lease: Lease): boolean {
+    return !lease.isPaused && this.#leases.has(lease)
+  }
+
+  #lose(lease: Lease): void {
+    this.#leases.delete(lease)
+    lease.holder.lost?.(lease)
+  }
+
+  /** Logs one failure for each check interval: an outage fails the requests of all messages. */
+  #warn(text: string, { group, topic }: PopDelivery, error: unknown): void {
+    const nowMs = this.#instance.platform.clock.monotonicMs()
+    if (nowMs - this.#warnedMs < this.#options.checkMs) return
+    this.#warnedMs = nowMs
+    this.#instance.logger.warn(text, { group, topic, error: asError(error).message })
+  }
+
+  #track(request: Promise<void>): void {
+    const ended = request.then(() => void this.#requests.delete(ended))
+    this.#requests.add(ended)
+  }
+}
