@@ -8,13 +8,13 @@
  */
 import { writeFile } from 'node:fs/promises'
 import process from 'node:process'
-import { GUARD_RATIO, guardVerdict, medianOf, ratio } from './figures.ts'
-import { Floor } from './floor.ts'
-import { LedgerMq } from './ledgermq.ts'
-import { LOADS, type Options, parseOptions } from './options.ts'
-import { measureRow, start, stopAll, warmUp } from './running.ts'
-import type { System } from './system.ts'
-import { machine, table } from './table.ts'
+import { Floor } from './clusters/floor.ts'
+import { LedgerMq } from './clusters/ledgermq.ts'
+import { LOADS, type Options, parseOptions } from './harness/options.ts'
+import { measureRow, start, stopAll, warmUp } from './harness/running.ts'
+import type { System } from './harness/system.ts'
+import { GUARD_RATIO, guardVerdict, medianOf, ratio } from './report/figures.ts'
+import { machine, table } from './rows/table.ts'
 
 /** Measurements that must all be too slow: a shared host can spoil one. */
 const GUARD_TRIES = 3

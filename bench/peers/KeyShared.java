@@ -15,7 +15,7 @@ import org.apache.pulsar.client.api.SubscriptionInitialPosition;
 import org.apache.pulsar.client.api.SubscriptionType;
 
 /**
- * Pulsar's side of bench/keys.ts: {@code KeyShared URL WORK_MS}. It answers each line of its input,
+ * Pulsar's side of bench/scenarios/keys.ts: {@code KeyShared URL WORK_MS}. It answers each line of its input,
  * {@code fill TOPIC KEYS ROUNDS STUCK_KEYS} or {@code consumers COUNT}, with {@code ok}. Its consumers
  * print {@code begin KEY NUMBER} and {@code end KEY NUMBER} around their work.
  */

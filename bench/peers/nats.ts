@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { promisify } from 'node:util'
 import { connect, RetentionPolicy, StorageType } from 'nats'
-import type { Load, Timing } from '../options.ts'
+import type { Load, Timing } from '../harness/options.ts'
 import {
   Children,
   freePorts,
@@ -14,8 +14,8 @@ import {
   runLoad,
   type System,
   until
-} from '../system.ts'
-import type { Report } from '../window.ts'
+} from '../harness/system.ts'
+import type { Report } from '../loads/window.ts'
 
 const exec = promisify(execFile)
 const NODES = 3

@@ -9,9 +9,9 @@
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { connect, createInbox, type Msg } from 'nats'
-import { watchedProcesses } from '../processes.ts'
-import { beginSchedule, NONE, nowUs, scheduleOf, slotsOf } from '../slots.ts'
-import { Window } from '../window.ts'
+import { watchedProcesses } from '../harness/processes.ts'
+import { beginSchedule, NONE, nowUs, scheduleOf, slotsOf } from '../loads/slots.ts'
+import { Window } from '../loads/window.ts'
 
 const { values } = parseArgs({
   options: {

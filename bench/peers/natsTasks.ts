@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { AckPolicy, connect, JSONCodec, StorageType } from 'nats'
-import { Children, freePorts } from '../system.ts'
+import { Children, freePorts } from '../harness/system.ts'
 
 const STREAM = 'Orders'
 const PENDING_MAX = 1_000

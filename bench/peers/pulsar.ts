@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import type { KeyLoad, KeySide, OrderCheck } from '../keyLoad.ts'
-import { Children, freePorts, until } from '../system.ts'
+import { Children, freePorts, until } from '../harness/system.ts'
+import type { KeyLoad, KeySide, OrderCheck } from '../loads/keyLoad.ts'
 import { JAVA_17_FLAGS, mavenClassPath } from './rocketmq.ts'
 
 const START_TIMEOUT_MS = 300_000

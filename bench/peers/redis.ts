@@ -4,7 +4,7 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
 import { promisify } from 'node:util'
-import { Children, freePorts, makeDirectory, until } from '../system.ts'
+import { Children, freePorts, makeDirectory, until } from '../harness/system.ts'
 import { mavenCache } from './rocketmq.ts'
 
 const exec = promisify(execFile)

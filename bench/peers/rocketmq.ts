@@ -6,8 +6,8 @@ import process from 'node:process'
 import { promisify } from 'node:util'
 import { Admin } from '../../src/client/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
-import { LOADS, type Load, type Timing } from '../options.ts'
-import { type Security, USER } from '../security.ts'
+import { LOADS, type Load, type Timing } from '../harness/options.ts'
+import { type Security, USER } from '../harness/security.ts'
 import {
   Children,
   freePorts,
@@ -18,9 +18,9 @@ import {
   type System,
   type Target,
   until
-} from '../system.ts'
-import { JVM_WARM_UP_SECONDS } from '../warmUp.ts'
-import type { Report } from '../window.ts'
+} from '../harness/system.ts'
+import { JVM_WARM_UP_SECONDS } from '../harness/warmUp.ts'
+import type { Report } from '../loads/window.ts'
 
 const exec = promisify(execFile)
 export const VERSION = '4.9.7'
@@ -140,7 +140,7 @@ controllerStorePath=${this.#directory}/controller
 
   async measure(load: Load, timing: Timing): Promise<Report> {
     const { address, leaderPid, followerPids } = await this.target()
-    return runLoad('sendLoad.js', [
+    return runLoad('loads/sendLoad.js', [
       ...['--address', address, '--topic', load.topic],
       ...['--batch', String(load.batch), '--queues', String(QUEUES), '--security', this.security],
       ...loadArgs(load, timing),

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Children, freePorts, makeDirectory } from '../system.ts'
+import { Children, freePorts, makeDirectory } from '../harness/system.ts'
 import { ended, JAVA_17_FLAGS, resolveClassPath, writeLogging } from './rocketmq.ts'
 
 export const MASTER_CLUSTER = 'DefaultCluster'

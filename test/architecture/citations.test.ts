@@ -88,7 +88,11 @@ t.test('paths in documents exist', async t => {
   }
 })
 
-t.test('no document installs our packages from a registry, where they are not published', async t => {
-  const install = /\b(?:npm (?:i|install|add)|(?:pnpm|yarn|bun|deno) add|npx)(?: [\w@:-]+)* (?:npm:)?ledgermq.*/
-  for (const path of documents) t.equal(install.exec(texts.get(path)!)?.[0], undefined, path)
-})
+t.test(
+  'no document installs our packages from a registry, where they are not published',
+  async t => {
+    const install =
+      /\b(?:npm (?:i|install|add)|(?:pnpm|yarn|bun|deno) add|npx)(?: [\w@:-]+)* (?:npm:)?ledgermq.*/
+    for (const path of documents) t.equal(install.exec(texts.get(path)!)?.[0], undefined, path)
+  }
+)

@@ -1,11 +1,11 @@
 import t from 'tap'
-import { CASES_HEAD, type Case, caseLine, doubt } from '../../bench/cases.ts'
-import { chartsOf, cpuMicros, latencyPoints } from '../../bench/charts.ts'
-import { LOADS, parseOptions } from '../../bench/options.ts'
+import { LOADS, parseOptions } from '../../bench/harness/options.ts'
+import type { Report } from '../../bench/loads/window.ts'
 import { producerLines } from '../../bench/peers/javaProducer.ts'
-import { type Result, saved } from '../../bench/results.ts'
-import { startLine } from '../../bench/start.ts'
-import type { Report } from '../../bench/window.ts'
+import { CASES_HEAD, type Case, caseLine, doubt } from '../../bench/report/cases.ts'
+import { chartsOf, cpuMicros, latencyPoints } from '../../bench/report/charts.ts'
+import { type Result, saved } from '../../bench/report/results.ts'
+import { startLine } from '../../bench/rows/start.ts'
 
 function report(messagesPerSecond: number, more: Partial<Report> = {}): Report {
   return { messagesPerSecond, cpuMicrosPerMessage: {}, residentMb: {}, ...more }

@@ -1,4 +1,5 @@
 import t from 'tap'
+import type { Report } from '../../bench/loads/window.ts'
 import {
   GUARD_RATIO,
   guardVerdict,
@@ -9,8 +10,7 @@ import {
   ratio,
   type Series,
   tableLine
-} from '../../bench/figures.ts'
-import type { Report } from '../../bench/window.ts'
+} from '../../bench/report/figures.ts'
 
 function report(messagesPerSecond: number, more: Partial<Report> = {}): Report {
   return { messagesPerSecond, cpuMicrosPerMessage: {}, residentMb: {}, ...more }

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
-import type { Report } from '../../bench/window.ts'
+import type { Report } from '../../bench/loads/window.ts'
 import {
   decodeCommand,
   encodeCommand,
@@ -73,7 +73,7 @@ function stored(): RemotingCommand {
 }
 
 async function run<T = Report>(program: string, ...args: string[]): Promise<T> {
-  const path = join(import.meta.dirname, '../../bench', program)
+  const path = join(import.meta.dirname, '../../bench/loads', program)
   const { stdout } = await exec(process.execPath, [path, ...args])
   return JSON.parse(stdout) as T
 }

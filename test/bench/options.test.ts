@@ -1,5 +1,5 @@
 import t from 'tap'
-import { parseOptions, ROWS } from '../../bench/options.ts'
+import { parseOptions, ROWS } from '../../bench/harness/options.ts'
 
 t.test('without a word: ours and the floor in both spaces, no peer', async t => {
   const { sizes, ...rest } = parseOptions([])

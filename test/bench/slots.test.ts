@@ -1,5 +1,5 @@
 import t from 'tap'
-import { NONE, Pace, type Schedule, Slots, scheduleOf, slotsOf } from '../../bench/slots.ts'
+import { NONE, Pace, type Schedule, Slots, scheduleOf, slotsOf } from '../../bench/loads/slots.ts'
 
 /** A send is due each 10 µs, by two connections in turn. */
 const schedule: Schedule = { firstUs: 1000, intervalUs: 10, connections: 2 }

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { LOADS } from '../../bench/options.ts'
-import { warmUntilLevel } from '../../bench/warmUp.ts'
+import { LOADS } from '../../bench/harness/options.ts'
+import { warmUntilLevel } from '../../bench/harness/warmUp.ts'
 
 function warm(
   rateOf: (step: number) => number,

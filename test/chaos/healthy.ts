@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import process from 'node:process'
 import { text } from 'node:stream/consumers'
-import type { Report as BenchReport } from '../../bench/window.ts'
+import type { Report as BenchReport } from '../../bench/loads/window.ts'
 import { sharedNowMs } from './events.ts'
 import type { Fault } from './fault.ts'
 import type { Scene } from './scene.ts'
@@ -25,7 +25,7 @@ export function healthyEpisodes(minutes: number): Fault[] {
 }
 
 /**
- * No fault at all: as many sends as the cluster takes (bench/sendLoad.ts) for so many minutes, and every 5 s one node's loop stands
+ * No fault at all: as many sends as the cluster takes (bench/loads/sendLoad.ts) for so many minutes, and every 5 s one node's loop stands
  * still for 500 ms. No node may be elected meanwhile, and none of the sends may be refused.
  */
 function healthy(minutes: number): Fault {
@@ -61,7 +61,7 @@ async function stall(scene: Scene): Promise<void> {
 }
 
 async function fullLoad(address: string, seconds: number): Promise<BenchReport> {
-  const program = join(import.meta.dirname, '../../bench/sendLoad.js')
+  const program = join(import.meta.dirname, '../../bench/loads/sendLoad.js')
   const args = ['--address', address, '--topic', TOPIC, '--queues', String(QUEUES), ...LOAD]
   const child = spawn(process.execPath, [program, ...args, '--seconds', String(seconds)], {
     stdio: ['ignore', 'pipe', 'inherit']

@@ -17,7 +17,7 @@ import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.Message;
 
 /**
- * Load by RocketMQ's Java clients, for bench/grpc.ts: {@code Load PROXY NAME_SERVER TOPIC BYTES}. Each line of the
+ * Load by RocketMQ's Java clients, for bench/scenarios/grpc.ts: {@code Load PROXY NAME_SERVER TOPIC BYTES}. Each line of the
  * input, {@code send|receive|remoting THREADS SECONDS}, is answered by the messages a second, the median time
  * of a call in ms, and the number of failed calls.
  */

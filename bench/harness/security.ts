@@ -1,0 +1,22 @@
+import net from 'node:net'
+import tls from 'node:tls'
+import { type RemotingCommand, signRequest } from '../../src/protocol/index.ts'
+
+/** `accounts`: users, policies and signatures. `tls`: these, and TLS for clients and members. */
+export type Security = 'open' | 'accounts' | 'tls'
+
+/** The operator of a cluster with accounts. */
+export const OPERATOR = { accessKey: 'operator', secretKey: 'operator-secret-key' }
+/** The user of all loads. Its policies name topics and groups by their beginnings. */
+export const USER = { accessKey: 'bench-user', secretKey: 'bench-user-secret-key' }
+
+/** Signs a request of a load program if the cluster asks for it. */
+export function signFor(security: string, command: RemotingCommand): void {
+  if (security !== 'open') signRequest(command, USER)
+}
+
+/** Connects a load program. Brokers make their own certificates, which nobody can verify. */
+export function connectFor(security: string, options: net.TcpNetConnectOpts): net.Socket {
+  if (security !== 'tls') return net.connect(options)
+  return tls.connect({ ...options, rejectUnauthorized: false }).setNoDelay(true)
+}

@@ -1,0 +1,303 @@
+import { execFileSync } from 'node:child_process'
+import os from 'node:os'
+import process from 'node:process'
+import { Floor } from '../clusters/floor.ts'
+import { LedgerMq, PLACES } from '../clusters/ledgermq.ts'
+import { LOADS, type Load, type Options, type PeerName, type RowName } from '../harness/options.ts'
+import { takeTurns } from '../harness/rounds.ts'
+import { measurePairs, measureRow, start, startPeers, stop, warmUp } from '../harness/running.ts'
+import type { System } from '../harness/system.ts'
+import { WARM_UP_HEAD, warmUntilLevel, warmUpLine } from '../harness/warmUp.ts'
+import { measureProducer, resolveProducer } from '../peers/javaProducer.ts'
+import { kafkaSystems } from '../peers/kafka.ts'
+import { Nats } from '../peers/nats.ts'
+import { RocketMq } from '../peers/rocketmq.ts'
+import { CASES_HEAD, type Case, caseLine, doubt, lastRefusal } from '../report/cases.ts'
+import {
+  known,
+  medianOf,
+  PAIRS_HEAD,
+  pairLine,
+  type Series,
+  TABLE_HEAD,
+  tableLine
+} from '../report/figures.ts'
+import { type Result, type Row, save } from '../report/results.ts'
+import { fillBacklog, readBacklog, readDuring, sendToGroups } from './consume.ts'
+import { longBacklog, manyClients, manyQueues } from './flat.ts'
+import { openLoop } from './openLoop.ts'
+import { STARTS_HEAD, startLine, startTimes } from './start.ts'
+
+/** RocketMQ rejects sends that have waited 200 ms, and its benchmark producer then sleeps for 3 s. */
+const NO_FAST_FAILURE = ['waitTimeMillsInSendQueue=10000', 'osPageCacheBusyTimeOutMills=10000']
+
+const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
+  nats: () => [new Nats('always'), new Nats('default')],
+  rocketmq: ({ rows }) => [
+    new RocketMq({ more: NO_FAST_FAILURE }),
+    ...(rows.includes('secured')
+      ? [new RocketMq({ more: NO_FAST_FAILURE, security: 'accounts' })]
+      : [])
+  ],
+  rocketmq5: () => [new RocketMq({ version: '5.5.0', mode: 'controller', more: NO_FAST_FAILURE })],
+  kafka: kafkaSystems
+}
+
+/** Rows that have clusters of their own. */
+const FLAT_ROWS = ['queues', 'clients', 'backlog'] as const
+const OWN_ROWS: readonly RowName[] = [...FLAT_ROWS, 'start']
+
+export function machine(): string {
+  const cpus = os.cpus()
+  const gib = Math.round(os.totalmem() / 1024 ** 3)
+  return `${cpus.length} × ${cpus[0]?.model.trim()}, ${gib} GiB, Linux ${os.release()}, Node ${process.version}, commit ${commit()}`
+}
+
+function commit(): string {
+  try {
+    const args = ['describe', '--always', '--dirty', '--exclude=*']
+    return execFileSync('git', args, { encoding: 'utf8', stdio: 'pipe' }).trim()
+  } catch {
+    return 'unknown'
+  }
+}
+
+/** Measures and prints all rows that were asked for. */
+export async function table(options: Options): Promise<void> {
+  const loadAverage = os.loadavg()[0]!
+  const result: Result = {
+    machine: machine(),
+    loadAverage,
+    options,
+    rows: [],
+    cases: [],
+    starts: [],
+    warmUps: []
+  }
+  const times = options.pairs > 0 ? `${options.pairs} pairs` : `${options.rounds} rounds`
+  console.log(`${machine()}; load on the same machine; medians of ${times} of ${options.seconds} s`)
+  console.log('Disk: "warm" writes to blocks that were written before, all others into new files')
+  console.log(`Load average of the machine before the start: ${loadAverage.toFixed(2)}\n`)
+  if (options.pairs > 0) await inPairs(options, result)
+  else if (options.rows.some(row => !OWN_ROWS.includes(row))) await besidePeers(options, result)
+  if (FLAT_ROWS.some(row => options.rows.includes(row))) await flatness(options, result)
+  if (options.rows.includes('start')) await starting(options, result)
+  printPairs(result.rows)
+  printMemory(result)
+  printWarmUps(result)
+  printDoubts(result)
+}
+
+/** Rows in which all systems stand beside each other, and those that need the same cluster of ours. */
+async function besidePeers(options: Options, result: Result): Promise<void> {
+  const asked = (row: RowName): boolean => options.rows.includes(row)
+  const ours = options.spaces.map(space => new LedgerMq(space, space, options.settings))
+  const floors = options.floor ? options.spaces.map(space => new Floor(space)) : []
+  const variants = variantsOf(options)
+  for (const system of [...ours, ...variants, ...floors]) await start(system)
+  const peers = await startPeers(options.peers.flatMap(peer => PEERS[peer](options)))
+  const systems = [...ours, ...variants, ...floors, ...peers]
+
+  for (const line of TABLE_HEAD) console.log(line)
+  const add = async (row: Row): Promise<void> => {
+    result.rows.push(row)
+    printRow(row)
+    await save(result)
+  }
+  const loads = LOADS.filter(({ row }) => asked(row))
+  for (const load of loads) {
+    for (const system of systems) {
+      const done = await warmUntilLevel(system, load, load === loads[0])
+      if (done !== null) result.warmUps.push({ load: load.name, system: system.name, ...done })
+    }
+    await add(await measureRow(load, systems, options))
+  }
+  if (asked('java')) {
+    const row = await javaRow(systems, options)
+    if (row !== null) await add(row)
+  }
+  const [first] = ours
+  if (first === undefined) return stop(systems)
+  for (const load of loads.filter(({ inflight }) => asked('consume') && inflight > 1)) {
+    const series: Series[] = []
+    for (const each of [first, ...variants])
+      series.push({ system: each.name, space: each.space, reports: [await each.consume(load)] })
+    await add({ load: { ...load, row: 'consume', name: `consume ${load.name}` }, series })
+  }
+
+  const closed = result.rows.find(({ load }) => load.row === '1k')?.series ?? []
+  const sends = closed.find(({ system }) => system === first.name)?.reports ?? []
+  await printCases(result, [
+    ...(asked('half') || asked('curve')
+      ? [() => openLoop(LOADS[0]!, closed, systems, options)]
+      : []),
+    ...(asked('groups') ? [() => sendToGroups(first, options)] : []),
+    ...(asked('backlog-read') || asked('read-during')
+      ? [() => fillBacklog(first, options).then(() => [])]
+      : []),
+    ...(asked('read-during') ? [() => readDuring(first, sends, options)] : []),
+    ...(asked('backlog-read') ? [() => readBacklog(first, sends, options)] : [])
+  ])
+  await stop(systems)
+}
+
+/** Measures each load with clusters that start anew for each pair. */
+async function inPairs(options: Options, result: Result): Promise<void> {
+  const create = (): System[] => [
+    ...options.spaces.map(space => new LedgerMq(space, space, options.settings)),
+    ...variantsOf(options),
+    ...(options.floor ? options.spaces.map(space => new Floor(space)) : [])
+  ]
+  for (const line of TABLE_HEAD) console.log(line)
+  for (const load of LOADS.filter(({ row }) => options.rows.includes(row))) {
+    const row = await measurePairs(load, create, options)
+    result.rows.push(row)
+    printRow(row)
+    await save(result)
+  }
+}
+
+/** Returns the clusters that differ from ours in the first space by access control or by their build. */
+function variantsOf({ rows, spaces: [space], settings, against }: Options): LedgerMq[] {
+  if (space === undefined) return []
+  const variants: LedgerMq[] = []
+  if (rows.includes('secured'))
+    variants.push(new LedgerMq(space, 'accounts', settings, { security: 'accounts' }))
+  if (rows.includes('tls')) variants.push(new LedgerMq(space, 'tls', settings, { security: 'tls' }))
+  for (const [i, checkout] of against.entries())
+    variants.push(new LedgerMq(space, PLACES.others + i, settings, { checkout }))
+  return variants
+}
+
+/** Compares every other system of a row with the first one, round by round. */
+function printPairs(rows: readonly Row[]): void {
+  const lines = rows.flatMap(({ load, series: [base, ...others] }) =>
+    others.map(each => pairLine(load.name, each, base!))
+  )
+  if (lines.length > 0) console.log(['', ...PAIRS_HEAD, ...lines].join('\n'))
+}
+
+/** The same program for ours and for RocketMQ. Null, with a word, where it cannot be had. */
+async function javaRow(systems: readonly System[], options: Options): Promise<Row | null> {
+  const producer = await resolveProducer()
+  if ('reason' in producer) {
+    console.error(`Left out, the Java producer: ${producer.reason}.`)
+    return null
+  }
+  const load: Load = { ...LOADS[0]!, row: 'java', name: '1 KiB, Java producer, 64 threads' }
+  const able = systems.filter(system => system.target !== undefined && system.security !== 'tls')
+  const measures = able.map(
+    system => async () =>
+      measureProducer(
+        producer.text,
+        await system.target!(),
+        load.topic,
+        load.sizeBytes,
+        options.seconds * options.rounds,
+        system.security
+      )
+  )
+  // One long round: each new producer needs a warm-up of its own.
+  const reports = await takeTurns(1, systems, measures)
+  const series = able.map(({ name, space }, i) => ({ system: name, space, reports: reports[i]! }))
+  return { load, series }
+}
+
+/** Each row has a full cluster of its own beside the same empty one. */
+async function flatness(options: Options, result: Result): Promise<void> {
+  const [space = 'fresh'] = options.spaces
+  const empty = new LedgerMq(space, 'empty', options.settings)
+  await start(empty)
+  await warmUp([empty])
+  const besideFull =
+    (measure: typeof manyQueues): (() => Promise<Case[]>) =>
+    async () => {
+      const full = new LedgerMq(space, 'full', options.settings)
+      await start(full)
+      await warmUp([full])
+      const cases = await measure(empty, full, options)
+      await stop([full])
+      return cases
+    }
+  const rows: Record<(typeof FLAT_ROWS)[number], () => Promise<Case[]>> = {
+    queues: besideFull(manyQueues),
+    clients: () => manyClients(empty, options),
+    backlog: besideFull(longBacklog)
+  }
+  await printCases(
+    result,
+    FLAT_ROWS.filter(row => options.rows.includes(row)).map(row => rows[row])
+  )
+  await stop([empty])
+}
+
+async function starting(options: Options, result: Result): Promise<void> {
+  const ours = new LedgerMq('fresh', 'start', options.settings)
+  await start(ours)
+  result.starts = await startTimes(ours, options)
+  await stop([ours])
+  await save(result)
+  console.log('')
+  for (const line of STARTS_HEAD) console.log(line)
+  for (const each of result.starts) console.log(startLine(each))
+}
+
+/** Each system is compared with the floor and with ours in the same space. */
+function printRow({ load, series }: Row): void {
+  for (const each of series) {
+    const among = (kind: string): Series | undefined =>
+      series.find(({ system, space }) => space === each.space && system.startsWith(kind))
+    console.log(tableLine(load.name, each, among('floor'), among('LedgerMQ')))
+  }
+}
+
+/** Measures one group of cases after the other, and prints each. */
+async function printCases(
+  result: Result,
+  measures: readonly (() => Promise<Case[]>)[]
+): Promise<void> {
+  if (measures.length === 0) return
+  console.log('')
+  for (const line of CASES_HEAD) console.log(line)
+  for (const measure of measures) {
+    const cases = await measure()
+    for (const each of cases) console.log(caseLine(each))
+    result.cases.push(...cases)
+    await save(result)
+  }
+}
+
+/** Prints the leaders' memory under the first load. */
+function printMemory({ rows: [first] }: Result): void {
+  if (first === undefined) return
+  console.log(`\n| system, ${first.load.name} | leader MiB without mapped files |\n|---|---|`)
+  for (const { system, reports } of first.series) {
+    const mib = medianOf(reports, report => report.anonymousMb?.['leader'])
+    console.log(`| ${system} | ${known(mib, value => value.toFixed(0))} |`)
+  }
+}
+
+function printWarmUps({ rows, warmUps }: Result): void {
+  const lines = warmUps.map(each => warmUpLine(each.load, each.system, each))
+  for (const { load, series } of rows)
+    for (const { system, reports } of series)
+      for (const report of reports)
+        if (report.warmUp !== undefined) lines.push(warmUpLine(load.name, system, report.warmUp))
+  if (lines.length > 0) console.log(['', ...WARM_UP_HEAD, ...lines].join('\n'))
+}
+
+/** Prints why figures are doubtful. */
+function printDoubts({ rows, cases }: Result): void {
+  for (const { load, series } of rows) {
+    for (const { system, reports } of series) {
+      const refused = reports.reduce((sum, report) => sum + (report.refused ?? 0), 0)
+      const why = lastRefusal(reports)
+      if (refused > 0)
+        console.log(`\n${system}, ${load.name}: ${refused} refused, the last: ${why}`)
+    }
+  }
+  for (const each of cases) {
+    const sentence = doubt(each)
+    if (sentence !== null) console.log(`\n${sentence}`)
+  }
+}
