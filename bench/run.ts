@@ -4,7 +4,7 @@
  *   npm run bench -- [--quick] [--rows LIST] [--seconds 10] [--rounds 5] [--peers nats,rocketmq,rocketmq5,kafka] [--space warm,fresh] [--no-floor] [--json FILE]
  *   npm run bench -- --guard
  *
- * bench/README.md says what the rows and columns are, and the other options. Takes PORT_OFFSET (default 21000) for our clusters.
+ * bench/usage.md says what the rows and columns are, and the other options. Takes PORT_OFFSET (default 21000) for our clusters.
  */
 import { writeFile } from 'node:fs/promises'
 import process from 'node:process'

@@ -29,7 +29,7 @@ export interface Timing {
 }
 
 /**
- * Rows that can be measured; README.md describes them. The first ones without `--rows`, the others
+ * Rows that can be measured; usage.md describes them. The first ones without `--rows`, the others
  * only when they are asked for.
  */
 const USUAL_ROWS = ['1k', '128', 'single', 'batch', 'consume'] as const

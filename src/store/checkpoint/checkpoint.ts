@@ -32,7 +32,7 @@ const DURABLE_POLL_MS = 10
 /**
  * Checkpoints rest 19 times as long as they took. With ten thousand active queues, each with a file
  * of its own, one takes more than a second. At a fifth of the time they reduced sends by two thirds
- * (bench/README.md, row `queues`).
+ * (bench/usage.md, row `queues`).
  */
 const REST_FACTOR = 19
 const REST_MAX_MS = 30_000
