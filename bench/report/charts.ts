@@ -1,8 +1,8 @@
 import { type EChartsOption, init } from 'echarts'
-import { median, medianOf } from './figures.ts'
 import type { Load } from '../harness/options.ts'
-import type { Saved } from './results.ts'
 import type { Report } from '../loads/window.ts'
+import { median, medianOf } from './figures.ts'
+import type { Saved } from './results.ts'
 
 const WIDTH = 900
 const HEIGHT = 480
@@ -126,8 +126,8 @@ function frameOf({ machine, options }: Saved, text: string): EChartsOption {
 }
 
 /** Without a browser and without a DOM. */
-function draw(option: EChartsOption): string {
-  const chart = init(null, null, { renderer: 'svg', ssr: true, width: WIDTH, height: HEIGHT })
+export function draw(option: EChartsOption, width = WIDTH, height = HEIGHT): string {
+  const chart = init(null, null, { renderer: 'svg', ssr: true, width, height })
   try {
     chart.setOption(option)
     return chart.renderToSVGString()
