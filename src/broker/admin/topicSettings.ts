@@ -178,9 +178,9 @@ function compactionMisfit(settings: TopicSettings): string | null {
 }
 
 /**
- * Gives the topic's groups an offset in each new queue before anything can be sent to it. A
- * disconnected group then finds these messages later. In RocketMQ it has no offset and starts at
- * the end.
+ * Gives the topic's groups an offset at the start of each queue that is added or becomes readable,
+ * which may have messages from before it was taken away. A disconnected group then finds them
+ * later. In RocketMQ it has no offset and starts at the end, unless the queue is young.
  */
 async function beginNewQueues(
   present: TopicSettings,
@@ -189,13 +189,13 @@ async function beginNewQueues(
 ): Promise<void> {
   const topic = settings.topicName
   const queues = queueCount(settings)
-  if (queues <= queueCount(present)) return
+  if (queues <= queueCount(present) && settings.readQueueNums <= present.readQueueNums) return
   const offsets: ConsumerOffset[] = []
   for (const group of store.tables.groupsOf(topic))
-    for (let queueId = queueCount(present); queueId < queues; queueId++)
+    for (let queueId = present.readQueueNums; queueId < queues; queueId++)
       // A queue that was removed and added again keeps its offsets.
       if (store.tables.consumerOffset(group, topic, queueId) < 0)
-        offsets.push({ group, topic, queueId, offset: store.queues.maxOffset(topic, queueId) })
+        offsets.push({ group, topic, queueId, offset: store.queues.minOffset(topic, queueId) })
   for (let at = 0; at < offsets.length; at += OFFSETS_PER_COMMAND)
     await store.execute({
       type: 'commitOffsets',
