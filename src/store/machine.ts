@@ -18,7 +18,7 @@ import type { ConsumeQueue } from './queues/consumeQueue.ts'
 import type { QueueTable } from './queues/queueTable.ts'
 import { isCopy } from './state/carried.ts'
 import { decodeCommands, FLAG_COMMANDS_TRAILER, trailerStart } from './state/commandCodec.ts'
-import type { CommandResult, QueueRef } from './state/commands.ts'
+import type { Command, CommandResult, QueueRef } from './state/commands.ts'
 import type { Tables } from './state/tables.ts'
 import { TIMER_TOPIC } from './state/timers.ts'
 import { HALF_TOPIC } from './state/transactions.ts'
@@ -158,10 +158,12 @@ export class Machine {
       const end = hasCommands ? trailerStart(entry.bytes, ENTRY_HEADER_BYTES) : entry.bytes.length
       this.#applyMessages(entry, end)
       if (hasCommands && fresh) results = this.#applyCommands(entry, end, entry.bytes.length - 4)
+      else if (hasCommands && this.#rebuilds(entry))
+        this.#rebuildQueues(entry, end, entry.bytes.length - 4)
     } else if (entry.kind === EntryKind.commands && fresh) {
       results = this.#applyCommands(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
     } else if (entry.kind === EntryKind.commands && this.#rebuilds(entry)) {
-      this.#removeQueuesAgain(entry)
+      this.#rebuildQueues(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
     }
     this.appliedIndex = entry.index
     if (this.#ends.length > 0 && entry.index >= this.#restored.tables) this.#settleEnds()
@@ -292,14 +294,14 @@ export class Machine {
     return isRebuilding && index <= tables && index > queues
   }
 
-  /**
-   * The tables already reflect the deletion, but the rebuild has recreated the topic's old queues.
-   * The topic may have been created again since.
-   */
-  #removeQueuesAgain(entry: Entry): void {
-    for (const command of decodeCommands(entry.bytes, ENTRY_HEADER_BYTES, entry.bytes.length)) {
-      if (command.type === 'deleteTopic') this.#removeQueues(command.topic)
-    }
+  /** Repeats what commands did to queues. The tables already reflect them. */
+  #rebuildQueues(entry: Entry, start: number, end: number): void {
+    for (const command of decodeCommands(entry.bytes, start, end)) this.#changeQueues(command)
+  }
+
+  #changeQueues(command: Command): void {
+    if (command.type === 'deleteTopic') this.#removeQueues(command.topic)
+    else if (command.type === 'beginQueues') this.#beginQueues(command.queues)
   }
 
   /** The rebuild is complete: queues that got no message have none in the log. */
@@ -335,12 +337,12 @@ export class Machine {
   #applyCommands(entry: Entry, start: number, end: number): readonly CommandResult[] {
     const { tables, counters } = this.#host
     const results: CommandResult[] = []
+    const entryEnd = entry.position + entry.bytes.length
     for (const command of decodeCommands(entry.bytes, start, end)) {
-      const result = tables.apply(command, entry.timeMs, entry.position)
+      const result = tables.apply(command, entry.timeMs, entry.position, entryEnd)
       results.push(result)
       counters.appliedCommands += 1
-      if (command.type === 'deleteTopic') this.#removeQueues(command.topic)
-      else if (command.type === 'beginQueues') this.#beginQueues(command.queues)
+      this.#changeQueues(command)
       if (!result.changed) continue
       const change = this.#changes.tables
       if (command.type === 'deleteTopic') change.deletedTopics.push(command.topic)

@@ -95,6 +95,7 @@ export class OpenedStore implements StateMachine {
         clock,
         blocks,
         queues,
+        tables,
         light: tables.light,
         counters,
         dates: this.dates,

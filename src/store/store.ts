@@ -184,7 +184,14 @@ export class Store {
   /** Whether the topic never had a message since its creation, and none is pending. Leader only. */
   isUntouched(topic: string): boolean {
     const { queues, appender } = this.#current
-    return queues.queueIds(topic).length === 0 && !appender.hasAppended(topic)
+    const isEmpty = (queueId: number): boolean =>
+      queues.maxOffset(topic, queueId) === queues.firstOffset(topic, queueId)
+    return queues.queueIds(topic).every(isEmpty) && !appender.hasAppended(topic)
+  }
+
+  /** Whether the topic's deletion is proposed, and not applied yet. Leader only. */
+  isBeingDeleted(topic: string): boolean {
+    return this.#current.appender.isBeingDeleted(topic)
   }
 
   /** Consumer offsets on their way into the log. */
@@ -202,7 +209,10 @@ export class Store {
     return this.#current.lookups
   }
 
-  get queues(): Pick<ReadableQueues, 'minOffset' | 'maxOffset' | 'queueIds' | 'topics'> {
+  get queues(): Pick<
+    ReadableQueues,
+    'firstOffset' | 'minOffset' | 'maxOffset' | 'queueIds' | 'topics'
+  > {
     return this.#current.queues
   }
 

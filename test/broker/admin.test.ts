@@ -237,7 +237,8 @@ t.test('topics', async t => {
     t.equal(broker.topics.find('D'), undefined)
     t.strictSame(broker.store.tables.groupsOf('D'), [])
     await make('D')
-    t.equal(broker.store.queues.maxOffset('D', 0), 0)
+    const { queues } = broker.store
+    t.strictSame([queues.minOffset('D', 0), queues.maxOffset('D', 0)], [1, 1])
     t.equal((await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' })).code, 0)
     const system = await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'TBW102' })
     t.equal(system.code, ResponseCode.SYSTEM_ERROR)

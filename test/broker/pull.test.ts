@@ -163,10 +163,8 @@ t.test('pulls', async t => {
     await until(() => broker.holds.size === 1)
     await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'PD' })
     t.equal((await held).code, ResponseCode.TOPIC_NOT_EXIST)
-    await client.send('PD', 'new', { queueId: 1 })
-    const again = await client.pull('PD', 0, 3, { sysFlag: 2, suspendMs: 600_000 })
-    t.equal(again.code, ResponseCode.PULL_OFFSET_MOVED)
-    t.equal(again.extFields?.['nextBeginOffset'], '0')
+    await client.send('PD', 'new')
+    t.equal(String((await client.read('PD', 0, 3))[0]?.body), 'new')
   })
 
   t.test('lite pull has a code of its own and can be switched off', async t => {

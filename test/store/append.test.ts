@@ -596,8 +596,8 @@ t.test('what is sent behind a deletion is refused, until the topic is made anew'
   node.commit()
   await made
   await after.ended
-  t.equal(after.queueOffset, 0)
-  t.equal(store.queues.maxOffset('T', 0), 1)
+  t.equal(after.queueOffset, 1, 'no offset is used twice')
+  t.equal(store.queues.maxOffset('T', 0), 2)
   await store.stop()
 })
 

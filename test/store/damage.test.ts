@@ -200,8 +200,8 @@ t.test('a queue that was deleted and made again is built from its second life', 
   await first.store.stop()
   await DAMAGE['a missing queue']!(directory)
   const again = await open({ ...first, directory })
-  t.equal((await pullAgain(again, 0)).texts[0], 'body 5000')
-  t.equal((await pullAgain(again, 399)).texts[0], 'body 5399')
+  t.equal((await pullAgain(again, 500)).texts[0], 'body 5000')
+  t.equal((await pullAgain(again, 899)).texts[0], 'body 5399')
   await again.store.stop()
 })
 

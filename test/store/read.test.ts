@@ -143,7 +143,7 @@ t.test('what is not in memory comes from the files by a promise, and is the same
 })
 
 t.test(
-  'a topic made anew while its predecessor was read from the disk is read instead',
+  'a topic made anew while its predecessor was read from the disk answers instead',
   async t => {
     const directory = t.testdir()
     const consumeQueueFileBytes = 300 * 20
@@ -176,7 +176,7 @@ t.test(
       const deleted = store.execute({ type: 'deleteTopic', topic: 'T' })
       const made = store.execute({ type: 'putTopic', topic: settings })
       await Promise.all([deleted, made, send(store, message('T', 0, 'new'))])
-      t.strictSame(bodies(await asked), ['new'], name)
+      t.match(await asked, { messageCount: 0, nextBeginOffset: 1_000 }, name)
       await store.stop()
     }
   }

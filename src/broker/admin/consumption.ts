@@ -103,7 +103,10 @@ async function queueProgress(
 ): Promise<OffsetWrapper> {
   const { store, stats } = broker
   const brokerOffset = store.queues.maxOffset(topic, queueId)
-  const consumerOffset = Math.max(0, store.tables.consumerOffset(group, topic, queueId))
+  const consumerOffset = Math.max(
+    store.queues.firstOffset(topic, queueId),
+    store.tables.consumerOffset(group, topic, queueId)
+  )
   const before =
     consumerOffset > 0 ? await store.lookups.storeTimeAt(topic, queueId, consumerOffset - 1) : 0
   return {
@@ -178,7 +181,8 @@ async function addSum(
   for (let queueId = 0; queueId < writeQueueNums; queueId++) {
     const end = store.queues.maxOffset(topic, queueId)
     brokerOffset += end
-    consumerOffset += Math.min(end, Math.max(0, offsets?.get(queueId) ?? 0))
+    const first = store.queues.firstOffset(topic, queueId)
+    consumerOffset += Math.min(end, Math.max(first, offsets?.get(queueId) ?? 0))
   }
   // Offsets stay at the oldest open message, while other keys have gone on.
   if (keys !== undefined) consumerOffset = brokerOffset - (await keyLag(store, topic, group))
@@ -228,9 +232,10 @@ async function spanOf(
     store.lookups.storeTimeAt(topic, queueId, offset)
   const maxOffset = store.queues.maxOffset(topic, queueId)
   const minTimeStamp = await timeAt(store.queues.minOffset(topic, queueId))
-  const consumed = store.tables.consumerOffset(group, topic, queueId)
-  const consumeTimeStamp = consumed > 0 ? await timeAt(consumed - 1) : minTimeStamp
-  const next = consumed < maxOffset ? await timeAt(Math.max(0, consumed)) : -1
+  const first = store.queues.firstOffset(topic, queueId)
+  const consumed = Math.max(first, store.tables.consumerOffset(group, topic, queueId))
+  const consumeTimeStamp = consumed > first ? await timeAt(consumed - 1) : minTimeStamp
+  const next = consumed < maxOffset ? await timeAt(consumed) : -1
   return {
     messageQueue: { brokerName: broker.config.settings.brokerName, queueId, topic },
     minTimeStamp,

@@ -98,8 +98,8 @@ const updateTopicList: Handler = {
 }
 
 /**
- * DELETE_TOPIC_IN_BROKER (215): deletes settings, queues and all groups' offsets, so that a new
- * topic of this name starts at 0 (5.3; 4.9 leaves the offsets). An unknown topic is no error.
+ * DELETE_TOPIC_IN_BROKER (215): deletes settings, queues and all groups' offsets (5.3; 4.9 leaves
+ * the offsets). A new topic of this name gets nothing of it (R-P3). An unknown topic is no error.
  */
 const deleteTopic: Handler = {
   code: RequestCode.DELETE_TOPIC_IN_BROKER,
@@ -133,10 +133,14 @@ export async function removeTopic(
   caller: Caller,
   broker: BrokerContext
 ): Promise<void> {
-  if (broker.config.values.clearRetryTopicWhenDeleteTopic) await deleteRetryTopics(topic, broker)
+  const { clearRetryTopicWhenDeleteTopic: clearsRetries } = broker.config.values
+  const groups = clearsRetries ? broker.store.tables.groupsOf(topic) : []
+  await deleteRetryTopics(topic, groups, broker)
   const lost = broker.store.lossesOfTopic(topic)
   if (isLiteParent(broker.topics.find(topic))) await broker.lite.clear(topic)
   const { changed } = await broker.store.losses.execute({ type: 'deleteTopic', topic }, lost)
+  // Messages in flight may have timed out meanwhile, and brought their retry topics back.
+  await deleteRetryTopics(topic, groups, broker)
   await deleteRetained(topic, broker)
   broker.resets.forget({ topic })
   await broker.forbidden.forget({ topic })
@@ -158,12 +162,16 @@ async function deleteRetained(topic: string, { store }: BrokerContext): Promise<
 }
 
 /** Deletes the topics with unacknowledged messages of POP groups (5.3). */
-async function deleteRetryTopics(topic: string, broker: BrokerContext): Promise<void> {
+async function deleteRetryTopics(
+  topic: string,
+  groups: readonly string[],
+  broker: BrokerContext
+): Promise<void> {
   const isOwn = (name: string, group: string): boolean =>
     !broker.gate.isOn ||
     name.includes('+') ||
     ownerOfGroupName(name.slice(RETRY_PREFIX.length), broker.store) === group
-  for (const group of broker.store.tables.groupsOf(topic))
+  for (const group of groups)
     for (const name of popRetryTopics(topic, group))
       if (broker.topics.find(name) !== undefined && isOwn(name, group))
         await broker.store.losses.execute(

@@ -21,6 +21,7 @@ import { isWithdrawn, type MessageInput } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { encodePair } from '../intake/propertyScan.ts'
 import { storedElsewhere } from '../staticTopics/lateMessages.ts'
+import { deletedTopicOf } from '../topics/index.ts'
 
 type Needs = Pick<
   BrokerContext,
@@ -82,6 +83,8 @@ export async function deliveryAt(
   const message = deliveryOf(stored, broker)
   if (message !== null && isWithdrawn(broker.store.tables, message.topic, physicalOffset))
     return null
+  // `storeOnce` drops it. It must not reach another group's part of a static topic before that.
+  if (message !== null && deletedTopicOf(broker.store.tables, stored) !== null) return message
   if (message !== null)
     return await storedElsewhere(finish(message, stored), physicalOffset, broker)
   broker.logger.warn('Waiting message dropped: it names no topic', { physicalOffset })
@@ -148,7 +151,8 @@ export function storedAgain(
     body: stored.subarray(body.start, body.end),
     properties: stored.subarray(properties.start, properties.end),
     // A message that failed only names the light queues from which it came.
-    lightAt: isGroupTopic(topic) ? -1 : lightAtOf(stored, properties)
+    lightAt: isGroupTopic(topic) ? -1 : lightAtOf(stored, properties),
+    original: stored
   }
 }
 

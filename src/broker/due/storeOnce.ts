@@ -8,6 +8,7 @@ import {
 } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import { storedBytes } from '../stats/index.ts'
+import { awaitsDeletion, deletedTopicOf } from '../topics/index.ts'
 import { type AppendOutcome, PromiseWaiter } from './promiseWaiter.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'store' | 'topics' | 'stats'>
@@ -33,7 +34,8 @@ export interface StoreOnceOptions {
 
 /**
  * Appends messages and the mark of their work as one entry (R-A3), so that neither a failover nor a
- * retry delivers them twice. Without messages the mark alone is stored.
+ * retry delivers them twice. Without messages the mark alone is stored. Copies of messages whose
+ * topic was deleted are dropped, and reported as lost (R-P3).
  *
  * Returns why the log refused them, or a promise: true when the entry is applied, false if it never
  * reached the log. After any other failure the entry may still be committed, and it will be as long
@@ -41,6 +43,32 @@ export interface StoreOnceOptions {
  * promise rejects with NotLeaderError if the leadership ends first.
  */
 export function storeOnce(
+  broker: Needs,
+  messages: readonly MessageInput[],
+  mark: Mark,
+  options: StoreOnceOptions
+): AppendRefusal | Promise<boolean> {
+  const { store } = broker
+  const kept: MessageInput[] = []
+  const deleted: string[] = []
+  for (const message of messages) {
+    const { original } = message
+    if (original !== undefined && awaitsDeletion(store, original)) return 'busy'
+    const topic = original === undefined ? null : deletedTopicOf(store.tables, original)
+    if (topic === null) kept.push(message)
+    else deleted.push(topic)
+  }
+  const stored = append(broker, kept, mark, options)
+  if (deleted.length === 0 || typeof stored === 'string') return stored
+  return stored.then(isStored => {
+    if (isStored)
+      for (const topic of deleted)
+        store.losses.report({ cause: 'command', topic, groups: [], messages: 1 })
+    return isStored
+  })
+}
+
+function append(
   broker: Needs,
   messages: readonly MessageInput[],
   mark: Mark,

@@ -161,7 +161,8 @@ export class GroupService {
     const isLeftOver = topics.has(topic) && this.#store.isUntouched(topic)
     await Promise.all([
       this.#store.execute({ type: 'deleteGroup', group, cleanOffsets }),
-      isLeftOver ? this.#store.execute({ type: 'deleteTopic', topic }) : null
+      // No new epoch: retries that still wait are kept for the group's return.
+      isLeftOver ? this.#store.execute({ type: 'deleteTopic', topic, endOffset: null }) : null
     ])
   }
 

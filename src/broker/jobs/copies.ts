@@ -7,6 +7,7 @@ import {
   SystemTopic
 } from '../../protocol/index.ts'
 import { isWithdrawn, type Store, type TimerRef } from '../../store/index.ts'
+import { deletedTopicOf } from '../topics/index.ts'
 import { unreadableError } from './notes.ts'
 
 /** Messages of a topic with one key that a request looks at. */
@@ -48,6 +49,7 @@ export async function findCopies(store: Store, where: string, wanted: Selection)
   const isWaiting = where === SystemTopic.SCHEDULE || where === SystemTopic.TIMER
   const copies: Copy[] = []
   const visit = (bytes: Buffer): void => {
+    if (deletedTopicOf(store.tables, bytes) !== null) return
     const stored = { ...decodeStoredMessage(bytes), body: NO_BODY }
     const { properties, physicalOffset, storeTimestamp } = stored
     const topic = isWaiting ? (properties.get(MessageProperty.REAL_TOPIC) ?? '') : where

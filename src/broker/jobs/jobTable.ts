@@ -21,6 +21,15 @@ export interface JobDefinition {
   readonly owner: string
   /** Its share of `maxRepeatingJobs`. */
   readonly weight: number
+  /** Start of its topic's epoch. Absent in jobs of older versions. */
+  readonly epoch?: number
+}
+
+/** Returns whether the job's topic was deleted, even if there is a new one with its name. */
+export function isOrphan(tables: StoreTables, { topic, epoch }: JobDefinition): boolean {
+  return (
+    !tables.topics.has(topic) || (epoch !== undefined && epoch < tables.topicEpochs.startOf(topic))
+  )
 }
 
 export function jobName(topic: string, key: string): string {

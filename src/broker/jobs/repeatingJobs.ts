@@ -182,7 +182,8 @@ export class RepeatingJobs {
     if ('remark' in trial) return trial
     // As if its parts came one by one: the last one has to fit beside the others.
     const admits = (weight: number): boolean => this.#limit.admits(job.owner, 2 * weight - 1)
-    const nextMs = await this.#leading().put(job, admits)
+    const epoch = store.tables.topicEpochs.startOf(topic)
+    const nextMs = await this.#leading().put({ ...job, epoch }, admits)
     return (
       nextMs ??
       illegal(`${job.owner} has too many repeating jobs: remove some, or raise maxRepeatingJobs`)

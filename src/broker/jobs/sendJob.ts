@@ -69,16 +69,6 @@ export async function firstOf(store: Store, name: string, sinceMs = 0): Promise<
   return storedSend(message, 0)
 }
 
-/** Resolves to whether a message went with its topic: notes stay when that is deleted. */
-async function wasDeleted({ tables, queues, lookups }: Store, sent: StoredSend): Promise<boolean> {
-  const { topic, queueId, queueOffset, physicalOffset } = sent
-  // Waiting messages outlast their topic, and compaction moves messages.
-  if (!sent.isQueued || tables.compacted.has(topic)) return false
-  if (queueOffset >= queues.maxOffset(topic, queueId)) return true
-  const unit = await lookups.unit(topic, queueId, queueOffset)
-  return unit !== null && unit.physicalOffset !== physicalOffset
-}
-
 /** Stores the message behind its note, unless there is one. Ends when its fate is known. */
 async function sendOnce(
   path: SendPath,
@@ -97,7 +87,8 @@ async function sendOnce(
   const nowMs = store.dates.storeMs()
   const sinceMs = Math.max(0, nowMs - Math.max(withinMs, REPEATED_WITHIN_MS))
   const first = await firstOf(store, name, sinceMs)
-  if (first !== null && !(await wasDeleted(store, first))) {
+  // Notes stay when their topic is deleted.
+  if (first !== null && !store.tables.topicEpochs.isDeleted(first.topic, first.physicalOffset)) {
     const isRecent = first.storeTimestamp > nowMs - withinMs
     const copy = { ...first, messageId: first.key }
     if (first.key === ownId || (isRecent && !(await wasCancelled(store, copy))))

@@ -6,6 +6,7 @@ import type { SendRefusal } from '../intake/index.ts'
 import {
   areSet,
   definitionOf,
+  isOrphan,
   type JobDefinition,
   jobCount,
   jobName,
@@ -65,13 +66,14 @@ export class Ticker {
       flightsMax: 1,
       round: () => this.#round()
     })
-    const orphans = new Set<string>()
+    const orphans = new Map<string, string[]>()
     for (const name of jobNames(store.tables)) {
-      const { owner, weight, topic } = definitionOf(store.tables, name)!
-      this.shares.add(owner, weight)
-      if (!store.tables.topics.has(topic)) orphans.add(topic)
+      const job = definitionOf(store.tables, name)!
+      this.shares.add(job.owner, job.weight)
+      if (isOrphan(store.tables, job))
+        orphans.set(job.topic, [...(orphans.get(job.topic) ?? []), name])
     }
-    for (const topic of orphans) this.topicDeleted(topic)
+    for (const [topic, jobs] of orphans) this.topicDeleted(topic, jobs)
     this.#fill()
     this.#work.wake()
   }
@@ -109,9 +111,8 @@ export class Ticker {
   }
 
   /** Removes the jobs of a topic. */
-  topicDeleted(topic: string): void {
-    const { store, logger } = this.#broker
-    const jobs = jobNames(store.tables, topic)
+  topicDeleted(topic: string, jobs = jobNames(this.#broker.store.tables, topic)): void {
+    const { logger } = this.#broker
     if (jobs.length === 0) return
     const removed = this.#work.alone(async () => {
       for (const name of jobs) await this.#change(name, null, null)
@@ -173,6 +174,7 @@ export class Ticker {
     const { store, logger } = this.#broker
     const { name } = change
     const job = definitionOf(store.tables, name)!
+    if (isOrphan(store.tables, job)) throw new Error('its topic was deleted')
     const atMs = tickMsOf(store.tables, name)
     const message = this.#tickOf(job, atMs)
     if ('remark' in message) throw new Error(message.remark)

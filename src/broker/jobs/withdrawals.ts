@@ -179,7 +179,7 @@ export class Withdrawals {
     )
   }
 
-  /** Removes marks of messages that have left the log or their delay level. */
+  /** Removes marks of messages that have left the log or their delay level, or lost their topic. */
   async #sweep(): Promise<void> {
     const { store } = this.#broker
     const { tables } = store
@@ -191,7 +191,8 @@ export class Withdrawals {
       for (const [key, value] of withdrawnOf(tables, topic)) {
         const [level, offset] = value === '' ? [] : value.split(' ').map(Number)
         const hasLeft = level !== undefined && tables.delayProgress(level) > offset!
-        if (removed.length < SWEEP_MAX && (hasLeft || Number(key) < tables.keptFrom(0)))
+        const isGone = Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
+        if (removed.length < SWEEP_MAX && (hasLeft || isGone))
           removed.push(
             store.execute({ type: 'putValue', room: WITHDRAWN + topic, key, value: null })
           )

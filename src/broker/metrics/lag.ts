@@ -127,7 +127,7 @@ async function addTopic(
     const first = Math.max(0, queues.minOffset(topic, queueId))
     const end = queues.maxOffset(topic, queueId)
     const stored = tables.consumerOffset(group, topic, queueId)
-    if (stored < 0 && first > 0 && !readsAll) continue
+    if (stored < 0 && first > queues.firstOffset(topic, queueId) && !readsAll) continue
     // Deleted messages have no time, and no longer wait.
     const consumed = Math.min(end, Math.max(first, stored))
     const givenOut = stats.pulledOffset(group, topic, queueId, { consumed, end })

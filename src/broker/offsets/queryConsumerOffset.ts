@@ -10,7 +10,7 @@ import {
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import type { Handler } from '../dispatch/handler.ts'
-import { isAwaited } from '../groups/index.ts'
+import { isYoungQueue, precedesTopic } from '../groups/index.ts'
 
 /**
  * QUERY_CONSUMER_OFFSET (14). Stays unanswered without a leader: Java clients of 4.9 take every
@@ -33,11 +33,7 @@ export const queryConsumerOffset: Handler = {
     let isYoung: boolean
     try {
       offset = await broker.offsets.query(group, topic, queueId)
-      isYoung =
-        offset < 0 &&
-        !tellsNone &&
-        broker.store.queues.minOffset(topic, queueId) <= 0 &&
-        !(await broker.store.lookups.isInDisk(topic, queueId, 0))
+      isYoung = offset < 0 && !tellsNone && (await isYoungQueue(broker.store, { topic, queueId }))
     } catch (error) {
       if (error instanceof NotLeaderError) throw error
       // Too many wait (a large cluster starts anew), or the queue's units are being built again: no
@@ -60,12 +56,11 @@ export const queryConsumerOffset: Handler = {
         ResponseCode.QUERY_NOT_FOUND,
         'Not found, do not set to zero, maybe this group boot first'
       )
-    if (isAwaited(broker.store, group, topic)) {
+    // A new group on a young queue starts at its beginning, whatever the consumer asked for.
+    if (isYoung || precedesTopic(broker.store, group, topic)) {
       const first = Math.max(0, broker.store.queues.minOffset(topic, queueId))
       return response(ResponseCode.SUCCESS, null, { offset: String(first) })
     }
-    // A new group on a young queue starts at its beginning, whatever the consumer asked for.
-    if (isYoung) return response(ResponseCode.SUCCESS, null, { offset: '0' })
     return response(
       ResponseCode.QUERY_NOT_FOUND,
       'Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first'

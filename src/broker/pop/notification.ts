@@ -110,7 +110,7 @@ export class Notifications {
     if (freeMs > 0) found.freeMs = Math.min(found.freeMs, freeMs)
     else {
       const offset = store.tables.consumerOffset(asked.group, topic, queueId)
-      const next = offset >= 0 ? offset : store.queues.minOffset(topic, queueId)
+      const next = Math.max(offset, store.queues.minOffset(topic, queueId))
       found.has ||= store.queues.maxOffset(topic, queueId) > next
     }
   }

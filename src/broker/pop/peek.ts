@@ -71,7 +71,7 @@ async function peek(
   const { store, stats, platform } = broker
   const startedMs = platform.clock.monotonicMs()
   const known = store.tables.consumerOffset(group, topic, queueId)
-  let offset = known >= 0 ? known : store.queues.minOffset(topic, queueId)
+  let offset = Math.max(known, store.queues.minOffset(topic, queueId))
   peeked.restNum += Math.max(0, store.queues.maxOffset(topic, queueId) - offset)
   const missing = maxMessages - peeked.count
   if (missing <= 0) return

@@ -20,7 +20,7 @@ import {
   type TopicSettings
 } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
-import { isAwaited } from '../groups/index.ts'
+import { isYoungQueue, precedesTopic } from '../groups/index.ts'
 import type { FairLimit } from '../limits/index.ts'
 import { retryTopicsOfPop } from '../topics/index.ts'
 import type { PopRequest } from './popRequest.ts'
@@ -454,15 +454,14 @@ export async function firstOffset(
   fromNext = false
 ): Promise<number> {
   const minOffset = store.queues.minOffset(topic, queueId)
-  if (!fromMax || topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic)) return minOffset
+  if (!fromMax || topic.startsWith(RETRY_PREFIX) || precedesTopic(store, group, topic))
+    return minOffset
   // gRPC clients cannot ask for the beginning, and would get only a part of the table.
   if (store.tables.compacted.has(topic)) return minOffset
   const isYoung =
-    config.values.initPopOffsetByCheckMsgInMem &&
-    minOffset <= 0 &&
-    !(await store.lookups.isInDisk(topic, queueId, 0))
-  if (isYoung && store.queues.maxOffset(topic, queueId) > 0) return 0
-  return Math.max(0, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
+    config.values.initPopOffsetByCheckMsgInMem && (await isYoungQueue(store, { topic, queueId }))
+  if (isYoung) return minOffset
+  return Math.max(minOffset, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
 }
 
 /**

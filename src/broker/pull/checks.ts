@@ -20,12 +20,13 @@ import {
 import type { BrokerContext } from '../dispatch/context.ts'
 import { FilterSyntaxError, RetryFilter, SQL92 } from '../filter/index.ts'
 import { badParameterCode } from '../send/index.ts'
+import { DeletedRetriesFilter } from '../topics/index.ts'
 import type { AskedSubscriptions } from './askedSubscriptions.ts'
 import type { Pull } from './pull.ts'
 
 type Needs = Pick<
   BrokerContext,
-  'config' | 'consumers' | 'topics' | 'groups' | 'forbidden' | 'filters'
+  'config' | 'consumers' | 'topics' | 'groups' | 'forbidden' | 'filters' | 'store'
 >
 
 const BROADCASTING = 'BROADCASTING'
@@ -104,6 +105,13 @@ export class PullChecks {
     const refused = this.#decide(pull, group) ?? this.#rejected(pull)
     if (refused === null && this.#broker.config.values.filterSupportRetry)
       pull.filter = this.#retryFilter(pull) ?? pull.filter
+    const { tables } = this.#broker.store
+    if (
+      pull.topic.startsWith(RETRY_PREFIX) &&
+      tables.topicEpochs.isUsed &&
+      !isSystemGroup(pull.group)
+    )
+      pull.filter = new DeletedRetriesFilter(tables, pull.filter)
     return refused
   }
 

@@ -15,7 +15,8 @@ export class Pull implements RequestHead {
   readonly group: string
   readonly topic: string
   readonly queueId: number
-  readonly offset: number
+  /** Moves forward if the client's is of a deleted topic. */
+  offset: number
   readonly maxMessages: number
   readonly sysFlag: number
   readonly commitOffset: number

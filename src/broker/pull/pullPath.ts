@@ -292,6 +292,10 @@ export class PullPath {
 
   #finish(pull: Pull, result: PullResult, first: boolean): void {
     if (pull.connection.closed) return
+    if (result.status === PullStatus.OFFSET_TOO_SMALL && this.#leavesDeletedTopic(pull)) {
+      this.#evaluate(pull, first)
+      return
+    }
     const code = pullCode(result.status, pull.offset)
     const behind = this.#isBehind(result.status, code)
     if (
@@ -321,6 +325,26 @@ export class PullPath {
       lastStoreMs: result.lastStoreTimestamp,
       nextOffset: result.nextBeginOffset
     })
+  }
+
+  /**
+   * Moves a pull with an offset of a deleted topic to the start of its successor. After
+   * PULL_OFFSET_MOVED, Java clients would pause for half a minute.
+   */
+  #leavesDeletedTopic(pull: Pull): boolean {
+    const { group, topic, queueId, offset } = pull
+    const first = this.#broker.store.queues.firstOffset(topic, queueId)
+    if (offset < 0 || offset >= first) return false
+    if (offset > 0)
+      this.#broker.logger.warn('Consumer moved to the start of a recreated topic', {
+        group,
+        topic,
+        queueId,
+        from: offset,
+        to: first
+      })
+    pull.offset = first
+    return true
   }
 
   #fillHead(pull: Pull, result: PullResult, code: number, behind: boolean): void {

@@ -35,13 +35,14 @@ import { PromiseWaiter } from '../due/index.ts'
 import { ILLEGAL, IN_BATCH, IN_PLACE, type Intake } from '../intake/index.ts'
 import type { KeyedService } from '../keyed/index.ts'
 import { storedBytes } from '../stats/index.ts'
-import { retryTopicsOfPop } from '../topics/index.ts'
+import { awaitsDeletion, deletedTopicOf, retryTopicsOfPop } from '../topics/index.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3
 
 interface SendBack {
   group: GroupSettings
+  bytes: Buffer
   message: StoredMessage
   delayLevel: number
   maxReconsumeTimes: number
@@ -103,6 +104,7 @@ export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler {
         request.version >= Version.V3_4_9 ? optionalInt(fields, 'maxReconsumeTimes') : null
       return await putBack(broker, intake, {
         group,
+        bytes,
         message,
         delayLevel,
         failure,
@@ -142,6 +144,12 @@ async function putBack(
     )
   const dead = message.reconsumeTimes >= back.maxReconsumeTimes || back.delayLevel < 0
   const target = dead ? await broker.topics.ensureDeadLetter(group.groupName) : retry
+  // The message went with its topic. After an error, clients would send it again themselves.
+  if (
+    deletedTopicOf(broker.store.tables, back.bytes) !== null ||
+    awaitsDeletion(broker.store, back.bytes)
+  )
+    return response(ResponseCode.SUCCESS)
   // The group's number of retry queues may have changed since the topic was made.
   const chosen = broker.platform.random.below(Math.max(1, group.retryQueueNums))
   const queueId = dead ? 0 : broker.topics.presentQueue(retry.topicName, chosen)

@@ -1,3 +1,4 @@
+export { awaitsDeletion, DeletedRetriesFilter, deletedTopicOf } from './deletedTopics.ts'
 export { ownerOfGroupName, retryTopicsOfPop } from './retryNames.ts'
 export {
   isLiteParent,

@@ -107,6 +107,9 @@ export class CopyReader {
     for (const position of positions?.slice(0, max) ?? []) {
       const copy = await this.at(position)
       if (copy?.topic !== topic) continue
+      // The index keeps waiting messages and retries under other topics than the deleted one.
+      if (isPending(copy) && this.#store.tables.topicEpochs.isDeleted(copy.origin, position))
+        continue
       const keys = copy.properties.get(MessageProperty.KEYS)?.split(' ')
       if (copy.uniqueKey === key || keys?.includes(key)) copies.push(copy)
     }
@@ -129,6 +132,10 @@ function copyOf(bytes: Buffer, store: Store): Copy {
     origin: group === '' ? target : poppedTopicOf(named, group),
     group
   }
+}
+
+function isPending({ topic }: Copy): boolean {
+  return holdsWaitingMessages(topic) || topic.startsWith(RETRY_PREFIX)
 }
 
 function groupOf(topic: string, store: Store): string {

@@ -16,6 +16,7 @@ import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { storedElsewhere } from '../staticTopics/lateMessages.ts'
+import { deletedTopicOf } from '../topics/index.ts'
 import type { Endings } from './endings.ts'
 import { committedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 
@@ -80,11 +81,16 @@ async function carryOut(
   // A transaction that is closed sends nothing again.
   const isOpen = broker.store.tables.transactions.has(end.physicalOffset)
   const { physicalOffset } = end
-  const message =
-    end.commits && isOpen
-      ? await storedElsewhere(committedMessage(half, broker), physicalOffset, broker)
-      : null
+  const isDeleted = (): boolean => deletedTopicOf(broker.store.tables, half.bytes) !== null
+  let message = end.commits && isOpen ? committedMessage(half, broker) : null
+  if (message !== null && !isDeleted())
+    message = await storedElsewhere(message, physicalOffset, broker)
   const ending = await endings.close(physicalOffset, message)
+  if (ending === 'ended' && end.commits && isDeleted())
+    return response(
+      ResponseCode.TOPIC_NOT_EXIST,
+      `topic[${half.realTopic}] was deleted, and the transaction's message with it`
+    )
   if (ending === 'ended') {
     broker.stats.transactionEnded(half.realTopic, end.commits)
     return response(ResponseCode.SUCCESS)

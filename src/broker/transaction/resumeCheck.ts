@@ -11,6 +11,7 @@ import { messageRefusal } from '../auth/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { Handler } from '../dispatch/handler.ts'
 import { PromiseWaiter } from '../due/index.ts'
+import { deletedTopicOf } from '../topics/index.ts'
 import { resumedMessage } from './halfMessage.ts'
 
 const FAILED = 'Put message back to RMQ_SYS_TRANS_HALF_TOPIC FAILED.'
@@ -33,6 +34,9 @@ export const resumeCheck: Handler = {
       topicNeed(topic, PUB)
     ])
     if (refusal !== null) return refusal
+    const deleted = deletedTopicOf(store.tables, bytes)
+    if (deleted !== null)
+      return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${deleted}] of this message was deleted`)
     const message = resumedMessage(bytes, broker.storeHost)
     if (message === null) return response(ResponseCode.SYSTEM_ERROR, IMPOSSIBLE)
     const waiter = new PromiseWaiter()

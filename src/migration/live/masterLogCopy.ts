@@ -277,11 +277,11 @@ export class MasterLogCopy {
     await this.#addOrdinary(topic)
   }
 
-  /** Empties all queues of a topic. */
+  /** Empties all queues of a topic. Their offsets are the master's, so no epoch begins. */
   async #renew(topic: string): Promise<void> {
     const settings = this.#store.tables.topics.get(topic)
     if (settings === undefined) return
-    this.#execute({ type: 'deleteTopic', topic })
+    this.#execute({ type: 'deleteTopic', topic, endOffset: null })
     this.#execute({ type: 'putTopic', topic: settings })
     await this.#settle()
     this.#ends.delete(topic)

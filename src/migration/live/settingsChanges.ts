@@ -40,7 +40,7 @@ export function* settingsChanges(
     if (!isOwnTopic(topic.topicName) && !isSame(topic, tables.topics.get(topic.topicName)))
       yield { type: 'putTopic', topic }
   for (const topic of tables.topics.keys())
-    if (!topics.has(topic)) yield { type: 'deleteTopic', topic }
+    if (!topics.has(topic)) yield { type: 'deleteTopic', topic, endOffset: null }
   const names = new Set<string>()
   for (const group of groups) {
     names.add(group.groupName)

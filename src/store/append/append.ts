@@ -25,6 +25,8 @@ export interface MessageInput {
    * undefined if not. The store adds the message's offsets there to the properties.
    */
   lightAt?: number | undefined
+  /** The stored message of which this is a copy. The store ignores it. */
+  original?: Uint8Array | undefined
 }
 
 /** Messages of another log, as the body of an entry behind room for its header. */

@@ -13,7 +13,8 @@ import type { Dates } from '../dates.ts'
 import type { LightTable } from '../light/lightTable.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
-import { type Command, type CommandResult, topicOf } from '../state/commands.ts'
+import type { Command, CommandResult } from '../state/commands.ts'
+import type { StoreTables } from '../state/tables.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
 import {
   APPEND_BYTES_MAX,
@@ -41,6 +42,7 @@ import { LightOffsets } from './lightOffsets.ts'
 import { messageRefusal, topicRefusal } from './messageChecks.ts'
 import { MessageWriter } from './messageWriter.ts'
 import { PendingBatches } from './pendingBatches.ts'
+import { proposeTopicChange, type TopicChangesHost } from './topicChanges.ts'
 import { TopicCursor } from './topicCursor.ts'
 
 const NO_COMMANDS: readonly Command[] = []
@@ -61,6 +63,7 @@ export interface AppenderHost {
   readonly clock: Clock
   readonly blocks: Blocks
   readonly queues: QueueTable
+  readonly tables: StoreTables
   readonly light: LightTable
   readonly counters: StoreCounters
   readonly dates: Dates
@@ -87,6 +90,7 @@ export class Appender implements ProposalSource {
   readonly #pending = new PendingBatches()
   readonly #writer = new MessageWriter()
   readonly #light: LightOffsets
+  readonly #topicChanges: TopicChangesHost
   /** Position in its entry's body of the message written last. */
   #lastBodyOffset = 0
   #ready = false
@@ -104,6 +108,13 @@ export class Appender implements ProposalSource {
   constructor(host: AppenderHost, entryBytesMax: number) {
     this.#host = host
     this.#light = new LightOffsets(host.light)
+    this.#topicChanges = {
+      queues: host.queues,
+      tables: host.tables,
+      cursorOf: topic => this.#cursorOf(topic),
+      addCommand: (command, waiter) => this.addCommand(command, waiter),
+      closeEntry: () => this.#closeOpen()
+    }
     this.#slab = new Slab(Math.min(BATCH_BYTES_TARGET, entryBytesMax), host.blocks)
     const roomBytes = entryBytesMax - ENTRY_HEADER_BYTES - TRAILER_LENGTH_BYTES
     this.#appendBytesMax = Math.min(APPEND_BYTES_MAX, roomBytes)
@@ -125,7 +136,13 @@ export class Appender implements ProposalSource {
 
   /** Whether messages of the topic are pending, or were until recently. */
   hasAppended(topic: string): boolean {
-    return (this.#cursors.get(topic)?.next.size ?? 0) > 0
+    const cursor = this.#cursors.get(topic)
+    return cursor !== undefined && cursor.endOffset(this.#host.queues) > cursor.firstOffset
+  }
+
+  /** See `Store.isBeingDeleted`. */
+  isBeingDeleted(topic: string): boolean {
+    return this.#cursors.get(topic)?.deleted === true && this.#host.tables.topics.has(topic)
   }
 
   get isFullOfCommands(): boolean {
@@ -182,6 +199,7 @@ export class Appender implements ProposalSource {
       const refusal =
         typeof cursor === 'string' ? cursor : messageRefusal(message, offsets[i]!.length)
       if (refusal !== null) return this.#refused(refusal)
+      if (this.isBeingDeleted(message.topic)) return this.#refused('topicDeleted')
       size += this.#writer.prepare(message, (cursor as TopicCursor).topicBytes, offsets[i]!)
     }
     if (messages.length === 0) return this.#refused('illegal')
@@ -231,21 +249,17 @@ export class Appender implements ProposalSource {
   execute(command: Command): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
       const failed = (reason: string): void => reject(failureOf(reason, this.#host.leaderId()))
-      const bytes = encodeCommand(command)
-      const refusal = this.addCommand(bytes, { applied: resolve, failed }, topicOf(command))
+      const waiter = { applied: resolve, failed }
+      const refusal =
+        command.type === 'putTopic' || command.type === 'deleteTopic'
+          ? proposeTopicChange(this.#topicChanges, command, waiter)
+          : this.addCommand(encodeCommand(command), waiter)
       if (refusal !== null) failed(refusal)
     })
   }
 
-  /**
-   * `topic`: the topic that the command creates or deletes. Messages after a deletion must not
-   * share its entry, and start the topic's queues anew.
-   */
-  addCommand(
-    command: Buffer,
-    waiter: CommandWaiter | null,
-    topic?: { name: string; deleted: boolean }
-  ): AppendRefusal | null {
+  /** Not for commands that create or delete a topic: use `execute`. */
+  addCommand(command: Buffer, waiter: CommandWaiter | null): AppendRefusal | null {
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
     if (command.length > this.#appendBytesMax) return 'tooLarge'
@@ -264,21 +278,7 @@ export class Appender implements ProposalSource {
     batch.bytesHeld += command.length
     this.#pendingBytes += command.length
     this.#pendingCommands += 1
-    if (topic?.deleted === true) this.#topicDeleted(topic.name)
-    else if (topic !== undefined) {
-      const cursor = this.#cursors.get(topic.name)
-      if (cursor !== undefined) cursor.deleted = false
-    }
     return null
-  }
-
-  #topicDeleted(topic: string): void {
-    this.#closeOpen()
-    const cursor = this.#cursors.get(topic) ?? this.#newCursor(topic)
-    if (typeof cursor === 'string') return
-    cursor.next.clear()
-    cursor.fromZero = true
-    cursor.deleted = true
   }
 
   take(atOnce = false): Proposal | null {
@@ -369,7 +369,7 @@ export class Appender implements ProposalSource {
     const at = batch.reserve(this.#slab, size)
     let queueOffset = 0
     if (belongsToQueue(message.sysFlag)) {
-      queueOffset = cursor.next.get(message.queueId) ?? this.#firstOffset(cursor, message)
+      queueOffset = cursor.nextOffset(this.#host.queues, message.queueId)
       cursor.next.set(message.queueId, queueOffset + 1)
     }
     this.#writer.write(this.#slab.bytes, at, queueOffset)
@@ -377,16 +377,17 @@ export class Appender implements ProposalSource {
     return queueOffset
   }
 
-  #firstOffset(cursor: TopicCursor, message: MessageInput): number {
-    if (cursor.fromZero) return 0
-    return this.#host.queues.find(message.topic, message.queueId)?.maxOffset ?? 0
+  #cursorOf(topic: string): TopicCursor | null {
+    this.#forgetCursors()
+    const cursor = this.#cursors.get(topic) ?? this.#newCursor(topic)
+    return typeof cursor === 'string' ? null : cursor
   }
 
   #newCursor(topic: string): TopicCursor | AppendRefusal {
     const topicBytes = Buffer.from(topic)
     const refusal = topicRefusal(topic, topicBytes.length)
     if (refusal !== null) return refusal
-    const cursor = new TopicCursor(topicBytes)
+    const cursor = new TopicCursor(topic, topicBytes)
     this.#cursors.set(topic, cursor)
     return cursor
   }

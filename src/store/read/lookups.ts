@@ -353,8 +353,8 @@ export class Lookups {
     const hash = keyHash(topicSeed(Buffer.from(topic)), bytes, 0, bytes.length)
     const end = this.#host.appliedPosition()
     const found = await this.#host.index?.search(hash, 0, Number.MAX_SAFE_INTEGER, max, end)
-    const { history, compacted, trim } = this.#host.tables
-    const from = Math.max(history.bornAt(topic), compacted.has(topic) ? trim.position : 0)
+    const { compacted, trim } = this.#host.tables
+    const from = Math.max(this.#startOf(topic), compacted.has(topic) ? trim.position : 0)
     return found?.filter(position => position >= from) ?? null
   }
 
@@ -368,7 +368,7 @@ export class Lookups {
     const hash = keyHash(topicSeed(topic), key, 0, key.length)
     const withHistory = query.withHistory === true && !tables.compacted.has(query.topic)
     const localPosition = withHistory ? 0 : this.#host.log().startPosition
-    const fromPosition = Math.max(localPosition, tables.history.bornAt(query.topic))
+    const fromPosition = Math.max(localPosition, this.#startOf(query.topic))
     const positions = await index.search(
       hash,
       query.beginTimestamp,
@@ -418,6 +418,12 @@ export class Lookups {
       lastUpdateTimestamp: index.lastTimestamp,
       lastUpdatePhysicalOffset: index.lastPosition
     }
+  }
+
+  /** Returns the position before which the topic's keys belong to a deleted one of its name. */
+  #startOf(topic: string): number {
+    const { topicEpochs, history } = this.#host.tables
+    return Math.max(topicEpochs.startOf(topic), history.bornAt(topic))
   }
 
   async #span(queue: ReadableQueue, offset: number, into: UnitSpan): Promise<boolean> {

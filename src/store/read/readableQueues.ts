@@ -143,6 +143,14 @@ export class ReadableQueues {
   }
 
   /**
+   * Returns the offset at which the queue began, at most `minOffset`. Lower ones belong to a
+   * deleted topic of the same name.
+   */
+  firstOffset(topic: string, queueId: number): number {
+    return Math.min(this.#tables.topicEpochs.firstOffset(topic), this.minOffset(topic, queueId))
+  }
+
+  /**
    * Returns the end of the queue, one past its last message; 0 for a queue that was never written.
    */
   maxOffset(topic: string, queueId: number): number {

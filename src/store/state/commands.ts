@@ -51,11 +51,15 @@ export type Command =
   /** `ifAbsent`: keeps an existing topic, because two senders may create it at the same time. */
   | { type: 'putTopic'; topic: TopicSettings; ifAbsent?: boolean }
   /**
-   * Starts empty queues at these offsets: they were imported, and their earlier messages are gone.
+   * Starts empty queues at these offsets: they were imported and their earlier messages are gone,
+   * or they continue those of a deleted topic.
    */
   | { type: 'beginQueues'; queues: readonly (QueueRef & { offset: number })[] }
-  /** Removes the settings, the queues and all consumer offsets of the topic. */
-  | { type: 'deleteTopic'; topic: string }
+  /**
+   * Removes the settings, the queues and all consumer offsets of the topic, and begins its next
+   * epoch at `endOffset`, which the leader fills in. null, and absent in old logs: no new epoch.
+   */
+  | { type: 'deleteTopic'; topic: string; endOffset?: number | null }
   | { type: 'putGroup'; group: GroupSettings; ifAbsent?: boolean }
   /**
    * Removes the settings, and with `cleanOffsets` the group's offsets (RocketMQ's deleteSubGroup).
@@ -134,11 +138,4 @@ export type Command =
 export interface CommandResult {
   changed: boolean
   granted: readonly QueueRef[]
-}
-
-/** Returns the topic that the command creates or deletes, if any. */
-export function topicOf(command: Command): { name: string; deleted: boolean } | undefined {
-  if (command.type === 'deleteTopic') return { name: command.topic, deleted: true }
-  if (command.type === 'putTopic') return { name: command.topic.topicName, deleted: false }
-  return undefined
 }

@@ -10,6 +10,7 @@
  */
 import { isLightQueue, isSystemTopic } from '../../protocol/index.ts'
 import type { CopiedSegment } from '../../raft/index.ts'
+import type { TopicRecords } from './topicEpochs.ts'
 
 const HEAD_ROOM = 'history'
 const HEAD_KEY = 'head'
@@ -92,20 +93,14 @@ export type HistoryView = Readonly<
   >
 >
 
-export interface HistoryValues {
-  values(room: string): ReadonlyMap<string, string>
-  put(room: string, key: string, value: string | null): void
-  hasTopic(topic: string): boolean
-}
-
 export class HistoryTable {
   isOn = false
   head: HistoryHead | null = null
   /** By position. */
   segments: StoredSegment[] = []
-  readonly #values: HistoryValues
+  readonly #values: TopicRecords
 
-  constructor(values: HistoryValues) {
+  constructor(values: TopicRecords) {
     this.#values = values
   }
 

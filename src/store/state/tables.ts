@@ -31,6 +31,7 @@ import type { PopQueueRef } from './popTypes.ts'
 import type { Shares, SharesView } from './shares.ts'
 import type { DataVersion, StoreTables } from './tablesView.ts'
 import { TimerTable } from './timers.ts'
+import { TopicEpochs, type TopicRecords } from './topicEpochs.ts'
 import { type TransactionCheck, type TransactionInDoubt, TransactionTable } from './transactions.ts'
 import { changeHistory, trimPrefix } from './trims.ts'
 import { ValueTable } from './values.ts'
@@ -64,11 +65,13 @@ export class Tables implements StoreTables {
     (key, value) => this.#putValue(WAITING_VALUES_ROOM, key, value)
   )
   readonly light: LightTable
-  readonly history = new HistoryTable({
+  readonly #records: TopicRecords = {
     values: room => this.values(room),
     put: (room, key, value) => this.#putValue(room, key, value),
     hasTopic: topic => this.#topics.has(topic)
-  })
+  }
+  readonly history = new HistoryTable(this.#records)
+  readonly topicEpochs = new TopicEpochs(this.#records)
   trim = { index: 0, position: 0 }
   timeMs = 0
   stored: StoredAt = { storeMs: 0, logMs: 0 }
@@ -201,16 +204,19 @@ export class Tables implements StoreTables {
   }
 
   /**
-   * Applies a command. `timeMs` and `position` are those of its entry. The caller removes the
-   * queues of a deleted topic and the files below a trim.
+   * Applies a command. `timeMs`, `position` and `end` are those of its entry. The caller removes
+   * the queues of a deleted topic and the files below a trim.
    */
-  apply(command: Command, timeMs: number, position = 0): CommandResult {
+  apply(command: Command, timeMs: number, position = 0, end = position): CommandResult {
     switch (command.type) {
       case 'putTopic':
         return this.#putTopic(command.topic, command.ifAbsent === true, timeMs)
       case 'deleteTopic': {
-        const result = this.#deleteTopic(command.topic, timeMs)
-        this.history.topicDeleted(command.topic, position)
+        const { topic, endOffset = null } = command
+        this.topicEpochs.advance(topic, end, endOffset, this.groupsOf(topic))
+        const result = this.#deleteTopic(topic, timeMs)
+        this.topicEpochs.evict()
+        this.history.topicDeleted(topic, position)
         return result
       }
       case 'beginQueues':
@@ -296,6 +302,7 @@ export class Tables implements StoreTables {
       this.compacted.create(topic.topicName, this.topicsVersion.counter)
     if (!isOrderedByKey(topic.attributes)) this.keyed.remove(undefined, topic.topicName)
     this.history.topicPut(topic.topicName)
+    this.topicEpochs.topicPut(topic.topicName)
     this.setTopic(topic)
     this.dirty.topics.add(topic.topicName)
     return changed(this.topicsVersion, timeMs)

@@ -8,6 +8,7 @@ import type { PopView } from './pop.ts'
 import type { PopOrder } from './popOrders.ts'
 import type { PopQueueRef } from './popTypes.ts'
 import type { Shares, SharesView } from './shares.ts'
+import type { TopicEpochsView } from './topicEpochs.ts'
 import type { TransactionInDoubt } from './transactions.ts'
 
 /** RocketMQ's `DataVersion`: each change increments the counter and sets the entry's time. */
@@ -22,6 +23,7 @@ export interface StoreTables {
   /** Number of topics that belong to groups: %RETRY% and %DLQ%. */
   readonly groupTopics: number
   readonly topicsVersion: Readonly<DataVersion>
+  readonly topicEpochs: TopicEpochsView
   readonly groups: ReadonlyMap<string, GroupSettings>
   readonly groupsVersion: Readonly<DataVersion>
   readonly brokerConfig: ReadonlyMap<string, string>

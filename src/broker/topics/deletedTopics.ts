@@ -1,0 +1,77 @@
+/** Recognizes stored messages whose topic was deleted after they were stored (R-P3). */
+import {
+  ByteRange,
+  findProperty,
+  getPhysicalOffset,
+  getPropertiesRange,
+  getTopicRange,
+  holdsWaitingMessages,
+  MessageProperty,
+  RETRY_PREFIX
+} from '../../protocol/index.ts'
+import type { MessageFilter, Store, StoreTables } from '../../store/index.ts'
+
+const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
+const RETRY_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
+/** Cost of one look at a message's properties, see `MessageFilter.work`. */
+const WORK_PER_MESSAGE = 100
+const range = new ByteRange()
+
+/**
+ * Returns the topics with which a stored message ends: the one that it is in or waits for, and for
+ * a retry also the one from which it came.
+ */
+function topicsOf(bytes: Uint8Array, at: number): string[] {
+  const text = (): string =>
+    Buffer.from(bytes.buffer, bytes.byteOffset + range.start, range.end - range.start).toString()
+  const property = (name: Buffer): string | null => {
+    getPropertiesRange(bytes, at, range)
+    return findProperty(bytes, range.start, range.end, name, range) ? text() : null
+  }
+  getTopicRange(bytes, at, range)
+  const own = text()
+  const target = (holdsWaitingMessages(own) ? property(REAL_TOPIC) : null) ?? own
+  const origin = target.startsWith(RETRY_PREFIX) ? property(RETRY_TOPIC) : null
+  return origin ? [origin, target] : [target]
+}
+
+/** Returns the deleted topic that the stored message at `at` belongs to; null if there is none. */
+export function deletedTopicOf(
+  { topicEpochs }: StoreTables,
+  bytes: Uint8Array,
+  at = 0
+): string | null {
+  if (!topicEpochs.isUsed) return null
+  const position = getPhysicalOffset(bytes, at)
+  return topicsOf(bytes, at).find(topic => topicEpochs.isDeleted(topic, position)) ?? null
+}
+
+/**
+ * Returns whether the deletion of the message's topic is proposed and not applied. A copy appended
+ * now would lie in the next epoch.
+ */
+export function awaitsDeletion(store: Store, stored: Uint8Array): boolean {
+  return topicsOf(stored, 0).some(topic => store.isBeingDeleted(topic))
+}
+
+/** Filters a retry topic: hides the retries of deleted topics, and asks `next` about the others. */
+export class DeletedRetriesFilter implements MessageFilter {
+  readonly #tables: StoreTables
+  readonly #next: MessageFilter | null
+  #ownWork = 0
+
+  constructor(tables: StoreTables, next: MessageFilter | null) {
+    this.#tables = tables
+    this.#next = next
+  }
+
+  get work(): number {
+    return this.#ownWork + (this.#next?.work ?? 0)
+  }
+
+  matches(bytes: Uint8Array, at: number): boolean {
+    this.#ownWork += WORK_PER_MESSAGE
+    if (deletedTopicOf(this.#tables, bytes, at) !== null) return false
+    return this.#next?.matches(bytes, at) ?? true
+  }
+}

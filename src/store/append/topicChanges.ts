@@ -1,0 +1,74 @@
+/**
+ * Proposes the deletion and creation of topics so that no queue offset is used twice (R-P2). The
+ * deletion names the end of the old queues, and `beginQueues` starts the new ones there. Members of
+ * older versions know that command, and so follow.
+ */
+import type { QueueTable } from '../queues/queueTable.ts'
+import { encodeCommand } from '../state/commandCodec.ts'
+import type { Command } from '../state/commands.ts'
+import type { StoreTables } from '../state/tables.ts'
+import type { AppendRefusal } from './append.ts'
+import type { CommandWaiter } from './batch.ts'
+import type { TopicCursor } from './topicCursor.ts'
+
+/** Keeps one `beginQueues` below 40 KB. */
+const QUEUES_PER_COMMAND = 200
+
+type TopicCommand = Extract<Command, { type: 'putTopic' | 'deleteTopic' }>
+
+export interface TopicChangesHost {
+  readonly queues: QueueTable
+  readonly tables: StoreTables
+  /** Returns the topic's cursor, created if missing; null if no message can have that name. */
+  cursorOf(topic: string): TopicCursor | null
+  addCommand(command: Buffer, waiter: CommandWaiter | null): AppendRefusal | null
+  /** Ends the entry. Its messages are applied before its commands, so later ones must not join. */
+  closeEntry(): void
+}
+
+export function proposeTopicChange(
+  host: TopicChangesHost,
+  command: TopicCommand,
+  waiter: CommandWaiter
+): AppendRefusal | null {
+  const cursor = host.cursorOf(
+    command.type === 'putTopic' ? command.topic.topicName : command.topic
+  )
+  if (cursor === null) return host.addCommand(encodeCommand(command), waiter)
+  if (command.type === 'putTopic') {
+    const { readQueueNums, writeQueueNums } = command.topic
+    const refusal =
+      beginQueues(host, cursor, Math.max(readQueueNums, writeQueueNums)) ??
+      host.addCommand(encodeCommand(command), waiter)
+    if (refusal === null) cursor.deleted = false
+    return refusal
+  }
+  const { endOffset = cursor.endOffset(host.queues) } = command
+  const refusal = host.addCommand(encodeCommand({ ...command, endOffset }), waiter)
+  if (refusal !== null) return refusal
+  host.closeEntry()
+  cursor.delete(endOffset ?? 0)
+  return null
+}
+
+/** Starts those of the topic's queues that do not exist yet at the first offset of its epoch. */
+function beginQueues(
+  host: TopicChangesHost,
+  cursor: TopicCursor,
+  count: number
+): AppendRefusal | null {
+  const { topic } = cursor
+  const offset = Math.max(cursor.firstOffset, host.tables.topicEpochs.firstOffset(topic))
+  if (offset === 0) return null
+  cursor.firstOffset = offset
+  const missing = [...Array(count).keys()].filter(id => cursor.nextOffset(host.queues, id) === 0)
+  for (let at = 0; at < missing.length; at += QUEUES_PER_COMMAND) {
+    const queueIds = missing.slice(at, at + QUEUES_PER_COMMAND)
+    const queues = queueIds.map(queueId => ({ topic, queueId, offset }))
+    const refusal = host.addCommand(encodeCommand({ type: 'beginQueues', queues }), null)
+    if (refusal !== null) return refusal
+    host.closeEntry()
+    for (const queueId of queueIds) cursor.next.set(queueId, offset)
+  }
+  return null
+}

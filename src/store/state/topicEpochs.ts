@@ -1,0 +1,133 @@
+/**
+ * Topic epochs (R-P1): what separates a topic from deleted ones of the same name. An epoch begins
+ * at a log position and at a queue offset. It is saved as a value of `putValue`, so checkpoints and
+ * snapshots include it.
+ */
+import { compareText, isLightQueue, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
+
+const ROOM = 'topicEpochs'
+/** Epoch of all names whose own records were evicted. No topic has this name. */
+const EVICTED = ''
+/** Most records of deleted topics, besides those whose names are in use again. */
+export const DELETED_TOPICS_MAX = 10_000
+const EVICTED_AT_ONCE = 1_000
+/** Limit for the group names of one record, characters. */
+const GROUPS_LENGTH_MAX = 1_000
+
+interface Epoch {
+  /** End of the entry that deleted the predecessor. */
+  readonly position: number
+  /** Largest end of the predecessor's queues. */
+  readonly offset: number
+  /** Groups that read a predecessor; null if they are too many to list. */
+  readonly groups: readonly string[] | null
+}
+
+const FIRST_EPOCH: Epoch = { position: 0, offset: 0, groups: [] }
+
+/** Access to the tables that keep records by topic name. */
+export interface TopicRecords {
+  values(room: string): ReadonlyMap<string, string>
+  put(room: string, key: string, value: string | null): void
+  hasTopic(topic: string): boolean
+}
+
+/** Read-only view of `TopicEpochs`. */
+export type TopicEpochsView = Readonly<
+  Pick<TopicEpochs, 'isUsed' | 'startOf' | 'firstOffset' | 'isDeleted' | 'hadReader'>
+>
+
+export class TopicEpochs {
+  readonly #records: TopicRecords
+
+  constructor(records: TopicRecords) {
+    this.#records = records
+  }
+
+  /** Whether any topic was ever deleted. */
+  get isUsed(): boolean {
+    return this.#records.values(ROOM).size > 0
+  }
+
+  /** Returns the log position of the topic's last deletion; 0 if none is recorded. */
+  startOf(topic: string): number {
+    return this.#recorded(topic)?.position ?? 0
+  }
+
+  /** Returns the offset at which new queues of the topic begin. */
+  firstOffset(topic: string): number {
+    return this.#epochOf(topic).offset
+  }
+
+  /** Returns whether a message stored at this log position was sent to a since deleted topic. */
+  isDeleted(topic: string, position: number): boolean {
+    if (position < this.#epochOf(topic).position) return true
+    // A send that crossed the deletion lies after it. Retry topics come and go with their groups.
+    const isMissing = !this.#records.hasTopic(topic) && !topic.startsWith(RETRY_PREFIX)
+    return isMissing && this.#recorded(topic) !== null
+  }
+
+  /** Returns whether the group may have had offsets in a deleted topic of this name. */
+  hadReader(topic: string, group: string): boolean {
+    return this.#epochOf(topic).groups?.includes(group) ?? true
+  }
+
+  /** Pins a new topic's epoch against later evictions. Call it before the topic is set. */
+  topicPut(topic: string): void {
+    const epoch = this.#epochOf(topic)
+    if (epoch !== FIRST_EPOCH) this.#put(topic, epoch)
+  }
+
+  /**
+   * Begins the topic's next epoch, unless `offset` is null or there is nothing to delete. Call it
+   * before the topic is removed. `readers`: the groups that have offsets in it.
+   */
+  advance(topic: string, position: number, offset: number | null, readers: string[]): void {
+    const before = this.#epochOf(topic)
+    if (offset === null || (!this.#records.hasTopic(topic) && offset <= before.offset)) return
+    const all =
+      before.groups === null ? null : [...new Set([...before.groups, ...readers])].sort(compareText)
+    const groups = all !== null && all.join().length <= GROUPS_LENGTH_MAX ? all : null
+    this.#put(topic, { position, offset: Math.max(offset, before.offset), groups })
+  }
+
+  /**
+   * Merges the oldest records above the limit into one epoch for all names that are not in use.
+   * Offsets stay unique that way: a new topic only begins at a higher one than it would need.
+   */
+  evict(): void {
+    const records = this.#records.values(ROOM)
+    if (records.size <= DELETED_TOPICS_MAX) return
+    const unused = [...records.keys()].filter(
+      topic => topic !== EVICTED && !this.#records.hasTopic(topic)
+    )
+    if (unused.length <= DELETED_TOPICS_MAX) return
+    let { position, offset } = this.#recorded(EVICTED) ?? FIRST_EPOCH
+    // Sorted by name first: the order of the map differs between members.
+    const epochs = unused.sort(compareText).map(topic => ({ topic, ...this.#epochOf(topic) }))
+    for (const epoch of epochs.sort((a, b) => a.position - b.position).slice(0, EVICTED_AT_ONCE)) {
+      position = Math.max(position, epoch.position)
+      offset = Math.max(offset, epoch.offset)
+      this.#records.put(ROOM, epoch.topic, null)
+    }
+    this.#put(EVICTED, { position, offset, groups: [] })
+  }
+
+  #epochOf(topic: string): Epoch {
+    if (!this.isUsed) return FIRST_EPOCH
+    const recorded = this.#recorded(topic)
+    if (recorded !== null) return recorded
+    // These two kinds need no settings.
+    const isInUse = this.#records.hasTopic(topic) || isSystemTopic(topic) || isLightQueue(topic)
+    return (isInUse ? null : this.#recorded(EVICTED)) ?? FIRST_EPOCH
+  }
+
+  #recorded(topic: string): Epoch | null {
+    const text = this.#records.values(ROOM).get(topic)
+    return text === undefined ? null : (JSON.parse(text) as Epoch)
+  }
+
+  #put(topic: string, epoch: Epoch): void {
+    this.#records.put(ROOM, topic, JSON.stringify(epoch))
+  }
+}

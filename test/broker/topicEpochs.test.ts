@@ -1,0 +1,213 @@
+import t, { type Test } from 'tap'
+import type { Broker } from '../../src/broker/index.ts'
+import { silentLogger } from '../../src/platform/index.ts'
+import {
+  ConsumeStats,
+  MessageSysFlag,
+  parseOffsetMessageId,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode
+} from '../../src/protocol/index.ts'
+import { eventually, movedPlatform, type Settings, serving, startBroker, until } from './helpers.ts'
+import { PopClient } from './popClient.ts'
+import { Group } from './threeMembers.ts'
+
+const FROM_MAX = { initMode: 1 }
+
+class Client extends PopClient {
+  async must(code: number, fields: Record<string, string | number | boolean>) {
+    const response = await this.ask(code, fields)
+    if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
+    return response
+  }
+
+  put(topic: string, readQueueNums = 1, writeQueueNums = readQueueNums) {
+    const fields = { topic, readQueueNums, writeQueueNums, perm: 6 }
+    return this.must(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
+  }
+
+  async recreate(topic: string, queues = 1): Promise<void> {
+    await this.must(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+    await this.put(topic, queues)
+  }
+
+  async sendAll(topic: string, bodies: string, queueId = 0): Promise<void> {
+    for (const body of bodies) await this.send(topic, body, { queueId })
+  }
+
+  async bodies(topic: string, offset = 0, queueId = 0): Promise<string> {
+    return (await this.read(topic, queueId, offset)).map(({ body }) => body).join('')
+  }
+
+  commit(consumerGroup: string, topic: string, commitOffset: number, queueId = 0) {
+    const fields = { consumerGroup, topic, queueId, commitOffset }
+    return this.must(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+  }
+
+  async offset(consumerGroup: string, topic: string, queueId = 0): Promise<string | undefined> {
+    const fields = { consumerGroup, topic, queueId }
+    return (await this.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)).extFields?.['offset']
+  }
+
+  async lag(consumerGroup: string, topic: string): Promise<number> {
+    const { body } = await this.must(RequestCode.GET_CONSUME_STATS, { consumerGroup, topic })
+    return ConsumeStats.decode(body).offsetTable.reduce(
+      (sum, [, queue]) => sum + queue.brokerOffset - queue.consumerOffset,
+      0
+    )
+  }
+
+  sendBack(sent: RemotingCommand, delayLevel: number) {
+    const fields = { offset: positionOf(sent), group: 'G', delayLevel, maxReconsumeTimes: 16 }
+    return this.must(RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+  }
+}
+
+function positionOf(sent: RemotingCommand): number {
+  return parseOffsetMessageId(sent.extFields!['msgId']!)!.physicalOffset
+}
+
+async function start(t: Test, settings: Settings = {}) {
+  const platform = movedPlatform()
+  const warnings: unknown[] = []
+  const logger = { ...silentLogger, warn: (_: string, fields?: unknown) => warnings.push(fields) }
+  const broker = await startBroker(t, settings, { platform, logger })
+  await serving(broker)
+  return { broker, platform, warnings, client: new Client(t, broker.address) }
+}
+
+/** Every queue counts as old, so that new groups start at its end. */
+async function startWithoutYoungQueues(t: Test): Promise<Client> {
+  const { broker, client } = await start(t)
+  broker.store.configure({ pullLimits: { memoryReachBytes: 0 } })
+  return client
+}
+
+function lost({ store }: Broker): number {
+  return store.losses.of('command')?.total ?? 0
+}
+
+t.test('every offset of a deleted topic leads to the first message of the new one', async t => {
+  const { client, warnings } = await start(t)
+  await client.sendAll('T', 'abc')
+  await client.must(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' })
+  await client.sendAll('T', 'vwxyz')
+  for (const offset of [0, 1, 2, 3]) t.equal(await client.bodies('T', offset), 'vwxyz')
+  t.ok(
+    warnings.some(fields => (fields as { group?: string }).group === 'G'),
+    'the log names it'
+  )
+
+  const waiting = client.pull('T', 1, 2, { sysFlag: 2, suspendMs: 20_000 })
+  await client.sendAll('T', '1', 1)
+  t.equal((await waiting).code, ResponseCode.SUCCESS, 'also in a queue that was still empty')
+  await client.put('T', 8)
+  await client.sendAll('T', '7', 7)
+  t.equal(await client.bodies('T', 2, 7), '7', 'and in one that was added later')
+
+  t.equal(await client.offset('New', 'T'), '3', 'a new group starts at the beginning')
+  t.equal(await client.lag('New', 'T'), 7)
+  await client.commit('G', 'T', 2)
+  t.equal(await client.lag('G', 'T'), 7, 'a stale commit consumes nothing')
+  t.strictSame((await client.drain('T', { group: 'P', ...FROM_MAX })).sort().join(''), '17vwxyz')
+})
+
+t.test('groups of a deleted topic read the new one from its start, however late', async t => {
+  const client = await startWithoutYoungQueues(t)
+  await client.put('T')
+  await client.sendAll('T', 'ab')
+  await client.commit('Pull', 'T', 1)
+  const [old] = await client.popped('T')
+  await client.recreate('T')
+  await client.recreate('T')
+  await client.sendAll('T', 'xyz')
+  t.equal(await client.offset('New', 'T'), undefined)
+  t.equal(await client.offset('Pull', 'T'), '2')
+  const popped = await client.popped('T', FROM_MAX)
+  t.equal(popped.map(({ body }) => body).join(''), 'xyz')
+  t.equal((await client.ack(old!)).code, ResponseCode.NO_MESSAGE, 'an old handle ends nothing')
+})
+
+t.test('waiting messages, retries and keys of a deleted topic stay out of the new one', async t => {
+  const { broker, client, platform } = await start(t, { messageDelayLevel: '1m 1h' })
+  const { store } = broker
+  const sendWaiting = async (body: string): Promise<void> => {
+    await client.send('T', body, { props: { DELAY: '2' } })
+    await client.send('T', body, { props: { TIMER_DELAY_SEC: '3600' } })
+  }
+  await client.put('T')
+  const plain = await client.send('T', 'o', { props: { KEYS: 'k' } })
+  const other = await client.send('Other', 'k')
+  await client.sendBack(plain, 1)
+  platform.advance(61_000)
+  await until(() => store.queues.maxOffset('%RETRY%G', 0) === 1)
+  await client.sendBack(plain, 2)
+  await client.sendBack(other, 2)
+  await sendWaiting('o')
+  const half = await client.send('T', 'o', { props: { TRAN_MSG: 'true', PGROUP: 'PG' } })
+
+  await client.recreate('T')
+  const before = lost(broker)
+  await client.sendBack(plain, 2)
+  const ended = await client.ask(RequestCode.END_TRANSACTION, {
+    producerGroup: 'PG',
+    tranStateTableOffset: half.extFields!['queueOffset']!,
+    commitLogOffset: positionOf(half),
+    commitOrRollback: MessageSysFlag.transactionCommit
+  })
+  t.equal(ended.code, ResponseCode.TOPIC_NOT_EXIST)
+  t.equal(store.tables.transactions.size, 0)
+  await client.sendBack(await client.send('T', 'n', { props: { KEYS: 'k' } }), 2)
+  await sendWaiting('n')
+  platform.advance(3_601_000)
+  await until(() => store.tables.timers.count === 0 && store.tables.delayProgress(2) === 5)
+  t.equal(await client.bodies('T'), 'nnn')
+  t.equal(await client.bodies('%RETRY%G'), 'kn')
+  await until(() => lost(broker) === before + 4)
+  const query = { maxMessages: 9, beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER }
+  t.equal((await store.lookups.query({ topic: 'T', key: 'k', ...query })).messages.length, 1)
+})
+
+t.test('a deleted topic does not come back with a delayed message', async t => {
+  const { broker, client, platform } = await start(t, { messageDelayLevel: '1h' })
+  await client.send('T', 'o', { props: { DELAY: '1' } })
+  await client.must(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' })
+  platform.advance(3_601_000)
+  await until(() => lost(broker) === 1)
+  t.strictSame(broker.store.queues.queueIds('T'), [])
+})
+
+t.test('the next leader continues the offsets of a deleted topic', async t => {
+  const group = await Group.start(t)
+  const { leader } = await group.settled()
+  const client = new Client(t, leader.address)
+  await client.sendAll('T', 'abc')
+  await client.must(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' })
+  await group.kill(leader)
+  const next = await group.settled()
+  client.address = next.leader.address
+  await client.sendAll('T', 'wxyz')
+  client.address = next.followers[0]!.address
+  t.ok(await eventually(async () => (await client.bodies('T', 2)) === 'wxyz'))
+})
+
+t.test('groups read a queue from its start when it is given back', async t => {
+  const client = await startWithoutYoungQueues(t)
+  for (const [topic, writeQueues] of [
+    ['Cut', 1],
+    ['Unreadable', 2]
+  ] as const) {
+    await client.put(topic, 2)
+    await client.sendAll(topic, 'ab', 1)
+    await client.commit('Known', topic, 1, 1)
+    await client.put(topic, 1, writeQueues)
+    await client.commit('Pull', topic, 0)
+    await client.drain(topic, FROM_MAX)
+    await client.put(topic, 2)
+    t.equal(await client.lag('Pull', topic), 2)
+    t.equal(await client.offset('Pull', topic, 1), '0')
+    t.equal(await client.offset('Known', topic, 1), '1', 'an earlier offset stays')
+    t.strictSame(await client.drain(topic, FROM_MAX), ['a', 'b'])
+  }
+})
