@@ -51,3 +51,51 @@ t.test('what is no schedule is refused with the reason', async t => {
   t.throws(() => scheduleOf('* * * * *', 'Mars/Olympus'), /is no time zone/)
   t.throws(() => scheduleOf('0 0 31 2 *', 'UTC').next(0), /names no day/)
 })
+
+const DAY_MS = 86_400_000
+
+interface Day {
+  readonly date: number
+  readonly month: number
+  readonly weekday: number
+  readonly isLast: boolean
+}
+
+/** Day, month and weekday of a cron line, and the days that they mean. */
+const CALENDAR: Record<string, (day: Day) => boolean> = {
+  '*/3 * *': ({ date }) => date % 3 === 1,
+  '*/5 * *': ({ date }) => date % 5 === 1,
+  '*/10 * *': ({ date }) => date % 10 === 1,
+  '*/15 * *': ({ date }) => date % 15 === 1,
+  '1,30 * *': ({ date }) => date === 1 || date === 30,
+  '2,31 * *': ({ date }) => date === 2 || date === 31,
+  '29-31 * *': ({ date }) => date >= 29,
+  '31 * *': ({ date }) => date === 31,
+  '29 2 *': ({ date, month }) => date === 29 && month === 2,
+  '1,31 2-5 *': ({ date, month }) => date % 30 === 1 && month >= 2 && month <= 5,
+  '30 */2 *': ({ date, month }) => date === 30 && month % 2 === 1,
+  'L * *': ({ isLast }) => isLast,
+  '* * 0': ({ weekday }) => weekday === 0,
+  '* 2,3 1-5': ({ month, weekday }) => (month === 2 || month === 3) && weekday % 6 !== 0,
+  '* * 1#2': ({ date, weekday }) => weekday === 1 && Math.ceil(date / 7) === 2,
+  '* * 5#5': ({ date, weekday }) => weekday === 5 && date > 28,
+  '1,30 * 3': ({ date, weekday }) => date === 1 || date === 30 || weekday === 3
+}
+
+t.test('schedules agree with a walk through the calendar, leap year included', async t => {
+  const [fromMs, untilMs] = [Date.UTC(2027, 0, 1, 7), Date.UTC(2030, 0, 1)]
+  for (const [fields, includes] of Object.entries(CALENDAR)) {
+    const walked: string[] = []
+    for (let atMs = fromMs; atMs < untilMs; atMs += DAY_MS) {
+      const at = new Date(atMs)
+      const isLast = new Date(atMs + DAY_MS).getUTCDate() === 1
+      const day = { date: at.getUTCDate(), month: at.getUTCMonth() + 1, weekday: at.getUTCDay() }
+      if (includes({ ...day, isLast })) walked.push(at.toISOString())
+    }
+    const schedule = scheduleOf(`0 7 ${fields}`, 'UTC')
+    const found: string[] = []
+    for (let atMs = schedule.next(fromMs - 1); atMs < untilMs; atMs = schedule.next(atMs))
+      found.push(new Date(atMs).toISOString())
+    t.strictSame(found, walked, fields)
+  }
+})
