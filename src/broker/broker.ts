@@ -139,6 +139,7 @@ export class Broker implements BrokerContext {
     this.storeHost = parts.storeHost
     this.members = new MemberLinks(parts)
     this.sites = new Sites(parts, parts.siteFile, parts.restart)
+    store.guardWrites(() => this.sites.mayWrite)
     this.startedMs = platform.clock.wallMs()
     this.#beganMs = platform.clock.monotonicMs()
     this.limits = new FairLimits(platform.clock, logger)

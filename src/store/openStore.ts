@@ -7,6 +7,7 @@ import {
   RaftStartError,
   readHardState
 } from '../raft/index.ts'
+import { WriteGate } from './append/writeGate.ts'
 import { discard, restore } from './checkpoint/restore.ts'
 import { loadState } from './checkpoint/stateDump.ts'
 import { StoreCounters } from './counters.ts'
@@ -47,12 +48,14 @@ export async function openStore(options: StoreOptions): Promise<Store> {
   const { platform, logger } = options
   const lasting = {
     events: new StoreEvents(logger),
+    gate: new WriteGate(platform.clock),
     counters: new StoreCounters(platform.clock.monotonicMs()),
     ...liveSettings(options),
     onInstall: () => store.reopen()
   }
   const store: Store = new Store(await openOnce(options, lasting), {
     events: lasting.events,
+    gate: lasting.gate,
     counters: lasting.counters,
     open: () => openOnce(options, lasting),
     configure: ({ pullLimits, ...retention }) => {
@@ -72,6 +75,7 @@ export function openOffline(options: StoreOptions): Promise<OpenedStore> {
   const { platform, logger } = options
   return openOnce(options, {
     events: new StoreEvents(logger),
+    gate: new WriteGate(platform.clock),
     counters: new StoreCounters(platform.clock.monotonicMs()),
     ...liveSettings(options),
     onInstall: () => {}
@@ -81,6 +85,7 @@ export function openOffline(options: StoreOptions): Promise<OpenedStore> {
 /** State and settings that survive a reopening. */
 interface Lasting {
   readonly events: StoreEvents
+  readonly gate: WriteGate
   readonly counters: StoreCounters
   /** Read at each use, so that changes take effect at once. */
   readonly retention: RetentionSettings
@@ -247,6 +252,7 @@ async function openOn(
     index,
     counters,
     events,
+    gate: lasting.gate,
     restored,
     lock,
     bootId,

@@ -102,6 +102,7 @@ export class OpenedStore implements StateMachine {
         waiterFailed: error => logger.error('A send could not be answered', { error }),
         wake: enough => this.node.wake(enough),
         leaderId,
+        gate: parts.gate,
         intakeRefusal: makesRoom => this.#intakeRefusal(makesRoom)
       },
       parts.entryBytesMax

@@ -13,6 +13,7 @@ import type {
   PendingVisitor
 } from './append/append.ts'
 import type { OffsetCommits } from './append/offsetCommits.ts'
+import type { WriteGate } from './append/writeGate.ts'
 import type { Applied } from './applied.ts'
 import type { CompactedLookups } from './compacted/compactedLookups.ts'
 import type { StoreCounters } from './counters.ts'
@@ -29,6 +30,7 @@ import type { StoreTables } from './state/tables.ts'
 
 export interface StoreHost {
   readonly events: StoreEvents
+  readonly gate: WriteGate
   readonly counters: StoreCounters
   /** Opens all parts from the files on the disk. */
   open(): Promise<OpenedStore>
@@ -55,6 +57,14 @@ export class Store {
   async start(): Promise<void> {
     this.#started = true
     await this.#current.start()
+  }
+
+  /**
+   * Lets no message or command reach the log while `mayWrite` returns false. Appends then time out
+   * and stay pending, as without a quorum; later ones are rejected as busy.
+   */
+  guardWrites(mayWrite: () => boolean): void {
+    this.#host.gate.isOpen = mayWrite
   }
 
   /** Changes settings at run time; omitted ones stay. */

@@ -1,4 +1,5 @@
 import type { Logger, Platform } from '../platform/index.ts'
+import type { WriteGate } from './append/writeGate.ts'
 import type { Restored } from './checkpoint/restore.ts'
 import type { StoreCounters } from './counters.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
@@ -25,6 +26,7 @@ export interface StoreParts {
   readonly index: KeyIndex | null
   readonly counters: StoreCounters
   readonly events: StoreEvents
+  readonly gate: WriteGate
   readonly restored: Restored
   /** null if no other process can reach the store. */
   readonly lock: StoreLock | null

@@ -1,6 +1,8 @@
 import { rmSync } from 'node:fs'
 import t from 'tap'
 import { findings } from '../../src/broker/conditions/index.ts'
+import { connect } from '../../src/client/index.ts'
+import { silentLogger } from '../../src/platform/index.ts'
 import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { serving, startBroker, TestClient, until } from './helpers.ts'
 import { caughtUp } from './masterAndSlave.ts'
@@ -66,6 +68,35 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
 
 t.test('a new group takes no write before its first lease', async t => {
   const broker = await startBroker(t, { siteWitness: '127.0.0.1:1' })
-  await serving(broker)
+  await until(() => broker.isLeader())
   t.notOk(broker.acceptsWrites())
+})
+
+t.test('a site without its lease stores nothing that falls due, until it has one', async t => {
+  const sites = await TwoSites.start(t, 1, siteWitness => ({ siteWitness }))
+  const broker = sites.of('n0')
+  const { store } = broker
+  await serving(broker)
+  const client = sites.client('n0')
+  await client.send('T', 'level', { props: { DELAY: '5' } })
+  await client.send('T', 'timed', { props: { TIMER_DELAY_MS: '60000' } })
+  const mq = await connect(sites.nameServer, { logger: silentLogger })
+  await mq.every('0 0 * * *', 'Ticks', 1)
+  await mq.close()
+  const stored = (topic: string): number =>
+    store.queues.queueIds(topic).reduce((sum, id) => sum + store.queues.maxOffset(topic, id), 0)
+
+  sites.cut(true)
+  await until(() => {
+    sites.moved.advance(1_000)
+    return broker.sites.leaseProblem !== null
+  })
+  const { lastIndex } = store.raft.status()
+  sites.moved.advance(86_400_000)
+  await t.rejects(store.execute({ type: 'putValue', room: 'r', key: 'k', value: 'v' }))
+  t.equal(store.raft.status().lastIndex, lastIndex)
+
+  sites.cut(false)
+  await until(() => stored('T') >= 2 && stored('Ticks') >= 1)
+  t.strictSame((await sites.bodies('n0')).sort(), ['level', 'timed'])
 })

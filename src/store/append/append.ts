@@ -83,7 +83,8 @@ export type AppendFailure = 'timeout' | 'notLeader' | 'notStarted'
 /**
  * Reason why an append was refused. Nothing is stored, and the waiter is not told.
  * `notLeader`: this node is not the leader, or not ready yet (R-E9).
- * `busy`: 64 MiB or 10 000 sends are pending, or derived state lags behind.
+ * `busy`: 64 MiB or 10 000 sends are pending, derived state lags behind, or the `WriteGate` is
+ * closed.
  * `diskFull`: above `diskFullPercent`.
  * `tooLarge`: the message or batch exceeds an entry, or a field exceeds its limit.
  * `illegal`: negative queue id, empty topic, or a host of the wrong length.

@@ -44,6 +44,7 @@ import { MessageWriter } from './messageWriter.ts'
 import { PendingBatches } from './pendingBatches.ts'
 import { proposeTopicChange, type TopicChangesHost } from './topicChanges.ts'
 import { TopicCursor } from './topicCursor.ts'
+import type { WriteGate } from './writeGate.ts'
 
 const NO_COMMANDS: readonly Command[] = []
 const TIMEOUT_CHECK_MS = 250
@@ -72,6 +73,8 @@ export interface AppenderHost {
   /** Proposals are waiting, see `RaftNode.wake`. */
   wake(enough: boolean): void
   leaderId(): string | null
+  /** See `Store.guardWrites`. */
+  readonly gate: WriteGate
   /**
    * Returns the reason to refuse writes apart from leadership and limits, or null. `makesRoom`: see
    * `Store.appendAtomic`.
@@ -263,7 +266,7 @@ export class Appender implements ProposalSource {
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
     if (command.length > this.#appendBytesMax) return 'tooLarge'
-    if (this.isFullOfCommands) return 'busy'
+    if (this.isFullOfCommands || this.#host.gate.rejects) return 'busy'
     let batch = this.#open
     const fits =
       batch instanceof MessageBatch
@@ -282,7 +285,7 @@ export class Appender implements ProposalSource {
   }
 
   take(atOnce = false): Proposal | null {
-    if (!this.#ready) return null
+    if (!this.#ready || !this.#host.gate.passes()) return null
     if (!this.#pending.hasClosed) {
       const open = this.#open
       if (open === null) return null
@@ -405,7 +408,7 @@ export class Appender implements ProposalSource {
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
     if (bytes > this.#appendBytesMax) return 'tooLarge'
-    if (this.#pendingSends >= PENDING_SENDS_MAX) return 'busy'
+    if (this.#pendingSends >= PENDING_SENDS_MAX || this.#host.gate.rejects) return 'busy'
     if (this.#pendingBytes + bytes > PENDING_BYTES_MAX) return 'busy'
     return this.#host.intakeRefusal(makesRoom)
   }
@@ -496,6 +499,7 @@ export class Appender implements ProposalSource {
    * applied.
    */
   #checkTimeouts(): void {
+    if (this.#host.gate.hasReopened()) this.#host.wake(true)
     const deadlineMs = this.#host.clock.monotonicMs() - APPEND_TIMEOUT_MS
     // A stall of this process counts as one check: the answers may only have to be read.
     const deadlineCheck = ++this.#checks - APPEND_TIMEOUT_MS / TIMEOUT_CHECK_MS
