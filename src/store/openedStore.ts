@@ -60,6 +60,7 @@ export class OpenedStore implements StateMachine {
   readonly tables: Tables
   readonly queues: ReadableQueues
   readonly dates: Dates
+  readonly segmentBytes: number
   /** The Raft node pulls its proposals from here. */
   readonly appender: Appender
   readonly offsets: OffsetCommits
@@ -87,6 +88,7 @@ export class OpenedStore implements StateMachine {
     const leaderId = (): string | null => this.node.leaderId
     this.#parts = parts
     this.tables = tables
+    this.segmentBytes = parts.segmentBytes
     const readable = new ReadableQueues(parts)
     this.queues = readable
     this.dates = new Dates(node, tables)

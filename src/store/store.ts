@@ -166,6 +166,11 @@ export class Store {
     return this.#current.appender.execute(command)
   }
 
+  /** Size of a segment of the log, bytes. */
+  get segmentBytes(): number {
+    return this.#current.segmentBytes
+  }
+
   /** Size limit of the messages and commands of one append, bytes. */
   get appendBytesMax(): number {
     return this.#current.appender.appendBytesMax

@@ -111,6 +111,27 @@ export const ownKeys = {
     'now',
     'Sends must be of the type that their topic’s attribute message.type names; the key of 5.3’s proxy.'
   ),
+  transactionReservedTime: intKey(
+    72,
+    'now',
+    'Time after which an undecided transaction is given up, however many checks are left, h.',
+    1,
+    8_760
+  ),
+  deduplicationReservedTime: intKey(
+    72,
+    'now',
+    'Longest withinMs of a deduplication key, unless fileReservedTime is longer, h. Retention waits for keys in use.',
+    1,
+    8_760
+  ),
+  cancelReservedTime: intKey(
+    1,
+    'now',
+    'Least time for which a cancelled message is reported as cancelled, h. Retention waits for it.',
+    0,
+    8_760
+  ),
   sendRetryWindowMillis: intKey(
     30_000,
     'now',

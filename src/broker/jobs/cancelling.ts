@@ -12,7 +12,7 @@ import {
   TOOLS_GROUP,
   WaitingList
 } from '../../protocol/index.ts'
-import type { MessageInput } from '../../store/index.ts'
+import { holdLog, type MessageInput } from '../../store/index.ts'
 import type { DelayService } from '../delay/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
@@ -31,6 +31,7 @@ import { note, noteName, unreadableError, wasCancelled } from './notes.ts'
 import { firstOf } from './sendJob.ts'
 import { getReadOffsets, type Outcome, TooManyMarksError, Withdrawals } from './withdrawals.ts'
 
+const MS_PER_HOUR = 3_600_000
 /** A message's outcome is the last in this list that any of its copies has. */
 const OUTCOMES: readonly Outcome[] = ['cancelled', 'uncertain', 'tooLate']
 
@@ -141,6 +142,7 @@ export class Cancelling {
     const { store } = this.#broker
     const { copies } = await this.#end(wanted, mayEnd, 'cancel')
     const queued = await findCopies(store, wanted.topic, wanted)
+    await this.#keepRecords([...copies, ...queued])
     const outcomes = await this.#withdrawals.withdraw(wanted.topic, queued)
     const results = new Map<string, CancelList['messages'][number]>()
     const add = (copy: Copy, outcome: Outcome): void => {
@@ -164,6 +166,14 @@ export class Cancelling {
       if (!isStopped) add(copy, outcomes[at]!)
     }
     return [...results.values()]
+  }
+
+  /** Keeps copies and their notes in the log, so that a repeated request gets the same response. */
+  async #keepRecords(copies: readonly Copy[]): Promise<void> {
+    const { store, config } = this.#broker
+    const forMs = config.values.cancelReservedTime * MS_PER_HOUR
+    if (copies.length === 0 || forMs === 0) return
+    await holdLog(store, Math.min(...copies.map(copy => copy.physicalOffset)), forMs)
   }
 
   async #changeRetry(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {

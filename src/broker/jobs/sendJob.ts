@@ -12,7 +12,7 @@ import {
   requiredLong,
   requiredText
 } from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
+import { holdLog, type Store } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { leadershipOf, PromiseWaiter } from '../due/index.ts'
@@ -55,9 +55,10 @@ export function sendJob(path: SendPath): Handler {
 }
 
 function tooLong(withinMs: number, { config }: BrokerContext): ReturnType<typeof keyRefusal> {
-  const maxMs = config.values.fileReservedTime * MS_PER_HOUR
+  const { deduplicationReservedTime, fileReservedTime } = config.values
+  const maxMs = Math.max(deduplicationReservedTime, fileReservedTime) * MS_PER_HOUR
   if (withinMs >= 1 && withinMs <= maxMs) return null
-  return illegal(`withinMs must be 1 to ${maxMs}: the brokers keep messages for fileReservedTime`)
+  return illegal(`withinMs must be 1 to ${maxMs}: see the brokers' deduplicationReservedTime`)
 }
 
 /** Resolves to the last message with a deduplication key's note; null if there is none. */
@@ -94,6 +95,7 @@ async function sendOnce(
     if (first.key === ownId || (isRecent && !(await wasCancelled(store, copy))))
       return answerOf(first, path, broker)
   }
+  await holdLog(store, store.lookups.endPosition, Math.max(withinMs, REPEATED_WITHIN_MS))
   const both = new PromiseWaiter()
   const accepted: Parameters<Append>[1][] = []
   const answer = await sendWith(path, request, caller, broker, (message, waiter) => {

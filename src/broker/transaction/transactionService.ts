@@ -26,6 +26,7 @@ type Needs = Pick<
   | 'storeHost'
 >
 
+const MS_PER_HOUR = 3_600_000
 /** Checks of one entry. */
 const CHECKS_MAX = 64
 /** Bytes of half messages kept for their checks; the first one always fits. */
@@ -52,7 +53,7 @@ interface DueCheck {
  *
  *   in doubt ── transactionTimeOut ──▶ check counted ──▶ asked ── transactionCheckInterval ──▶ …
  *      ├── end ──▶ message and mark in one entry
- *      └── transactionCheckMax, or fileReservedTime ──▶ given up
+ *      └── transactionCheckMax, or transactionReservedTime ──▶ given up
  *
  * A check is counted by number before it is sent: no two leaders send the same one, and none is
  * sent for a transaction that has ended. While its group has no producer here, a transaction waits
@@ -162,7 +163,7 @@ export class TransactionService {
   }
 
   #expiryMs(transaction: TransactionInDoubt): number {
-    return transaction.storedMs + this.#broker.config.settings.fileReservedMs
+    return transaction.storedMs + this.#broker.config.values.transactionReservedTime * MS_PER_HOUR
   }
 
   /**

@@ -32,7 +32,8 @@ export interface JobOptions extends ValueOptions {
   readonly deduplicationKey?: string
   /**
    * With a `deduplicationKey`: time for which the first message counts, ms, at most the brokers'
-   * `fileReservedTime`; default one hour. Else: time for all attempts, ms; default `retryWithinMs`.
+   * `deduplicationReservedTime`; default one hour. Else: time for all attempts, ms; default
+   * `retryWithinMs`.
    */
   readonly withinMs?: number
 }

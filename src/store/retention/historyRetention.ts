@@ -7,6 +7,7 @@ import type { RaftNode, SegmentInfo } from '../../raft/index.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
 import type { StoredSegment } from '../state/history.ts'
 import type { Tables } from '../state/tables.ts'
+import { firstHeld } from './holds.ts'
 import type { Loss, Losses } from './losses.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 
@@ -76,10 +77,11 @@ export class HistoryRetention {
     // R-H5: the latest point stays restorable.
     const needed = historyEnds ? undefined : history.head?.point?.start
     const limit = Math.min(trim.position, needed ?? trim.position)
+    const held = firstHeld(this.#host.tables, node.timeMs())
     let to = from
     for (const segment of history.segments) {
       if (segment.firstPosition !== to || to >= limit) break
-      if (!historyEnds && !isExpired(segment)) break
+      if (!historyEnds && (!isExpired(segment) || history.endOf(segment) > held)) break
       to = history.endOf(segment)
     }
     return to

@@ -19,6 +19,7 @@ import {
   type HistoryRetentionHost,
   type HistorySettings
 } from './historyRetention.ts'
+import { firstHeld } from './holds.ts'
 import type { Trimmer } from './trimmer.ts'
 import { lossesOfTrim } from './unconsumed.ts'
 
@@ -122,8 +123,11 @@ export class Retention {
    * hour, or at once if an operator asks, who may have to make room after days off.
    */
   async #isExpired(segment: SegmentInfo, next: SegmentInfo, manual: boolean): Promise<boolean> {
-    const { node, lookups } = this.#host
+    const { node, lookups, tables } = this.#host
     const { fileReservedMs } = this.#settings
+    // With a history, held records are read from the bucket.
+    if (!tables.history.isOn && next.firstPosition > firstHeld(tables, node().timeMs()))
+      return false
     if (segment.lastTimeMs + fileReservedMs < node().timeMs()) return true
     if (!manual && !this.#areClocksSettled) return false
     const storedMs = await lookups.storeTimeFrom(next.firstIndex)

@@ -110,7 +110,10 @@ t.test('jobs in the cluster for tests', async t => {
       (await got.reach(3)).sort((a, b) => String(a).localeCompare(String(b))),
       ['delayed', 'first', 'second']
     )
-    await t.rejects(mq.send('Once', 1, { ...once, withinMs: 99 * DAY_MS }), /fileReservedTime/)
+    await t.rejects(
+      mq.send('Once', 1, { ...once, withinMs: 99 * DAY_MS }),
+      /deduplicationReservedTime/
+    )
   })
 
   t.test('deduplication holds in every kind of topic', async t => {
