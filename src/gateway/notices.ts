@@ -48,7 +48,9 @@ export class GatewayNotices<Notice extends object> {
 
   /** Returns the notice as it is stored. */
   sign(notice: Notice): string {
-    this.#lastMs = Math.max(this.#lastMs + 1, Math.round(this.#options.clock.wallMs()))
+    const nowMs = Math.round(this.#options.clock.wallMs())
+    // After the clock was put right, others would reject times that go on from the wrong one.
+    this.#lastMs = this.#lastMs - nowMs >= AGE_MAX_MS ? nowMs : Math.max(this.#lastMs + 1, nowMs)
     const text = JSON.stringify({ ...notice, from: this.#options.id, sentMs: this.#lastMs })
     return `${this.#proofOf(text).toString('hex')} ${text}`
   }
@@ -70,7 +72,10 @@ export class GatewayNotices<Notice extends object> {
     const ageMs = Math.round(this.#options.clock.wallMs()) - sentMs
     if (!(Math.abs(ageMs) <= AGE_MAX_MS))
       throw new Error(`a notice is ${ageMs} ms old: it is a copy, or the gateways' clocks differ`)
-    if (sentMs <= (this.#heard.get(from) ?? 0)) throw new Error('a notice was stored again')
+    const heardMs = this.#heard.get(from) ?? 0
+    // A time that is too far ahead to be accepted now stems from wrong clocks.
+    const isMisdated = heardMs - (sentMs + ageMs) > AGE_MAX_MS
+    if (sentMs <= heardMs && !isMisdated) throw new Error('a notice was stored again')
     this.#heard.delete(from)
     this.#heard.set(from, sentMs)
     for (const oldest of this.#heard.keys()) {

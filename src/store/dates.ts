@@ -4,6 +4,9 @@
  */
 const PACE = 0.9
 
+/** Smaller leads of the store time are no sign of a wrong clock, ms. */
+const WRONG_MS = 60_000
+
 /** Times of the last applied message. */
 export interface StoredAt {
   readonly storeMs: number
@@ -27,6 +30,8 @@ export class Dates {
   readonly #applied: { readonly stored: StoredAt }
   /** Times of the last message that this leader wrote or found. */
   #last: StoredAt = { storeMs: 0, logMs: 0 }
+  /** Clocks when the present correction was noticed; null if there is none. */
+  #noticed: { wallMs: number; logMs: number; aheadMs: number } | null = null
 
   constructor(node: () => Clocks, applied: { readonly stored: StoredAt }) {
     this.#node = node
@@ -44,6 +49,20 @@ export class Dates {
   /** Returns the store time that a message would get now. Leader only. */
   storeMs(): number {
     return Math.floor(this.#storeMs(this.#node().timeMs()))
+  }
+
+  /**
+   * Returns how far store times are ahead because the clocks were set back by more than a minute, and
+   * the time of day and log time at which this was noticed; null if they are not. Leader only.
+   */
+  correction(): { wallMs: number; logMs: number; aheadMs: number } | null {
+    const wallMs = this.wallMs()
+    const aheadMs = this.storeMs() - wallMs
+    if (aheadMs <= WRONG_MS) this.#noticed = null
+    else if (this.#noticed === null || aheadMs > this.#noticed.aheadMs + WRONG_MS)
+      this.#noticed = { wallMs, logMs: this.#node().timeMs(), aheadMs }
+    else this.#noticed.aheadMs = aheadMs
+    return this.#noticed
   }
 
   /** Returns a store time that no message exceeds which this node has applied, as any member. */

@@ -257,7 +257,7 @@ export class Store {
   /**
    * Times of day: when a message is due, was stored, was popped. For durations use `raft.timeMs()`.
    */
-  get dates(): Pick<Dates, 'wallMs' | 'storeMs' | 'reachedMs'> {
+  get dates(): Pick<Dates, 'wallMs' | 'storeMs' | 'reachedMs' | 'correction'> {
     return this.#current.dates
   }
 

@@ -1,5 +1,7 @@
 import t, { type Test } from 'tap'
+import { findings } from '../../src/broker/conditions/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
+import { connect } from '../../src/client/index.ts'
 import { type Platform, silentLogger } from '../../src/platform/index.ts'
 import {
   LockBatchRequestBody,
@@ -7,7 +9,17 @@ import {
   MessageSysFlag,
   RequestCode
 } from '../../src/protocol/index.ts'
-import { platform, serving, startBroker, until } from './helpers.ts'
+import type { Dates } from '../../src/store/dates.ts'
+import { startNameServer } from '../namesrv/helpers.ts'
+import {
+  halt,
+  newDirectory,
+  platform,
+  type Settings,
+  serving,
+  startBroker,
+  until
+} from './helpers.ts'
 import { PopClient } from './popClient.ts'
 
 const HOUR_MS = 3_600_000
@@ -21,8 +33,8 @@ class SetClock {
     clock: { ...clock, wallMs: () => clock.wallMs() + this.aheadMs }
   }
 
-  async start(t: Test): Promise<{ broker: Broker; client: PopClient }> {
-    const broker = await startBroker(t, {}, silentLogger, this.host)
+  async start(t: Test, settings: Settings = {}): Promise<{ broker: Broker; client: PopClient }> {
+    const broker = await startBroker(t, settings, silentLogger, this.host)
     await serving(broker)
     const client = new PopClient(t, broker.address)
     client.version = 479
@@ -104,4 +116,61 @@ t.test('a wall clock that jumps lets nothing expire', async t => {
       [0]
     )
   }
+})
+
+t.test('jobs go on by the right time after clocks that were ahead', async t => {
+  const set = new SetClock()
+  const namesrvAddr = `127.0.0.1:${(await startNameServer(t)).server.port}`
+  const settings = { namesrvAddr, storePathRootDir: newDirectory() }
+  let { broker } = await set.start(t, settings)
+  const setTo = (time: string): void => {
+    set.aheadMs = Date.parse(`2090-01-${time}Z`) - clock.wallMs()
+  }
+  const mq = await connect(namesrvAddr, { logger: silentLogger })
+  t.teardown(() => mq.close())
+  const planned = (key: string, time: string) =>
+    until(
+      () =>
+        broker.store.tables.values('repeatingTimes').get(`Jobs ${key}`) ===
+        String(Date.parse(`2090-01-${time}Z`))
+    )
+  setTo('10T06:30')
+  await mq.every('0 7 * * *', 'Jobs', 1, { key: 'ticked' })
+  setTo('10T07:30')
+  await planned('ticked', '11T07:00')
+  await mq.every('0 7 * * *', 'Jobs', 1, { key: 'new' })
+  await mq.every('*/10 * * * *', 'Jobs', 1, { key: 'often' })
+  setTo('10T06:35')
+  await planned('often', '10T06:40')
+  await planned('new', '10T07:00')
+  await planned('ticked', '11T07:00')
+  t.match(JSON.stringify(await findings(broker)), /clocksSetBack/)
+
+  await halt(broker)
+  setTo('09T23:05')
+  broker = (await set.start(t, settings)).broker
+  await planned('often', '09T23:10')
+  await planned('ticked', '10T07:00')
+})
+
+t.test('a delay that began by a clock that was ahead ends in time', async t => {
+  const set = new SetClock()
+  const { broker, client } = await set.start(t)
+  await client.send('T', 'sent before', { props: { TIMER_DELAY_MS: String(8 * HOUR_MS + 60_000) } })
+  set.aheadMs = 8 * HOUR_MS
+  const date = String(Math.round(set.host.clock.wallMs()) + 60_000)
+  await client.send('T', 'date', { props: { TIMER_DELIVER_MS: date } })
+  await client.send('T', 'delay', { props: { TIMER_DELAY_SEC: '120' } })
+  // Store times pass all three, and the clock is put right before the next delivery.
+  await until(() => broker.store.tables.timers.count === 3)
+  set.aheadMs += 180_000
+  const stored = broker.store.dates as Dates
+  stored.nextStoreMs(broker.store.raft.timeMs())
+  set.aheadMs = 0
+  await client.send('T', 'sent after', { props: { TIMER_DELAY_SEC: '600' } })
+  await until(() => broker.store.queues.maxOffset('T', 0) > 0)
+  t.strictSame(
+    (await client.read('T', 0)).map(({ body }) => `${body}`),
+    ['delay']
+  )
 })

@@ -230,6 +230,19 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    name: 'clocksSetBack',
+    severity: 'warning',
+    says: 'The clocks were set back, so store times are ahead of the time of day',
+    ofGroup: true,
+    find({ store, config }) {
+      const correction = store.ready ? store.dates.correction() : null
+      if (correction === null) return null
+      const isRecent =
+        store.raft.timeMs() - correction.logMs < config.values.lossWarningHours * HOUR_MS
+      return isRecent ? `${Math.round(correction.aheadMs / 60_000)} min` : null
+    }
+  },
+  {
     name: 'certificateExpired',
     severity: 'critical',
     says: 'The certificate for other members has expired',

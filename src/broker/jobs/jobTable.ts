@@ -1,11 +1,13 @@
 /**
- * Repeating jobs are values of the log, so retention does not concern them. Each has two, by the
- * name `topic key`: its definition, and the time of its next tick, which each tick replaces.
+ * Repeating jobs are values of the log, so retention does not concern them. Each has three, by the
+ * name `topic key`: its definition, and the times of its last and next tick, which each tick
+ * replaces.
  */
 import type { Command, StoreTables } from '../../store/index.ts'
 
 const DEFINITIONS = 'repeatingJobs'
 const TIMES = 'repeatingTimes'
+const LAST_TIMES = 'repeatingLastTimes'
 
 export interface JobDefinition {
   readonly topic: string
@@ -56,10 +58,19 @@ export function tickMsOf(tables: StoreTables, name: string): number {
   return Number(tables.values(TIMES).get(name) ?? Number.POSITIVE_INFINITY)
 }
 
+/** Returns the time of a job's last tick, ms since 1970; 0 if it had none. */
+export function lastTickMsOf(tables: StoreTables, name: string): number {
+  return Number(tables.values(LAST_TIMES).get(name) ?? 0)
+}
+
 type PutValue = Extract<Command, { type: 'putValue' }>
 
 export function putTime(name: string, nextMs: number | null): PutValue {
   return { type: 'putValue', room: TIMES, key: name, value: nextMs === null ? null : `${nextMs}` }
+}
+
+export function putLastTime(name: string, atMs: number | null): PutValue {
+  return { type: 'putValue', room: LAST_TIMES, key: name, value: atMs === null ? null : `${atMs}` }
 }
 
 export function putDefinition(name: string, job: JobDefinition | null): PutValue {

@@ -11,7 +11,9 @@ import {
   jobCount,
   jobName,
   jobNames,
+  lastTickMsOf,
   putDefinition,
+  putLastTime,
   putTime,
   tickMsOf
 } from './jobTable.ts'
@@ -29,6 +31,10 @@ const AGAIN_MS = 10_000
 const SLEEP_MS_MAX = 500
 /** The queue is filled anew when it holds this many more entries than there are jobs. */
 const STALE_MAX = 1_000
+/** Smaller steps back of the clocks are waited out, ms. */
+const SLACK_MS = 5_000
+/** Clocks that go back by more repeat even a single tick, as in cron, ms. */
+const CORRECTION_MS = 3 * 3_600_000
 
 /** A change of one job in the log. */
 interface Change {
@@ -51,6 +57,10 @@ export class Ticker {
   readonly #missed = new Map<string, number>()
   /** Jobs whose last tick was refused. */
   readonly #refused = new Set<string>()
+  /** Latest time of day since the last review of the plans, ms. */
+  #latestMs: number
+  /** Jobs that may have been planned by a clock that was ahead. */
+  #unreviewed: string[] = []
 
   constructor(
     broker: Needs,
@@ -59,6 +69,8 @@ export class Ticker {
     const { store } = broker
     this.#broker = broker
     this.#tickOf = tickOf
+    // Earlier leaders planned at times up to the last store time.
+    this.#latestMs = store.dates.storeMs()
     this.#work = new DueWork(broker, {
       name: 'repeating jobs',
       timeMs: () => store.dates.wallMs(),
@@ -95,6 +107,7 @@ export class Ticker {
       const more = job.weight - (before?.owner === job.owner ? before.weight : 0)
       if (more > 0 && !admits(more)) return null
       const nowMs = dates.wallMs()
+      this.#latestMs = Math.max(this.#latestMs, nowMs)
       const plannedMs = tickMsOf(tables, name)
       // A tick that is due is still sent, also if the schedule changes.
       const stays =
@@ -126,6 +139,7 @@ export class Ticker {
   async #change(name: string, job: JobDefinition | null, nextMs: number | null): Promise<boolean> {
     const { store } = this.#broker
     const commands = [putDefinition(name, job), putTime(name, nextMs)]
+    if (job === null) commands.push(putLastTime(name, null))
     if (areSet(store.tables, commands)) return false
     const before = definitionOf(store.tables, name)
     await this.#work.deliverAll(this.#changing, [{ name, commands }])
@@ -147,12 +161,19 @@ export class Ticker {
   async #round(): Promise<number> {
     const { tables, dates } = this.#broker.store
     const nowMs = dates.wallMs()
+    if (nowMs < this.#latestMs - SLACK_MS) {
+      this.#unreviewed = jobNames(tables)
+      this.#latestMs = nowMs
+      this.#fill()
+    }
+    this.#latestMs = Math.max(this.#latestMs, nowMs)
+    if (this.#unreviewed.length > 0) await this.#review(nowMs)
     const times = new Map<string, number>()
     while (times.size < TICKS_MAX && this.#due.nextDueMs <= nowMs) {
       const name = this.#due.take()!
       if (tickMsOf(tables, name) <= nowMs) times.set(name, tickMsOf(tables, name))
     }
-    if (times.size === 0) return this.#due.nextDueMs
+    if (times.size === 0) return this.#unreviewed.length > 0 ? nowMs + 1 : this.#due.nextDueMs
     try {
       const ticks = [...times.keys()].map((name): Change => ({ name, commands: [] }))
       if (typeof (await this.#work.deliver(this.#ticking, ticks)) === 'string')
@@ -167,6 +188,32 @@ export class Ticker {
         this.#due.add(this.#refused.has(name) ? nowMs + AGAIN_MS : nextMs, name)
       }
     }
+  }
+
+  /** Plans some jobs anew after the clocks went back. */
+  async #review(nowMs: number): Promise<void> {
+    const names = this.#unreviewed.slice(-TICKS_MAX)
+    const changes = names.flatMap((name): Change[] => {
+      const nextMs = this.#correctedMs(name, nowMs)
+      return nextMs === null ? [] : [{ name, commands: [putTime(name, nextMs)] }]
+    })
+    await this.#work.deliverAll(this.#changing, changes)
+    this.#unreviewed.length -= names.length
+    const { store, logger } = this.#broker
+    for (const { name } of changes) this.#due.add(tickMsOf(store.tables, name), name)
+    if (changes.length > 0)
+      logger.warn('Repeating jobs planned anew: the clocks were set back', { jobs: changes.length })
+  }
+
+  /** Returns a job's next tick by the present clock; null if the planned one stays. */
+  #correctedMs(name: string, nowMs: number): number | null {
+    const { tables, dates } = this.#broker.store
+    const job = definitionOf(tables, name)
+    if (job === null) return null
+    const nextMs = scheduleOf(job.cron, job.timeZone).next(nowMs)
+    if (nextMs >= tickMsOf(tables, name)) return null
+    const repeatsLast = nextMs === lastTickMsOf(tables, name)
+    return repeatsLast && dates.storeMs() - nowMs < CORRECTION_MS ? null : nextMs
   }
 
   /** Returns the message of a job's next tick, and notes the time of its successor. */
@@ -187,7 +234,7 @@ export class Ticker {
       logger.warn('Ticks of a repeating job skipped: it missed too many', skipped)
       nextMs = schedule.next(nowMs)
     }
-    change.commands = [putTime(name, nextMs)]
+    change.commands = [putTime(name, nextMs), putLastTime(name, atMs)]
     return message
   }
 

@@ -11,6 +11,7 @@ import {
   withoutLevelTime
 } from '../due/index.ts'
 import { encodePair } from '../intake/propertyScan.ts'
+import { MisdatedTimers } from './misdatedTimers.ts'
 import { TimerCursor } from './timerCursor.ts'
 
 type Needs = Pick<
@@ -33,10 +34,12 @@ export class TimedDeliveries {
   readonly #broker: Needs
   readonly #work: DueWork<TimerRef>
   readonly #cursor: TimerCursor
+  readonly #misdated: MisdatedTimers
 
   constructor(broker: Needs) {
     const { store } = broker
     this.#broker = broker
+    this.#misdated = new MisdatedTimers(store)
     this.#work = new DueWork(broker, {
       name: 'timed messages',
       timeMs: () => store.dates.wallMs(),
@@ -70,7 +73,11 @@ export class TimedDeliveries {
     this.#work.signal.throwIfAborted()
     // They were recalled before, or else delivered.
     const { dates } = this.#broker.store
-    if (waiting.length === 0) return timers.every(({ dueMs }) => dueMs > dates.wallMs())
+    if (waiting.length === 0) {
+      for (const timer of timers)
+        if (timer.dueMs <= dates.wallMs() || (await this.#misdated.isDue(timer))) return false
+      return true
+    }
     await this.#change(this.#recalled, waiting)
     return true
   }
@@ -98,12 +105,21 @@ export class TimedDeliveries {
   }
 
   async #round(): Promise<number> {
+    const isCorrected = this.#broker.store.dates.correction() !== null
+    const hasMore = isCorrected && (await this.#misdated.deliverDue(this.#deliverMisdated))
     const due = await this.#cursor.due()
-    if (due.length === 0) return this.#cursor.nextMs
+    if (due.length === 0) return hasMore ? AT_ONCE : this.#cursor.nextMs
     const taken = await this.#work.deliver(this.#delivery, due)
     if (typeof taken === 'string') return this.#broker.store.dates.wallMs() + RETRY_MS
     this.#cursor.pass(taken)
     return AT_ONCE
+  }
+
+  readonly #deliverMisdated = async (timers: readonly TimerRef[]): Promise<void> => {
+    await this.#work.landed()
+    const waiting: TimerRef[] = []
+    for (const timer of timers) if (await this.#waits(timer)) waiting.push(timer)
+    await this.end(this.#delivery, waiting)
   }
 
   async #waits(timer: TimerRef): Promise<boolean> {

@@ -83,7 +83,9 @@ export class TimerCursor {
 
   /** Goes back to unreadable messages when their pause is over; returns whether it did. */
   #lookAgain(): boolean {
-    if (this.#store.dates.wallMs() < this.#asideUntilMs) return false
+    const leftMs = this.#asideUntilMs - this.#store.dates.wallMs()
+    // More than the whole pause is left if the clocks were set back.
+    if (this.#aside.size === 0 || (leftMs > 0 && leftMs <= AGAIN_MS)) return false
     for (const timer of this.#aside.values())
       if (compareTimers(timer, this.#from) < 0) this.#from = timer
     this.reread()
