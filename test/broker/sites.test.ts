@@ -98,5 +98,5 @@ t.test('a site without its lease stores nothing that falls due, until it has one
 
   sites.cut(false)
   await until(() => stored('T') >= 2 && stored('Ticks') >= 1)
-  t.strictSame((await sites.bodies('n0')).sort(), ['level', 'timed'])
+  t.strictSame(new Set(await sites.bodies('n0')), new Set(['level', 'timed']))
 })

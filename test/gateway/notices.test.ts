@@ -35,3 +35,13 @@ t.test('a notice is refused if it is forged, from elsewhere or old', async t => 
   // A gateway that has started since then does not know the last notice.
   t.throws(() => gateway('b', { lateMs: 61_000 }).read(signed), /61000 ms old/)
 })
+
+t.test('notices pass again when clocks that were ahead are put right', async t => {
+  let wallMs = 1_800_000_000_000
+  const shared = { topic: 'N', secret: 's', clock: { ...platform.clock, wallMs: () => wallMs } }
+  const sender = new GatewayNotices<Notice>({ ...shared, id: 'a', store: () => {} })
+  const reader = new GatewayNotices<Notice>({ ...shared, id: 'b', store: () => {} })
+  reader.read(sender.sign({ text: 'x' }))
+  wallMs -= 8 * 3_600_000
+  t.match(reader.read(sender.sign({ text: 'y' })), { text: 'y' })
+})
