@@ -1,5 +1,5 @@
 import type { AccessGate } from '../access/index.ts'
-import { endOfTurn, type Logger, ownVersion, type Platform } from '../platform/index.ts'
+import { endOfTurn, type Logger, ownVersion, type Platform, Stalls } from '../platform/index.ts'
 import { isSlave, RequestCode } from '../protocol/index.ts'
 import type { Membership, RaftStatus } from '../raft/index.ts'
 import type { RemotingClient, RemotingServer } from '../remoting/index.ts'
@@ -95,6 +95,7 @@ export class Broker implements BrokerContext {
   readonly storeHost: Buffer
   readonly startedMs: number
   readonly #beganMs: number
+  readonly #stalls: Stalls
   readonly #dispatcher: Dispatcher
   readonly #forwarder: Forwarder
   readonly #delay: DelayService
@@ -142,6 +143,7 @@ export class Broker implements BrokerContext {
     store.guardWrites(() => this.sites.mayWrite)
     this.startedMs = platform.clock.wallMs()
     this.#beganMs = platform.clock.monotonicMs()
+    this.#stalls = new Stalls(platform.clock)
     this.limits = new FairLimits(platform.clock, logger)
     this.topics = new TopicService({
       store,
@@ -203,6 +205,7 @@ export class Broker implements BrokerContext {
     this.#forwarder = new Forwarder({
       ...parts,
       members: this.members,
+      stalls: this.#stalls,
       acceptsWrites,
       runHere: (handler, request, caller) => this.#dispatcher.run(handler, request, caller),
       limits: this.limits
@@ -213,7 +216,7 @@ export class Broker implements BrokerContext {
     this.#timers = new TimerService(this)
     this.#transactions = new TransactionService(this)
     this.#pulls = new PullPath(this)
-    this.#sends = new SendPath(this, acceptsNewWrites)
+    this.#sends = new SendPath(this, acceptsNewWrites, this.#stalls)
     this.#jobs = new RepeatingJobs(this, this.#sends.intake)
     this.#cancelling = new Cancelling(this, this.#timers, this.#delay)
     this.#pops = new PopService(this)
@@ -367,6 +370,7 @@ export class Broker implements BrokerContext {
     await this.store.start()
     this.access?.start(this.store)
     await this.server.start()
+    this.#stalls.start()
     this.registration.start()
     this.#masterLink.start()
     this.#conditions.start()
@@ -500,6 +504,7 @@ export class Broker implements BrokerContext {
     this.holds.stop()
     this.#pulls.end()
     this.#forwarder.stop()
+    this.#stalls.stop()
     this.#sends.open.stop()
     this.#sends.copies?.stop()
     // The last answers are written then.

@@ -50,6 +50,7 @@ export { fill, type Reception } from './reception.ts'
 export { releaseProgramLater } from './releaseProgram.ts'
 export { replaceFile } from './replaceFile.ts'
 export { showSourcePlaces } from './sourcePlaces.ts'
+export { Stalls } from './stalls.ts'
 export { findSupervisor, RESTART_STATUS, type StandIns, type Supervisor } from './supervision.ts'
 export { serveText, type TextAnswer } from './textServer.ts'
 export {

@@ -10,7 +10,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { FakeLog, FakeNode } from '../helpers/fakeRaft.ts'
 import { MemoryState } from '../store/helpers.ts'
-import { platform, serving, startBroker, TestClient, until } from './helpers.ts'
+import { movedPlatform, platform, serving, startBroker, TestClient, until } from './helpers.ts'
 
 interface Stage {
   broker: Broker
@@ -19,9 +19,10 @@ interface Stage {
 }
 
 /** A broker on a log that commits when the test says so. */
-async function stage(t: Test, more: Record<string, string> = {}): Promise<Stage> {
+async function stage(t: Test, more: Record<string, string> = {}, host = platform): Promise<Stage> {
   let node!: FakeNode
   const broker = await startBroker(t, more, {
+    platform: host,
     doors: {
       openState: async () => new MemoryState(),
       openNode: async (raft, source, machine) => {
@@ -325,4 +326,51 @@ t.test('what is remembered is bounded, and can be switched off', async t => {
     await a.client().send('T', 'x', keyed('K1'))
     t.equal(a.broker.store.queues.maxOffset('T', 0), before + 2)
   })
+})
+
+t.test('after a stall, attempts and closed connections are read in any order', async t => {
+  const moved = movedPlatform()
+  const a = await stage(t, {}, moved)
+  const stored = (): number => a.broker.store.queues.maxOffset('T', 0)
+  /** Sends just after a stall, so that a slow machine does not outlast the backlog. */
+  const send = (client: TestClient, key: string): Promise<RemotingCommand> => {
+    moved.advance(1_000)
+    return client.send('T', key, keyed(key))
+  }
+  t.test(
+    'repetitions come before the first attempt is stored or known to be abandoned',
+    async t => {
+      const before = stored()
+      const sends = [send(a.client(), 'S1')]
+      await inLog(a, 1)
+      sends.push(send(a.client(), 'S1'), send(a.client(), 'S1'))
+      a.node.automatic = true
+      a.node.commit()
+      const [first, ...repeated] = (await Promise.all(sends)).map(place)
+      t.strictSame(repeated, [first, first])
+      t.equal(stored(), before + 1)
+    }
+  )
+  t.test('the answer went into a connection that turns out to be closed', async t => {
+    const client = a.client()
+    const first = await send(client, 'S2')
+    const received = await send(a.client(), 'S3')
+    await cut(a, client)
+    await outlastBacklog()
+    t.strictSame(place(await a.client().send('T', 'S2', keyed('S2'))), place(first))
+    t.strictNotSame(place(await a.client().send('T', 'S3', keyed('S3'))), place(received))
+  })
+  t.test('a second send over the same connection is no repetition', async t => {
+    const client = a.client()
+    t.strictNotSame(place(await send(client, 'S4')), place(await send(client, 'S4')))
+  })
+
+  /** Lets four seconds of timers run, in steps that are no stalls. */
+  async function outlastBacklog(): Promise<void> {
+    const client = a.client()
+    for (let step = 0; step < 16; step++) {
+      moved.advance(250)
+      await client.send('T', 'filler')
+    }
+  }
 })

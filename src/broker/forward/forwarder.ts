@@ -1,4 +1,4 @@
-import type { Logger, Platform, Timer } from '../../platform/index.ts'
+import type { Logger, Platform, Stalls, Timer } from '../../platform/index.ts'
 import { isOneway, type RemotingCommand, ResponseCode, response } from '../../protocol/index.ts'
 import { RemotingError, type ResponseReceiver } from '../../remoting/index.ts'
 import { Shares, type Store } from '../../store/index.ts'
@@ -10,6 +10,8 @@ import type { MemberLinks } from './memberLinks.ts'
 
 /** Period of checks on held requests, ms. A role change checks at once. */
 const RETRY_PERIOD_MS = 50
+/** Time after a stall in which the ends of abandoned connections are read, ms. */
+const AFTER_STALL_MS = 250
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group and knows no leader that takes the request, try again.'
 
@@ -78,6 +80,7 @@ export class Forwarder {
   readonly #config: LiveConfig
   readonly #store: Store
   readonly #members: MemberLinks
+  readonly #stalls: Stalls
   readonly #acceptsWrites: () => boolean
   readonly #runHere: RunHere
   #held: Forwarded[] = []
@@ -97,6 +100,7 @@ export class Forwarder {
     config: LiveConfig
     store: Store
     members: MemberLinks
+    stalls: Stalls
     /** Returns whether this node leads and is not handing over. */
     acceptsWrites: () => boolean
     runHere: RunHere
@@ -107,6 +111,7 @@ export class Forwarder {
     this.#config = o.config
     this.#store = o.store
     this.#members = o.members
+    this.#stalls = o.stalls
     this.#members.onOpen = () => this.roleChanged()
     this.#acceptsWrites = o.acceptsWrites
     this.#runHere = o.runHere
@@ -176,7 +181,7 @@ export class Forwarder {
     const address = status.leaderBrokerAddress
     if (status.role === 'leader' || status.leaderId === null || address === null) return false
     const link = this.#members.find(address)
-    if (link === null) return false
+    if (link === null || this.#mayBeAbandoned(item)) return false
     const { oldKey, connection } = link
     const command = wrapForwarded(item.request, { oldKey, address: item.caller.address, heldMs })
     this.#inFlight++
@@ -184,6 +189,16 @@ export class Forwarder {
     const timeoutMs = this.#config.values.forwardTimeoutMillis + patienceMs
     connection.call(command, timeoutMs, item)
     return true
+  }
+
+  /**
+   * Returns whether a request waited out a stall of this process. Its client may have closed the
+   * connection and repeated it at the leader long ago, so it is held until that is known.
+   */
+  #mayBeAbandoned({ request }: Forwarded): boolean {
+    this.#stalls.look()
+    const canHold = this.#config.values.forwardHoldMillis > 4 * AFTER_STALL_MS
+    return canHold && !isOneway(request) && this.#stalls.endedWithin(AFTER_STALL_MS)
   }
 
   #hold(item: Forwarded): void {

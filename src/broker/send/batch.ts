@@ -81,7 +81,7 @@ export function putBatch(
   body: Buffer,
   target: SendTarget
 ): RemotingCommand | NotPut | null {
-  if (path.open.size > 0 && path.open.take(header, body, target.connection)) return null
+  if (path.open.take(header, body, target.connection)) return null
   if (body.length === 0 || body.length > broker.config.values.maxMessageSize)
     return path.answers.illegal()
   const { topic } = target
@@ -107,7 +107,10 @@ export function putBatch(
   waiter.logical = target.logical
   path.arrived(waiter)
   const refused = broker.store.appendBatch(messages, waiter)
-  if (refused === null) return null
+  if (refused === null) {
+    path.open.appended(header, body, waiter)
+    return null
+  }
   return refused === 'notLeader' ? refused : path.answers.refused(refused, header.version)
 }
 

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Timer } from '../../platform/index.ts'
+import type { Clock, Logger, Stalls, Timer } from '../../platform/index.ts'
 import { CommandFlag, ProtocolError, RETRY_PREFIX, type SendHeader } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { APPEND_TIMEOUT_MS, type AppendFailure, type Store } from '../../store/index.ts'
@@ -10,6 +10,17 @@ import { BatchSendWaiter, OpenSend, SendWaiter } from './waiters.ts'
 const MESSAGES_MAX = 65_536
 /** Period of checks for expired entries, ms. */
 const LOOK_PERIOD_MS = 250
+/** Time after a stall in which its backlog and the ends of closed connections are read, ms. */
+const BACKLOG_MS = 2_000
+
+/** Fields of a message that its first attempt has. */
+const UNSTORED = {
+  queueOffset: 0,
+  physicalOffset: 0,
+  storeTimestamp: 0,
+  isQueued: false,
+  dueMs: null
+}
 
 /** Answers a repeated send. */
 export interface RepeatedSendOutcome {
@@ -33,11 +44,18 @@ export interface RepeatedSendOutcome {
  *
  * The next send with the same topic, UNIQ_KEY and body is then the repetition. It gets the answer
  * of the first one, as soon as that is stored. Costs nothing while no send is open.
+ *
+ * After a stall of this process, attempts and the ends of their connections are read in any order.
+ * So all sends are open for two seconds, to repetitions from other connections. They stay open if
+ * every connection that sent them has been closed by then.
  */
 export class OpenSends {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #store: Store
+  readonly #stalls: Stalls
+  /** Id of the connection that sent last. */
+  #lastSender = -1
   readonly #outcome: RepeatedSendOutcome
   readonly #windowMs: () => number
   /** Open sends by topic and UNIQ_KEY; a batch by those of its first message. */
@@ -54,6 +72,7 @@ export class OpenSends {
     clock: Clock
     logger: Logger
     store: Store
+    stalls: Stalls
     outcome: RepeatedSendOutcome
     /** Returns how long a send is remembered, ms; 0 for not at all. */
     windowMs: () => number
@@ -63,7 +82,11 @@ export class OpenSends {
     this.#store = o.store
     this.#outcome = o.outcome
     this.#windowMs = o.windowMs
+    this.#stalls = o.stalls
+    o.stalls.onStall(() => this.#openPending(true))
     o.store.onApplied(({ inherited }) => {
+      // Commits may be the first thing that is read after a stall.
+      o.stalls.look()
       for (const { bytes, at, timeMs } of inherited) {
         if (timeMs < o.store.raft.timeMs() - this.#windowMs()) continue
         const message = storedSend(bytes, at)
@@ -94,16 +117,41 @@ export class OpenSends {
     this.#lookScheduled = true
     this.#clock.turnEnd(() => {
       this.#lookScheduled = false
-      this.#store.visitPending((waiter, bytes, at, late) => {
-        if (!(waiter instanceof SendWaiter)) return false
-        if (waiter.open === null && (late || waiter.connection.closed))
-          this.#opened(waiter, bytes, at)
-        return waiter.open !== null
-      })
+      this.#openPending(false)
     })
   }
 
-  #opened(waiter: SendWaiter, bytes: Buffer, at: number): void {
+  /** Opens pending sends that their clients will repeat; after a stall, all. */
+  #openPending(hasStalled: boolean): void {
+    this.#store.visitPending((waiter, bytes, at, late) => {
+      if (!(waiter instanceof SendWaiter)) return false
+      if (late) waiter.open?.toldError(waiter)
+      const isCertain = late || waiter.connection.closed
+      if (waiter.open === null && (isCertain || hasStalled))
+        this.#opened(waiter, bytes, at, isCertain)
+      return waiter.open !== null
+    })
+  }
+
+  /** Opens a send that was just appended, if it may be of the backlog of a stall. */
+  appended(header: SendHeader, body: Buffer, waiter: SendWaiter): void {
+    if (!this.#stalls.endedWithin(BACKLOG_MS) || !mayBeRepeated(header)) return
+    const messages = messagesOf(header, body)?.map(
+      ({ name, bodyBytes, bodyCrc }): StoredSend => ({
+        ...UNSTORED,
+        name,
+        bodyBytes,
+        bodyCrc,
+        topic: header.topic,
+        key: name.slice(header.topic.length + 1),
+        queueId: waiter.queueId,
+        isHalf: waiter.transactionId !== null
+      })
+    )
+    if (messages !== undefined) waiter.open = this.#remember(messages, waiter, false)
+  }
+
+  #opened(waiter: SendWaiter, bytes: Buffer, at: number, isCertain: boolean): void {
     if ((waiter.flag & CommandFlag.oneway) !== 0) return
     const messages: StoredSend[] = []
     let next = at
@@ -113,12 +161,12 @@ export class OpenSends {
       messages.push(message)
       next += bytes.readInt32BE(next)
     }
-    waiter.open = this.#remember(messages, waiter)
+    waiter.open = this.#remember(messages, waiter, isCertain)
   }
 
   /** Remembers a stored send whose connection is closed. */
   unanswered(send: SendWaiter): void {
-    if (this.#windowMs() === 0 || send instanceof BatchSendWaiter) return
+    if (this.#windowMs() === 0 || send instanceof BatchSendWaiter || send.open !== null) return
     this.#store.lookups.messageAt(send.physicalOffset).then(
       bytes => {
         const message = bytes === null ? null : storedSend(bytes, 0)
@@ -131,11 +179,9 @@ export class OpenSends {
   /** Marks an open send as stored, and answers its repetition. */
   stored(open: OpenSend): void {
     open.isStored = true
-    const { waiting } = open
-    if (waiting === null) return
-    open.waiting = null
-    if (waiting.connection.closed) return
-    this.#answer([open], waiting)
+    open.queueOffset = open.attempt!.queueOffset
+    for (const send of open.waiting.splice(0))
+      if (!send.connection.closed) this.#answer([open], send)
   }
 
   /**
@@ -144,12 +190,17 @@ export class OpenSends {
    * key.
    */
   take(header: SendHeader, body: Buffer, connection: Connection): boolean {
-    if ((header.commandFlag & CommandFlag.oneway) !== 0 || header.topic.startsWith(RETRY_PREFIX))
-      return false
+    if (connection.id !== this.#lastSender) {
+      // Only another connection can bring a repetition that a stall has caused.
+      this.#lastSender = connection.id
+      this.#stalls.look()
+    }
+    if (this.#messages === 0 || !mayBeRepeated(header)) return false
     const sent = messagesOf(header, body)
-    const found = sent === null ? null : this.#find(sent)
+    const found = sent === null ? null : this.#find(sent, connection)
     if (found === null) return false
     const [first] = found
+    first!.senders?.push(connection)
     const { topic, queueId } = first!.messages[0]!
     const place = { topic, queueId, storedQueueId: queueId }
     const waiter = header.batch
@@ -159,7 +210,7 @@ export class OpenSends {
       this.#answer(found, waiter)
       return true
     }
-    first!.waiting = waiter
+    first!.waiting = [...first!.waiting.filter(send => !send.connection.closed), waiter]
     first!.waitsUntilMs = this.#clock.monotonicMs() + APPEND_TIMEOUT_MS
     return true
   }
@@ -170,10 +221,8 @@ export class OpenSends {
    */
   leadsNoMore(): void {
     for (const open of this.#inOrder) {
-      const { waiting } = open
-      open.waiting = null
       if (!open.isStored) this.#forget(open)
-      if (waiting !== null) this.#outcome.fail(waiting, 'notLeader')
+      for (const send of open.waiting.splice(0)) this.#outcome.fail(send, 'notLeader')
     }
   }
 
@@ -191,13 +240,12 @@ export class OpenSends {
   /** Unused: waiters of repeated sends are never passed to the store. */
   readonly #outcomeOf = { stored: () => {}, failed: () => {}, storedLate: () => {} }
 
-  #find(sent: readonly MessageIdentity[]): OpenSend[] | null {
+  #find(sent: readonly MessageIdentity[], connection: Connection): OpenSend[] | null {
     for (const open of this.#byName.get(sent[0]!.name) ?? []) {
-      const free = open.waiting === null || open.waiting.connection.closed
-      if (!free || !isSame(open.messages[0]!, sent[0]!)) continue
+      if (!open.isRepeatedBy(connection) || !isSame(open.messages[0]!, sent[0]!)) continue
       if (open.messages.length === sent.length) {
         if (open.messages.every((message, i) => isSame(message, sent[i]!))) return [open]
-      } else if (open.messages.length === 1 && open.isStored) {
+      } else if (open.messages.length === 1 && open.isStored && open.senders === null) {
         const all = this.#inheritedBatch(open, sent)
         if (all !== null) return all
       }
@@ -230,19 +278,19 @@ export class OpenSends {
   }
 
   #answer(found: readonly OpenSend[], waiter: SendWaiter): void {
-    const { attempt, messages } = found[0]!
+    const { attempt, messages, queueOffset } = found[0]!
     const message = messages[0]!
     const first = attempt ?? message
-    waiter.queueOffset = first.queueOffset
+    waiter.queueOffset = queueOffset
     waiter.physicalOffset = first.physicalOffset
     waiter.storeTimestamp = first.storeTimestamp
     waiter.transactionId = message.isHalf ? message.key : null
-    waiter.recallHandle = this.#outcome.recallHandle(message)
+    waiter.recallHandle = attempt?.recallHandle ?? this.#outcome.recallHandle(message)
     waiter.logical = this.#outcome.logicalQueue(message, waiter.version)
     if (waiter instanceof BatchSendWaiter)
       waiter.batchPhysicalOffsets =
         attempt?.batchPhysicalOffsets ?? found.map(open => open.messages[0]!.physicalOffset)
-    for (const open of found) this.#forget(open)
+    for (const open of found) if (open.senders === null) this.#forget(open)
     this.#logger.debug('Repeated send answered with its first result', {
       topic: message.topic,
       key: message.key
@@ -250,9 +298,15 @@ export class OpenSends {
     this.#outcome.answer(waiter)
   }
 
-  #remember(messages: readonly StoredSend[], attempt: SendWaiter | null): OpenSend | null {
+  #remember(
+    messages: readonly StoredSend[],
+    attempt: SendWaiter | null,
+    isCertain = true
+  ): OpenSend | null {
     const windowMs = this.#windowMs()
     if (windowMs === 0 || this.#stopped) return null
+    // Half of the limit is left for sends that are certainly open.
+    if (!isCertain && this.#messages + messages.length > MESSAGES_MAX / 2) return null
     if (this.#messages + messages.length > MESSAGES_MAX) {
       if (!this.#full)
         this.#logger.warn(
@@ -265,6 +319,7 @@ export class OpenSends {
       return null
     }
     const open = new OpenSend(messages, attempt, this.#clock.monotonicMs() + windowMs)
+    if (!isCertain) open.senders = [attempt!.connection]
     const { name } = messages[0]!
     const others = this.#byName.get(name)
     if (others === undefined) this.#byName.set(name, [open])
@@ -287,14 +342,19 @@ export class OpenSends {
 
   #look(): void {
     const nowMs = this.#clock.monotonicMs()
+    const isBacklogRead = !this.#stalls.endedWithin(BACKLOG_MS)
     const kept: OpenSend[] = []
     for (const open of this.#inOrder) {
-      const { waiting } = open
-      if (waiting !== null && open.waitsUntilMs <= nowMs) {
-        open.waiting = null
-        this.#outcome.fail(waiting, 'timeout')
+      if (open.waitsUntilMs <= nowMs)
+        for (const send of open.waiting.splice(0)) {
+          open.toldError(send)
+          this.#outcome.fail(send, 'timeout')
+        }
+      if (open.senders !== null && open.isStored && isBacklogRead) {
+        if (open.senders.every(({ closed }) => closed)) open.senders = null
+        else this.#forget(open)
       }
-      if (open.untilMs <= nowMs && open.waiting === null) this.#forget(open)
+      if (open.untilMs <= nowMs && open.waiting.length === 0) this.#forget(open)
       else if (this.#byName.get(open.messages[0]!.name)?.includes(open) === true) kept.push(open)
     }
     this.#inOrder = kept
@@ -303,6 +363,10 @@ export class OpenSends {
     this.#timer?.cancel()
     this.#timer = null
   }
+}
+
+function mayBeRepeated({ commandFlag, topic }: SendHeader): boolean {
+  return (commandFlag & CommandFlag.oneway) === 0 && !topic.startsWith(RETRY_PREFIX)
 }
 
 function messagesOf(header: SendHeader, body: Buffer): MessageIdentity[] | null {

@@ -1,3 +1,4 @@
+import type { Stalls } from '../../platform/index.ts'
 import {
   CommandFlag,
   type Frame,
@@ -52,7 +53,7 @@ export class SendPath implements BatchSender {
   /** null without access control. */
   readonly #signed: SignedValues | null
 
-  constructor(broker: Needs, acceptsWrites: () => boolean) {
+  constructor(broker: Needs, acceptsWrites: () => boolean, stalls: Stalls) {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.intake = new Intake(broker)
@@ -66,6 +67,7 @@ export class SendPath implements BatchSender {
       clock: broker.platform.clock,
       logger: broker.logger,
       store: broker.store,
+      stalls,
       outcome: {
         answer: send => this.#answer(send),
         fail: (send, reason) => send.connection.respond(send, this.answers.failed(reason)),
@@ -130,7 +132,7 @@ export class SendPath implements BatchSender {
     const { topic, bornHost } = target
     const { intake } = this
     const { properties, place } = intake
-    if (this.open.size > 0 && this.open.take(header, body, target.connection)) return null
+    if (this.open.take(header, body, target.connection)) return null
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     const deletes = body.length === 0 && isCompacted(topic.attributes)
     if (!intake.scan(source, at, bytes, body.length, deletes)) return this.answers.illegal()
@@ -153,7 +155,11 @@ export class SendPath implements BatchSender {
     const { append } = target
     const refused =
       append === null ? this.#broker.store.append(message, waiter) : append(message, waiter)
-    if (refused === null) return null
+    if (refused === null) {
+      // Sends with an append of their own find their repetitions themselves.
+      if (append === null) this.open.appended(header, body, waiter)
+      return null
+    }
     return refused === 'notLeader' ? refused : this.answers.refused(refused, header.version)
   }
 
@@ -182,7 +188,7 @@ export class SendPath implements BatchSender {
     this.#broker.stats.put(send.topic, send.storedQueueId, send.messages, send.bytes)
     if ((send.flag & CommandFlag.oneway) !== 0) return
     if (send.open !== null) this.open.stored(send.open)
-    else if (send.connection.closed) this.open.unanswered(send)
+    if (send.connection.closed) this.open.unanswered(send)
     else this.#answer(send)
   }
 

@@ -110,14 +110,33 @@ export class OpenSend {
   readonly attempt: SendWaiter | null
   readonly untilMs: number
   isStored: boolean
-  /** Repetition that waits for the first attempt's answer. */
-  waiting: SendWaiter | null = null
+  /** Of the first attempt, once stored. Its own field changes when it is answered. */
+  queueOffset: number
+  /** Repetitions that wait for the first attempt's answer. */
+  waiting: SendWaiter[] = []
   waitsUntilMs = 0
+  /**
+   * After a stall: connections that have sent it, any of which may be closed without this broker
+   * knowing yet. null if it is certain that no client was told.
+   */
+  senders: Connection[] | null = null
 
   constructor(messages: readonly StoredSend[], attempt: SendWaiter | null, untilMs: number) {
     this.messages = messages
     this.attempt = attempt
     this.untilMs = untilMs
     this.isStored = attempt === null
+    this.queueOffset = messages[0]!.queueOffset
+  }
+
+  /** Returns whether the same message from this connection is a repetition. */
+  isRepeatedBy(connection: Connection): boolean {
+    if (this.senders !== null) return !this.senders.includes(connection)
+    return this.waiting.every(send => send.connection.closed)
+  }
+
+  /** Notes that a sender got an error, so that it may repeat the send. */
+  toldError({ connection }: SendWaiter): void {
+    this.senders &&= this.senders.filter(sender => sender !== connection)
   }
 }

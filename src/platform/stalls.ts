@@ -1,0 +1,57 @@
+import type { Clock, Timer } from './clock.ts'
+
+const BEAT_MS = 250
+/** Shortest gap between two looks at the clock that counts as a stall, ms. */
+const STALL_MS = 1_000
+
+/** Notices that this process stood still: it was suspended, swapped out or blocked. */
+export class Stalls {
+  readonly #clock: Clock
+  readonly #listeners: (() => void)[] = []
+  #timer: Timer | null = null
+  #lookedMs = 0
+  /** Time for which the process has run since the last stall, ms. */
+  #awakeMs = Number.POSITIVE_INFINITY
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Begins to watch. */
+  start(): void {
+    this.#lookedMs = this.#clock.monotonicMs()
+    this.#timer = this.#clock.every(BEAT_MS, () => {
+      this.#awakeMs += BEAT_MS
+      this.look()
+    })
+  }
+
+  /** Ends the watch. */
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#awakeMs = Number.POSITIVE_INFINITY
+  }
+
+  /** Calls back once for each stall, when it is noticed. */
+  onStall(listener: () => void): void {
+    this.#listeners.push(listener)
+  }
+
+  /** Looks for a stall now. After one, sockets may be read before any timer runs. */
+  look(): void {
+    if (this.#timer === null) return
+    const nowMs = this.#clock.monotonicMs()
+    const hasStalled = nowMs - this.#lookedMs >= STALL_MS
+    this.#lookedMs = nowMs
+    if (!hasStalled) return
+    // The overdue beat follows at once.
+    this.#awakeMs = -BEAT_MS
+    for (const listener of this.#listeners) listener()
+  }
+
+  /** Returns whether the process has run for less than `ms` since a stall, as of the last look. */
+  endedWithin(ms: number): boolean {
+    return this.#awakeMs < ms
+  }
+}
