@@ -139,7 +139,7 @@ export class Broker implements BrokerContext {
     this.address = parts.address
     this.storeHost = parts.storeHost
     this.members = new MemberLinks(parts)
-    this.sites = new Sites(parts, parts.siteFile, parts.restart)
+    this.sites = new Sites(parts, parts.siteFile, parts.restart, () => this.registration.otherLogs)
     store.guardWrites(() => this.sites.mayWrite)
     this.startedMs = platform.clock.wallMs()
     this.#beganMs = platform.clock.monotonicMs()
@@ -189,6 +189,7 @@ export class Broker implements BrokerContext {
       ...parts,
       clock: platform.clock,
       brokerId: () => this.brokerId(),
+      isProvisional: () => this.sites.restored.isProvisional,
       isMember: () => !this.#isCopying && this.isMember()
     })
     this.largeAnswers = new LargeAnswers(platform.clock)

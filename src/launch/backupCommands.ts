@@ -159,6 +159,16 @@ const restore: Command = {
       'ifNeeded',
       'Succeed without a change if the broker has a store, or if its group runs without it.'
     ),
+    value(
+      'm',
+      'members',
+      'with -i: size of the group. The broker takes no writes until most members have joined (default: it waits 30 s for one)'
+    ),
+    flag(
+      'f',
+      'force',
+      'Restore although the name servers list a running leader of this brokerName.'
+    ),
     flag('y', 'confirm', 'Proceed. Default: only report what would be done.')
   ],
   async run(context) {
@@ -178,6 +188,7 @@ const restore: Command = {
       context.write(`Nothing was restored: ${needless}.\n`)
       return
     }
+    if (!args.has('i') && !args.has('f')) await mustNotRun(context, settings)
     const { folderToRestore } = await import('../history/index.ts')
     const isOwn = isHistoryBucket(args.need('d'), config)
     if (!isOwn && settings.history !== null && args.need('d').startsWith('s3://'))
@@ -197,8 +208,14 @@ const restore: Command = {
         `Older messages stay in the bucket${isOwn ? '' : ': the broker needs it as its historyBucket'}.\n`
       )
     mustBeConfirmed(context)
-    await keepingOwner(directory, true, () =>
-      restoreBackup({
+    const { noteRestore } = await import('../broker/index.ts')
+    const isProvisional = args.has('i') && settings.part === 'member'
+    await keepingOwner(directory, true, async () => {
+      await noteRestore(platform.disk, directory, {
+        restoredIndex: isProvisional ? plan.manifest.index : 0,
+        restoredMembers: args.whole('m', settings.joins || peers.length > 1 ? 0 : 1)
+      })
+      await restoreBackup({
         platform,
         logger: errorsTo(context),
         target,
@@ -212,7 +229,7 @@ const restore: Command = {
             percent
           )
       })
-    )
+    })
     context.write(
       `Restored into ${directory}. Start this broker${settings.part === 'member' ? ', then add the others with empty stores: mqadmin raftAddMember' : ''}.\n`
     )
@@ -242,6 +259,31 @@ async function whyNeedless(
     .flatMap(({ value }) => [...(value.brokers.get(brokerName)?.addresses.values() ?? [])])
     .find(address => address !== own)
   return other === undefined ? null : `${brokerName} is running at ${other}`
+}
+
+/** Rejects if the broker's name servers list a leader of its name that responds. */
+async function mustNotRun(
+  { platform }: CommandContext,
+  { nameServers, brokerName }: Settings
+): Promise<void> {
+  if (nameServers.length === 0) return
+  const admin = new Admin({ nameServers: [...nameServers], platform })
+  const runningLeader = async (nameServer: string): Promise<string> => {
+    const { brokers } = await admin.nameServers.clusters(nameServer)
+    const leader = brokers.get(brokerName)?.addresses.get(0)
+    if (leader === undefined) throw new Error('no leader is listed')
+    // A dead machine stays listed for two minutes. A rejection shows life as well.
+    await admin.brokers.raftStatus(leader).catch((error: unknown) => {
+      if (!isRefusal(error, ResponseCode.NO_PERMISSION)) throw error
+    })
+    return leader
+  }
+  const leader = await Promise.any(nameServers.map(runningLeader)).catch(() => null)
+  await admin.close()
+  if (leader !== null)
+    throw new CommandError(
+      `${brokerName} is running at ${leader}, and the restored broker would be a second log under its name. Stop that group, or set another brokerName or namesrvAddr. To restore now and start later, add -f`
+    )
 }
 
 function planText({ manifest, timeMs }: BackupPlan, group: string, untilMs: number | null): string {

@@ -1,12 +1,14 @@
 import type { Logger } from '../platform/index.ts'
 import type { NamesrvConfig } from './config.ts'
 import type { KvTable } from './kvTable.ts'
+import type { LogClaims } from './logClaims.ts'
 import type { RouteTable } from './routeTable.ts'
 
 /** State that the handlers of one name server share. */
 export interface NameServerContext {
   readonly config: NamesrvConfig
   readonly table: RouteTable
+  readonly claims: LogClaims
   readonly kv: KvTable
   readonly log: Logger
   /** Monotonic time, ms. */

@@ -8,6 +8,7 @@ import { configHandlers } from './configHandlers.ts'
 import type { NameServerContext } from './context.ts'
 import { kvHandlers } from './kvHandlers.ts'
 import { KvTable } from './kvTable.ts'
+import { LogClaims } from './logClaims.ts'
 import { registrationHandlers } from './registrationHandlers.ts'
 import { routeHandlers } from './routeHandlers.ts'
 import { RouteTable } from './routeTable.ts'
@@ -77,6 +78,7 @@ export class NameServer {
         (request, connection) => gate.refusal(request, connection) ?? handler(request, connection)
       )
     server.onClose((connection, reason) => {
+      context.claims.connectionLost(connection)
       const lost = this.#table.connectionLost(connection)
       if (this.#server === null) return
       for (const { brokerName, brokerId, brokerAddr } of lost) {
@@ -106,6 +108,7 @@ export class NameServer {
     return {
       config: this.#config,
       table: this.#table,
+      claims: new LogClaims(this.#log),
       kv,
       log: this.#log,
       nowMs: () => clock.monotonicMs(),

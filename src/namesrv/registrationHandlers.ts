@@ -28,7 +28,7 @@ const FILTER_SERVERS_MAX = 64
 
 /** Handles registrations of brokers. */
 export function registrationHandlers(context: NameServerContext): [number, RequestHandler][] {
-  const { table, config, log } = context
+  const { table, claims, config, log } = context
   /** A refusal repeats with every registration, so each is logged once until another one occurs. */
   const lastRefusal = new Map<string, string>()
   const lastTables = new LastTables()
@@ -70,7 +70,8 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
       return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
     }
     const result = table.register(registration, connection, context.nowMs())
-    const header: Record<string, string> = {}
+    const otherLog = claims.register(registration, connection, context.nowMs())
+    const header: Record<string, string> = otherLog === null ? {} : { otherLog }
     const fields = {
       clusterName,
       brokerName,
@@ -104,6 +105,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
   const unregister: RequestHandler = request => {
     const { brokerName, brokerAddr } = readIdentity(request)
     lastTables.forget(brokerAddr)
+    claims.unregister(brokerName, brokerAddr)
     if (table.unregister(brokerName, brokerAddr)) {
       log.info('Broker unregistered', { brokerName, brokerAddr })
     }

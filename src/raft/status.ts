@@ -222,6 +222,8 @@ export interface RaftStatus {
    * client served.
    */
   readonly lacksState: boolean
+  /** Client addresses of nodes that take this one for a member, but have another log. */
+  readonly strangers: readonly string[]
   /** Why the node stopped; null while it runs. */
   readonly stopReason: string | null
   /**

@@ -407,6 +407,7 @@ export class FakeNode implements RaftNode {
       durableIndex: this.durableIndex,
       trouble: null,
       lacksState: false,
+      strangers: [],
       stopReason: null,
       peers: this.peerMatchIndexes.map((matchIndex, at) => ({
         id: `n${at + 1}`,

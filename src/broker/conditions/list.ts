@@ -200,6 +200,18 @@ export const conditions: readonly Condition[] = [
     find: ({ registration }) => registration.rival
   },
   {
+    name: 'twoLogs',
+    severity: 'critical',
+    says: 'Another log has the same name, and both may take writes',
+    find: ({ registration }) => registration.otherLogs.join(', ') || null
+  },
+  {
+    name: 'restoreUnconfirmed',
+    severity: 'critical',
+    says: 'Writes are refused, because the group of this restored store may still have its log',
+    find: ({ sites }) => (sites.restored.awaitsMembers ? '' : null)
+  },
+  {
     name: 'nameTakenOver',
     severity: 'warning',
     says: 'This broker started empty and took over the name of one whose messages it lacks',

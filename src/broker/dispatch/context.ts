@@ -44,6 +44,8 @@ export interface SiteState {
   readonly leaseProblem: string | null
   /** Whether this broker is empty, and has to join the other site as a slave. */
   readonly follows: boolean
+  /** See `RestoredStore`. */
+  readonly restored: { readonly awaitsMembers: boolean }
   /** Returns the stores that were set aside and are still on the disk. */
   setAside(): Promise<SetAside[]>
 }

@@ -5,6 +5,7 @@ import {
   CLIENT_OWNER,
   INTRODUCTION,
   isOneway,
+  RaftRequestCode,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -165,7 +166,7 @@ export class Dispatcher {
     const needsLeader =
       handler.needsLeader ||
       (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
-    if (needsLeader && !this.#acceptsWrites()) {
+    if (needsLeader && !this.#acceptsWrites() && !this.#confirmsRestore(handler)) {
       const isHere = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
       if (!isHere) return this.#elsewhere(handler, request, caller)
     }
@@ -243,5 +244,15 @@ export class Dispatcher {
     } catch (error) {
       fail(error)
     }
+  }
+
+  /** Returns whether this is a request to join a restored store, which takes no writes before. */
+  #confirmsRestore({ code }: Handler): boolean {
+    const broker = this.#broker
+    return (
+      code === RaftRequestCode.RAFT_CHANGE_MEMBER &&
+      broker.sites.restored.awaitsMembers &&
+      broker.isLeader()
+    )
   }
 }

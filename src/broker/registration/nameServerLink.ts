@@ -34,6 +34,8 @@ export interface NameServerHost {
  */
 export class NameServerLink {
   readonly address: string
+  /** Address of a broker that registers there under this name with another log; null if none. */
+  otherLog: string | null = null
   readonly #host: NameServerHost
   #isOpen: boolean = true
   #isBusy: boolean = false
@@ -116,6 +118,7 @@ export class NameServerLink {
     this.#forget()
     if (!this.#isRegistered) return
     this.#isRegistered = false
+    this.otherLog = null
     const { client, logger, requests } = this.#host
     const nameServer = this.address
     try {
@@ -135,6 +138,7 @@ export class NameServerLink {
 
   /** Registers again soon: a name server that was restarted knows no broker. */
   disconnected(): void {
+    this.otherLog = null
     this.#tableTerm = null
     if (!this.#isOpen) return
     this.#retry ??= this.#host.clock.after(RETRY_MS, () => {
@@ -185,6 +189,7 @@ export class NameServerLink {
     const { command, ...sent } = this.#host.requests.table()
     const { body, version, extFields } = await this.#invoke(command)
     this.#version = version
+    this.otherLog = extFields?.['otherLog'] ?? null
     const other = extFields?.['nameHeldBy'] ?? extFields?.['nameTakenFrom']
     if (other !== undefined) this.#host.nameConflict(other, extFields?.['nameHeldBy'] === other)
     const isLeader = sent.brokerId === 0

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, reasonOf, type Timer } from '../../platform/index.ts'
-import { KVTable } from '../../protocol/index.ts'
+import { KVTable, RequestCode } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
@@ -59,6 +59,8 @@ export class Registration {
     brokerId: () => number
     /** Whether this node is a voter of its group. Others are in no route. */
     isMember: () => boolean
+    /** See `RestoredStore.isProvisional`. */
+    isProvisional: () => boolean
   }) {
     this.#clock = o.clock
     this.#logger = o.logger
@@ -79,6 +81,12 @@ export class Registration {
     this.#nameServers = o.config.settings.nameServers.map(
       address => new NameServerLink(address, this.#host)
     )
+    // Name servers ask for it when another log appears under this name, or goes.
+    o.client.onRequest(RequestCode.REGISTER_BROKER, (_request, { remoteAddress }) => {
+      if (this.#running && this.#isMember())
+        this.#nameServers.find(({ address }) => address === remoteAddress)?.register()
+      return null
+    })
     o.client.onDisconnect(({ remoteAddress }) => {
       if (!this.#running) return
       this.#nameServers.find(({ address }) => address === remoteAddress)?.disconnected()
@@ -105,6 +113,12 @@ export class Registration {
     const isStranger = (address: string | null): boolean =>
       address !== null && members.every(({ brokerAddress }) => brokerAddress !== address)
     return this.#refusedFor ?? this.#nameServers.map(({ rival }) => rival).find(isStranger) ?? null
+  }
+
+  /** Addresses of brokers that have this broker's name or group, but another log. */
+  get otherLogs(): string[] {
+    const listed = this.#nameServers.flatMap(({ otherLog }) => otherLog ?? [])
+    return [...new Set([...this.#store.raft.status().strangers, ...listed])]
   }
 
   #nameConflict(address: string, isRefused: boolean): void {

@@ -48,6 +48,7 @@ export class RegistrationRequests {
   readonly #address: string
   readonly #brokerId: () => number
   readonly #texts = new WeakMap<TopicSettings, { perm: number; text: string }>()
+  readonly #isProvisional: () => boolean
   #lastTable: Table | null = null
   #increments = 0
 
@@ -56,7 +57,9 @@ export class RegistrationRequests {
     store: Store
     address: string
     brokerId: () => number
+    isProvisional?: () => boolean
   }) {
+    this.#isProvisional = o.isProvisional ?? (() => false)
     this.#config = o.config
     this.#store = o.store
     this.#address = o.address
@@ -81,7 +84,8 @@ export class RegistrationRequests {
       const body = encodeRegistration({ counter: 0, timestamp: 0, stateVersion: term }, [])
       return { command: this.#register(brokerId, body, false), brokerId, term, topics: 0 }
     }
-    const { body, compressed, topics } = this.#table(term)
+    // A restored log is many terms ahead, and must not displace the leader of a group that lives.
+    const { body, compressed, topics } = this.#table(this.#isProvisional() ? 1 : term)
     return { command: this.#register(brokerId, body, compressed), brokerId, term, topics }
   }
 

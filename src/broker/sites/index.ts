@@ -1,2 +1,2 @@
-export { SiteFile } from './siteFile.ts'
+export { noteRestore, SiteFile } from './siteFile.ts'
 export { Sites } from './sites.ts'

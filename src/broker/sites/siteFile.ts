@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type Logger, type Platform, reasonOf } from '../../platform/index.ts'
+import { type Disk, type Logger, type Platform, reasonOf } from '../../platform/index.ts'
 import {
   isSlaveId,
   RaftRequestCode,
@@ -91,6 +91,23 @@ export class SiteFile {
     await this.change({ step: '' })
     logger.warn('This site has taken over. Messages that only the other site has are missing')
   }
+}
+
+/**
+ * Notes, before a store is restored into `directory`, whether it is provisional (`RestoredStore`).
+ * `restoredIndex` is 0 if it is not.
+ */
+export async function noteRestore(
+  disk: Disk,
+  directory: string,
+  restored: Pick<SiteFileBody, 'restoredIndex' | 'restoredMembers'>
+): Promise<void> {
+  const path = join(directory, NAME)
+  const exists = await disk.exists(path)
+  if (!exists && restored.restoredIndex === 0) return
+  const before = exists ? SiteFileBody.decode(await disk.readFile(path)) : SiteFileBody.of()
+  await disk.makeDirectory(directory)
+  await disk.writeFileAtomic(path, SiteFileBody.encode({ ...before, ...restored }))
 }
 
 /**

@@ -19,6 +19,7 @@ import {
 import { forkedMessages } from '../../store/index.ts'
 import type { BrokerContext, Handler } from '../dispatch/index.ts'
 import { memberKeyOf } from '../forward/index.ts'
+import { RestoredStore } from './restoredStore.ts'
 import type { SiteFile } from './siteFile.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
@@ -44,6 +45,7 @@ const REMEMBERED_MAX = 16
  *              └─ a slave has taken over ──▶ restarts with an empty store, as its slave
  */
 export class Sites {
+  readonly restored: RestoredStore
   readonly #broker: Needs
   readonly #file: SiteFile
   readonly #restart: (reason: string) => void
@@ -60,8 +62,14 @@ export class Sites {
   /** The last logged reason for ignoring a takeover. */
   #saidDoubt = ''
 
-  /** `restart` stops the broker and starts it again. */
-  constructor(broker: Needs, file: SiteFile, restart: (reason: string) => void) {
+  /** `restart` stops the broker and starts it again. `otherLogs`: see `Registration`. */
+  constructor(
+    broker: Needs,
+    file: SiteFile,
+    restart: (reason: string) => void,
+    otherLogs: () => readonly string[]
+  ) {
+    this.restored = new RestoredStore(broker, file, otherLogs, (at, code) => this.#ask(at, code))
     this.#broker = broker
     this.#file = file
     this.#restart = restart
@@ -79,7 +87,9 @@ export class Sites {
 
   /** Whether this broker may take writes if it leads. Asked for each send. */
   get mayWrite(): boolean {
-    return this.#hasLooked && !this.#isSuperseded && !this.#isLeaseOver
+    return (
+      this.#hasLooked && !this.#isSuperseded && !this.#isLeaseOver && !this.restored.awaitsMembers
+    )
   }
 
   get #isLeaseOver(): boolean {
@@ -121,7 +131,7 @@ export class Sites {
     this.#leaseEndMs = this.#witness === '' ? null : (this.#leaseEndMs ?? Number.NEGATIVE_INFINITY)
     const hasWitness = this.#witness !== '' && logId !== ''
     const hasJoined = this.follows && belongs
-    if (slaves.length === 0 && !hasWitness && !hasJoined) {
+    if (slaves.length === 0 && !hasWitness && !hasJoined && !this.restored.isProvisional) {
       this.#hasLooked = true
       return
     }
@@ -139,12 +149,22 @@ export class Sites {
         )
       ])
       if (hasJoined) await this.#file.change({ follows: false })
+      if (this.restored.isProvisional) await this.#lookForGroup(logId)
     } catch (error) {
       logger.error('The state of the sites was not saved', { reason: reasonOf(error) })
     } finally {
       this.#isLooking = false
       this.#hasLooked = true
     }
+  }
+
+  /** Sets a restored store aside if its group lives. */
+  async #lookForGroup(logId: string): Promise<void> {
+    const member = await this.restored.findGroup()
+    if (member === null) return
+    const index = this.#file.content.restoredIndex
+    const fork = { logId, lastIndex: index, lastTerm: 0, commitIndex: index, proof: '' }
+    await this.#giveWay(member, fork, 'The group of this restored store lives')
   }
 
   /** Returns whether the witness confirms that nobody takes this log over. */
@@ -184,7 +204,7 @@ export class Sites {
     const fork = status.forks.find(known => known.logId === logId)
     if (fork === undefined) return false
     const doubt = this.#doubt(status, fork)
-    if (doubt === null) await this.#giveWay(address, fork)
+    if (doubt === null) await this.#giveWay(address, fork, 'Another site has taken over')
     else if (doubt !== this.#saidDoubt) {
       this.#saidDoubt = doubt
       this.#broker.logger.warn(`A takeover is ignored: the broker ${doubt}`, { address })
@@ -205,7 +225,7 @@ export class Sites {
     return membershipProof(memberKeyOf(this.#broker.store), 'takeover', logId, null)
   }
 
-  async #giveWay(heir: string, fork: Fork): Promise<void> {
+  async #giveWay(heir: string, fork: Fork, reason: string): Promise<void> {
     if (this.#isSuperseded || this.#timer === null) return
     this.#isSuperseded = true
     const { config, platform, logger } = this.#broker
@@ -213,13 +233,13 @@ export class Sites {
     const directory = join(config.settings.rootDirectory, name)
     const aside = { ...(await this.#countedWhenQuiet(fork)), directory }
     const setAside = [...this.#file.content.setAside, aside].slice(-REMEMBERED_MAX)
-    logger.warn('Another site has taken over. This store is set aside, and that site is copied', {
+    logger.warn(`${reason}. This store is set aside, and that site is copied`, {
       heir,
       onlyHere: setAsideText(aside),
       oldStore: directory
     })
-    await this.#file.change({ step: 'setAside', setAside })
-    this.#restart(`${heir} has taken over: restarting as its slave.`)
+    await this.#file.change({ step: 'setAside', setAside, restoredIndex: 0 })
+    this.#restart(`${reason}: restarting to copy the log of ${heir}.`)
   }
 
   /** Counts again while entries arrive: the leader may hear of the takeover a moment later. */

@@ -54,7 +54,11 @@ const siteFileFields = {
   /** Step of the next start, for the last entry of a list: `takeOver`, `setAside`, or none. */
   step: text(),
   /** Whether the broker has to join the other site as a slave. It founds no group meanwhile. */
-  follows: boolean()
+  follows: boolean(),
+  /** Last entry from the backup while a store of `restore --ifNeeded` is provisional; else 0. */
+  restoredIndex: integer(),
+  /** Members that the restored group is to have; 0 if unknown, 1 if none are awaited. */
+  restoredMembers: integer()
 }
 /** Content of a broker's file `sites.json`. @internal */
 export interface SiteFileBody extends BeanOf<typeof siteFileFields> {}

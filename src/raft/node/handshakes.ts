@@ -1,4 +1,4 @@
-import type { Event, HelloFacts, RaftCore } from '../core/index.ts'
+import { type Event, type HelloFacts, type RaftCore, RefuseCode } from '../core/index.ts'
 import type { RaftOptions } from '../types.ts'
 import {
   type HandshakeRefusal,
@@ -11,6 +11,9 @@ import {
 } from '../wire/index.ts'
 
 const PROCESS_ID_BYTES = 8
+/** Time for which a node with another log is remembered, ms. It tries again twice a second. */
+const STRANGER_MS = 5_000
+const STRANGERS_MAX = 16
 
 /** Composes this node's Hello, and judges those of others. */
 export class Handshakes {
@@ -23,6 +26,8 @@ export class Handshakes {
   readonly #brokerAddresses = new Map<string, string>()
   readonly #features = new Map<string, number>()
   readonly #disks = new Map<string, number>()
+  /** Monotonic time of the last Hello of nodes with another log, by their address for clients. */
+  readonly #strangers = new Map<string, number>()
   readonly #processId: string
   readonly #startedMs: number
   readonly #settings: string
@@ -65,6 +70,14 @@ export class Handshakes {
     return this.#disks.get(id) ?? 0
   }
 
+  /** See `RaftStatus.strangers`. */
+  get strangers(): string[] {
+    for (const [address, heardMs] of this.#strangers)
+      if (this.#options.platform.clock.monotonicMs() - heardMs > STRANGER_MS)
+        this.#strangers.delete(address)
+    return [...this.#strangers.keys()]
+  }
+
   hello(): Hello {
     const { group, segmentBytes, platform } = this.#options
     const facts = this.#core.hello()
@@ -91,6 +104,8 @@ export class Handshakes {
       // without its help.
       this.#judgeSegments(hello)
     if (refusal === null) this.#remember(hello)
+    else if (refusal.code === RefuseCode.clusterId && this.strangers.length < STRANGERS_MAX)
+      this.#strangers.set(hello.brokerAddress, this.#options.platform.clock.monotonicMs())
     return refusal
   }
 

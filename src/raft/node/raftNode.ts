@@ -222,6 +222,7 @@ export class Node implements RaftNode {
       durableIndex: log.syncedIndex,
       trouble: troubleOf(core),
       lacksState: core.lacksState,
+      strangers: handshakes.strangers,
       stopReason: this.#stopReason,
       peers,
       membership: core.membership,

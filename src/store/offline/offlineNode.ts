@@ -187,6 +187,7 @@ export class OfflineNode implements RaftNode {
       durableIndex: this.durableIndex,
       trouble: null,
       lacksState: false,
+      strangers: [],
       membership: 'voter',
       configurationVersion: 0,
       logId: '',

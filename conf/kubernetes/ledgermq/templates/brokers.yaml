@@ -87,6 +87,7 @@ readinessProbe:
 {{- $init := list }}
 {{- if $restore.enabled }}
 {{- $command := list "sh" "/etc/ledgermq/start.sh" "restore" "-d" ($restore.source | default $root.Values.backup.destination) }}
+{{- $command = concat $command (list "-m" (toString (int $group.replicas))) }}
 {{- with $restore.group }}{{ $command = concat $command (list "-g" (print . $group.suffix)) }}{{ end }}
 {{- with $restore.time }}{{ $command = concat $command (list "-t" .) }}{{ end }}
 {{- $s3 := include "ledgermq.s3" (mergeOverwrite (deepCopy $root.Values.backup.s3) $restore.s3) | fromYaml }}

@@ -1,0 +1,84 @@
+import { RaftRequestCode, RaftStatusBody, type RemotingCommand } from '../../protocol/index.ts'
+import type { BrokerContext } from '../dispatch/index.ts'
+import type { SiteFile } from './siteFile.ts'
+
+type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store'>
+
+/** Time for which other members are awaited if their number is unknown, ms. */
+const WAIT_MS = 30_000
+/** Time for which a store that takes writes alone still gives way to its group, ms. */
+const PROVISIONAL_MS = 3_600_000
+
+/**
+ * A store that `mqadmin restore --ifNeeded` made because its group seemed to be gone. The other
+ * members may only have been down, so the store is provisional (docs/backup.md).
+ *
+ *   takes no writes ── most members join with empty stores ──▶ confirmed
+ *      ├─ a member with another log calls ──▶ set aside; this broker joins that group
+ *      └─ their number is unknown, and 30 s are over ──▶ takes writes ── an hour ──▶ confirmed
+ *                                                          └─ its group has a leader ──▶ set aside
+ */
+export class RestoredStore {
+  readonly #broker: Needs
+  readonly #file: SiteFile
+  readonly #otherLogs: () => readonly string[]
+  readonly #ask: (address: string, code: number) => Promise<RemotingCommand>
+  readonly #beganMs: number
+
+  constructor(
+    broker: Needs,
+    file: SiteFile,
+    otherLogs: () => readonly string[],
+    ask: (address: string, code: number) => Promise<RemotingCommand>
+  ) {
+    this.#broker = broker
+    this.#file = file
+    this.#otherLogs = otherLogs
+    this.#ask = ask
+    this.#beganMs = broker.platform.clock.monotonicMs()
+  }
+
+  /** Whether the store would still give way to its group. */
+  get isProvisional(): boolean {
+    return this.#file.content.restoredIndex > 0
+  }
+
+  /** Whether the store takes no writes yet. */
+  get awaitsMembers(): boolean {
+    return this.isProvisional && this.#file.content.restoredMembers !== 1
+  }
+
+  /**
+   * Resolves to the address of a member of the living group; null if none is known. Confirms the
+   * store when it is time. Rejects if that cannot be saved.
+   */
+  async findGroup(): Promise<string | null> {
+    const { store, platform, logger } = this.#broker
+    const { strangers, members, selfId } = store.raft.status()
+    // Even a single member has newer messages than the backup.
+    if (this.awaitsMembers && strangers.length > 0) return strangers[0]!
+    for (const address of this.#otherLogs())
+      if (await this.#hasLeaderAndMember(address, selfId)) return address
+    const { restoredMembers } = this.#file.content
+    const ageMs = platform.clock.monotonicMs() - this.#beganMs
+    const haveJoined = members.length > Math.max(1, Math.floor(restoredMembers / 2))
+    if (haveJoined || (!this.awaitsMembers && ageMs >= PROVISIONAL_MS)) {
+      await this.#file.change({ restoredIndex: 0 })
+      logger.info('The restored store is confirmed', { members: members.length })
+    } else if (restoredMembers === 0 && ageMs >= WAIT_MS) {
+      await this.#file.change({ restoredMembers: 1 })
+      logger.warn('The restored store takes writes, although no other member has been heard of')
+    }
+    return null
+  }
+
+  async #hasLeaderAndMember(address: string, selfId: string): Promise<boolean> {
+    try {
+      const { body } = await this.#ask(address, RaftRequestCode.RAFT_STATUS)
+      const { leaderId, members } = RaftStatusBody.decode(body)
+      return leaderId !== '' && members.length > 1 && members.some(({ id }) => id === selfId)
+    } catch {
+      return false
+    }
+  }
+}
