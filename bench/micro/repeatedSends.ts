@@ -5,7 +5,7 @@
  */
 import process from 'node:process'
 import { OpenSends } from '../../src/broker/send/openSends.ts'
-import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
+import { createRealPlatform, Stalls, silentLogger } from '../../src/platform/index.ts'
 import {
   encodeProperties,
   type MessageFields,
@@ -61,6 +61,7 @@ const open = new OpenSends({
   clock,
   logger: silentLogger,
   store,
+  stalls: new Stalls(clock),
   outcome: {
     answer: () => {},
     fail: () => {},
@@ -69,7 +70,7 @@ const open = new OpenSends({
   },
   windowMs: () => 600_000
 })
-const connection = {} as Connection
+const connection = { id: 1 } as Connection
 const header = new SendHeader()
 header.topic = 'BenchmarkTest'
 header.propertiesSource = properties('ffff')
@@ -78,8 +79,7 @@ header.propertiesBytes = header.propertiesSource.length
 function measure(): number {
   const startedMs = clock.monotonicMs()
   let taken = 0
-  for (let i = 0; i < messages; i++)
-    if (open.size > 0 && open.take(header, body, connection)) taken += 1
+  for (let i = 0; i < messages; i++) if (open.take(header, body, connection)) taken += 1
   if (taken > 0) throw new Error(`${taken} sends were taken for repeated ones`)
   return ((clock.monotonicMs() - startedMs) * 1e6) / messages
 }

@@ -10,7 +10,15 @@ import {
 } from '../../src/protocol/index.ts'
 import { FakeLog, FakeNode } from '../helpers/fakeRaft.ts'
 import { MemoryState } from '../store/helpers.ts'
-import { movedPlatform, platform, serving, startBroker, TestClient, until } from './helpers.ts'
+import {
+  eventually,
+  movedPlatform,
+  platform,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from './helpers.ts'
 
 interface Stage {
   broker: Broker
@@ -356,21 +364,15 @@ t.test('after a stall, attempts and closed connections are read in any order', a
     const first = await send(client, 'S2')
     const received = await send(a.client(), 'S3')
     await cut(a, client)
-    await outlastBacklog()
+    // The end of the backlog shows in that the send whose answer was received is forgotten.
+    await eventually(async () => {
+      const again = await a.client().send('T', 'S3', keyed('S3'))
+      return again.extFields?.['msgId'] !== received.extFields?.['msgId']
+    })
     t.strictSame(place(await a.client().send('T', 'S2', keyed('S2'))), place(first))
-    t.strictNotSame(place(await a.client().send('T', 'S3', keyed('S3'))), place(received))
   })
   t.test('a second send over the same connection is no repetition', async t => {
     const client = a.client()
     t.strictNotSame(place(await send(client, 'S4')), place(await send(client, 'S4')))
   })
-
-  /** Lets four seconds of timers run, in steps that are no stalls. */
-  async function outlastBacklog(): Promise<void> {
-    const client = a.client()
-    for (let step = 0; step < 16; step++) {
-      moved.advance(250)
-      await client.send('T', 'filler')
-    }
-  }
 })
