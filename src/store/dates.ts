@@ -52,8 +52,8 @@ export class Dates {
   }
 
   /**
-   * Returns how far store times are ahead because the clocks were set back by more than a minute, and
-   * the time of day and log time at which this was noticed; null if they are not. Leader only.
+   * Returns how far store times are ahead because the clocks were set back by more than a minute,
+   * and the time of day and log time at which this was noticed; null if they are not. Leader only.
    */
   correction(): { wallMs: number; logMs: number; aheadMs: number } | null {
     const wallMs = this.wallMs()

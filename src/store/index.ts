@@ -48,7 +48,7 @@ export {
 } from './read/pull.ts'
 export { NOT_INDEXED } from './read/readableQueues.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'
-export { holdLog } from './retention/holds.ts'
+export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
 export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
 export { COPY_BYTES, carriedCopy, lastCopy } from './state/carried.ts'
 export type {

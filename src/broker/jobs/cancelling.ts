@@ -12,7 +12,7 @@ import {
   TOOLS_GROUP,
   WaitingList
 } from '../../protocol/index.ts'
-import { holdLog, type MessageInput } from '../../store/index.ts'
+import type { MessageInput } from '../../store/index.ts'
 import type { DelayService } from '../delay/index.ts'
 import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
@@ -27,6 +27,7 @@ import {
   timerOf,
   waits
 } from './copies.ts'
+import { holdLog } from './holdLog.ts'
 import { note, noteName, unreadableError, wasCancelled } from './notes.ts'
 import { firstOf } from './sendJob.ts'
 import { getReadOffsets, type Outcome, TooManyMarksError, Withdrawals } from './withdrawals.ts'

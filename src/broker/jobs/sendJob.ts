@@ -12,13 +12,14 @@ import {
   requiredLong,
   requiredText
 } from '../../protocol/index.ts'
-import { holdLog, type Store } from '../../store/index.ts'
+import type { Store } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Caller, Handler } from '../dispatch/handler.ts'
 import { leadershipOf, PromiseWaiter } from '../due/index.ts'
 import { type Append, type SendPath, type StoredSend, sendWith, storedSend } from '../send/index.ts'
 import { recallHandle } from '../timer/index.ts'
 import { illegal, keyRefusal, topicRefusal } from './checks.ts'
+import { holdLog } from './holdLog.ts'
 import { findNote, note, noteName, unreadableError, wasCancelled } from './notes.ts'
 
 const MS_PER_HOUR = 3_600_000

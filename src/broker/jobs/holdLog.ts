@@ -1,0 +1,30 @@
+import { holdCommand, holdsOf, type LogHold, type Store } from '../../store/index.ts'
+
+/** Holds end at multiples of this time, so that one serves many records, ms. */
+const STEP_MS = 600_000
+
+/** The hold that served last, by tables. It spares most sends the search among hundreds. */
+const lastUsed = new WeakMap<object, LogHold>()
+
+/**
+ * Keeps the log from `position` on for at least `forMs`. Writes only if no hold covers that yet,
+ * and then removes those that have ended. Leader only. Rejects as `Store.execute`.
+ */
+export async function holdLog(store: Store, position: number, forMs: number): Promise<void> {
+  const { tables } = store
+  const nowMs = store.raft.timeMs()
+  const covers = (hold: LogHold): boolean =>
+    hold.untilMs >= nowMs + forMs && hold.position <= position
+  const last = lastUsed.get(tables)
+  const found = last !== undefined && covers(last) ? last : holdsOf(tables).find(covers)
+  if (found !== undefined) {
+    lastUsed.set(tables, found)
+    return
+  }
+  const untilMs = Math.ceil((nowMs + forMs) / STEP_MS) * STEP_MS
+  // Segments expire whole, so their starts are precise enough.
+  const start = position - (position % store.segmentBytes)
+  await store.execute(holdCommand({ untilMs, position: start }, 'add'))
+  const ended = holdsOf(tables).filter(hold => hold.untilMs <= nowMs)
+  await Promise.all(ended.map(hold => store.execute(holdCommand(hold, 'remove'))))
+}
