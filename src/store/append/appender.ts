@@ -326,6 +326,7 @@ export class Appender implements ProposalSource {
     if (ready && this.#ready && term === this.#term) return
     this.#ready = false
     this.failAll('notLeader')
+    this.#host.gate.emptied()
     this.#cursors.clear()
     if (ready) this.#host.dates.begin()
     this.#light.begin()

@@ -32,6 +32,11 @@ export class WriteGate {
     return this.#clock.monotonicMs() - this.#closedMs > APPEND_TIMEOUT_MS
   }
 
+  /** Notes that no entry waits any more, so that the first ones of a new term are accepted. */
+  emptied(): void {
+    this.#closedMs = null
+  }
+
   /** Returns true once when the gate is open again after it has held entries. */
   hasReopened(): boolean {
     if (this.#closedMs === null || !this.isOpen()) return false
