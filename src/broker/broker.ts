@@ -32,7 +32,13 @@ import { FairLimits } from './limits/index.ts'
 import { LiteService } from './lite/index.ts'
 import { lockHandlers } from './locks/index.ts'
 import { isCopying, type Migration } from './migration.ts'
-import { CommitOrder, OffsetService, offsetHandlers, PendingResets } from './offsets/index.ts'
+import {
+  CommitOrder,
+  MovedReaders,
+  OffsetService,
+  offsetHandlers,
+  PendingResets
+} from './offsets/index.ts'
 import type { BrokerParts } from './parts.ts'
 import { PopService } from './pop/index.ts'
 import { PullHolds, PullPath } from './pull/index.ts'
@@ -168,6 +174,7 @@ export class Broker implements BrokerContext {
     this.offsets = new OffsetService(
       store,
       new CommitOrder(platform.clock, () => config.settings.idleMs),
+      new MovedReaders(store, platform.clock, logger),
       this.#keptOffsets
     )
     this.resets = new PendingResets(store, logger)

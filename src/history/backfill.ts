@@ -103,17 +103,18 @@ export class Backfill {
   ): Promise<void> {
     const { queues, tables, delayLevelsMs, log, whole } = this.#host
     const message = (view: StoredMessageView, entryIndex: number): void => {
-      const { bytes, physicalOffset, queueOffset } = view
+      const { bytes, physicalOffset } = view
       if (physicalOffset < first || !belongsToQueue(view.sysFlag)) return
       const queue = queues.findByBytes(bytes, view.topicStart, view.topicEnd, view.queueId)
       if (queue === null || queue.lacksFrom < 0) return
       if (physicalOffset < tables.history.bornAt(queue.topic)) return
       view.scanProperties()
       addKeys(keys, view, queue.keySeed, entryIndex)
+      const unit = tables.gaps.of(queue.topic, queue.queueId).unitOf(view.queueOffset)
       // An interrupted step may have written the units already.
-      if (queueOffset >= queue.minOffset) return
-      const units = found.get(queue) ?? new Units(queueOffset)
-      if (units.end !== queueOffset)
+      if (unit >= queue.minOffset) return
+      const units = found.get(queue) ?? new Units(unit)
+      if (units.end !== unit)
         throw new Error(`queue ${queue.topic}/${queue.queueId}: the history lacks ${units.end}`)
       found.set(queue, units)
       units.add(physicalOffset, view.size, tagsCodeOf(view, queue, delayLevelsMs))

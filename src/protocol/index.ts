@@ -213,6 +213,7 @@ export {
 } from './properties.ts'
 export { changePropertiesFile, parsePropertiesFile, writePropertiesFile } from './propertiesFile.ts'
 export { pullAgain } from './pullAgain.ts'
+export { type Gap, gapsOf, NO_GAPS, QueueGaps } from './queueGaps.ts'
 export {
   isSlave,
   isSlaveId,

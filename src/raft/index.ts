@@ -16,6 +16,7 @@ export {
   entryIsSound,
   entryPrevCrc,
   entrySize,
+  FLAG_FORK,
   headerIsSound,
   type Manifest,
   type MissingPart,

@@ -4,7 +4,10 @@ import type { ConsumerOffset } from './state/commands.ts'
 import type { PopCheckpoint } from './state/pop.ts'
 import type { TransactionInDoubt } from './state/transactions.ts'
 
-/** A queue that got messages in one apply. Valid during the call only. */
+/**
+ * A queue that got messages in one apply. Valid during the call only. Its offsets are unit numbers,
+ * which are lower than those of the messages if the queue has gaps.
+ */
 export interface Arrival {
   readonly topic: string
   readonly queueId: number

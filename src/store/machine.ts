@@ -4,8 +4,14 @@
  * entry gives the same state.
  */
 
-import { isLightQueueAt } from '../protocol/index.ts'
-import { ENTRY_HEADER_BYTES, type Entry, EntryKind, type RaftStatus } from '../raft/index.ts'
+import { isLightQueueAt, NO_GAPS } from '../protocol/index.ts'
+import {
+  ENTRY_HEADER_BYTES,
+  type Entry,
+  EntryKind,
+  FLAG_FORK,
+  type RaftStatus
+} from '../raft/index.ts'
 import type { Appender } from './append/appender.ts'
 import { type CommandBatch, MessageBatch } from './append/batch.ts'
 import { type Applied, CollectedChanges } from './applied.ts'
@@ -164,7 +170,7 @@ export class Machine {
       results = this.#applyCommands(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
     } else if (entry.kind === EntryKind.commands && this.#rebuilds(entry)) {
       this.#rebuildQueues(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
-    }
+    } else if (fresh && (entry.flags & FLAG_FORK) !== 0) tables.epochs.forked()
     this.appliedIndex = entry.index
     if (this.#ends.length > 0 && entry.index >= this.#restored.tables) this.#settleEnds()
     if (fresh) {
@@ -235,12 +241,10 @@ export class Machine {
     const message = this.#message
     // This is the queue's first message that is still in the log.
     if (queue.minOffset === queue.maxOffset && this.#rebuilds(entry))
-      queue.beginAt(message.queueOffset)
-    if (message.queueOffset !== queue.maxOffset) {
-      throw new Error(
-        `entry ${entry.index}: queue ${queue.topic}/${queue.queueId} has ${queue.maxOffset} messages, the next says ${message.queueOffset}`
+      queue.beginAt(
+        this.#host.tables.gaps.of(queue.topic, queue.queueId).unitOf(message.queueOffset)
       )
-    }
+    if (message.queueOffset !== queue.maxOffset + queue.skipped) this.#leap(entry, queue)
     const tagsCode = tagsCodeOf(message, queue, this.#host.delayLevelsMs)
     if (queue.arrivedFrom < 0) {
       queue.arrivedFrom = queue.maxOffset
@@ -248,6 +252,30 @@ export class Machine {
     }
     queue.append(message.physicalOffset, message.size, tagsCode)
     this.noteChanged(queue)
+  }
+
+  /** Lets the queue continue at the message's offset. Throws if the log gives no reason for that. */
+  #leap(entry: Entry, queue: ConsumeQueue): void {
+    const { topic, queueId, maxOffset } = queue
+    const offset = this.#message.queueOffset
+    const { gaps } = this.#host.tables
+    if (entry.index > this.#restored.tables) this.#recordGap(topic, queueId, maxOffset, offset)
+    const known = gaps.of(topic, queueId)
+    // A rebuild also meets messages of deleted topics, whose gaps the tables have forgotten.
+    const mayBeDeleted = this.#rebuilds(entry) && (known !== NO_GAPS || offset > maxOffset)
+    if (known.offsetOf(maxOffset) !== offset && !mayBeDeleted) {
+      throw new Error(
+        `entry ${entry.index}: queue ${topic}/${queueId} has ${maxOffset} messages, the next says ${offset}`
+      )
+    }
+    queue.skipped = offset - maxOffset
+  }
+
+  /** Records a gap if `offset` is the first of an epoch. `unit` is the queue's next one. */
+  #recordGap(topic: string, queueId: number, unit: number, offset: number): void {
+    const { epochs, gaps } = this.#host.tables
+    const end = gaps.of(topic, queueId).offsetOf(unit)
+    if (offset > end && offset === epochs.floorOf(topic)) gaps.add(topic, queueId, end, offset)
   }
 
   /** Adds the message to the light queues that it names. */
@@ -271,14 +299,20 @@ export class Machine {
   /** Adds the message to the light queue whose name is in its bytes from `start` to `end`. */
   #appendLight(start: number, end: number, offset: number, tags: number): void {
     const message = this.#message
-    const { light } = this.#host.tables
+    const { light, gaps } = this.#host.tables
     let queue = this.#lightQueues[this.#lightTaken]
     if (queue?.isNamed(message.bytes, start, end)) this.#lightTaken += 1
     else {
       if (!isLightQueueAt(message.bytes, start, end)) return
       queue = light.obtainByBytes(message.bytes, start, end)
     }
-    this.#changes.lightArrivals.push(light.append(queue, offset, message, tags))
+    let unit = offset
+    // An empty light queue begins at any offset, without a gap.
+    if (offset !== queue.maxOffset && queue.maxOffset > 0) {
+      this.#recordGap(queue.name, 0, queue.maxOffset, offset)
+      unit = gaps.of(queue.name, 0).unitOf(offset)
+    }
+    this.#changes.lightArrivals.push(light.append(queue, unit, message, tags))
   }
 
   #addTimer(): void {

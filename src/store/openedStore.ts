@@ -21,6 +21,7 @@ import { Retention } from './retention/retention.ts'
 import { Trimmer } from './retention/trimmer.ts'
 import { lossesOfTopic } from './retention/unconsumed.ts'
 import { encodeCommand } from './state/commandCodec.ts'
+import { type Epoch, nextEpoch } from './state/epochs.ts'
 import type { Tables } from './state/tables.ts'
 import type { StoreParts } from './storeParts.ts'
 
@@ -96,7 +97,7 @@ export class OpenedStore implements StateMachine {
       {
         clock,
         blocks,
-        queues,
+        queues: readable,
         tables,
         light: tables.light,
         counters,
@@ -235,9 +236,19 @@ export class OpenedStore implements StateMachine {
     const wasReady = this.appender.ready
     this.#machine.roleChanged(status)
     this.appender.roleChanged(status.ready, status.term)
+    if (status.ready && this.tables.epochs.isDue) this.appender.beginEpoch(() => this.#nextEpoch())
     if (wasReady && !status.ready) this.offsets.clear('notLeader')
     if (status.ready) this.#trimmer.look()
     this.#parts.events.roles.tell(status)
+  }
+
+  #nextEpoch(): Epoch {
+    const epoch = nextEpoch(this.dates.wallMs(), this.queues.highestOffset())
+    this.#parts.logger.warn(
+      'The log may have lost acknowledged messages: a new epoch begins, and queue offsets leap ahead so that no consumer skips a new message',
+      { firstOffset: epoch.firstOffset }
+    )
+    return epoch
   }
 
   mustWait(): boolean {

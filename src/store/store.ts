@@ -21,6 +21,7 @@ import type { Dates } from './dates.ts'
 import type { StoreEvents } from './listeners.ts'
 import type { HistoryRuntime, OpenedStore, StoreRuntime } from './openedStore.ts'
 import type { StoreSettings } from './options.ts'
+import type { QueuePositions } from './read/queuePositions.ts'
 import type { ReadableQueues } from './read/readableQueues.ts'
 import type { Reader } from './read/reader.ts'
 import type { DiskUsageView } from './retention/diskUsage.ts'
@@ -224,10 +225,7 @@ export class Store {
     return this.#current.lookups
   }
 
-  get queues(): Pick<
-    ReadableQueues,
-    'firstOffset' | 'minOffset' | 'maxOffset' | 'queueIds' | 'topics'
-  > {
+  get queues(): Omit<QueuePositions, 'find'> & Pick<ReadableQueues, 'queueIds' | 'topics'> {
     return this.#current.queues
   }
 

@@ -35,7 +35,8 @@ t.test('a slave with another brokerRole takes the place of a master that is lost
   await serving(heir)
   t.equal(heir.brokerId(), 0)
   const client = new TestClient(t, heir.address)
-  t.equal((await client.send('T', 'after')).extFields?.['queueOffset'], '1')
+  const { extFields } = await client.send('T', 'after')
+  t.equal(Number(extFields?.['queueOffset']), heir.store.tables.epochs.current?.firstOffset)
   t.strictSame(bodies(await client.read('T', 0)), ['before', 'after'])
   await until(() => heir.store.tables.consumerOffset('G', 'T', 0) === 1)
 

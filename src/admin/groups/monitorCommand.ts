@@ -98,8 +98,11 @@ async function delayMsOf(
   [queue, offset]: QueueTable<OffsetWrapper>[number]
 ): Promise<number> {
   if (diffOf(offset) <= 0 || offset.lastTimestamp <= 0) return 0
-  const pulled = await context.admin.messages
-    .pull(queue, offset.brokerOffset - 1, { maxMessages: 1 })
+  const { messages } = context.admin
+  // `brokerOffset` leaves out gaps (R-F5), so it may not be the queue's end.
+  const pulled = await messages
+    .maxOffset(queue)
+    .then(end => messages.pull(queue, end - 1, { maxMessages: 1 }))
     .catch(() => null) // the topic may be gone
   const newest = pulled?.messages[0]
   return newest === undefined ? 0 : Math.max(0, newest.storeTimestamp - offset.lastTimestamp)

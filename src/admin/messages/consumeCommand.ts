@@ -140,12 +140,15 @@ async function consumeQueue(
       )
     }
   }
-  const end = Math.min(range.to, offset + count)
+  let end = Math.min(range.to, offset + count)
   while (offset < end) {
     const result = await context.admin.messages.pull(queue, offset, {
       maxMessages: Math.min(PULL_MESSAGES_MAX, end - offset)
     })
     if (result.status === 'found') {
+      // Offsets in a gap have no messages, and do not count.
+      const skipped = result.nextOffset - offset - result.messages.length
+      end = Math.min(range.to, end + skipped)
       context.remark('Consume ok%n')
       for (const message of result.messages.filter(each => each.queueOffset < end))
         printMessage(context, message, result, message.body.toString('utf8'))

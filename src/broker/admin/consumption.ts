@@ -102,22 +102,20 @@ async function queueProgress(
   broker: BrokerContext
 ): Promise<OffsetWrapper> {
   const { store, stats } = broker
-  const brokerOffset = store.queues.maxOffset(topic, queueId)
-  const consumerOffset = Math.max(
-    store.queues.firstOffset(topic, queueId),
+  const { queues } = store
+  const end = queues.maxOffset(topic, queueId)
+  const stored = Math.max(
+    queues.firstOffset(topic, queueId),
     store.tables.consumerOffset(group, topic, queueId)
   )
-  const before =
-    consumerOffset > 0 ? await store.lookups.storeTimeAt(topic, queueId, consumerOffset - 1) : 0
-  return {
-    brokerOffset,
-    consumerOffset,
-    lastTimestamp: Math.max(0, before),
-    pullOffset: stats.pulledOffset(group, topic, queueId, {
-      consumed: consumerOffset,
-      end: brokerOffset
-    })
-  }
+  const consumerOffset = queues.resolve(topic, queueId, stored)
+  const pulled = stats.pulledOffset(group, topic, queueId, { consumed: consumerOffset, end })
+  // Tools subtract these offsets, so gaps that the group has not passed are left out (R-F5).
+  const brokerOffset = consumerOffset + queues.count(topic, queueId, consumerOffset, end)
+  const pullOffset = consumerOffset + queues.count(topic, queueId, consumerOffset, pulled)
+  const last = queues.advance(topic, queueId, consumerOffset, -1)
+  const lastMs = last >= 0 ? await store.lookups.storeTimeAt(topic, queueId, last) : 0
+  return { brokerOffset, consumerOffset, lastTimestamp: Math.max(0, lastMs), pullOffset }
 }
 
 /** Queue id of an entry with the sums of a topic's queues. */
@@ -179,10 +177,12 @@ async function addSum(
   const offsets = store.tables.offsets.get(`${topic}@${group}`)
   let [brokerOffset, consumerOffset] = [0, 0]
   for (let queueId = 0; queueId < writeQueueNums; queueId++) {
-    const end = store.queues.maxOffset(topic, queueId)
-    brokerOffset += end
+    // Numbers of messages: a sum of offsets would count gaps, and could exceed 2^53.
     const first = store.queues.firstOffset(topic, queueId)
-    consumerOffset += Math.min(end, Math.max(first, offsets?.get(queueId) ?? 0))
+    const all = store.queues.count(topic, queueId, first)
+    const consumed = Math.max(first, offsets?.get(queueId) ?? 0)
+    brokerOffset += all
+    consumerOffset += Math.min(all, store.queues.count(topic, queueId, first, consumed))
   }
   // Offsets stay at the oldest open message, while other keys have gone on.
   if (keys !== undefined) consumerOffset = brokerOffset - (await keyLag(store, topic, group))
@@ -234,7 +234,8 @@ async function spanOf(
   const minTimeStamp = await timeAt(store.queues.minOffset(topic, queueId))
   const first = store.queues.firstOffset(topic, queueId)
   const consumed = Math.max(first, store.tables.consumerOffset(group, topic, queueId))
-  const consumeTimeStamp = consumed > first ? await timeAt(consumed - 1) : minTimeStamp
+  const last = store.queues.advance(topic, queueId, consumed, -1)
+  const consumeTimeStamp = last >= first ? await timeAt(last) : minTimeStamp
   const next = consumed < maxOffset ? await timeAt(consumed) : -1
   return {
     messageQueue: { brokerName: broker.config.settings.brokerName, queueId, topic },

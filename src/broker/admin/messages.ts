@@ -153,7 +153,7 @@ async function unitsFrom(
 ): Promise<ConsumeQueueData[]> {
   const data: ConsumeQueueData[] = []
   while (data.length < from.count) {
-    const offset = from.index + data.length
+    const offset = broker.store.queues.advance(from.topic, from.queueId, from.index, data.length)
     const units = await broker.store.lookups.units(
       from.topic,
       from.queueId,

@@ -288,7 +288,9 @@ async function queueRange(
   const minOffset = store.queues.minOffset(topic, queueId)
   const lastUpdateTimestamp =
     maxOffset > 0 ? await store.lookups.storeTimeAt(topic, queueId, maxOffset - 1) : 0
-  return { lastUpdateTimestamp, maxOffset, minOffset }
+  const gaps = store.tables.gaps.of(topic, queueId).list.filter(([, to]) => to > minOffset)
+  const range = { lastUpdateTimestamp, maxOffset, minOffset }
+  return gaps.length === 0 ? range : { ...range, gaps: gaps.map(gap => [...gap]) }
 }
 
 /**

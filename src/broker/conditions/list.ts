@@ -297,6 +297,12 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    name: 'consumersMoved',
+    severity: 'warning',
+    says: 'Consumers have read messages that the log no longer has, and were moved to the first new one',
+    find: ({ offsets, config }) => offsets.moved.summary(config.values.lossWarningHours * HOUR_MS)
+  },
+  {
     name: 'siteLeaseOver',
     severity: 'critical',
     says: 'Writes are refused, because another site may have taken over',

@@ -1,4 +1,4 @@
 export { awaitedTopics, awaitTopics, forgetAwaited, isAwaited } from './awaitedTopics.ts'
 export { ForbiddenReads } from './forbiddenReads.ts'
 export { GroupService } from './groupService.ts'
-export { isYoungQueue, precedesTopic } from './startOffset.ts'
+export { isYoungQueue, precedesTopic, recentForkOffset } from './startOffset.ts'

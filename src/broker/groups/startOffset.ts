@@ -14,8 +14,20 @@ export async function isYoungQueue(
   { queues, lookups }: Store,
   { topic, queueId }: Omit<PopQueueRef, 'group'>
 ): Promise<boolean> {
-  const first = queues.firstOffset(topic, queueId)
-  return (
-    queues.minOffset(topic, queueId) <= first && !(await lookups.isInDisk(topic, queueId, first))
-  )
+  if (!queues.isUntrimmed(topic, queueId)) return false
+  return !(await lookups.isInDisk(topic, queueId, queues.minOffset(topic, queueId)))
+}
+
+/**
+ * Returns the offset of the queue's first message after a recent fork; null if there is none. A
+ * group without an offset starts there instead of at the end: its offset may have been lost with
+ * the fork (R-F3).
+ */
+export async function recentForkOffset(
+  { queues, lookups, tables }: Store,
+  { topic, queueId }: Omit<PopQueueRef, 'group'>
+): Promise<number | null> {
+  const floor = tables.epochs.floorOf(topic)
+  if (floor === 0 || queues.epochStart(topic, queueId) !== floor) return null
+  return (await lookups.isInDisk(topic, queueId, floor)) ? null : floor
 }

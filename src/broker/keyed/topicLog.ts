@@ -14,6 +14,10 @@ export interface TopicLog {
   queueIds(): readonly number[]
   minOffset(queueId: number): number
   maxOffset(queueId: number): number
+  /** Returns the number of messages from this offset on. */
+  count(queueId: number, from: number): number
+  /** Returns the offset itself, or the end of the gap that contains it. */
+  resolve(queueId: number, offset: number): number
   /** Returns a position behind all messages of the queues, and not behind any future one. */
   endPosition(): number
   /** As `Lookups.units`. */
@@ -40,6 +44,8 @@ export function topicLog(store: Store, topic: string): TopicLog {
     queueIds: () => store.queues.queueIds(topic),
     minOffset: queueId => store.queues.minOffset(topic, queueId),
     maxOffset: queueId => store.queues.maxOffset(topic, queueId),
+    count: (queueId, from) => store.queues.count(topic, queueId, from),
+    resolve: (queueId, offset) => store.queues.resolve(topic, queueId, offset),
     endPosition: () => store.lookups.endPosition,
     units: (queueId, offset, max) => store.lookups.units(topic, queueId, offset, max),
     async message(position) {
@@ -51,6 +57,11 @@ export function topicLog(store: Store, topic: string): TopicLog {
   }
 }
 
+/** Returns the offset of the queue's first message that is not before `offsets`. */
+function firstOffset(log: TopicLog, offsets: ReadonlyMap<number, number>, queueId: number): number {
+  return log.resolve(queueId, Math.max(offsets.get(queueId) ?? 0, log.minOffset(queueId)))
+}
+
 /** Returns each queue's first offset at or after a position, but not below `lows`. */
 export async function offsetsAt(
   log: TopicLog,
@@ -59,14 +70,15 @@ export async function offsetsAt(
 ): Promise<Offsets> {
   const offsets = new Map(lows)
   for (const queueId of log.queueIds()) {
-    const first = Math.max(lows.get(queueId) ?? 0, log.minOffset(queueId))
+    const first = firstOffset(log, lows, queueId)
     let low = first
     let high = log.maxOffset(queueId)
     while (low < high) {
       // Often nothing lies before the position, so check the first unit first.
       const middle = low === first ? low : Math.floor((low + high) / 2)
       const [unit] = await log.units(queueId, middle, 1)
-      if (unit === undefined || unit.physicalOffset < position) low = middle + 1
+      if (unit === undefined || unit.physicalOffset < position)
+        low = log.resolve(queueId, middle) + 1
       else high = middle
     }
     offsets.set(queueId, low)
@@ -78,8 +90,7 @@ export async function offsetsAt(
 export function countFrom(log: TopicLog, offsets: ReadonlyMap<number, number>): number {
   let count = 0
   for (const queueId of log.queueIds()) {
-    const first = Math.max(offsets.get(queueId) ?? 0, log.minOffset(queueId))
-    count += Math.max(0, log.maxOffset(queueId) - first)
+    count += Math.max(0, log.count(queueId, firstOffset(log, offsets, queueId)))
   }
   return count
 }
@@ -99,8 +110,8 @@ export async function readSlice(
   const ranges = log
     .queueIds()
     .map(queueId => {
-      const from = Math.max(offsets.get(queueId) ?? 0, log.minOffset(queueId))
-      return { queueId, from, count: log.maxOffset(queueId) - from }
+      const from = firstOffset(log, offsets, queueId)
+      return { queueId, from, count: log.count(queueId, from) }
     })
     .filter(({ count }) => count > 0)
   const share = Math.ceil(max / ranges.length)

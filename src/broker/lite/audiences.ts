@@ -224,7 +224,7 @@ export class Audiences {
   /** Tells a group that it may take messages of a lite topic again. */
   freed(queue: LightQueue, group: string): void {
     this.#blocked.delete(keyOf(group, queue.name))
-    if (!hasMore(queue, group)) return
+    if (!hasMore(this.#store, queue, group)) return
     const wildcard = this.#wildcards.get(group)
     if (wildcard !== undefined) this.#tell(wildcard, queue)
     for (const { id } of queue.readerOf(group)?.clients ?? [])
@@ -283,9 +283,15 @@ export class Audiences {
 const NOTHING: readonly LightQueue[] = []
 
 /** Returns whether the lite topic has messages that were not given to the group. */
-export function hasMore(queue: LightQueue, group: string): boolean {
+export function hasMore(store: Store, queue: LightQueue, group: string): boolean {
+  return unreadOf(store, queue, group) > 0
+}
+
+/** Returns the number of messages of the lite topic that were not given to the group. */
+export function unreadOf({ tables }: Store, queue: LightQueue, group: string): number {
   const offset = queue.readerOf(group)?.offset ?? -1
-  return Math.max(offset, queue.minOffset) < queue.maxOffset
+  const unit = tables.gaps.isEmpty ? offset : tables.gaps.of(queue.name, 0).unitOf(offset)
+  return Math.max(0, queue.maxOffset - Math.max(unit, queue.minOffset))
 }
 
 /** Returns the light queues of all lite topics of a parent. */

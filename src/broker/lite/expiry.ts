@@ -147,9 +147,10 @@ export class LiteExpiry {
     const isExpired = queue.storedS * 1_000 + life.ms <= this.#broker.store.dates.storeMs()
     const isOffloaded = (queue.storedS + 1) * 1_000 <= offloadedMs
     if (!isExpired && !(isOffloaded && queue.readers !== null)) return false
-    if (life.readers.some(group => (queue.readerOf(group)?.offset ?? 0) < maxOffset)) return false
+    const end = this.#broker.store.queues.maxOffset(queue.name, 0)
+    if (life.readers.some(group => (queue.readerOf(group)?.offset ?? 0) < end)) return false
     for (let reader = queue.readers; reader !== null; reader = reader.next)
-      if (reader.offset < maxOffset) return false
+      if (reader.offset < end) return false
     return true
   }
 }

@@ -21,7 +21,7 @@ import { clientOf } from '../dispatch/caller.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
 import type { Answer, Caller, Handler } from '../dispatch/handler.ts'
 import { isLiteParent } from '../topics/index.ts'
-import { type Audiences, queuesOf } from './audiences.ts'
+import { type Audiences, queuesOf, unreadOf } from './audiences.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
 /** Most lite topics in one answer (`LiteManagerProcessor`). */
@@ -163,7 +163,8 @@ async function topicInfo(
     .map(group => ({ clientId: '*', group }))
   for (let reader = queue?.readers; reader; reader = reader.next)
     for (const { id: clientId, group } of reader.clients) subscriber.push({ clientId, group })
-  const { minOffset = 0, maxOffset = 0 } = queue ?? {}
+  const minOffset = store.queues.minOffset(name, 0)
+  const maxOffset = store.queues.maxOffset(name, 0)
   const storedMs = maxOffset > 0 ? await store.lookups.storeTimeAt(name, 0, maxOffset - 1) : 0
   return success(
     LiteTopicInfo.encode({
@@ -236,7 +237,7 @@ async function groupInfo(
   for (const queue of queuesOf(broker.store, lite.parent)) {
     const reader = queue.readerOf(group)
     if (reader === null && !lite.isWildcard) continue
-    const count = queue.maxOffset - Math.max(queue.minOffset, reader?.offset ?? 0)
+    const count = unreadOf(broker.store, queue, group)
     if (count <= 0) continue
     totalLagCount += count
     lags.push({ queue, count })
@@ -268,7 +269,7 @@ async function lagOf(
   lagCount: number,
   { store }: BrokerContext
 ): Promise<LiteLag> {
-  const offset = Math.max(queue.minOffset, queue.readerOf(group)?.offset ?? 0)
+  const offset = Math.max(store.queues.minOffset(queue.name, 0), queue.readerOf(group)?.offset ?? 0)
   return {
     liteTopic: liteTopicOf(queue.name)?.liteTopic ?? queue.name,
     lagCount,
@@ -286,13 +287,13 @@ async function topicLag(
   const consumerOffset = store.tables.consumerOffset(body.group, name, 0)
   const isThere = brokerOffset > 0
   const isRead = isThere && consumerOffset >= 0
-  const before = isRead && consumerOffset > 0 ? consumerOffset - 1 : -1
+  const before = isRead ? store.queues.advance(name, 0, consumerOffset, -1) : -1
   const lastMs = before < 0 ? 0 : await store.lookups.storeTimeAt(name, 0, before)
   return success(
     LiteGroupInfo.encode({
       ...body,
       liteTopic,
-      totalLagCount: isThere ? (isRead ? brokerOffset - consumerOffset : 0) : -1,
+      totalLagCount: isThere ? (isRead ? store.queues.count(name, 0, consumerOffset) : 0) : -1,
       earliestUnconsumedTimestamp: isThere
         ? isRead
           ? await store.lookups.storeTimeAt(name, 0, consumerOffset)
@@ -301,7 +302,8 @@ async function topicLag(
       ...(isRead
         ? {
             liteTopicOffsetWrapper: {
-              brokerOffset,
+              // Tools subtract these offsets (R-F5).
+              brokerOffset: consumerOffset + store.queues.count(name, 0, consumerOffset),
               consumerOffset,
               pullOffset: 0,
               lastTimestamp: Math.max(0, lastMs)

@@ -169,7 +169,7 @@ export class PopLite {
     for (const queue of audience.candidates(pop.attemptId)) {
       // The group may have been bound to another parent before. Access is checked for this one.
       if (!queue.name.startsWith(ofParent)) continue
-      if (looked.has(queue.name) || !hasMore(queue, pop.group)) continue
+      if (looked.has(queue.name) || !hasMore(this.#broker.store, queue, pop.group)) continue
       // The subscription may have ended, or another client taken it over, since the news came.
       const clients = queue.readerOf(pop.group)?.clients ?? []
       if (!isWildcard && !clients.some(({ id }) => id === pop.clientId)) continue

@@ -182,7 +182,10 @@ export class LiteSubscriptions {
       case 'OFFSET':
         return Math.max(0, value)
       case 'TAIL_N':
-        return Math.max(queues.minOffset(name, 0), end - Math.max(0, value))
+        return Math.max(
+          queues.minOffset(name, 0),
+          queues.advance(name, 0, end, -Math.max(0, value))
+        )
       case 'TIMESTAMP':
         return await lookups.offsetByTime(name, 0, value)
       case 'POLICY':

@@ -127,7 +127,7 @@ async function addTopic(
     const first = Math.max(0, queues.minOffset(topic, queueId))
     const end = queues.maxOffset(topic, queueId)
     const stored = tables.consumerOffset(group, topic, queueId)
-    if (stored < 0 && first > queues.firstOffset(topic, queueId) && !readsAll) continue
+    if (stored < 0 && !readsAll && !queues.isUntrimmed(topic, queueId)) continue
     // Deleted messages have no time, and no longer wait.
     const consumed = Math.min(end, Math.max(first, stored))
     const givenOut = stats.pulledOffset(group, topic, queueId, { consumed, end })
@@ -135,8 +135,8 @@ async function addTopic(
     const queue = { group, topic, queueId }
     const popped = tables.pops.inFlight(queue)
     const oldest = Math.min(consumed, Math.max(first, tables.pops.ranges(queue)[0]?.[0] ?? end))
-    lag.messages += end - consumed + popped
-    lag.inFlight += givenOut - consumed + popped
+    lag.messages += queues.count(topic, queueId, consumed, end) + popped
+    lag.inFlight += queues.count(topic, queueId, consumed, givenOut) + popped
     const storedMs = async (offset: number): Promise<number> => {
       const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, true) : -1
       return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY

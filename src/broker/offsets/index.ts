@@ -15,3 +15,4 @@ export const offsetHandlers: readonly Handler[] = [
   getMinOffset,
   getEarliestStoreTime
 ]
+export { MovedReaders } from './movedReaders.ts'

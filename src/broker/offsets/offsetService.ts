@@ -1,8 +1,9 @@
 import { NotLeaderError } from '../../raft/index.ts'
-import type { Store } from '../../store/index.ts'
+import type { ConsumerOffset, Store } from '../../store/index.ts'
 import type { KeptOffsets } from '../slaves/keptOffsets.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
+import type { MovedReaders } from './movedReaders.ts'
 
 /**
  * Consumer offsets. All of them are in the log (R-A2), but those that a slave takes while its
@@ -10,11 +11,13 @@ import type { CommitOrder } from './commitOrder.ts'
  */
 export class OffsetService {
   readonly order: CommitOrder
+  readonly moved: MovedReaders
   readonly #store: Store
   readonly #kept: KeptOffsets | null
 
   /** `kept` is null if this broker is neither master nor slave. */
-  constructor(store: Store, order: CommitOrder, kept: KeptOffsets | null) {
+  constructor(store: Store, order: CommitOrder, moved: MovedReaders, kept: KeptOffsets | null) {
+    this.moved = moved
     this.#store = store
     this.order = order
     this.#kept = kept
@@ -26,7 +29,7 @@ export class OffsetService {
   ride(group: string, topic: string, queueId: number, offset: number): void {
     if (!this.#store.ready || this.#store.tables.consumerOffset(group, topic, queueId) >= offset)
       return
-    this.#store.offsets.commit({ group, topic, queueId, offset })
+    this.#store.offsets.commit(this.#resolved({ group, topic, queueId, offset }))
   }
 
   /**
@@ -41,7 +44,7 @@ export class OffsetService {
       this.#kept.put(offset, mayGoBack)
       return
     }
-    const taken = this.#store.offsets.commit(offset, { ageMs: heldMs, mayGoBack })
+    const taken = this.#store.offsets.commit(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
     if (!taken && !this.#store.ready) throw new NotLeaderError(this.#store.raft.status().leaderId)
   }
 
@@ -51,7 +54,7 @@ export class OffsetService {
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): Promise<void> {
     if (this.#kept?.isAlone !== true)
-      await this.#store.offsets.commitAndWait(offset, { ageMs: heldMs, mayGoBack })
+      await this.#store.offsets.commitAndWait(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
     else if (this.#kept.put(offset, mayGoBack)) await this.#kept.write()
     else throw new LimitReachedError('this slave keeps no more offsets until its master is back')
   }
@@ -71,7 +74,18 @@ export class OffsetService {
     if (this.#kept?.isAlone === true) return this.#kept.find(group, topic, queueId)
     await this.#store.offsets.settle()
     await this.#store.raft.readIndex()
-    return this.#store.tables.consumerOffset(group, topic, queueId)
+    const stored = this.#store.tables.consumerOffset(group, topic, queueId)
+    return this.#store.queues.resolve(topic, queueId, stored)
+  }
+
+  /** Replaces an offset of a lost part of the log, which must not pass for progress in this one. */
+  #resolved(commit: ConsumerOffset): ConsumerOffset {
+    const { queues } = this.#store
+    const { topic, queueId, offset } = commit
+    const next = queues.resolve(topic, queueId, offset)
+    // The start of a gap is a position like any other: the one after the message before it.
+    const isValid = next >= offset && !queues.isUnused(topic, queueId, offset)
+    return isValid ? commit : { ...commit, offset: next }
   }
 
   /**

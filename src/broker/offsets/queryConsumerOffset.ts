@@ -10,7 +10,7 @@ import {
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import type { Handler } from '../dispatch/handler.ts'
-import { isYoungQueue, precedesTopic } from '../groups/index.ts'
+import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.ts'
 
 /**
  * QUERY_CONSUMER_OFFSET (14). Stays unanswered without a leader: Java clients of 4.9 take every
@@ -31,9 +31,13 @@ export const queryConsumerOffset: Handler = {
     const tellsNone = optionalBoolean(request.extFields, 'setZeroIfNotFound') === false
     let offset: number
     let isYoung: boolean
+    let afterFork: number | null = null
     try {
       offset = await broker.offsets.query(group, topic, queueId)
       isYoung = offset < 0 && !tellsNone && (await isYoungQueue(broker.store, { topic, queueId }))
+      const from = broker.consumers.find(group)?.consumeFromWhere
+      if (offset < 0 && !tellsNone && from === 'CONSUME_FROM_LAST_OFFSET')
+        afterFork = await recentForkOffset(broker.store, { topic, queueId })
     } catch (error) {
       if (error instanceof NotLeaderError) throw error
       // Too many wait (a large cluster starts anew), or the queue's units are being built again: no
@@ -61,6 +65,8 @@ export const queryConsumerOffset: Handler = {
       const first = Math.max(0, broker.store.queues.minOffset(topic, queueId))
       return response(ResponseCode.SUCCESS, null, { offset: String(first) })
     }
+    if (afterFork !== null)
+      return response(ResponseCode.SUCCESS, null, { offset: String(afterFork) })
     return response(
       ResponseCode.QUERY_NOT_FOUND,
       'Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first'

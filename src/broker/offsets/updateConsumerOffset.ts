@@ -35,7 +35,8 @@ export const updateConsumerOffset: Handler = {
     if (broker.resets.find(group, topic, queueId) !== null)
       return response(ResponseCode.SUCCESS, 'Offset has been previously reset')
     const progress = { group, topic, queueId, offset }
-    const { order } = broker.offsets
+    const { order, moved } = broker.offsets
+    moved.check(progress, caller.address)
     const key = `${topic}@${group}@${queueId}`
     const isSure = order.isSure(caller, key)
     const mayGoBack =
@@ -48,7 +49,8 @@ export const updateConsumerOffset: Handler = {
     }
     // A client that still waits asks again; a client that asked another member meanwhile has
     // continued.
-    if (!mayGoBack && broker.offsets.known(group, topic, queueId) > offset)
+    const known = broker.offsets.known(group, topic, queueId)
+    if (!mayGoBack && broker.store.queues.count(topic, queueId, offset, known) > 0)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, backRemark)
     await broker.offsets.updateAndWait(progress, { heldMs, mayGoBack })
     return response(ResponseCode.SUCCESS)

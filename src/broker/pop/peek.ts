@@ -72,7 +72,7 @@ async function peek(
   const startedMs = platform.clock.monotonicMs()
   const known = store.tables.consumerOffset(group, topic, queueId)
   let offset = Math.max(known, store.queues.minOffset(topic, queueId))
-  peeked.restNum += Math.max(0, store.queues.maxOffset(topic, queueId) - offset)
+  peeked.restNum += Math.max(0, store.queues.count(topic, queueId, offset))
   const missing = maxMessages - peeked.count
   if (missing <= 0) return
   const pull = async (from: number) =>

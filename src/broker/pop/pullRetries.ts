@@ -52,9 +52,11 @@ export class PullRetries {
 
   #next(group: string, topic: string, queueId: number): number {
     const { store } = this.#broker
-    return Math.max(
-      store.tables.consumerOffset(group, topic, queueId),
-      store.queues.minOffset(topic, queueId)
+    const consumed = store.tables.consumerOffset(group, topic, queueId)
+    return store.queues.resolve(
+      topic,
+      queueId,
+      Math.max(consumed, store.queues.minOffset(topic, queueId))
     )
   }
 

@@ -20,7 +20,7 @@ import {
   type TopicSettings
 } from '../../store/index.ts'
 import type { BrokerContext } from '../dispatch/context.ts'
-import { isYoungQueue, precedesTopic } from '../groups/index.ts'
+import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.ts'
 import type { FairLimit } from '../limits/index.ts'
 import { retryTopicsOfPop } from '../topics/index.ts'
 import type { PopRequest } from './popRequest.ts'
@@ -227,7 +227,7 @@ export class Taker {
       this.#positions.next(queue),
       store.queues.minOffset(queue.topic, queue.queueId)
     )
-    taken.restNum += Math.max(0, store.queues.maxOffset(queue.topic, queue.queueId) - next)
+    taken.restNum += Math.max(0, store.queues.count(queue.topic, queue.queueId, next))
   }
 
   async #takeQueue(pop: PopRequest, taken: Taken, topic: string, queueId: number): Promise<void> {
@@ -291,7 +291,8 @@ export class Taker {
       )
     }
     const seen = result.messageCount > 0 ? result.nextBeginOffset : next
-    taken.restNum += Math.max(0, result.maxOffset - seen)
+    const { queues } = this.#broker.store
+    taken.restNum += Math.max(0, queues.count(queue.topic, queue.queueId, seen, result.maxOffset))
   }
 
   /**
@@ -458,10 +459,13 @@ export async function firstOffset(
     return minOffset
   // gRPC clients cannot ask for the beginning, and would get only a part of the table.
   if (store.tables.compacted.has(topic)) return minOffset
-  const isYoung =
-    config.values.initPopOffsetByCheckMsgInMem && (await isYoungQueue(store, { topic, queueId }))
-  if (isYoung) return minOffset
-  return Math.max(minOffset, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
+  const queue = { topic, queueId }
+  if (config.values.initPopOffsetByCheckMsgInMem && (await isYoungQueue(store, queue)))
+    return minOffset
+  const afterFork = fromNext ? null : await recentForkOffset(store, queue)
+  return (
+    afterFork ?? Math.max(minOffset, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
+  )
 }
 
 /**

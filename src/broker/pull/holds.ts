@@ -100,8 +100,12 @@ export class PullHolds {
   }
 
   readonly #heed = (arrival: Arrival): void => {
-    for (const pull of this.#topics.get(arrival.topic)?.get(arrival.queueId) ?? []) {
-      if (arrival.maxOffset <= pull.offset) continue
+    const { topic, queueId } = arrival
+    const waiting = this.#topics.get(topic)?.get(queueId)
+    if (waiting === undefined) return
+    const end = this.#store.tables.gaps.of(topic, queueId).offsetOf(arrival.maxOffset)
+    for (const pull of waiting) {
+      if (end <= pull.offset) continue
       const wants = this.#polls.wants(pull, arrival)
       if (wants === true) this.#polls.wake(pull)
       // Its filter is asked when the pull is evaluated again, at the next look.

@@ -198,6 +198,8 @@ export class PullPath {
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
     if (first) this.#commit(pull)
+    if (first && pull.group !== TOOLS_GROUP)
+      this.#broker.offsets.moved.check(pull, pull.connection.remoteAddress)
     if (pull.connection.closed) return
     if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
       this.#sendBack(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)

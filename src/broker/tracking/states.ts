@@ -144,9 +144,11 @@ async function ofQueued(place: Place, broker: Needs): Promise<State> {
   if (settings !== undefined && isStatic(settings)) return { state: 'UNKNOWN' }
   if (consumers.find(group)?.messageModel === 'BROADCASTING') return { state: 'BROADCAST' }
   if (isPassed(place, broker)) return { state: 'PASSED' }
-  const consumed = Math.max(
-    store.tables.consumerOffset(group, topic, queueId),
-    store.queues.minOffset(topic, queueId)
+  const stored = store.tables.consumerOffset(group, topic, queueId)
+  const consumed = store.queues.resolve(
+    topic,
+    queueId,
+    Math.max(stored, store.queues.minOffset(topic, queueId))
   )
   const clientId = store.tables.lockOwner(group, place, store.raft.timeMs())
   const isPopped = store.tables.popOrder(place)?.messages.some(each => !each.acknowledged) === true

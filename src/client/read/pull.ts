@@ -18,6 +18,7 @@ import type { Subscription } from './subscription.ts'
  * Time that a call may take beyond the broker's wait, ms: its check of held pulls, and transport.
  */
 const ANSWER_MARGIN_MS = 15_000
+const INT_MAX = 2 ** 31 - 1
 
 export interface PullOptions {
   readonly group: string
@@ -101,7 +102,8 @@ async function pullOnce<Message>(
       consumerGroup: options.group,
       ...placeOf(queue),
       queueOffset: options.offset,
-      maxMsgNums: options.maxMessages,
+      // Callers pass differences of offsets, which are huge across a gap.
+      maxMsgNums: Math.min(options.maxMessages, INT_MAX),
       sysFlag:
         PullSysFlag.subscription |
         (commits ? PullSysFlag.commitOffset : 0) |

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { resentMsOf } from '../../admin/index.ts'
 import { compareText } from '../../client/index.ts'
-import { DLQ_PREFIX, dlqTopic } from '../../protocol/index.ts'
+import { DLQ_PREFIX, dlqTopic, gapsOf } from '../../protocol/index.ts'
 import { messagesOf } from '../messages/messages.ts'
 import { messageRow } from '../messages/search.ts'
 import { isFound, type Part, partOf, partSchema, type Question } from '../page.ts'
@@ -46,12 +46,14 @@ export async function countLetters(
   const { leaderless } = await source.ailing()
   for (const { broker, address } of await topicConfigs(source, topic)) {
     const { offsetTable } = await source.admin.topics.stats(address, topic)
-    for (const [queue, { minOffset, maxOffset }] of offsetTable) {
-      letters += maxOffset - minOffset
+    for (const [queue, range] of offsetTable) {
+      const { minOffset, maxOffset } = range
+      const gaps = gapsOf(range)
+      letters += gaps.count(minOffset, maxOffset)
       if (leaderless.includes(broker)) waiting = null
       if (waiting === null) continue
       const resent = (await source.admin.offsets.get(group, queue)) ?? 0
-      waiting += Math.max(0, maxOffset - Math.max(minOffset, resent))
+      waiting += Math.max(0, gaps.count(Math.max(minOffset, resent), maxOffset))
     }
   }
   return { letters, waiting }

@@ -1,4 +1,5 @@
 import type { MessageQueue, TopicOffset } from '../../client/index.ts'
+import { gapsOf, type QueueGaps } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
 
@@ -6,6 +7,7 @@ import { topicConfigs } from '../topics/topics.ts'
 export interface Edges {
   min(queue: MessageQueue): Promise<number>
   max(queue: MessageQueue): Promise<number>
+  gaps(queue: MessageQueue): Promise<QueueGaps>
 }
 
 /**
@@ -22,7 +24,8 @@ export function edgesOf(source: ClusterSource, topic: string): Edges {
   // Edges of static topics are unknown: their brokers use other offsets.
   return {
     min: async queue => (await known(queue))?.minOffset ?? (await messages.minOffset(queue)),
-    max: async queue => (await known(queue))?.maxOffset ?? (await messages.maxOffset(queue))
+    max: async queue => (await known(queue))?.maxOffset ?? (await messages.maxOffset(queue)),
+    gaps: async queue => gapsOf((await known(queue)) ?? {})
   }
 }
 

@@ -268,12 +268,13 @@ async function lastOf<T>(
   take: Take<T>
 ): Promise<{ messages: readonly Read<T>[]; knownFromMs: number }> {
   const { messages: reader } = source.admin
-  const [min, end] = await Promise.all([
+  const [min, end, gaps] = await Promise.all([
     sinceMs === null ? edges.min(queue) : reader.offsetByTime(queue, sinceMs),
-    beforeMs === null ? edges.max(queue) : reader.offsetByTime(queue, beforeMs)
+    beforeMs === null ? edges.max(queue) : reader.offsetByTime(queue, beforeMs),
+    edges.gaps(queue)
   ])
   for (let window = WINDOW; ; window *= 4) {
-    const from = Math.max(min, end - window)
+    const from = Math.max(min, gaps.advance(end, -window))
     const messages = await between(source, queue, from, end, take)
     if (from === min) return { messages, knownFromMs: 0 }
     const first = messages[0]?.storeMs ?? 0

@@ -5,6 +5,7 @@ import { dlqTopic } from '../../protocol/index.ts'
 import { fileOf, missingRow, rowOf } from '../deadLetters/exportLetters.ts'
 import { resendLetters } from '../deadLetters/letterActions.ts'
 import { NotFoundError, TextError } from '../errors.ts'
+import { edgesOf } from '../messages/edges.ts'
 import { consumeMessage } from '../messages/messageActions.ts'
 import { withKey } from '../messages/messages.ts'
 import { positionsOf, positionText } from '../messages/positions.ts'
@@ -92,23 +93,30 @@ async function pageOf(call: ReadCall): Promise<object> {
   const queues = (await queuesOf(source, of('topic'))) ?? []
   const known = positionsOf(of('taskId'))
   const timeOf = (name: string, otherwise: number): number => Number(of(name) || otherwise)
+  const edges = edgesOf(source, of('topic'))
   const spans = await Promise.all(
     queues.map(async queue => ({
       queue,
+      gaps: await edges.gaps(queue),
       from: await messages.offsetByTime(queue, timeOf('begin', 0)),
       end:
         known(queue) ??
         (await messages.offsetByTime(queue, timeOf('end', source.clock.wallMs()) + 1))
     }))
   )
-  const sizes = spans.map(({ from, end }) => Math.max(0, end - from))
+  const sizes = spans.map(({ from, end, gaps }) => Math.max(0, gaps.count(from, end)))
   const totalElements = sizes.reduce((sum, size) => sum + size, 0)
   const size = Math.max(1, Number(of('pageSize')) || PAGE_SIZE)
   const number = Math.max(0, (Number(of('pageNum')) || 1) - 1)
   const [before, after] = [number * size, (number + 1) * size].map(count => inTurns(sizes, count))
   async function* wanted(): AsyncGenerator<ReceivedMessage> {
-    for (const [i, { queue, from }] of spans.entries())
-      yield* messagesIn(source, queue, from + before![i]!, from + after![i]!)
+    for (const [i, { queue, from, gaps }] of spans.entries())
+      yield* messagesIn(
+        source,
+        queue,
+        gaps.advance(from, before![i]!),
+        gaps.advance(from, after![i]!)
+      )
   }
   const content = await fullViews(call, wanted())
   const totalPages = Math.ceil(totalElements / size)

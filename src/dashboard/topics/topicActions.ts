@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { compareText } from '../../client/index.ts'
 import {
+  gapsOf,
   MESSAGE_TYPE_NAMES,
   TopicPerm,
   TopicSysFlag,
@@ -97,7 +98,8 @@ export const deleteTopic = action({
     const placed = await topicConfigs(source, topic)
     for (const { address } of placed) {
       const { offsetTable } = await source.admin.topics.stats(address, topic)
-      for (const [, { minOffset, maxOffset }] of offsetTable) messages += maxOffset - minOffset
+      for (const [, range] of offsetTable)
+        messages += gapsOf(range).count(range.minOffset, range.maxOffset)
       for (const group of await source.admin.topics.consumerGroups(address, topic))
         groups.add(group)
     }

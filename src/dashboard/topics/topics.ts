@@ -88,8 +88,17 @@ export async function loadTopic(source: ClusterSource, question: Question): Prom
   const configs = await topicConfigs(source, name)
   for (const { address } of configs) {
     const { offsetTable } = await admin.topics.stats(address, name)
-    for (const [{ brokerName, queueId }, { lastUpdateTimestamp, ...offsets }] of offsetTable)
-      queues.push({ broker: brokerName, queueId, ...offsets, lastMs: lastUpdateTimestamp })
+    for (const [
+      { brokerName, queueId },
+      { lastUpdateTimestamp, minOffset, maxOffset }
+    ] of offsetTable)
+      queues.push({
+        broker: brokerName,
+        queueId,
+        minOffset,
+        maxOffset,
+        lastMs: lastUpdateTimestamp
+      })
     const groups = await admin.topics.consumerGroups(address, name)
     const stats = groups.map(group => admin.offsets.consumeStats(address, group, name))
     for (const [i, { offsetTable }] of (await Promise.all(stats)).entries())

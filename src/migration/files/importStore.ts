@@ -102,7 +102,7 @@ export async function importStore(options: ImportOptions): Promise<void> {
     await disk.remove(unfinished)
     const place = { disk, clock, random, logger, directory: unfinished, bootId }
     await writeNewLog({ ...place, segmentBytes }, entriesOf(options))
-    await makeNewGroup({ ...place, selfId, raftAddress, cutFrom: null })
+    await makeNewGroup({ ...place, selfId, raftAddress, cutFrom: null, isComplete: true })
     await disk.rename(unfinished, join(directory, 'raft'))
     await disk.syncDirectory(directory)
   } finally {

@@ -21,7 +21,12 @@ const topicOffsetFields = {
   /** Offset behind the newest message. */
   maxOffset: integer(),
   /** Store time of the newest message, ms since 1970; 0 if there is none. */
-  lastUpdateTimestamp: integer()
+  lastUpdateTimestamp: integer(),
+  /**
+   * Offsets that the queue skipped after a takeover or restore, as pairs of the first one and the
+   * one after the last. Absent if there are none. RocketMQ does not know this field.
+   */
+  gaps: optional(list(list(integer())))
 }
 /** Offsets of one queue. */
 export interface TopicOffset extends BeanOf<typeof topicOffsetFields> {}

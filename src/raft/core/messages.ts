@@ -183,6 +183,7 @@ export interface VoteReplyMessage {
   /** The leader that the voter is or hears; '' if none. */
   readonly leaderId: NodeId
   readonly voterUid: Uid
+  /** In a granted vote: the candidate may lack entries that the voter has acknowledged (R-F1). */
   readonly recovering: boolean
   readonly damaged: boolean
   /** Last entry before the first fault that no peer could repair (R-D6w). */

@@ -78,7 +78,8 @@ function appendOwn(
     sizeBytes,
     entryKind,
     token,
-    configuration
+    configuration,
+    isFork: entryKind === EntryKind.noop && role.isFork
   })
   pumpAll(s, role)
 }

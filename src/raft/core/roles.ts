@@ -57,7 +57,8 @@ export function becomePreCandidate(s: RaftState, lastIndex: number, lastTerm: nu
     ownVoteSeq: 0,
     lastIndex,
     lastTerm,
-    roundTicks: 0
+    roundTicks: 0,
+    isRecovery: false
   }
   s.roleEffect()
 }
@@ -82,13 +83,15 @@ export function becomeCandidate(
     ownVoteSeq,
     lastIndex,
     lastTerm,
-    roundTicks: 0
+    roundTicks: 0,
+    isRecovery: false
   }
   s.roleEffect()
 }
 
 export function becomeLeader(s: RaftState): void {
   if (s.role.kind !== 'candidate') panic(`a ${s.role.kind} does not become leader`)
+  const isFork = !s.whole || s.role.isRecovery
   if (s.damaged) cutAtFirstFault(s)
   const progress = new Map<Uid, Progress>()
   for (const member of s.configuration?.members ?? []) {
@@ -99,6 +102,7 @@ export function becomeLeader(s: RaftState): void {
     kind: 'leader',
     progress,
     ownFirstIndex: 0,
+    isFork,
     committedEndBytes: s.log.index.endPosition,
     ready: false,
     readSeq: 0,

@@ -59,6 +59,8 @@ export interface CampaignRole {
   readonly lastIndex: number
   readonly lastTerm: number
   roundTicks: number
+  /** A vote was granted by R-D6w, although its voter may have acknowledged more. */
+  isRecovery: boolean
 }
 
 export interface PendingRead {
@@ -79,6 +81,8 @@ export interface LeaderRole {
   readonly progress: Map<Uid, Progress>
   /** Index of the no-op or first configuration of this term (R-C2). */
   ownFirstIndex: number
+  /** Elected by R-D6w, so the log may lack acknowledged entries. The no-op says so (R-F1). */
+  readonly isFork: boolean
   /** End of the committed part of this term's entries, in bytes. */
   committedEndBytes: number
   ready: boolean

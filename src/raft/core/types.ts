@@ -251,6 +251,8 @@ export type Effect =
       readonly entryKind: EntryKind
       readonly token: number
       readonly configuration: Configuration | null
+      /** Acknowledged entries may be missing before this one (R-F1). */
+      readonly isFork: boolean
     }
   /** Cache and write entries `firstIndex … lastIndex` of those that came with this event. */
   | {

@@ -189,6 +189,8 @@ function judgeLog(s: RaftState, m: VoteMessage): VoteReason {
 function answerVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReason): void {
   const granted = reason === VoteReason.none
   const intact = intactLast(s)
+  const own = { index: s.log.lastIndex, term: s.log.lastTerm }
+  const givesUp = !isAtLeast({ index: m.lastIndex, term: m.lastTerm }, own)
   const reply: VoteReplyMessage = {
     type: 'voteReply',
     term: granted && m.pre ? m.term : s.term,
@@ -200,7 +202,7 @@ function answerVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReason
     voterUid: s.options.selfUid,
     // A node that was never founded has nothing and may not vote. Were it counted as whole, others
     // would wait for it forever (R-D6w).
-    recovering: s.recovering || s.configuration === null,
+    recovering: s.recovering || (granted && !m.pre ? givesUp : s.configuration === null),
     damaged: s.damaged,
     intactIndex: intact.index,
     intactTerm: intact.term
@@ -227,6 +229,7 @@ export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage
   const expected = m.pre && m.granted ? s.term + 1 : s.term
   if (m.term !== expected) return
   role.votes.set(from, m.granted)
+  if (m.granted && m.recovering) role.isRecovery = true
   tally(s)
 }
 

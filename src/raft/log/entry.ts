@@ -38,6 +38,12 @@ export const BLANK_HEADER_BYTES: number = BLANK_BYTES
 export const EntryKind = { messages: 1, commands: 2, configuration: 3, noop: 4 } as const
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind]
 
+/**
+ * Flag of a configuration entry or no-op: acknowledged entries may be missing before it (R-F1).
+ * Lower bits belong to the state machine.
+ */
+export const FLAG_FORK = 0x8000
+
 /** `bytes` are header and body together; the other fields repeat the header's. */
 export interface Entry {
   readonly index: number

@@ -11,6 +11,7 @@ export {
   entryIsSound,
   entryPrevCrc,
   entrySize,
+  FLAG_FORK,
   headerIsSound,
   positionAfter,
   sealEntry

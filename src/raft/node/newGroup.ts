@@ -9,6 +9,7 @@ import { HardStateFile } from '../log/hardState.ts'
 import {
   ENTRY_HEADER_BYTES,
   EntryKind,
+  FLAG_FORK,
   openLog,
   positionAfter,
   type RaftLog,
@@ -40,6 +41,8 @@ export interface NewGroupOptions {
   readonly brokerAddress?: string
   /** The first entry to give up, with all later ones; null keeps everything. */
   readonly cutFrom: number | null
+  /** Whether the log has everything that was acknowledged. Default: it may not, so it forks (R-F1). */
+  readonly isComplete?: boolean
 }
 
 export interface NewGroup {
@@ -150,7 +153,7 @@ async function writeConfiguration(
     term,
     position: positionAfter(log.endPosition, bytes.length, segmentBytes),
     kind: EntryKind.configuration,
-    flags: 0,
+    flags: group.isComplete === true ? 0 : FLAG_FORK,
     count: 0,
     timeMs: log.lastTimeMs,
     prevCrc: log.lastHeaderCrc

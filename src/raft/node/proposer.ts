@@ -5,6 +5,7 @@ import {
   type Entry,
   EntryKind,
   entryBytesMax,
+  FLAG_FORK,
   type RaftLog,
   sealEntry
 } from '../log/index.ts'
@@ -23,6 +24,7 @@ export interface OwnPlace {
   entryKind: EntryKind
   token: number
   configuration: Configuration | null
+  isFork?: boolean
 }
 
 /** A proposal as the core sees it. */
@@ -184,7 +186,7 @@ export class Proposer {
       place.configuration === null ? new Uint8Array(0) : encodeConfiguration(place.configuration)
     const bytes = Buffer.allocUnsafeSlow(ENTRY_HEADER_BYTES + body.length)
     bytes.set(body, ENTRY_HEADER_BYTES)
-    const entry = this.#seal(bytes, place, place.entryKind, 0, 0, timeMs)
+    const entry = this.#seal(bytes, place, place.entryKind, place.isFork ? FLAG_FORK : 0, 0, timeMs)
     this.#log.append([entry], writeSeq)
     return entry
   }

@@ -10,10 +10,12 @@ import type { Blocks, Clock, Timer } from '../../platform/index.ts'
 import { ENTRY_HEADER_BYTES, type Proposal, type ProposalSource } from '../../raft/index.ts'
 import type { StoreCounters } from '../counters.ts'
 import type { Dates } from '../dates.ts'
+import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
-import type { QueueTable } from '../queues/queueTable.ts'
+import type { ReadableQueues } from '../read/readableQueues.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
 import type { Command, CommandResult } from '../state/commands.ts'
+import { type Epoch, followsEpochs } from '../state/epochs.ts'
 import type { StoreTables } from '../state/tables.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
 import {
@@ -63,7 +65,7 @@ const PENDING_COMMANDS_MAX = 10_000
 export interface AppenderHost {
   readonly clock: Clock
   readonly blocks: Blocks
-  readonly queues: QueueTable
+  readonly queues: Pick<ReadableQueues, 'maxOffset' | 'queueIds'>
   readonly tables: StoreTables
   readonly light: LightTable
   readonly counters: StoreCounters
@@ -98,6 +100,8 @@ export class Appender implements ProposalSource {
   #lastBodyOffset = 0
   #ready = false
   #term = 0
+  /** First offset of the epoch that this leader has proposed; 0 if there is none. */
+  #proposedFloor = 0
   #stopped = false
   #pendingSends = 0
   #pendingBytes = 0
@@ -110,7 +114,7 @@ export class Appender implements ProposalSource {
   /** `entryBytesMax`: size limit of an entry in the log, header included. */
   constructor(host: AppenderHost, entryBytesMax: number) {
     this.#host = host
-    this.#light = new LightOffsets(host.light)
+    this.#light = new LightOffsets(host.light, queue => this.#lightOffset(queue))
     this.#topicChanges = {
       queues: host.queues,
       tables: host.tables,
@@ -328,10 +332,21 @@ export class Appender implements ProposalSource {
     this.failAll('notLeader')
     this.#host.gate.emptied()
     this.#cursors.clear()
+    this.#proposedFloor = 0
     if (ready) this.#host.dates.begin()
     this.#light.begin()
     this.#ready = ready
     this.#term = term
+  }
+
+  /** Proposes the epoch unless this leader has one. Call it before the term's first message. */
+  beginEpoch(next: () => Epoch): void {
+    if (this.#proposedFloor > 0) return
+    const epoch = next()
+    if (this.addCommand(encodeCommand({ type: 'beginEpoch', ...epoch }), null) !== null) return
+    // Commands are applied after the messages of their entry.
+    this.#closeOpen()
+    this.#proposedFloor = epoch.firstOffset
   }
 
   /** Visits all pending sends, also those that timed out. */
@@ -373,7 +388,10 @@ export class Appender implements ProposalSource {
     const at = batch.reserve(this.#slab, size)
     let queueOffset = 0
     if (belongsToQueue(message.sysFlag)) {
-      queueOffset = cursor.nextOffset(this.#host.queues, message.queueId)
+      queueOffset = Math.max(
+        cursor.nextOffset(this.#host.queues, message.queueId),
+        this.#floorOf(message.topic)
+      )
       cursor.next.set(message.queueId, queueOffset + 1)
     }
     this.#writer.write(this.#slab.bytes, at, queueOffset)
@@ -385,6 +403,19 @@ export class Appender implements ProposalSource {
     this.#forgetCursors()
     const cursor = this.#cursors.get(topic) ?? this.#newCursor(topic)
     return typeof cursor === 'string' ? null : cursor
+  }
+
+  #lightOffset(queue: LightQueue): number {
+    if (this.#proposedFloor === 0 && this.#host.tables.epochs.current === null)
+      return queue.maxOffset
+    return Math.max(this.#host.queues.maxOffset(queue.name, 0), this.#floorOf(queue.name))
+  }
+
+  #floorOf(topic: string): number {
+    return Math.max(
+      this.#host.tables.epochs.floorOf(topic),
+      followsEpochs(topic) ? this.#proposedFloor : 0
+    )
   }
 
   #newCursor(topic: string): TopicCursor | AppendRefusal {

@@ -29,7 +29,11 @@ export class LightOffsets {
    */
   #starts: Uint8Array[] = []
 
-  constructor(table: LightTable) {
+  readonly #firstOffset: (queue: LightQueue) => number
+
+  /** `firstOffset` returns the next offset of a queue that has no pending message. */
+  constructor(table: LightTable, firstOffset: (queue: LightQueue) => number) {
+    this.#firstOffset = firstOffset
     this.#table = table
   }
 
@@ -103,6 +107,9 @@ export class LightOffsets {
   refused(): void {
     for (const queue of this.#assigned) {
       queue.nextOffset -= 1
+      // Nothing is pending, so an empty queue can be forgotten.
+      if (queue.maxOffset === 0 && queue.nextOffset === this.#firstOffset(queue))
+        queue.nextOffset = 0
       this.#table.forgetEmpty(queue)
     }
     this.#assigned.length = 0
@@ -110,9 +117,9 @@ export class LightOffsets {
 
   #next(name: Uint8Array, start: number, end: number): number {
     const queue = this.#table.obtainByBytes(name, start, end)
-    if (queue.part !== this.#part) {
+    if (queue.part !== this.#part || queue.nextOffset === 0) {
       queue.part = this.#part
-      queue.nextOffset = queue.maxOffset
+      queue.nextOffset = this.#firstOffset(queue)
     }
     this.#assigned.push(queue)
     return queue.nextOffset++

@@ -3,13 +3,12 @@
  * deletion names the end of the old queues, and `beginQueues` starts the new ones there. Members of
  * older versions know that command, and so follow.
  */
-import type { QueueTable } from '../queues/queueTable.ts'
 import { encodeCommand } from '../state/commandCodec.ts'
 import type { Command } from '../state/commands.ts'
 import type { StoreTables } from '../state/tables.ts'
 import type { AppendRefusal } from './append.ts'
 import type { CommandWaiter } from './batch.ts'
-import type { TopicCursor } from './topicCursor.ts'
+import type { QueueEnds, TopicCursor } from './topicCursor.ts'
 
 /** Keeps one `beginQueues` below 40 KB. */
 const QUEUES_PER_COMMAND = 200
@@ -17,7 +16,7 @@ const QUEUES_PER_COMMAND = 200
 type TopicCommand = Extract<Command, { type: 'putTopic' | 'deleteTopic' }>
 
 export interface TopicChangesHost {
-  readonly queues: QueueTable
+  readonly queues: QueueEnds
   readonly tables: StoreTables
   /** Returns the topic's cursor, created if missing; null if no message can have that name. */
   cursorOf(topic: string): TopicCursor | null

@@ -1,4 +1,6 @@
-import type { QueueTable } from '../queues/queueTable.ts'
+import type { ReadableQueues } from '../read/readableQueues.ts'
+
+export type QueueEnds = Pick<ReadableQueues, 'maxOffset' | 'queueIds'>
 
 /** Write position of a topic on the leader. */
 export class TopicCursor {
@@ -19,14 +21,14 @@ export class TopicCursor {
   }
 
   /** Returns the offset of the queue's next message. */
-  nextOffset(queues: QueueTable, queueId: number): number {
+  nextOffset(queues: QueueEnds, queueId: number): number {
     return (
       this.next.get(queueId) ?? (this.#ignoresApplied ? 0 : queues.maxOffset(this.topic, queueId))
     )
   }
 
   /** Returns the largest end of the topic's queues, pending messages included. */
-  endOffset(queues: QueueTable): number {
+  endOffset(queues: QueueEnds): number {
     let end = this.firstOffset
     for (const queueId of [...queues.queueIds(this.topic), ...this.next.keys()])
       end = Math.max(end, this.nextOffset(queues, queueId))

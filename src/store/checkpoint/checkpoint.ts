@@ -278,8 +278,7 @@ export class Checkpoints {
     const ends = queues.map(queue => queue.maxOffset)
     for (const queue of queues) queue.changed = false
     const meta: MetaRecord = {
-      version: tables.history.isOn ? 3 : tables.light.isOn ? 2 : 1,
-      ...(tables.history.isOn ? { light: tables.light.isOn } : {}),
+      ...layoutOf(tables),
       appliedIndex: machine.tablesIndex,
       ...(machine.isRebuilding ? { queuesIndex: applied } : {}),
       appliedPosition: machine.appliedPosition,
@@ -410,4 +409,16 @@ export class Checkpoints {
 
 function* chain<T>(...lists: Iterable<T>[]): Generator<T> {
   for (const list of lists) yield* list
+}
+
+/** Returns the lowest layout that holds the tables, so that older programs can read it if possible. */
+function layoutOf({
+  epochs,
+  gaps,
+  history,
+  light
+}: Tables): Pick<MetaRecord, 'version' | 'light' | 'history'> {
+  if (epochs.current !== null || !gaps.isEmpty)
+    return { version: 4, light: light.isOn, history: history.isOn }
+  return history.isOn ? { version: 3, light: light.isOn } : { version: light.isOn ? 2 : 1 }
 }

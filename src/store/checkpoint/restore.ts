@@ -103,7 +103,7 @@ export async function restore(
       isNew: true
     }
   }
-  if (![1, 2, 3].includes(meta.version)) {
+  if (![1, 2, 3, 4].includes(meta.version)) {
     throw new StateOpenError(
       `the state database was written by a newer version (layout ${String(meta.version)}): start that one`
     )

@@ -6,7 +6,7 @@
  *    0  u32  magic
  *    4  u32  version      1, or 2 if records name copies of messages (state/carried.ts), which
  *                         readers of version 1 would lose; 3 if the group uses light queues;
- *                         4 if it has a history
+ *                         4 if it has a history; 5 if its queue offsets have gaps
  *    8       records      u32 length of the key · u32 length of the value · key · value
  *       u32  0xffffffff   the end
  *       u64  number of records
@@ -37,6 +37,7 @@ const PLAIN_VERSION = 1
 const COPIES_VERSION = 2
 const LIGHT_VERSION = 3
 const HISTORY_VERSION = 4
+const GAPS_VERSION = 5
 const HEADER_BYTES = 8
 const END = 0xffff_ffff
 const END_BYTES = 12
@@ -127,6 +128,7 @@ async function writeDump(
           meta = JSON.parse(value.toString('utf8')) as MetaRecord
           if (version < LIGHT_VERSION && meta.version === 2) return null
           if (version < HISTORY_VERSION && meta.version === 3) return null
+          if (version < GAPS_VERSION && meta.version === 4) return null
         }
         const lengths = Buffer.alloc(8)
         lengths.writeUInt32BE(key.length, 0)
@@ -171,7 +173,8 @@ export async function loadState(
     let changes: KeyValueChange[] = []
     let meta: MetaRecord | null = null
     // The meta record comes before those of queues.
-    const lacksHistory = (): boolean => meta?.version === 3 && install.firstPosition > 0
+    const lacksHistory = (): boolean =>
+      (meta?.history ?? meta?.version === 3) && install.firstPosition > 0
     for await (const { key, value } of recordsOf(file)) {
       const kind = String.fromCharCode(key[0]!)
       if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
@@ -230,9 +233,9 @@ async function* recordsOf(file: DiskFile): AsyncGenerator<{ key: Buffer; value: 
   const head = await input.take(HEADER_BYTES)
   if (head.readUInt32BE(0) !== MAGIC) throw new Error(`${file.path} is no state of a snapshot`)
   const version = head.readUInt32BE(4)
-  if (version < PLAIN_VERSION || version > HISTORY_VERSION)
+  if (version < PLAIN_VERSION || version > GAPS_VERSION)
     throw new Error(
-      `the snapshot was written by a newer version (layout ${version}, this one knows 1 to ${HISTORY_VERSION}): start that one`
+      `the snapshot was written by a newer version (layout ${version}, this one knows 1 to ${GAPS_VERSION}): start that one`
     )
   for (let records = 0; ; records++) {
     const first = (await input.take(4)).readUInt32BE(0)

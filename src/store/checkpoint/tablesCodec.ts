@@ -73,11 +73,13 @@ const OFFSET_BYTES = 12
 export interface MetaRecord {
   /**
    * Version of this format: 2 if the group uses light queues, which programs of version 1 would
-   * lose; 3 if it has a history.
+   * lose; 3 if it has a history; 4 if its offsets have gaps or will have.
    */
-  version: 1 | 2 | 3
-  /** Whether the group uses light queues; only in version 3. */
+  version: 1 | 2 | 3 | 4
+  /** Whether the group uses light queues; from version 3 on. */
   light?: boolean
+  /** Whether the group has a history; from version 4 on. */
+  history?: boolean
   /** Last entry that tables and queues contain. */
   appliedIndex: number
   /** End of that entry in the log, in bytes. */

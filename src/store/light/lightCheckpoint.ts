@@ -161,9 +161,11 @@ export class LightCheckpoint {
       const record = this.#loading[number]
       if (record === undefined) return
       const queue = new LightQueue(this.#records, record)
+      // The journal has the low 48 bits of the offset.
+      const ahead = ((offset - (queue.maxOffset % 2 ** 48) + 1.5 * 2 ** 48) % 2 ** 48) - 2 ** 47
       // Its record is newer.
-      if (offset < queue.maxOffset) return
-      if (offset > queue.maxOffset)
+      if (ahead < 0) return
+      if (ahead > 0)
         throw new Error(`light queue ${queue.name}: the journal lacks message ${queue.maxOffset}`)
       queue.take(position, size, tags)
       queue.maxOffset += 1

@@ -39,7 +39,7 @@ export class LightJournal {
     const bytes = this.#bytes
     const at = this.#at
     putUint48(bytes, at, queue.number)
-    putUint48(bytes, at + 6, queue.maxOffset - 1)
+    putUint48(bytes, at + 6, (queue.maxOffset - 1) % 2 ** 48)
     putUint48(bytes, at + 12, position)
     putInt32(bytes, at + 18, size)
     putInt32(bytes, at + 22, tags)

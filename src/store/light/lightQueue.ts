@@ -31,6 +31,9 @@ export type LightMemory = LightRecords<LightClient>
  *   unit   min                         memoryFrom            max
  *    0 … gone | in the state database ......| in memory ......|
  *
+ * Its offsets number the units. Those of its readers are the messages' offsets, which are higher if
+ * the queue has gaps (offsetGaps.ts).
+ *
  * This object leads to its record, and there may be several for one queue. After the queue's
  * removal it is empty.
  */

@@ -7,6 +7,7 @@
 import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { UNIT_BYTES, type UnitSpan } from '../queues/consumeQueue.ts'
+import { GapTable } from '../state/offsetGaps.ts'
 import {
   LightArrival,
   type LightDrop,
@@ -33,6 +34,8 @@ export interface LightView {
   readonly count: number
   /** Number of pairs of client and queue. */
   readonly subscriptions: number
+  /** Returns whether offsets of this topic are kept here. */
+  has(topic: string): boolean
   find(name: string): LightQueue | undefined
   client(group: string, id: string): LightClient | undefined
   clients(): IterableIterator<LightClient>
@@ -55,8 +58,11 @@ export class LightTable implements LightView {
   readonly #checkpoint: LightCheckpoint
   #takenOver: TakenOver[] = []
 
-  /** See `LightRecords`. */
-  constructor(secret = '') {
+  readonly #gaps: GapTable
+
+  /** `secret`: see `LightRecords`. */
+  constructor(secret = '', gaps: GapTable = new GapTable(() => {})) {
+    this.#gaps = gaps
     this.#records = new LightRecords(secret)
     this.#checkpoint = new LightCheckpoint(this.#records)
   }
@@ -95,7 +101,6 @@ export class LightTable implements LightView {
       yield new LightQueue(this.#records, record)
   }
 
-  /** Returns whether offsets of this topic are kept here. */
   has(topic: string): boolean {
     return this.isOn && isLightQueue(topic)
   }
@@ -113,7 +118,7 @@ export class LightTable implements LightView {
     return new LightQueue(records, found === NO_RECORD ? records.add(bytes, start, end) : found)
   }
 
-  /** Adds a message. Throws if its offset is not the next one. */
+  /** Adds a message. Throws if `offset`, less the queue's gaps, is not the next one. */
   append(
     queue: LightQueue,
     offset: number,
@@ -252,11 +257,13 @@ export class LightTable implements LightView {
   }
 
   #remove(queue: LightQueue): void {
+    const end = this.#gaps.of(queue.name, 0).offsetOf(queue.maxOffset)
+    this.#gaps.remove(queue.name)
     for (let reader = queue.readers; reader !== null; reader = reader.next)
       for (const client of reader.clients) this.#leave(client, queue, false)
     this.#checkpoint.forgetBlocks(queue, queue.maxOffset)
     this.#checkpoint.forget(queue)
-    if (queue.nextOffset <= queue.maxOffset) queue.nextOffset = 0
+    if (queue.nextOffset <= end) queue.nextOffset = 0
     // The journal still has messages under the old number.
     queue.beginAnew(++this.#records.lastNumber)
     this.forgetEmpty(queue)

@@ -6,6 +6,9 @@
  *    0 … gone | on disk ......................| in memory (tail) .....|
  *                           ^ tail covers everything from here on at least
  *
+ * Its "offsets" number the units. They are those of the messages unless the queue has gaps
+ * (offsetGaps.ts).
+ *
  * Only an apply appends. The tail's bytes never move while a checkpoint writes them: a full tail
  * grows into a new buffer, and `compact` shrinks it when nothing is being written.
  */
@@ -53,6 +56,8 @@ export class ConsumeQueue implements Arrival {
   minOffset = 0
   /** One past the last unit. Invariant: minOffset <= maxOffset, flushedOffset <= maxOffset. */
   maxOffset = 0
+  /** Offset of the last appended message minus its unit number. A cache of the queue's gaps. */
+  skipped = 0
   /** Offset behind the last message that pulls or pops took since the store was opened. */
   givenOffset = 0
   /** Units below this offset are in the queue's files. */

@@ -292,8 +292,8 @@ function fileName(firstUnit: number): string {
 }
 
 function blockKey(queue: ConsumeQueue, firstUnit: number): number {
-  // Serials are below 2^20 and units below 2^33, so the key is exact in a number.
-  return queue.serial * 8_589_934_592 + firstUnit
+  // Serials are below 2^20, and a queue has fewer than 2^33 units, so the key is exact and unique.
+  return queue.serial * 8_589_934_592 + (firstUnit % 8_589_934_592)
 }
 
 /** The block may end before the unit, if it was read before the unit was written. */

@@ -4,7 +4,7 @@
  */
 
 import { reasonOf } from '../../platform/index.ts'
-import { getUint32, STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
+import { getUint32, NO_GAPS, STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type LogReader } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import { keyHash, topicSeed } from '../keys/keyHash.ts'
@@ -163,9 +163,11 @@ export class Lookups {
   /** Returns the unit at a queue offset, null if there is none. */
   async unit(topic: string, queueId: number, offset: number): Promise<QueueUnit | null> {
     const queue = this.#host.readable.find(topic, queueId)
-    return queue === undefined ? null : await this.unitOf(queue, offset)
+    if (queue === undefined || (queue.gaps?.resolve(offset) ?? offset) !== offset) return null
+    return await this.unitOf(queue, offset)
   }
 
+  /** As `unit`, but returns the next unit for an offset in a gap. */
   async unitOf(queue: ReadableQueue, offset: number): Promise<QueueUnit | null> {
     const span = new UnitSpan()
     return (await this.#span(queue, offset, span)) ? decodeUnit(span.bytes, span.at) : null
@@ -181,10 +183,10 @@ export class Lookups {
     let high = queue.maxOffset
     while (low < high) {
       // Most queues have nothing before the position, so check the first unit first.
-      const middle = low === first ? low : Math.floor((low + high) / 2)
+      const middle = low === first ? low : middleOf(queue, low, high)
       const unit = await this.unitOf(queue, middle)
       // A missing unit belongs to a trimmed message.
-      if (unit === null || unit.physicalOffset < position) low = middle + 1
+      if (unit === null || unit.physicalOffset < position) low = offsetAfter(queue, middle, 1)
       else high = middle
     }
     return low
@@ -192,7 +194,7 @@ export class Lookups {
 
   /**
    * Returns up to `maxUnits` units from `offset` on, at least one unless it is the queue's end.
-   * There may be fewer than the queue has.
+   * There may be fewer than the queue has. In a gap they begin after it, and they never cross one.
    */
   async units(
     topic: string,
@@ -303,15 +305,15 @@ export class Lookups {
     if (queue === undefined) return 0
     let [low, high] = await this.#offsetsNear(queue, timestamp, boundary)
     while (low < high) {
-      const middle = Math.floor((low + high) / 2)
+      const middle = middleOf(queue, low, high)
       const time = await this.#storeTime(queue, middle)
       // Trimmed during the search: everything up to here is older than what is left.
       const before = boundary === 'lower' ? time < timestamp : time <= timestamp
-      if (time < 0 || before) low = middle + 1
+      if (time < 0 || before) low = offsetAfter(queue, middle, 1)
       else high = middle
     }
     if (boundary === 'lower') return low
-    return Math.max(queue.minOffset, low - 1)
+    return Math.max(queue.minOffset, offsetAfter(queue, low, -1))
   }
 
   /** Returns limits for `offsetByTime`, so that it reads one segment of the bucket at most. */
@@ -432,6 +434,15 @@ export class Lookups {
     if (this.#host.readable.spanInCache(queue, offset, into)) return true
     return await this.#host.readable.loadSpan(queue, offset, into)
   }
+}
+
+/** Returns the offset of the message halfway between two others. */
+function middleOf({ gaps = NO_GAPS }: ReadableQueue, low: number, high: number): number {
+  return gaps.advance(low, Math.floor(gaps.count(low, high) / 2))
+}
+
+function offsetAfter({ gaps = NO_GAPS }: ReadableQueue, offset: number, messages: number): number {
+  return gaps.advance(offset, messages)
 }
 
 /** Whether the unit exists, but is still to be built from the bucket on this member. */

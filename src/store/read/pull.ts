@@ -15,7 +15,7 @@ export interface PullRequest {
    */
   maxBytes?: number
   /**
-   * Limit of the distance between `offset` and the messages in the gaps of a compacted topic. If
+   * Limit of the distance between `offset` and the messages in a queue with gaps. If
    * the next one is further away, the result is OFFSET_TOO_SMALL with its offset. Absent: no limit.
    */
   maxSpan?: number

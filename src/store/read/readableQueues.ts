@@ -1,3 +1,4 @@
+import { NO_GAPS, type QueueGaps } from '../../protocol/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
@@ -5,6 +6,8 @@ import { ConsumeQueue, type UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { Tables } from '../state/tables.ts'
+import { GappedQueue } from './gappedQueue.ts'
+import { QueuePositions } from './queuePositions.ts'
 
 /** A queue as reads see it: a consume queue, or a light queue. */
 export type ReadableQueue = Pick<
@@ -14,6 +17,8 @@ export type ReadableQueue = Pick<
   Partial<Pick<ConsumeQueue, 'givenOffset'>> & {
     /** First unit that this member has built; absent if that is `minOffset`. */
     readonly builtOffset?: number
+    /** Absent if its offsets are consecutive. */
+    readonly gaps?: QueueGaps
   }
 
 /**
@@ -107,7 +112,7 @@ class ReadableLightQueue implements ReadableQueue {
 }
 
 /** Finds queues of both kinds, and their units. */
-export class ReadableQueues {
+export class ReadableQueues extends QueuePositions {
   readonly #queues: QueueTable
   readonly #files: QueueFiles
   readonly #tables: Tables
@@ -119,6 +124,7 @@ export class ReadableQueues {
     readonly tables: Tables
     readonly state: KeyValueStore
   }) {
+    super(parts.tables)
     this.#queues = parts.queues
     this.#files = parts.files
     this.#tables = parts.tables
@@ -126,6 +132,13 @@ export class ReadableQueues {
   }
 
   find(topic: string, queueId: number): ReadableQueue | undefined {
+    const queue = this.findUnits(topic, queueId)
+    const gaps = this.#tables.gaps.of(topic, queueId)
+    return queue === undefined || gaps === NO_GAPS ? queue : new GappedQueue(queue, gaps)
+  }
+
+  /** As `find`, but by unit numbers instead of offsets (offsetGaps.ts). */
+  findUnits(topic: string, queueId: number): ReadableQueue | undefined {
     const { light, history } = this.#tables
     if (!light.has(topic)) {
       const queue = this.#queues.find(topic, queueId)
@@ -136,25 +149,14 @@ export class ReadableQueues {
     return queue === undefined ? undefined : new ReadableLightQueue(queue, light)
   }
 
-  /** Returns 0 for a queue that was never written, and for those of compacted topics. */
-  minOffset(topic: string, queueId: number): number {
-    if (this.#tables.compacted.has(topic)) return 0
-    return this.find(topic, queueId)?.minOffset ?? 0
-  }
-
-  /**
-   * Returns the offset at which the queue began, at most `minOffset`. Lower ones belong to a
-   * deleted topic of the same name.
-   */
-  firstOffset(topic: string, queueId: number): number {
-    return Math.min(this.#tables.topicEpochs.firstOffset(topic), this.minOffset(topic, queueId))
-  }
-
-  /**
-   * Returns the end of the queue, one past its last message; 0 for a queue that was never written.
-   */
-  maxOffset(topic: string, queueId: number): number {
-    return this.find(topic, queueId)?.maxOffset ?? 0
+  /** Returns an offset that no queue has passed. Visits all queues. */
+  highestOffset(): number {
+    const { epochs, gaps, light } = this.#tables
+    let highest = epochs.current?.firstOffset ?? 0
+    for (const { maxOffset } of this.#queues.all()) highest = Math.max(highest, maxOffset)
+    for (const { maxOffset } of light.all()) highest = Math.max(highest, maxOffset)
+    for (const queue of gaps.queues()) highest = Math.max(highest, this.maxOffset(...queue))
+    return highest
   }
 
   /** See `QueueTable`. Light queues belong to no topic. */
@@ -167,6 +169,10 @@ export class ReadableQueues {
   }
 
   spanInCache(queue: ReadableQueue, offset: number, into: UnitSpan): boolean {
+    if (queue instanceof GappedQueue)
+      return (
+        this.spanInCache(queue.units, queue.gaps.unitOf(offset), into) && queue.clip(offset, into)
+      )
     if (queue instanceof UnfinishedQueue)
       return offset >= queue.builtOffset && this.spanInCache(queue.queue, offset, into)
     return queue instanceof ConsumeQueue && this.#files.spanInCache(queue, offset, into)
@@ -174,6 +180,10 @@ export class ReadableQueues {
 
   /** Reads units from the disk. Returns false if their messages are gone from the log. */
   loadSpan(queue: ReadableQueue, offset: number, into: UnitSpan): Promise<boolean> {
+    if (queue instanceof GappedQueue)
+      return this.loadSpan(queue.units, queue.gaps.unitOf(offset), into).then(
+        isFound => isFound && queue.clip(offset, into)
+      )
     if (queue instanceof UnfinishedQueue)
       return offset >= queue.minOffset && offset < queue.builtOffset
         ? Promise.reject(new Error(NOT_INDEXED))
@@ -185,6 +195,8 @@ export class ReadableQueues {
 
   /** Returns the error for a reader whose unit leads to another message. */
   damaged(queue: ReadableQueue, offset: number, what: string): Error {
+    if (queue instanceof GappedQueue)
+      return this.damaged(queue.units, queue.gaps.unitOf(offset), what)
     if (queue instanceof UnfinishedQueue) return this.damaged(queue.queue, offset, what)
     if (queue instanceof ConsumeQueue) return this.#files.damaged(queue, offset, what)
     return new Error(`light queue ${queue.topic}: unit ${offset} ${what}`)

@@ -84,14 +84,51 @@ export class Reader {
 
   #pull(request: PullRequest): PullResult | Promise<PullResult> {
     const queue = this.#host.queues.find(request.topic, request.queueId)
-    const edge = edgeStatus(queue, request.offset)
+    const offset = this.#host.queues.resolve(request.topic, request.queueId, request.offset)
+    if (offset !== request.offset) return this.#pullUnused(request, queue, offset)
+    const edge = edgeStatus(queue, offset)
     if (queue === undefined || edge !== null) {
       this.#host.counters.getMissed += 1
-      return edgeResult(edge ?? PullStatus.NO_MESSAGE_IN_QUEUE, queue, request.offset)
+      if (offset === (queue?.maxOffset ?? 0) && this.#floorOf(request) > offset)
+        return this.#atEnd(request, queue)
+      return edgeResult(edge ?? PullStatus.NO_MESSAGE_IN_QUEUE, queue, offset)
     }
-    const selection = new Selection(request.offset)
+    const selection = new Selection(offset)
     if (!this.#select(request, queue, selection)) return this.#pullCold(request, queue, selection)
     return this.#read(request, queue, selection)
+  }
+
+  /** Serves a pull at an offset that no message has. The reader continues at `offset` (R-F3). */
+  #pullUnused(
+    request: PullRequest,
+    queue: ReadableQueue | undefined,
+    offset: number
+  ): PullResult | Promise<PullResult> {
+    const isBeyond = request.offset > offset
+    const mustBeTold = request.maxSpan !== undefined
+    // Clients take up to 20 s to follow PULL_OFFSET_MOVED, so they get the messages at once.
+    if (!isBeyond && !mustBeTold) return this.#pull({ ...request, offset })
+    this.#host.counters.getMissed += 1
+    if (!isBeyond) return emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, offset)
+    if (mustBeTold || request.offset > this.#floorOf(request))
+      return emptyResult(PullStatus.OFFSET_OVERFLOW_BADLY, queue, offset)
+    return this.#atEnd(request, queue)
+  }
+
+  /**
+   * Returns the result for a queue that has no message of the current epoch yet. A server for many
+   * readers is sent to the next message's offset: it waits for some of them to reach its own
+   * position, which may lie in the gap.
+   */
+  #atEnd(request: PullRequest, queue: ReadableQueue | undefined): PullResult {
+    const next = request.isBulk === true ? this.#floorOf(request) : request.offset
+    const status =
+      next > request.offset ? PullStatus.NO_MATCHED_MESSAGE : PullStatus.OFFSET_OVERFLOW_ONE
+    return emptyResult(status, queue, next)
+  }
+
+  #floorOf({ topic }: PullRequest): number {
+    return this.#host.tables.epochs.floorOf(topic)
   }
 
   /**
@@ -99,7 +136,7 @@ export class Reader {
    * more.
    */
   arrivedMatches(arrival: Arrival, filter: MessageFilter): boolean {
-    const queue = this.#host.queues.find(arrival.topic, arrival.queueId)
+    const queue = this.#host.queues.findUnits(arrival.topic, arrival.queueId)
     const span = this.#span
     if (queue === undefined || arrival.arrivedFrom < 0) return true
     if (!queue.spanInMemory(arrival.arrivedFrom, span)) return true
@@ -189,6 +226,9 @@ export class Reader {
   #select(request: PullRequest, queue: ReadableQueue, selection: Selection): boolean {
     const span = this.#span
     while (!selection.done && selection.lackedSize === 0 && selection.next < queue.maxOffset) {
+      const next = queue.gaps?.resolve(selection.next) ?? selection.next
+      if (next > selection.next && request.maxSpan !== undefined) break
+      selection.next = next
       if (!queue.spanInMemory(selection.next, span)) {
         if (!this.#host.queues.spanInCache(queue, selection.next, span))
           return selection.next > selection.first
@@ -209,7 +249,7 @@ export class Reader {
     const unitsMax = Math.max(limits.filterUnits, request.maxMessages)
     const logEnd = this.#host.log().committedPosition
     for (let i = 0; i < span.units; i++) {
-      if (selection.next - request.offset >= unitsMax) {
+      if (selection.units >= unitsMax) {
         selection.done = true
         return
       }

@@ -9,6 +9,8 @@ export class Selection {
   bytes = 0
   readonly first: number
   next: number
+  /** Number of units that were added or passed. */
+  units = 0
   lastPosition = 0
   /** Position of the last message that did not match. */
   passedPosition = Number.POSITIVE_INFINITY
@@ -33,6 +35,7 @@ export class Selection {
   add(position: number, size: number): void {
     const run = this.positions.length - 1
     this.next += 1
+    this.units += 1
     this.messages += 1
     this.bytes += size
     this.lastPosition = position
@@ -51,6 +54,7 @@ export class Selection {
   /** Skips the message of the next unit, which does not match. */
   pass(position: number): void {
     this.next += 1
+    this.units += 1
     this.passedPosition = position
   }
 }

@@ -178,8 +178,9 @@ export class QueueRepair {
       const queue = queues.findByBytes(view.bytes, view.topicStart, view.topicEnd, view.queueId)
       const blocks = queue === null ? undefined : byQueue.get(queue)
       if (queue === null || blocks === undefined) return
-      const job = blocks.get(files.checks.geometry.blockFirst(view.queueOffset))
-      const unit = view.queueOffset - (job?.first ?? 0)
+      const number = tables.gaps.of(queue.topic, queue.queueId).unitOf(view.queueOffset)
+      const job = blocks.get(files.checks.geometry.blockFirst(number))
+      const unit = number - (job?.first ?? 0)
       if (job === undefined || unit >= job.units) return
       if (view.physicalOffset < job.fromPosition || view.physicalOffset >= job.endPosition) return
       if (view.physicalOffset < tables.history.bornAt(queue.topic)) return
@@ -190,7 +191,7 @@ export class QueueRepair {
       putInt64(job.bytes, at, view.physicalOffset)
       putInt32(job.bytes, at + 8, view.size)
       putInt64(job.bytes, at + 12, tagsCodeOf(view, queue, delayLevelsMs))
-      if (job.found[unit] === 0 && view.queueOffset >= queue.minOffset) job.missing -= 1
+      if (job.found[unit] === 0 && number >= queue.minOffset) job.missing -= 1
       job.found[unit] = 1
       job.refuted = false
     }

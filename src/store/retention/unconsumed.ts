@@ -26,6 +26,9 @@ export interface TrimRange {
   readonly to: number
 }
 
+/** Returns the number of messages between two offsets of one queue. */
+type Count = (from: number, to: number) => number
+
 /** Groups with their offsets in one queue. */
 type Readers = readonly (readonly [group: string, offset: number])[]
 
@@ -43,7 +46,9 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
     // A compacted topic loses only messages that newer ones have replaced.
     if (host.tables.compacted.has(topic)) continue
     const queue = readable.find(name, queueId)
-    if (queue === undefined || (isLight && lagging(all, 0, queue.maxOffset) === null)) continue
+    const count: Count = (first, end) => readable.count(name, queueId, first, end)
+    if (queue === undefined || (isLight && lagging(all, 0, queue.maxOffset, count) === null))
+      continue
     const to = await lookups.offsetAt(queue, range.to)
     if (to === queue.minOffset) continue
     // The trim before this one may not have moved the queue's start yet.
@@ -51,14 +56,14 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
     // Units that are not built yet belong to the oldest part of the history.
     const from = known === queue.builtOffset && isOfHistory ? queue.minOffset : known
     const early = await lookups.offsetAt(queue, range.early)
-    deleted.set(name, (deleted.get(name) ?? 0) + to - from)
+    deleted.set(name, (deleted.get(name) ?? 0) + count(from, to))
     const readers = all === null ? null : await atCursors(host, name, queue, all)
     if (!isLight && to > early)
-      losses.push({ cause: 'early', topic, groups: [], messages: to - early })
-    const expired = lagging(readers, from, early)
+      losses.push({ cause: 'early', topic, groups: [], messages: count(early, to) })
+    const expired = lagging(readers, from, early, count)
     if (expired !== null)
       losses.push({ cause: expired.groups.length > 0 ? 'expired' : 'noGroup', topic, ...expired })
-    const forced = lagging(readers, early, to)
+    const forced = lagging(readers, early, to, count)
     if (forced !== null) losses.push({ cause: 'disk', topic, ...forced })
   }
   for (const progress of host.tables.keyed.all())
@@ -111,7 +116,9 @@ export function lossesOfTopic(host: Queues, topic: string): Loss[] {
   for (const { name, queueId, readers } of queuesOf(host, topic)) {
     const minOffset = host.readable.minOffset(name, queueId)
     const maxOffset = host.readable.maxOffset(name, queueId)
-    const left = lagging(readers, minOffset, maxOffset)
+    const left = lagging(readers, minOffset, maxOffset, (from, to) =>
+      host.readable.count(name, queueId, from, to)
+    )
     if (left !== null) losses.push({ cause: 'command', topic, ...left })
   }
   for (const pop of host.tables.pops.all()) {
@@ -128,12 +135,13 @@ export function lossesOfTopic(host: Queues, topic: string): Loss[] {
 function lagging(
   readers: Readers | null,
   from: number,
-  to: number
+  to: number,
+  count: Count
 ): Pick<Loss, 'groups' | 'messages'> | null {
   if (readers === null || to <= from) return null
-  const behind = readers.filter(([, offset]) => offset < to).sort((a, b) => a[1] - b[1])
+  const behind = readers.filter(([, offset]) => count(offset, to) > 0).sort((a, b) => a[1] - b[1])
   if (behind.length === 0 && readers.length > 0) return null
-  const messages = to - Math.max(from, behind[0]?.[1] ?? from)
+  const messages = count(Math.max(from, behind[0]?.[1] ?? from), to)
   return { groups: behind.map(([group]) => group), messages }
 }
 

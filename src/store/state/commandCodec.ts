@@ -62,7 +62,8 @@ const TYPE_NUMBERS = {
   lightSubscribe: 51,
   lightDrop: 52,
   forgetKeys: 60,
-  history: 70
+  history: 70,
+  beginEpoch: 80
 } as const satisfies Record<Command['type'], number>
 
 const TYPES = new Map<number, Command['type']>(

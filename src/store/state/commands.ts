@@ -7,6 +7,7 @@
 import type { QueueMapping, TopicConfig } from '../../protocol/index.ts'
 import type { LastRef } from '../compacted/compactedTable.ts'
 import type { LightDrop, LightSubscribe } from '../light/lightChanges.ts'
+import type { Epoch } from './epochs.ts'
 import type { HistoryChange } from './history.ts'
 import type { KeyedChange } from './keyed.ts'
 import type { PopOrderAck, PopOrderChange, PopOrderTake } from './popOrders.ts'
@@ -55,6 +56,8 @@ export type Command =
    * or they continue those of a deleted topic.
    */
   | { type: 'beginQueues'; queues: readonly (QueueRef & { offset: number })[] }
+  /** Begins an epoch after a fork (R-F2). Members that do not know epochs stop here. */
+  | ({ type: 'beginEpoch' } & Epoch)
   /**
    * Removes the settings, the queues and all consumer offsets of the topic, and begins its next
    * epoch at `endOffset`, which the leader fills in. null, and absent in old logs: no new epoch.

@@ -21,9 +21,11 @@ import type {
   TopicSettings
 } from './commands.ts'
 import { DirtyKeys } from './dirtyKeys.ts'
+import { EPOCHS_ROOM, EpochTable } from './epochs.ts'
 import { HistoryTable } from './history.ts'
 import { KeyedTable } from './keyed.ts'
 import { LOCK_LIVE_MS, LockTable } from './locks.ts'
+import { GAPS_ROOM, GapTable } from './offsetGaps.ts'
 import { PopTable } from './pop.ts'
 import { keyedChange, popOrderAck, popOrderTake, popTake } from './popCommands.ts'
 import { type PopOrder, PopOrderTable } from './popOrders.ts'
@@ -64,6 +66,10 @@ export class Tables implements StoreTables {
     () => this.values(WAITING_VALUES_ROOM).keys(),
     (key, value) => this.#putValue(WAITING_VALUES_ROOM, key, value)
   )
+  readonly epochs: EpochTable = new EpochTable((key, value) =>
+    this.#putValue(EPOCHS_ROOM, key, value)
+  )
+  readonly gaps: GapTable = new GapTable((key, value) => this.#putValue(GAPS_ROOM, key, value))
   readonly light: LightTable
   readonly #records: TopicRecords = {
     values: room => this.values(room),
@@ -80,7 +86,7 @@ export class Tables implements StoreTables {
 
   /** `secret`: see `LightRecords`. */
   constructor(secret = '') {
-    this.light = new LightTable(secret)
+    this.light = new LightTable(secret, this.gaps)
   }
 
   get topics(): ReadonlyMap<string, TopicSettings> {
@@ -154,7 +160,8 @@ export class Tables implements StoreTables {
     if (room === WAITING_VALUES_ROOM) {
       this.waitingValues.count(this.values(room).get(key), -1)
       this.waitingValues.count(value, 1)
-    }
+    } else if (room === GAPS_ROOM) this.gaps.load(key, value)
+    else if (room === EPOCHS_ROOM) this.epochs.load(key, value)
     return this.#values.set(room, key, value)
   }
 
@@ -220,6 +227,9 @@ export class Tables implements StoreTables {
         return result
       }
       case 'beginQueues':
+        return CHANGED
+      case 'beginEpoch':
+        this.epochs.begin(command)
         return CHANGED
       case 'putGroup':
         return this.#putGroup(command.group, command.ifAbsent === true, timeMs)
@@ -337,6 +347,7 @@ export class Tables implements StoreTables {
     const offsets = this.#deleteOffsets(undefined, topic)
     this.pops.remove(queue => queue.topic === topic)
     this.compacted.remove(topic)
+    this.gaps.remove(topic)
     if (!this.#topics.delete(topic)) return offsets
     if (isGroupTopic(topic)) this.groupTopics -= 1
     this.dirty.topics.add(topic)

@@ -2,8 +2,10 @@ import type { CompactedView } from '../compacted/compactedTable.ts'
 import type { StoredAt } from '../dates.ts'
 import type { LightView } from '../light/lightTable.ts'
 import type { GroupSettings, QueueRef, TopicSettings } from './commands.ts'
+import type { EpochsView } from './epochs.ts'
 import type { HistoryView } from './history.ts'
 import type { KeyedView } from './keyed.ts'
+import type { GapsView } from './offsetGaps.ts'
 import type { PopView } from './pop.ts'
 import type { PopOrder } from './popOrders.ts'
 import type { PopQueueRef } from './popTypes.ts'
@@ -57,6 +59,9 @@ export interface StoreTables {
   readonly transactionsOfTopics: SharesView
   /** Timed messages that are not due yet. `Lookups.timers` lists them. */
   readonly timers: { readonly count: number }
+  readonly epochs: EpochsView
+  /** Offsets that queues have skipped. `Store.queues` computes with them. */
+  readonly gaps: GapsView
   readonly light: LightView
   readonly compacted: CompactedView
   /** Delayed, timed and transactional values of compacted topics. */

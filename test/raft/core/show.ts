@@ -66,7 +66,7 @@ export function showEffect(effect: Effect): string | null {
         optional('cluster', effect.clusterId, effect.clusterId !== '')
       )
     case 'appendOwn':
-      return `append own ${effect.index}/t${effect.term} ${nameOf(EntryKind, effect.entryKind)} at ${effect.positionBytes} (write ${effect.writeSeq})`
+      return `append own ${effect.index}/t${effect.term} ${nameOf(EntryKind, effect.entryKind)} at ${effect.positionBytes} (write ${effect.writeSeq})${effect.isFork ? ', fork' : ''}`
     case 'appendReceived':
       return `append received ${effect.firstIndex}..${effect.lastIndex} (write ${effect.writeSeq})`
     case 'cut':

@@ -201,6 +201,8 @@ export class World {
         queueIds: () => [...queues.keys()].filter(queueId => queues[queueId]!.length > 0),
         minOffset: queueId => this.#minOffset(queueId),
         maxOffset: queueId => queues[queueId]!.length,
+        count: (queueId, from) => queues[queueId]!.length - from,
+        resolve: (_queueId, offset) => offset,
         endPosition: () => this.endPosition,
         units: (queueId, offset, max) =>
           this.#read(() =>

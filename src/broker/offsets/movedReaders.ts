@@ -1,0 +1,64 @@
+import type { Clock, Logger } from '../../platform/index.ts'
+import type { ConsumerOffset, Store } from '../../store/index.ts'
+
+/** Most readers that are remembered. The oldest is forgotten first. */
+const READERS_MAX = 10_000
+/** Most pairs of group and topic that a summary names. The log has all. */
+const NAMED_MAX = 5
+
+interface Move {
+  readonly group: string
+  readonly topic: string
+  /** Monotonic, ms. */
+  readonly atMs: number
+}
+
+/**
+ * Reports consumers that come with an offset of a lost part of the log (R-F4). They have processed
+ * messages that the group no longer has, which the operator may have to reconcile.
+ */
+export class MovedReaders {
+  readonly #store: Store
+  readonly #clock: Clock
+  readonly #logger: Logger
+  /** By queue, group and offset, oldest first. Members of a broadcasting group differ in offset. */
+  readonly #moves = new Map<string, Move>()
+
+  constructor(store: Store, clock: Clock, logger: Logger) {
+    this.#store = store
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  /** Records and logs the client at `address`, once, if this log never assigned its offset. */
+  check({ group, topic, queueId, offset }: ConsumerOffset, address: string): void {
+    const { queues } = this.#store
+    if (!queues.isUnused(topic, queueId, offset)) return
+    const key = `${topic}@${group}@${queueId}@${offset}`
+    if (this.#moves.has(key)) return
+    if (this.#moves.size >= READERS_MAX) this.#moves.delete(this.#moves.keys().next().value!)
+    this.#moves.set(key, { group, topic, atMs: this.#clock.monotonicMs() })
+    this.#logger.warn(
+      'A consumer was moved: it has read messages that this log no longer has, and continues with the first new one',
+      {
+        group,
+        topic,
+        queueId,
+        client: address,
+        from: offset,
+        to: queues.resolve(topic, queueId, offset)
+      }
+    )
+  }
+
+  /** Names the groups that were moved within the last `ms`; null if there are none. */
+  summary(ms: number): string | null {
+    const sinceMs = this.#clock.monotonicMs() - ms
+    const names = new Set<string>()
+    for (const { group, topic, atMs } of this.#moves.values())
+      if (atMs > sinceMs) names.add(`${group} in ${topic}`)
+    if (names.size === 0) return null
+    const more = names.size > NAMED_MAX ? ` and ${names.size - NAMED_MAX} more` : ''
+    return `${[...names].slice(0, NAMED_MAX).join(', ')}${more}`
+  }
+}

@@ -1,0 +1,113 @@
+import { isEpochOffset } from '../state/epochs.ts'
+import type { StoreTables } from '../state/tables.ts'
+import type { ReadableQueue } from './readableQueues.ts'
+
+/**
+ * Distance beyond a queue's end from which an offset belongs to another branch of the log. A nearer
+ * one may come from a member that has applied more than this one.
+ */
+const FOREIGN_DISTANCE = 1_000_000
+
+/**
+ * Arithmetic on queue offsets. They ascend but may have gaps (R-F2), so a difference of offsets is
+ * not a number of messages, and a client's offset may name no message at all.
+ */
+export abstract class QueuePositions {
+  readonly #tables: StoreTables
+
+  constructor(tables: StoreTables) {
+    this.#tables = tables
+  }
+
+  abstract find(topic: string, queueId: number): ReadableQueue | undefined
+
+  /** Returns 0 for a queue that was never written, and for those of compacted topics. */
+  minOffset(topic: string, queueId: number): number {
+    if (this.#tables.compacted.has(topic)) return 0
+    return this.find(topic, queueId)?.minOffset ?? 0
+  }
+
+  /**
+   * Returns the offset at which the queue began, at most `minOffset`. Lower ones belong to a
+   * deleted topic of the same name.
+   */
+  firstOffset(topic: string, queueId: number): number {
+    return Math.min(this.#tables.topicEpochs.firstOffset(topic), this.minOffset(topic, queueId))
+  }
+
+  /**
+   * Returns the end of the queue, one past its last message; 0 for a queue that was never written.
+   */
+  maxOffset(topic: string, queueId: number): number {
+    return this.find(topic, queueId)?.maxOffset ?? 0
+  }
+
+  /**
+   * Returns the number of messages, deleted ones included, from `from` to before `to` (default: the
+   * queue's end). Negative if `from` is greater.
+   */
+  count(topic: string, queueId: number, from: number, to = this.maxOffset(topic, queueId)): number {
+    const gaps = this.#tables.gaps.of(topic, queueId)
+    const first = this.#lightStart(topic)
+    return gaps.count(Math.max(from, first), Math.max(to, first))
+  }
+
+  /** Returns the offset `messages` after this one, or before it if the number is negative. */
+  advance(topic: string, queueId: number, offset: number, messages: number): number {
+    return this.#tables.gaps.of(topic, queueId).advance(offset, messages)
+  }
+
+  /**
+   * Returns where a reader at this offset continues (R-F3): at the offset itself, unless this log
+   * has never assigned it and never will.
+   */
+  resolve(topic: string, queueId: number, offset: number): number {
+    const { epochs, gaps } = this.#tables
+    const floor = epochs.floorOf(topic)
+    if (offset < 0 || (floor === 0 && gaps.isEmpty && !isEpochOffset(offset))) return offset
+    const end = this.maxOffset(topic, queueId)
+    if (offset <= end)
+      return gaps.of(topic, queueId).resolve(Math.max(offset, this.#lightStart(topic)))
+    if (offset <= floor) return end
+    const isForeign = offset - Math.max(end, floor) > FOREIGN_DISTANCE && isEpochOffset(offset)
+    return isForeign ? this.epochStart(topic, queueId) : offset
+  }
+
+  /** Returns whether a reader can have this offset only from messages that this log lacks. */
+  isUnused(topic: string, queueId: number, offset: number): boolean {
+    if (offset <= 0 || this.resolve(topic, queueId, offset) === offset) return false
+    // The start of a gap follows a message, and servers are sent to the floor to wait there.
+    return (
+      this.resolve(topic, queueId, offset - 1) !== offset - 1 &&
+      this.#tables.epochs.startOf(offset) !== offset
+    )
+  }
+
+  /** Returns whether the queue still has its first message, or never had any. */
+  isUntrimmed(topic: string, queueId: number): boolean {
+    return (
+      this.count(
+        topic,
+        queueId,
+        this.firstOffset(topic, queueId),
+        this.minOffset(topic, queueId)
+      ) <= 0
+    )
+  }
+
+  /** Returns the offset of the queue's oldest message of the current epoch, or else its end. */
+  epochStart(topic: string, queueId: number): number {
+    const floor = this.#tables.epochs.floorOf(topic)
+    const first = Math.max(floor, this.minOffset(topic, queueId))
+    return Math.min(first, this.maxOffset(topic, queueId))
+  }
+
+  /** Returns the offset of the first message of a light queue that began in an epoch; else 0. */
+  #lightStart(topic: string): number {
+    const { epochs, light } = this.#tables
+    // Such a queue has no record of its gap: there may be millions of them.
+    if (epochs.current === null || !light.has(topic)) return 0
+    // Its units are numbered from the epoch's first offset, unlike those of an older queue.
+    return epochs.startOf(light.find(topic)?.minOffset ?? 0)
+  }
+}

@@ -1,0 +1,56 @@
+/** The offsets that queues have skipped (R-F2). Queue files have no holes: reads translate. */
+import { type Gap, NO_GAPS, QueueGaps } from '../../protocol/index.ts'
+
+export const GAPS_ROOM = 'offsetGaps'
+
+/** Read-only view of `GapTable`. */
+export interface GapsView {
+  readonly isEmpty: boolean
+  /** Returns `NO_GAPS` for a queue without any. */
+  of(topic: string, queueId: number): QueueGaps
+}
+
+/** Stored as values, so checkpoints, snapshots and backups include it. */
+export class GapTable implements GapsView {
+  readonly #topics = new Map<string, Map<number, QueueGaps>>()
+  readonly #put: (key: string, value: string | null) => void
+
+  /** `put` stores a value of `GAPS_ROOM`, which comes back through `load`. */
+  constructor(put: (key: string, value: string | null) => void) {
+    this.#put = put
+  }
+
+  get isEmpty(): boolean {
+    return this.#topics.size === 0
+  }
+
+  of(topic: string, queueId: number): QueueGaps {
+    return this.isEmpty ? NO_GAPS : (this.#topics.get(topic)?.get(queueId) ?? NO_GAPS)
+  }
+
+  /** Lists the queues that have gaps. */
+  *queues(): Generator<readonly [topic: string, queueId: number]> {
+    for (const [topic, queues] of this.#topics) for (const id of queues.keys()) yield [topic, id]
+  }
+
+  /** Records that the queue, which ended at `from`, continues at `to`. */
+  add(topic: string, queueId: number, from: number, to: number): void {
+    const list = [...this.of(topic, queueId).list, [from, to]]
+    this.#put(`${queueId}@${topic}`, JSON.stringify(list))
+  }
+
+  /** Forgets the gaps of a deleted topic or light queue. */
+  remove(topic: string): void {
+    for (const id of this.#topics.get(topic)?.keys() ?? []) this.#put(`${id}@${topic}`, null)
+  }
+
+  load(key: string, value: string | null): void {
+    const at = key.indexOf('@')
+    const [queueId, topic] = [Number(key.slice(0, at)), key.slice(at + 1)]
+    const queues = this.#topics.get(topic) ?? new Map<number, QueueGaps>()
+    if (value === null) queues.delete(queueId)
+    else queues.set(queueId, new QueueGaps(JSON.parse(value) as Gap[]))
+    if (queues.size === 0) this.#topics.delete(topic)
+    else this.#topics.set(topic, queues)
+  }
+}

@@ -1,0 +1,309 @@
+/** After a fork of the log, no reader skips a message (R-F1 to R-F5). */
+import { rm } from 'node:fs/promises'
+import t, { type Test } from 'tap'
+import { findings } from '../../src/broker/conditions/index.ts'
+import { collectMetrics } from '../../src/broker/metrics/index.ts'
+import {
+  ConsumeStats,
+  decodeStoredMessages,
+  RequestCode,
+  ResponseCode
+} from '../../src/protocol/index.ts'
+import { isEpochOffset, nextEpoch } from '../../src/store/state/epochs.ts'
+import { Forking, named } from './forking.ts'
+import { TestClient, until } from './helpers.ts'
+import { LiteClient } from './liteClient.ts'
+import { PopClient } from './popClient.ts'
+
+const SUSPEND = 2
+const OLD = named('old', 3)
+const LOST = named('lost', 4)
+const NEW = named('new', 6)
+
+/** Keeps its offset by itself, as a broadcasting consumer does, and follows the broker's advice. */
+class Reader {
+  offset = 0
+  readonly #ask: () => TestClient
+  readonly #topic: string
+
+  constructor(t: Test, site: Forking, topic = 'T') {
+    this.#ask = () => new TestClient(t, site.broker.address)
+    this.#topic = topic
+  }
+
+  /** Reads to the end of the queue. */
+  async read(): Promise<string[]> {
+    const client = this.#ask()
+    const bodies: string[] = []
+    for (;;) {
+      const { code, body, extFields } = await client.pull(this.#topic, 0, this.offset)
+      this.offset = Number(extFields!['nextBeginOffset'])
+      if (code === ResponseCode.PULL_NOT_FOUND) return bodies
+      if (body !== null) bodies.push(...decodeStoredMessages(body).map(each => String(each.body)))
+    }
+  }
+}
+
+/** Starts a broker whose topic `T` has `OLD` in the copy, and `LOST` after it. */
+async function withTail(t: Test, attributes = ''): Promise<{ site: Forking; copy: string }> {
+  const site = await Forking.start(t)
+  await site.topic('T', attributes)
+  await site.send('T', OLD)
+  const copy = await site.backUp()
+  await site.send('T', LOST)
+  return { site, copy }
+}
+
+async function moved({ broker }: Forking): Promise<string | undefined> {
+  return (await findings(broker)).find(({ condition }) => condition.name === 'consumersMoved')
+    ?.details
+}
+
+async function measuredLag({ broker }: Forking, group: string): Promise<number | undefined> {
+  const families = await collectMetrics(broker)
+  const lags = families.find(({ name }) => name === 'rocketmq_consumer_lag_messages')?.values
+  return lags?.find(({ labels }) => labels['consumer_group'] === group && labels['topic'] === 'T')
+    ?.value
+}
+
+t.test('readers that keep their own offsets', async t => {
+  const { site, copy } = await withTail(t)
+  const readers = Array.from({ length: 5 }, () => new Reader(t, site))
+  const [early, waiting, late, twice, away] = readers as [Reader, Reader, Reader, Reader, Reader]
+  for (const reader of readers) await reader.read()
+  await site.topic('Lost')
+  await site.send('Lost', LOST)
+  const ofLostTopic = new Reader(t, site, 'Lost')
+  await ofLostTopic.read()
+  await site.restore(copy)
+
+  t.strictSame(await new Reader(t, site).read(), OLD)
+  t.equal(await moved(site), undefined, 'nobody is reported for reading to the end')
+  t.strictSame(await early.read(), [])
+  t.equal(await moved(site), 'G in T')
+  const client = new TestClient(t, site.broker.address)
+  const held = client.pull('T', 0, waiting.offset, { sysFlag: SUSPEND, suspendMs: 60_000 })
+  await until(() => site.broker.holds.size === 1)
+  await site.send('T', NEW)
+  t.equal(String(decodeStoredMessages((await held).body!)[0]!.body), 'new0', 'a held pull')
+  t.strictSame(await early.read(), NEW, 'back before the first new message')
+  t.strictSame(await twice.read(), NEW, 'back after it')
+  t.strictSame(await new Reader(t, site).read(), [...OLD, ...NEW], 'from the start')
+  const lines = site.logger.lines.filter(({ message }) =>
+    message.startsWith('A consumer was moved')
+  )
+  t.match(lines, [{ fields: { group: 'G', topic: 'T', queueId: 0, from: 7, client: /127/ } }])
+  t.equal(lines.length, 1)
+
+  await site.topic('Lost')
+  await site.send('Lost', NEW)
+  t.strictSame(await ofLostTopic.read(), NEW, 'a topic that only the lost log had')
+
+  await site.restart(async () => {
+    for (const name of ['state', 'consumequeue', 'index'])
+      await rm(`${site.directory}/${name}`, { recursive: true })
+  })
+  await site.send('T', ['more'])
+  t.strictSame(await late.read(), [...NEW, 'more'], 'after the queues were rebuilt')
+
+  await site.restore(await site.backUp())
+  await site.send('T', ['second'])
+  t.strictSame(await away.read(), [...NEW, 'more', 'second'], 'away during two forks')
+
+  await site.restore(copy)
+  await site.send('T', named('again', 12))
+  t.strictSame(await twice.read(), named('again', 12), 'the same backup, restored twice')
+})
+
+t.test('a reader of a restored log skips nothing in the original', async t => {
+  const { site, copy } = await withTail(t)
+  const original = site.directory
+  await site.restore(copy)
+  await site.send('T', NEW)
+  const reader = new Reader(t, site)
+  await reader.read()
+  await site.restart(async () => {
+    site.directory = original
+  })
+  t.strictSame(await reader.read(), [...OLD, ...LOST])
+})
+
+t.test('a recovery election begins an epoch, and a restart does not', async t => {
+  const { site, copy } = await withTail(t)
+  const reader = new Reader(t, site)
+  await reader.read()
+  t.equal(site.broker.store.tables.epochs.current, null)
+  // A copied directory may lack acknowledged entries, like one after a power loss (R-D7).
+  await site.restart(async () => {
+    site.directory = copy
+  })
+  await site.send('T', NEW)
+  t.strictSame(await reader.read(), NEW)
+})
+
+t.test('offsets ascend whatever the clock says', async t => {
+  const nowMs = Date.UTC(2030, 0)
+  const highest = nextEpoch(nowMs, 0).firstOffset + 10
+  for (const timeMs of [0, nowMs - 60_000, nowMs + 1_000, Date.UTC(2400, 0)]) {
+    const { firstOffset } = nextEpoch(timeMs, highest)
+    t.ok(firstOffset > highest + 100_000 && isEpochOffset(firstOffset), `at ${timeMs}`)
+    t.ok(nextEpoch(timeMs + 1_000, highest).firstOffset - firstOffset > 100_000)
+  }
+})
+
+t.test('offsets of groups, and their lag', async t => {
+  const { site, copy } = await withTail(t)
+  await site.restore(copy)
+  const client = new TestClient(t, site.broker.address)
+  const queue = { topic: 'T', queueId: 0 }
+  const commit = (consumerGroup: string, commitOffset: number) =>
+    client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, consumerGroup, commitOffset })
+  const lagOf = async (consumerGroup: string): Promise<number> => {
+    const { body } = await client.ask(RequestCode.GET_CONSUME_STATS, { consumerGroup, topic: 'T' })
+    const [, { brokerOffset, consumerOffset }] = ConsumeStats.decode(body!).offsetTable[0]!
+    return brokerOffset - consumerOffset
+  }
+  const next = async (consumerGroup: string): Promise<string> => {
+    const fields = { ...queue, consumerGroup }
+    const { extFields } = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    return String((await client.read('T', 0, Number(extFields!['offset'])))[0]!.body)
+  }
+  await commit('Behind', 1)
+  await commit('Before', 7)
+  t.strictSame([await lagOf('Behind'), await lagOf('Before')], [2, 0])
+  await site.send('T', NEW)
+  await commit('After', 7)
+  const groups = ['Behind', 'Before', 'After']
+  t.strictSame(await Promise.all(groups.map(lagOf)), [8, 6, 6])
+  t.strictSame(await Promise.all(groups.map(next)), ['old1', 'new0', 'new0'])
+  t.equal(await moved(site), 'Before in T, After in T')
+  t.equal(await measuredLag(site, 'Behind'), 8)
+  t.match(site.broker.store.lossesOfTopic('T'), [{ messages: 8 }])
+
+  const { lookups } = site.broker.store
+  const [first] = await client.read('T', 0, 3)
+  t.equal(await lookups.offsetByTime('T', 0, first!.storeTimestamp), first!.queueOffset)
+  t.equal(await lookups.offsetByTime('T', 0, first!.storeTimestamp - 1, 'upper'), 2)
+  t.equal(await lookups.unit('T', 0, 7), null)
+})
+
+t.test('a group whose offsets were lost does not start at the end', async t => {
+  const { site, copy } = await withTail(t)
+  await site.restore(copy)
+  await site.topic('Fresh')
+  await site.send('Fresh', NEW)
+  await site.send('T', NEW)
+  // As if retention had deleted the start of the queue.
+  const { queues } = site.broker.store
+  const isUntrimmed = queues.isUntrimmed.bind(queues)
+  queues.isUntrimmed = (topic, queueId) => topic !== 'T' && isUntrimmed(topic, queueId)
+  const client = new PopClient(t, site.broker.address)
+  await client.heartbeat('G', { T: {}, Fresh: {} })
+  for (const topic of ['T', 'Fresh']) {
+    const fields = { consumerGroup: 'G', topic, queueId: 0 }
+    const { extFields } = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    t.equal((await client.read(topic, 0, Number(extFields!['offset']))).length, NEW.length)
+    t.strictSame(await client.drain(topic, { group: 'Pops', initMode: 1 }), NEW)
+  }
+})
+
+for (const [kind, attributes, order] of [
+  ['POP', '', false],
+  ['ordered POP', '', true],
+  ['order by key', '+order.by=KEY', true]
+] as const)
+  t.test(`${kind}: handles of the lost log acknowledge nothing`, async t => {
+    const { site, copy } = await withTail(t, attributes)
+    let client = new PopClient(t, site.broker.address)
+    const stale = await client.popped('T', { order, maxKeys: 8 })
+    t.ok(stale.some(({ body }) => body === 'lost0'))
+    await site.restore(copy)
+    await site.send('T', NEW)
+    client = new PopClient(t, site.broker.address)
+    const bodies: string[] = []
+    for (;;) {
+      const batch = await client.popped('T', { order })
+      if (batch.length === 0) break
+      for (const popped of stale) await client.ack(popped)
+      t.equal(await measuredLag(site, 'G'), OLD.length + NEW.length - bodies.length)
+      for (const popped of batch) {
+        bodies.push(popped.body)
+        await client.ack(popped)
+      }
+    }
+    const ofKey = (key: string): string[] => bodies.filter(body => body.startsWith(key))
+    t.strictSame([ofKey('old'), ofKey('new'), bodies.length], [OLD, NEW, 9])
+    t.equal(
+      site.broker.store.tables.consumerOffset('G', 'T', 0),
+      site.broker.store.queues.maxOffset('T', 0)
+    )
+  })
+
+t.test('light queues', async t => {
+  const site = await Forking.start(t, { enableLmq: 'true', enableMultiDispatch: 'true' })
+  const both = { INNER_MULTI_DISPATCH: '%LMQ%old,%LMQ%lost' }
+  await site.topic('T')
+  await site.send('T', OLD, { INNER_MULTI_DISPATCH: '%LMQ%old' })
+  const copy = await site.backUp()
+  await site.send('T', LOST, both)
+  const readers = [new Reader(t, site, '%LMQ%old'), new Reader(t, site, '%LMQ%lost')]
+  for (const reader of readers) await reader.read()
+  await site.restore(copy)
+  await site.send('T', NEW.slice(0, 3), both)
+  await site.broker.store.checkpoint()
+  await site.send('T', NEW.slice(3, 5), both)
+  await site.restart()
+  await site.send('T', NEW.slice(5), both)
+  for (const reader of readers) t.strictSame(await reader.read(), NEW)
+  t.equal(await moved(site), 'G in %LMQ%old, G in %LMQ%lost')
+  t.strictSame(await new Reader(t, site, '%LMQ%old').read(), [...OLD, ...NEW])
+})
+
+t.test('lite topics', async t => {
+  const site = await Forking.start(t)
+  const connect = (): LiteClient => new LiteClient(t, site.broker.address)
+  let client = connect()
+  await client.parent()
+  await client.liteGroup('G')
+  await client.subscribe(['a', 'b'])
+  await client.sendLite('a', ...OLD)
+  const copy = await site.backUp()
+  client = connect()
+  await client.sendLite('a', ...LOST)
+  const stale = await client.receive()
+  await site.restore(copy)
+  client = connect()
+  await client.subscribe(['a', 'b'])
+  await client.sendLite('a', ...NEW)
+  await client.sendLite('b', 'other')
+  for (const popped of stale) await client.ackLite(popped).catch(() => {})
+  const bodies = await client.drain()
+  t.strictSame(
+    bodies.filter(body => body !== 'other'),
+    [...OLD, ...NEW]
+  )
+  t.ok(bodies.includes('other'))
+})
+
+t.test('a topic that is deleted and created again after a fork', async t => {
+  const { site, copy } = await withTail(t)
+  const [before, after] = [new Reader(t, site), new Reader(t, site)]
+  await before.read()
+  await site.restore(copy)
+  await site.send('T', NEW)
+  await after.read()
+  await site.broker.store.execute({ type: 'deleteTopic', topic: 'T' })
+  await site.topic('T')
+  await site.send('T', ['again'])
+  await site.restart()
+  for (const reader of [before, after]) t.strictSame(await reader.read(), ['again'])
+})
+
+t.test('a compacted topic', async t => {
+  const { site, copy } = await withTail(t, '+cleanup.policy=COMPACTION')
+  const reader = new Reader(t, site)
+  await reader.read()
+  await site.restore(copy)
+  await site.send('T', NEW)
+  t.strictSame(await reader.read(), NEW)
+})

@@ -1,0 +1,89 @@
+/** Clients of gateways and of the proxy that live through a fork of the log skip no message. */
+import t from 'tap'
+import { connect, next, startGateway as startJms } from '../amqp/amqpClient.ts'
+import { Forking, named } from '../broker/forking.ts'
+import { newDirectory, until } from '../broker/helpers.ts'
+import { MqttClient, startGateway as startMqtt } from '../mqtt/mqttClient.ts'
+import { startNameServer } from '../namesrv/helpers.ts'
+import { RpcClient, startProxy } from '../proxy/rpcClient.ts'
+
+let nameServer: string
+let site: Forking
+
+// Gateways store their sessions when they stop, so the broker must outlive them.
+t.before(async () => {
+  const { server } = await startNameServer(t, { directory: newDirectory() })
+  nameServer = `127.0.0.1:${server.port}`
+  site = await Forking.start(t, { namesrvAddr: nameServer })
+})
+
+t.test('MQTT, JMS and gRPC clients get all new messages', async t => {
+  await site.topic('T')
+  await site.send('T', ['old'])
+  const [mqtt, jms, proxy] = await Promise.all([
+    startMqtt(t, nameServer),
+    startJms(t, nameServer),
+    startProxy(t, nameServer)
+  ])
+  const got = { mqtt: new Set(), topic: new Set(), queue: new Set(), grpc: new Set() }
+
+  const online = new MqttClient(t, mqtt.port, 4)
+  await online.connect({ clientId: 'online' })
+  await online.subscribe('T/#')
+  const wish = { clientId: 'away', clean: false }
+  const away = new MqttClient(t, mqtt.port, 4)
+  await away.connect(wish)
+  await away.subscribe('T/#')
+  away.send({ cmd: 'disconnect' })
+  await away.ended()
+
+  const connection = await connect(t, jms.port)
+  for (const kind of ['topic', 'queue'] as const) {
+    const receiver = connection.open_receiver({ source: { address: 'T', capabilities: [kind] } })
+    receiver.on('message', ({ message }) =>
+      got[kind].add(String(message?.body.content ?? message?.body))
+    )
+    await next(receiver, 'receiver_open')
+  }
+
+  const rpc = new RpcClient(proxy.port, 'one')
+  t.teardown(() => rpc.close())
+  const receive = async (): Promise<void> => {
+    const parts = await rpc.receive({
+      group: { name: 'G' },
+      messageQueue: { topic: { name: 'T' }, broker: { name: 'b' } },
+      batchSize: 32,
+      invisibleDuration: { seconds: 600, nanos: 0 },
+      longPollingTimeout: { seconds: 5, nanos: 0 }
+    })
+    for (const { message } of parts) if (message) got.grpc.add(Buffer.from(message.body).toString())
+  }
+  const allGet = async (bodies: string[]): Promise<void> => {
+    const last = bodies.at(-1)
+    await site.send('T', bodies)
+    while (!got.mqtt.has(last)) got.mqtt.add((await online.message()).text)
+    while (!got.grpc.has(last)) await receive()
+    await until(() => got.topic.has(last) && got.queue.has(last))
+    for (const [kind, seen] of Object.entries(got))
+      t.strictSame(
+        bodies.filter(body => !seen.has(body)),
+        [],
+        kind
+      )
+  }
+
+  await allGet(['shared'])
+  const copy = await site.backUp()
+  await allGet(named('lost', 4))
+  await site.restore(copy)
+  await allGet(named('new', 6))
+
+  const back = new MqttClient(t, mqtt.port, 4)
+  await back.connect(wish)
+  const texts: string[] = []
+  while (texts.at(-1) !== 'new5') texts.push((await back.message()).text)
+  t.strictSame(
+    texts.filter(text => !text.startsWith('lost')),
+    ['shared', ...named('new', 6)]
+  )
+})
