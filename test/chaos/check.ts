@@ -1,5 +1,6 @@
 import { committedBeyondDelivery, orderedDelivery, registers } from './checkGroups.ts'
 import type { HistoryEvent, OffsetEvent, PlaceEvent, SendEvent } from './events.ts'
+import { isLeap } from './history.ts'
 
 /** Checks a history of sends and deliveries (docs/durability.md). */
 export interface Rules {
@@ -126,7 +127,8 @@ function holes(stored: readonly PlaceEvent[]): string[] {
   for (const [queue, events] of byQueue(stored)) {
     let next = 0
     for (const { offset } of events) {
-      if (offset !== next) found.push(`${queue}: ${offset} follows ${next - 1}`)
+      if (offset !== next && !isLeap(next, offset))
+        found.push(`${queue}: ${offset} follows ${next - 1}`)
       next = offset + 1
     }
   }

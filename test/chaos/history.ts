@@ -90,12 +90,17 @@ function notWhereAcknowledged(
   return found
 }
 
+/** Returns whether a queue that ended at `end` may continue at `offset`: with a new epoch (R-F2). */
+export function isLeap(end: number, offset: number): boolean {
+  return offset >= 1e14 && offset - end > 10_000
+}
+
 function holes(stored: readonly Seen[]): string[] {
   const next = new Map<number, number>()
   const found: string[] = []
   for (const { queueId, queueOffset } of stored) {
     const expected = next.get(queueId) ?? 0
-    if (queueOffset !== expected)
+    if (queueOffset !== expected && !isLeap(expected, queueOffset))
       found.push(`queue ${queueId}: ${queueOffset} follows ${expected - 1}`)
     next.set(queueId, queueOffset + 1)
   }

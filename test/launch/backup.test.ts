@@ -85,7 +85,7 @@ async function messages(store: Store): Promise<StoredMessage[]> {
       const some = messagesOf(await pull(store, { queueId, offset }))
       if (some.length === 0) throw new Error(`queue ${queueId} has nothing at ${offset}`)
       all.push(...some)
-      offset += some.length
+      offset = some.at(-1)!.queueOffset + 1
     }
   }
   return all

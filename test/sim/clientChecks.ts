@@ -1,4 +1,5 @@
-import { check, type Findings, type Seen } from '../chaos/history.ts'
+import { type Gap, QueueGaps } from '../../src/protocol/index.ts'
+import { check, type Findings, isLeap, type Seen } from '../chaos/history.ts'
 import { checkQueue, checkRegister, type Operation, type QueueCall } from './linear.ts'
 import type { TimedAcknowledged, Workload } from './workload.ts'
 
@@ -63,12 +64,26 @@ export function checkQueues(
   }
   const found: string[] = []
   for (const [queueId, operations] of queues) {
-    const contradiction = checkQueue(operations)
+    const contradiction = checkQueue(withoutGaps(operations))
     if (contradiction !== null) {
       found.push(`queue ${queueId} is not linearizable: ${contradiction}`)
     }
   }
   return found
+}
+
+/** Renumbers the calls as if the queue had not leapt at the start of epochs. */
+function withoutGaps(operations: readonly Operation<QueueCall>[]): Operation<QueueCall>[] {
+  const sent = operations.filter(({ call }) => call.kind === 'send').map(({ call }) => call.offset)
+  const leaps = sent
+    .sort((a, b) => a - b)
+    .map((offset, at): Gap => [(sent[at - 1] ?? -1) + 1, offset])
+    .filter(gap => isLeap(...gap))
+  const gaps = new QueueGaps(leaps)
+  return operations.map(({ call, ...times }) => ({
+    ...times,
+    call: { ...call, offset: gaps.unitOf(call.offset) }
+  }))
 }
 
 export function checkRegisters({ registers }: Workload, { lossesMs }: Losses): string[] {

@@ -102,7 +102,7 @@ export class HistoryJudge {
     }
     for (const [name, all] of queues) {
       const { topic, queueId } = all[0]!
-      if (store.tables.keptFrom(0) === 0 && store.queues.minOffset(topic, queueId) > 0)
+      if (store.tables.keptFrom(0) === 0 && !store.queues.isUntrimmed(topic, queueId))
         return `${name} has lost its start`
       const end = all.at(-1)!.queueOffset + 1
       for (let offset = store.queues.minOffset(topic, queueId), pulls = 0; offset < end; pulls++) {
@@ -112,9 +112,10 @@ export class HistoryJudge {
         if (read.length === 0 && this.#cluster.plan.history!.reservedMs === null)
           return `${name} answers ${status} at ${offset}`
         for (const [i, message] of read.entries()) {
-          const wanted = all.find(({ queueOffset }) => queueOffset === offset + i)
+          const at = store.queues.advance(topic, queueId, offset, i)
+          const wanted = all.find(({ queueOffset }) => queueOffset === at)
           if (wanted !== undefined && !wanted.body.equals(archived(message).body))
-            return `${name} has another message at ${offset + i}`
+            return `${name} has another message at ${at}`
         }
         const wrong = pulls < SAMPLES && read.length > 0 ? await lookUp(store, read[0]!) : null
         if (wrong !== null) return `${name}: the message at ${offset} is not found by ${wrong}`

@@ -442,7 +442,8 @@ export class Story {
     const { store } = this.#cluster.running.get(this.#cluster.leader()!)!
     const all: Waited[] = []
     for (const queueId of store.queues.queueIds(within)) {
-      for (let at = 0; at < store.queues.maxOffset(within, queueId); at++) {
+      for (let i = 0; i < store.queues.count(within, queueId, 0); i++) {
+        const at = store.queues.advance(within, queueId, 0, i)
         const unit = await this.#undamaged(() => store.lookups.unit(within, queueId, at))
         const bytes = unit === null ? null : await store.lookups.messageAt(unit.physicalOffset)
         if (bytes === null) continue
@@ -497,11 +498,16 @@ export class Story {
         const from = Math.max(...stores.map(store => store.queues.minOffset(topic, queueId)))
         const lists = await Promise.all(
           stores.map(async store => {
-            const count = first.queues.maxOffset(topic, queueId) - from
+            const count = first.queues.count(topic, queueId, from)
             const all: unknown[] = []
             while (all.length < count) {
               const units = await this.#undamaged(() =>
-                store.lookups.units(topic, queueId, from + all.length, count - all.length)
+                store.lookups.units(
+                  topic,
+                  queueId,
+                  store.queues.advance(topic, queueId, from, all.length),
+                  count - all.length
+                )
               )
               if (units.length === 0) break
               all.push(...units)

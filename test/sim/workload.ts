@@ -9,6 +9,7 @@ import {
   type TransactionVerdict
 } from '../../src/client/index.ts'
 import type { Acknowledged, CommittedSample, Seen } from '../chaos/history.ts'
+import { isLeap } from '../chaos/history.ts'
 import { QueueReader } from '../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
@@ -294,7 +295,7 @@ export class Workload {
     this.#delivered.set(queueId, Math.max(highest, queueOffset))
     const { plan, judge } = this.#cluster
     const isGap = queueOffset > highest + 1 && queueOffset > judge.trimmedTo(TOPIC, queueId)
-    if (plan.orderly && isGap && judge.lossesMs.length === 0) {
+    if (plan.orderly && isGap && !isLeap(highest + 1, queueOffset) && judge.lossesMs.length === 0) {
       this.#cluster.violation(
         `an orderly consumer got ${queueId}@${queueOffset} behind ${queueId}@${highest}`
       )
