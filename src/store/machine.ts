@@ -254,7 +254,7 @@ export class Machine {
     this.noteChanged(queue)
   }
 
-  /** Lets the queue continue at the message's offset. Throws if the log gives no reason for that. */
+  /** Continues the queue at the message's offset. Throws if no gap explains that offset. */
   #leap(entry: Entry, queue: ConsumeQueue): void {
     const { topic, queueId, maxOffset } = queue
     const offset = this.#message.queueOffset

@@ -215,7 +215,11 @@ for (const [kind, attributes, order] of [
   t.test(`${kind}: handles of the lost log acknowledge nothing`, async t => {
     const { site, copy } = await withTail(t, attributes)
     let client = new PopClient(t, site.broker.address)
-    const stale = await client.popped('T', { order, maxKeys: 8 })
+    // By key, the first pop may get one of the two keys only.
+    const stale = [
+      ...(await client.popped('T', { order })),
+      ...(await client.popped('T', { order }))
+    ]
     t.ok(stale.some(({ body }) => body === 'lost0'))
     await site.restore(copy)
     await site.send('T', NEW)

@@ -27,8 +27,12 @@ t.test('MQTT, JMS and gRPC clients get all new messages', async t => {
   ])
   const got = { mqtt: new Set(), topic: new Set(), queue: new Set(), grpc: new Set() }
 
-  const online = new MqttClient(t, mqtt.port, 4)
-  await online.connect({ clientId: 'online' })
+  const reconnect = async (): Promise<MqttClient> => {
+    const client = new MqttClient(t, mqtt.port, 4)
+    await client.connect({ clientId: 'online', clean: false })
+    return client
+  }
+  let online = await reconnect()
   await online.subscribe('T/#')
   const wish = { clientId: 'away', clean: false }
   const away = new MqttClient(t, mqtt.port, 4)
@@ -61,7 +65,15 @@ t.test('MQTT, JMS and gRPC clients get all new messages', async t => {
   const allGet = async (bodies: string[]): Promise<void> => {
     const last = bodies.at(-1)
     await site.send('T', bodies)
-    while (!got.mqtt.has(last)) got.mqtt.add((await online.message()).text)
+    while (!got.mqtt.has(last)) {
+      try {
+        got.mqtt.add((await online.message()).text)
+      } catch (error) {
+        // A gateway whose last heartbeat was lost with the log closes its connections.
+        if (!online.closed) throw error
+        online = await reconnect()
+      }
+    }
     while (!got.grpc.has(last)) await receive()
     await until(() => got.topic.has(last) && got.queue.has(last))
     for (const [kind, seen] of Object.entries(got))

@@ -41,7 +41,7 @@ export interface NewGroupOptions {
   readonly brokerAddress?: string
   /** The first entry to give up, with all later ones; null keeps everything. */
   readonly cutFrom: number | null
-  /** Whether the log has everything that was acknowledged. Default: it may not, so it forks (R-F1). */
+  /** Whether the log has all that was acknowledged. Default: false, so it forks (R-F1). */
   readonly isComplete?: boolean
 }
 

@@ -411,7 +411,7 @@ function* chain<T>(...lists: Iterable<T>[]): Generator<T> {
   for (const list of lists) yield* list
 }
 
-/** Returns the lowest layout that holds the tables, so that older programs can read it if possible. */
+/** Returns the lowest layout that holds the tables, which older versions may still read. */
 function layoutOf({
   epochs,
   gaps,

@@ -1,6 +1,6 @@
 import { isEpochOffset } from '../state/epochs.ts'
 import type { StoreTables } from '../state/tables.ts'
-import type { ReadableQueue } from './readableQueues.ts'
+import type { ReadableQueue } from './readableQueue.ts'
 
 /**
  * Distance beyond a queue's end from which an offset belongs to another branch of the log. A nearer

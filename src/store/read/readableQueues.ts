@@ -1,4 +1,4 @@
-import { NO_GAPS, type QueueGaps } from '../../protocol/index.ts'
+import { NO_GAPS } from '../../protocol/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
@@ -8,18 +8,9 @@ import type { QueueTable } from '../queues/queueTable.ts'
 import type { Tables } from '../state/tables.ts'
 import { GappedQueue } from './gappedQueue.ts'
 import { QueuePositions } from './queuePositions.ts'
+import type { ReadableQueue } from './readableQueue.ts'
 
-/** A queue as reads see it: a consume queue, or a light queue. */
-export type ReadableQueue = Pick<
-  ConsumeQueue,
-  'topic' | 'queueId' | 'minOffset' | 'maxOffset' | 'removed' | 'checkedFrom' | 'spanInMemory'
-> &
-  Partial<Pick<ConsumeQueue, 'givenOffset'>> & {
-    /** First unit that this member has built; absent if that is `minOffset`. */
-    readonly builtOffset?: number
-    /** Absent if its offsets are consecutive. */
-    readonly gaps?: QueueGaps
-  }
+export type { ReadableQueue }
 
 /**
  * A queue whose oldest units are still being built from the bucket. Readers must not be told that

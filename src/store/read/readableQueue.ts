@@ -1,0 +1,14 @@
+import type { QueueGaps } from '../../protocol/index.ts'
+import type { ConsumeQueue } from '../queues/consumeQueue.ts'
+
+/** A queue as reads see it: a consume queue, or a light queue. */
+export type ReadableQueue = Pick<
+  ConsumeQueue,
+  'topic' | 'queueId' | 'minOffset' | 'maxOffset' | 'removed' | 'checkedFrom' | 'spanInMemory'
+> &
+  Partial<Pick<ConsumeQueue, 'givenOffset'>> & {
+    /** First unit that this member has built; absent if that is `minOffset`. */
+    readonly builtOffset?: number
+    /** Absent if its offsets are consecutive. */
+    readonly gaps?: QueueGaps
+  }
