@@ -40,11 +40,12 @@ const series = runs.flatMap(({ rows }, panel) =>
     label: {
       show: true,
       position: 'right' as const,
-      formatter: ({ value }: { value: unknown }) => Number(value).toLocaleString('en')
+      formatter: ({ value }: { value: unknown }) =>
+        value === 0 ? 'not measured' : Number(value).toLocaleString('en')
     },
     data: loads.map(name => {
       const systems = rows.find(({ load }) => load.name === name)?.systems
-      return systems?.find(each => each.system === system)?.messagesPerSecond ?? '-'
+      return systems?.find(each => each.system === system)?.messagesPerSecond ?? 0
     })
   }))
 )
@@ -79,7 +80,9 @@ const svg = draw(
       gridIndex,
       type: 'category',
       inverse: true,
-      data: loads.map(name => name.replace(/^1 KiB(,| in) /, '')),
+      data: loads.map(name =>
+        name.replace(/^1 KiB(,| in) /, '').replace(/× \d+$/, '$& open sends')
+      ),
       axisLabel: { show: gridIndex === 0, color: '#333' }
     })),
     series

@@ -62,7 +62,7 @@ t.test('quick rows are smaller, and what is said goes before it', async t => {
 })
 
 t.test('what cannot be is told with what can', async t => {
-  t.throws(() => parseOptions(['--peers', 'kafka']), /--peers kafka: known are nats, rocketmq/)
+  t.throws(() => parseOptions(['--peers', 'other']), /--peers other: known are nats, rocketmq/)
   t.throws(() => parseOptions(['--set', 'flushDiskType']), /--set flushDiskType: give key=value/)
   t.throws(() => parseOptions(['--space', 'warm,']), /--space : known are warm, fresh/)
   for (const bad of ['0', '-1', '1.5', 'ten', '101', '']) {
