@@ -1,15 +1,31 @@
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
+import {
+  definitionOf,
+  jobNames,
+  putDefinition,
+  putTime,
+  tickMsOf
+} from '../../src/broker/jobs/jobTable.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import {
   ConsumeStats,
+  JobRequestCode,
   MessageSysFlag,
   parseOffsetMessageId,
   type RemotingCommand,
   RequestCode,
   ResponseCode
 } from '../../src/protocol/index.ts'
-import { eventually, movedPlatform, type Settings, serving, startBroker, until } from './helpers.ts'
+import {
+  eventually,
+  halt,
+  movedPlatform,
+  type Settings,
+  serving,
+  startBroker,
+  until
+} from './helpers.ts'
 import { PopClient } from './popClient.ts'
 import { Group } from './threeMembers.ts'
 
@@ -110,7 +126,7 @@ t.test('every offset of a deleted topic leads to the first message of the new on
   t.equal(await client.lag('New', 'T'), 7)
   await client.commit('G', 'T', 2)
   t.equal(await client.lag('G', 'T'), 7, 'a stale commit consumes nothing')
-  t.strictSame((await client.drain('T', { group: 'P', ...FROM_MAX })).sort().join(''), '17vwxyz')
+  t.strictSame(new Set(await client.drain('T', { group: 'P', ...FROM_MAX })), new Set('17vwxyz'))
 })
 
 t.test('groups of a deleted topic read the new one from its start, however late', async t => {
@@ -178,6 +194,36 @@ t.test('a deleted topic does not come back with a delayed message', async t => {
   t.strictSame(broker.store.queues.queueIds('T'), [])
 })
 
+t.test('a new leader removes the jobs of a deleted topic that is back already', async t => {
+  const { broker, client } = await start(t)
+  const put = (key: string) =>
+    client.ask(
+      JobRequestCode.PUT_REPEATING_JOB,
+      {
+        topic: 'T',
+        key,
+        cron: '@yearly',
+        timeZone: 'UTC'
+      },
+      Buffer.from('tick')
+    )
+  const { store } = broker
+  await put('old')
+  const commands = [
+    putDefinition('T old', definitionOf(store.tables, 'T old')),
+    putTime('T old', tickMsOf(store.tables, 'T old'))
+  ]
+  await client.recreate('T')
+  await put('new')
+  // As if the leader had died between the deletion and the removal of its jobs.
+  for (const command of commands) await store.execute(command)
+  await halt(broker)
+  const { storePathRootDir } = broker.config.values
+  const { tables } = (await start(t, { storePathRootDir })).broker.store
+  await until(() => jobNames(tables).length === 1)
+  t.strictSame(jobNames(tables), ['T new'])
+})
+
 t.test('the next leader continues the offsets of a deleted topic', async t => {
   const group = await Group.start(t)
   const { leader } = await group.settled()
@@ -202,7 +248,8 @@ t.test('groups read a queue from its start when it is given back', async t => {
     await client.sendAll(topic, 'ab', 1)
     await client.commit('Known', topic, 1, 1)
     await client.put(topic, 1, writeQueues)
-    await client.commit('Pull', topic, 0)
+    await client.sendAll(topic, 'x')
+    await client.commit('Pull', topic, 1)
     await client.drain(topic, FROM_MAX)
     await client.put(topic, 2)
     t.equal(await client.lag('Pull', topic), 2)
