@@ -7,7 +7,6 @@ import {
   putTime,
   tickMsOf
 } from '../../src/broker/jobs/jobTable.ts'
-import { silentLogger } from '../../src/platform/index.ts'
 import {
   ConsumeStats,
   JobRequestCode,
@@ -86,11 +85,9 @@ function positionOf(sent: RemotingCommand): number {
 
 async function start(t: Test, settings: Settings = {}) {
   const platform = movedPlatform()
-  const warnings: unknown[] = []
-  const logger = { ...silentLogger, warn: (_: string, fields?: unknown) => warnings.push(fields) }
-  const broker = await startBroker(t, settings, { platform, logger })
+  const broker = await startBroker(t, settings, { platform })
   await serving(broker)
-  return { broker, platform, warnings, client: new Client(t, broker.address) }
+  return { broker, platform, client: new Client(t, broker.address) }
 }
 
 /** Every queue counts as old, so that new groups start at its end. */
@@ -105,15 +102,12 @@ function lost({ store }: Broker): number {
 }
 
 t.test('every offset of a deleted topic leads to the first message of the new one', async t => {
-  const { client, warnings } = await start(t)
+  const { broker, client } = await start(t)
   await client.sendAll('T', 'abc')
   await client.must(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' })
   await client.sendAll('T', 'vwxyz')
   for (const offset of [0, 1, 2, 3]) t.equal(await client.bodies('T', offset), 'vwxyz')
-  t.ok(
-    warnings.some(fields => (fields as { group?: string }).group === 'G'),
-    'the log names it'
-  )
+  t.equal(broker.offsets.moved.summary(3_600_000), 'G in T', 'the operator is told')
 
   const waiting = client.pull('T', 1, 2, { sysFlag: 2, suspendMs: 20_000 })
   await client.sendAll('T', '1', 1)

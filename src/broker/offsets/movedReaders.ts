@@ -14,8 +14,9 @@ interface Move {
 }
 
 /**
- * Reports consumers that come with an offset of a lost part of the log (R-F4). They have processed
- * messages that the group no longer has, which the operator may have to reconcile.
+ * Reports consumers that come with an offset of a lost part of the log (R-F4), or of a deleted
+ * topic (R-P4). They have processed messages that the group no longer has, which the operator may
+ * have to reconcile.
  */
 export class MovedReaders {
   readonly #store: Store
@@ -31,9 +32,20 @@ export class MovedReaders {
   }
 
   /** Records and logs the client at `address`, once, if this log never assigned its offset. */
-  check({ group, topic, queueId, offset }: ConsumerOffset, address: string): void {
+  check(reader: ConsumerOffset, address: string): void {
     const { queues } = this.#store
-    if (!queues.isUnused(topic, queueId, offset)) return
+    const { topic, queueId, offset } = reader
+    if (queues.isUnused(topic, queueId, offset))
+      this.record(reader, address, queues.resolve(topic, queueId, offset), 'fork')
+  }
+
+  /** Records and logs, once, that the client at `address` continues at offset `to`. */
+  record(
+    { group, topic, queueId, offset }: ConsumerOffset,
+    address: string,
+    to: number,
+    cause: 'fork' | 'topicDeleted'
+  ): void {
     const key = `${topic}@${group}@${queueId}@${offset}`
     if (this.#moves.has(key)) return
     if (this.#moves.size >= READERS_MAX) this.#moves.delete(this.#moves.keys().next().value!)
@@ -46,7 +58,8 @@ export class MovedReaders {
         queueId,
         client: address,
         from: offset,
-        to: queues.resolve(topic, queueId, offset)
+        to,
+        cause
       }
     )
   }

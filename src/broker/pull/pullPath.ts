@@ -337,14 +337,8 @@ export class PullPath {
     const { group, topic, queueId, offset } = pull
     const first = this.#broker.store.queues.firstOffset(topic, queueId)
     if (offset < 0 || offset >= first) return false
-    if (offset > 0)
-      this.#broker.logger.warn('Consumer moved to the start of a recreated topic', {
-        group,
-        topic,
-        queueId,
-        from: offset,
-        to: first
-      })
+    if (offset > 0 && group !== TOOLS_GROUP)
+      this.#broker.offsets.moved.record(pull, pull.connection.remoteAddress, first, 'topicDeleted')
     pull.offset = first
     return true
   }
