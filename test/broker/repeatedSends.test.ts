@@ -19,6 +19,7 @@ import {
   TestClient,
   until
 } from './helpers.ts'
+import { Group } from './threeMembers.ts'
 
 interface Stage {
   broker: Broker
@@ -59,7 +60,7 @@ async function inLog({ broker, node }: Stage, sends: number): Promise<void> {
   node.propose()
 }
 
-async function cut(stage: Stage, client: TestClient): Promise<void> {
+async function cut(stage: Pick<Stage, 'broker'>, client: TestClient): Promise<void> {
   let closed = false
   stage.broker.server.onClose(() => {
     closed = true
@@ -375,4 +376,33 @@ t.test('after a stall, attempts and closed connections are read in any order', a
     const client = a.client()
     t.strictNotSame(place(await send(client, 'S4')), place(await send(client, 'S4')))
   })
+})
+
+t.test('a follower that stood still does not forward what its client has abandoned', async t => {
+  const moved = movedPlatform()
+  let isStalled = false
+  // Slow timers wait, so that the time after the stall does not end before the connection.
+  const every: typeof moved.clock.every = (periodMs, callback) =>
+    moved.clock.every(periodMs, () => {
+      if (!isStalled || periodMs < 250) callback()
+    })
+  const group = await Group.start(
+    t,
+    {},
+    { platform: { ...moved, clock: { ...moved.clock, every } } }
+  )
+  const [follower] = (await group.settled()).followers as [Broker]
+  const client = new TestClient(t, follower.address)
+  await client.send('T', 'before')
+  isStalled = true
+  moved.advance(1_000)
+  client.send('T', 'abandoned').catch(() => {})
+  // The follower handles this one itself, after it has read the send.
+  await client.ask(RequestCode.GET_BROKER_CONFIG)
+  await cut({ broker: follower }, client)
+  isStalled = false
+  const other = new TestClient(t, follower.address)
+  await eventually(async () => (await other.send('T', 'after')).code === 0)
+  const bodies = (await other.read('T', 0)).map(({ body }) => body.toString())
+  t.notOk(bodies.includes('abandoned'))
 })

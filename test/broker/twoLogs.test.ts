@@ -22,14 +22,14 @@ import {
   until
 } from './helpers.ts'
 
-/** Two members that start as the chart's pods do, and a backup with the message `old`. */
+/** Three members that start as the chart's pods do, and a backup with the message `old`. */
 async function release(t: Test) {
   const namesrvAddr = `127.0.0.1:${(await startNameServer(t)).server.port}`
   const moved = movedPlatform()
-  const ports = await freePorts(4)
+  const ports = await freePorts(6)
   const backups = newDirectory()
   const brokers: Broker[] = []
-  const settings = [0, 1].map(
+  const settings = [0, 1, 2].map(
     (n): Settings => ({
       namesrvAddr,
       brokerName: 'b',
@@ -38,7 +38,7 @@ async function release(t: Test) {
       enableDLegerCommitLog: 'true',
       dLegerGroup: 'b',
       dLegerSelfId: `n${n}`,
-      dLegerPeers: `n${n}-127.0.0.1:${ports[n + 2]}`,
+      dLegerPeers: `n${n}-127.0.0.1:${ports[n + 3]}`,
       raftJoin: 'true',
       forwardHoldMillis: '0'
     })
@@ -85,7 +85,7 @@ async function conditionsOf(broker: Broker): Promise<string[]> {
 t.test('a restored store waits for its members, and gives way if they have a log', async t => {
   const { old, brokers, moved, start, restore, send } = await release(t)
   await halt(old)
-  t.match(await restore('--ifNeeded', '--members', '2'), { status: 0, text: /Restored into/ })
+  t.match(await restore('--ifNeeded', '--members', '3'), { status: 0, text: /Restored into/ })
   const first = await start(0)
   await until(() => first.isLeader())
   moved.advance(60_000)
@@ -93,16 +93,18 @@ t.test('a restored store waits for its members, and gives way if they have a log
   t.ok((await conditionsOf(first)).includes('restoreUnconfirmed'))
   const second = await start(1)
   await until(() => first.acceptsWrites() && second.isMember())
+  const third = await start(2)
+  await until(() => third.isMember())
   await eventually(async () => (await send(0, 'new')) === 0)
   await Promise.all(brokers.map(halt))
 
   t.match(await restore('--ifNeeded'), { status: 0, text: /Restored into/ })
   const restored = await start(0)
-  await start(1)
-  await until(() => brokers[0] !== restored)
-  t.notOk(restored.acceptsWrites())
-  t.ok(brokers[0]!.sites.follows, 'it is empty and waits for its group')
-  t.equal(brokers[1]!.store.raft.status().logId, second.store.raft.status().logId)
+  await Promise.all([start(1), start(2)])
+  await until(() => brokers[0] !== restored && brokers[0]!.isMember())
+  await until(() => brokers[0]!.store.queues.maxOffset('T', 0) === 2)
+  await until(() => brokers.filter(broker => broker.acceptsWrites()).length === 1)
+  await eventually(async () => !(await conditionsOf(brokers[0]!)).includes('twoLogs'))
 })
 
 t.test('without a number of members, a restored store takes writes after a while', async t => {
