@@ -249,6 +249,7 @@ t.test('lite topics expire when nobody needs them', async t => {
     ...{ platform: { clock }, logger: silentLogger },
     store: {
       tables: store.tables,
+      queues: store.queues,
       losses: store.losses,
       dates: { storeMs: () => clock.wallMs() },
       execute: (command: Command) => store.execute(command)

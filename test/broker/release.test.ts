@@ -37,7 +37,7 @@ for (const name of releases) {
     )
     t.equal(broker.groups.find('G')?.retryMaxTimes, 3)
     t.equal(store.tables.transactions.size, 1, 'the open transaction')
-    await until(() => store.queues.maxOffset('Late', 0) === 1, 30_000)
+    await until(() => store.queues.count('Late', 0, 0) === 1, 30_000)
     t.strictSame(
       (await client.read('Late', 0)).map(({ body }) => body.toString()),
       ['late']

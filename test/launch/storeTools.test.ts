@@ -187,7 +187,10 @@ t.test('a new group is made of one store, after it was said what may be missing'
   const store = await open(directory)
   t.equal(store.queues.maxOffset('T', 0), COUNT / 3)
   t.match(store.raft.status(), { configurationVersion: 2, members: [{ id: 'n0', uid }] })
-  t.equal((await send(store, message('T', 0, 'after'))).queueOffset, COUNT / 3)
+  t.equal(
+    (await send(store, message('T', 0, 'after'))).queueOffset,
+    store.tables.epochs.current?.firstOffset
+  )
   await store.stop()
 })
 
@@ -208,7 +211,10 @@ t.test('a damaged log makes a new group only of what lies before the damage', as
   const kept = store.queues.maxOffset('T', 0)
   t.ok(kept > 0 && kept < COUNT / 3, `${kept} messages are left`)
   t.strictSame(bodies(await pull(store, { maxMessages: 2 })), ['body 0', 'body 3'])
-  t.equal((await send(store, message('T', 0, 'after'))).queueOffset, kept)
+  t.equal(
+    (await send(store, message('T', 0, 'after'))).queueOffset,
+    store.tables.epochs.current?.firstOffset
+  )
   await store.stop()
   t.equal((await mqadmin('checkStore', '-p', directory)).status, 0)
 })

@@ -64,7 +64,8 @@ export abstract class QueuePositions {
   resolve(topic: string, queueId: number, offset: number): number {
     const { epochs, gaps } = this.#tables
     const floor = epochs.floorOf(topic)
-    if (offset < 0 || (floor === 0 && gaps.isEmpty && !isEpochOffset(offset))) return offset
+    if (floor === 0 && gaps.isEmpty && !isEpochOffset(offset)) return offset
+    if (!Number.isSafeInteger(offset) || offset < 0) return offset
     const end = this.maxOffset(topic, queueId)
     if (offset <= end)
       return gaps.of(topic, queueId).resolve(Math.max(offset, this.#lightStart(topic)))
@@ -75,7 +76,7 @@ export abstract class QueuePositions {
 
   /** Returns whether a reader can have this offset only from messages that this log lacks. */
   isUnused(topic: string, queueId: number, offset: number): boolean {
-    if (offset <= 0 || this.resolve(topic, queueId, offset) === offset) return false
+    if (!(offset > 0) || this.resolve(topic, queueId, offset) === offset) return false
     // The start of a gap follows a message, and servers are sent to the floor to wait there.
     return (
       this.resolve(topic, queueId, offset - 1) !== offset - 1 &&

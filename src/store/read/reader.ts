@@ -85,7 +85,7 @@ export class Reader {
   #pull(request: PullRequest): PullResult | Promise<PullResult> {
     const queue = this.#host.queues.find(request.topic, request.queueId)
     const offset = this.#host.queues.resolve(request.topic, request.queueId, request.offset)
-    if (offset !== request.offset) return this.#pullUnused(request, queue, offset)
+    if (!Object.is(offset, request.offset)) return this.#pullUnused(request, queue, offset)
     const edge = edgeStatus(queue, offset)
     if (queue === undefined || edge !== null) {
       this.#host.counters.getMissed += 1
