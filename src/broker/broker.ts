@@ -32,13 +32,7 @@ import { FairLimits } from './limits/index.ts'
 import { LiteService } from './lite/index.ts'
 import { lockHandlers } from './locks/index.ts'
 import { isCopying, type Migration } from './migration.ts'
-import {
-  CommitOrder,
-  MovedReaders,
-  OffsetService,
-  offsetHandlers,
-  PendingResets
-} from './offsets/index.ts'
+import { CommitOrder, OffsetService, offsetHandlers, PendingResets } from './offsets/index.ts'
 import type { BrokerParts } from './parts.ts'
 import { PopService } from './pop/index.ts'
 import { PullHolds, PullPath } from './pull/index.ts'
@@ -172,9 +166,8 @@ export class Broker implements BrokerContext {
         ? null
         : new KeptOffsets({ ...parts, members: this.members, path })
     this.offsets = new OffsetService(
-      store,
+      parts,
       new CommitOrder(platform.clock, () => config.settings.idleMs),
-      new MovedReaders(store, platform.clock, logger),
       this.#keptOffsets
     )
     this.resets = new PendingResets(store, logger)

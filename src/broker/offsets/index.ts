@@ -15,4 +15,3 @@ export const offsetHandlers: readonly Handler[] = [
   getMinOffset,
   getEarliestStoreTime
 ]
-export { MovedReaders } from './movedReaders.ts'

@@ -1,9 +1,16 @@
+import type { Logger, Platform } from '../../platform/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import type { ConsumerOffset, Store } from '../../store/index.ts'
 import type { KeptOffsets } from '../slaves/keptOffsets.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
-import type { MovedReaders } from './movedReaders.ts'
+import { MovedReaders } from './movedReaders.ts'
+
+interface Needs {
+  readonly store: Store
+  readonly platform: Platform
+  readonly logger: Logger
+}
 
 /**
  * Consumer offsets. All of them are in the log (R-A2), but those that a slave takes while its
@@ -16,8 +23,8 @@ export class OffsetService {
   readonly #kept: KeptOffsets | null
 
   /** `kept` is null if this broker is neither master nor slave. */
-  constructor(store: Store, order: CommitOrder, moved: MovedReaders, kept: KeptOffsets | null) {
-    this.moved = moved
+  constructor({ store, platform, logger }: Needs, order: CommitOrder, kept: KeptOffsets | null) {
+    this.moved = new MovedReaders(store, platform.clock, logger)
     this.#store = store
     this.order = order
     this.#kept = kept
