@@ -37,6 +37,7 @@ export {
 export { openStore } from './openStore.ts'
 export type { StoreOptions, StoreSettings } from './options.ts'
 export type { QueueUnit } from './queues/consumeQueue.ts'
+export type { BucketWait } from './read/bucketWait.ts'
 export { findTimers } from './read/findTimers.ts'
 export { forkedMessages } from './read/forkedMessages.ts'
 export {

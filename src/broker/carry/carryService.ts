@@ -235,9 +235,11 @@ export class CarryService {
   }
 
   async #usualSize(positions: readonly number[]): Promise<number> {
+    const { lookups } = this.#broker.store
+    const wait = lookups.bucketWait()
     let bytes = 0
     for (const position of positions)
-      bytes += (await this.#broker.store.lookups.messageAt(position))?.length ?? 0
+      bytes += (await lookups.messageAt(position, wait))?.length ?? 0
     return bytes / Math.max(1, positions.length)
   }
 }

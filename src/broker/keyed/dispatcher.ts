@@ -130,6 +130,7 @@ export class Dispatcher {
 
   async #round(owed: Owed): Promise<void> {
     const host = this.#host
+    host.log.beginRound?.()
     const reading = await this.#open()
     if (reading === null) {
       for (const { resolve } of this.#operations.splice(0)) resolve(false)

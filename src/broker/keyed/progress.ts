@@ -81,8 +81,9 @@ export async function keyProgress(
   const lag = open + (await countBehind(store, topic, cursor, consumed))
   const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed)
   const list: KeyInfo[] = []
+  const wait = store.lookups.bucketWait()
   for (const { record, ...each } of listed.sort(byUrgency).slice(0, limit)) {
-    const stored = await store.lookups.messageAt(firstOpen(record))
+    const stored = await store.lookups.messageAt(firstOpen(record), wait)
     const { out } = record
     const first = out?.isVoid === true ? undefined : out?.messages[0]
     const leftMs = out === undefined || out.given === 0 ? 0 : out.visibleMs - nowMs

@@ -10,6 +10,8 @@ const SLICES_MAX = 16
 const OFFSETS_MS = 1_000
 /** Pause after a failed read, or at the limit of keys, ms. */
 export const AGAIN_MS = 1_000
+/** Longest pause of a starving key after a failed read. Many such keys pause longer, ms. */
+const PAUSE_MS_MAX = 15_000
 
 /** A group's way through a topic: fills its keys from the log, and keeps its consumer offsets. */
 export class Reading {
@@ -18,9 +20,8 @@ export class Reading {
   serial: number
   /** Log time at which the consumer offsets must be moved; infinite if they are up to date. */
   offsetsDueMs = Number.POSITIVE_INFINITY
-  /** Log time before which reads at the cursor, and those before it, are not tried again. */
+  /** Log time before which a read at the cursor is not tried again. */
   #aheadMs = 0
-  #behindMs = 0
   readonly #host: KeyedHost
   /** Offsets at the cursor. */
   readonly #ahead: Offsets
@@ -76,7 +77,7 @@ export class Reading {
   get readMs(): number {
     const never = Number.POSITIVE_INFINITY
     return Math.min(
-      this.book.starving.size > 0 ? this.#behindMs : never,
+      this.book.starving.size > 0 ? 0 : never,
       this.#needsAhead ? this.#aheadMs : never
     )
   }
@@ -92,11 +93,16 @@ export class Reading {
     const host = this.#host
     for (let i = 0; i < SLICES_MAX && this.readMs <= book.nowMs; i++) {
       const [key] = book.starving
-      if (key !== undefined && this.#behindMs <= book.nowMs) {
+      if (key !== undefined) {
         // Starving keys take turns: one may be far behind the others.
         book.starving.delete(key)
         book.starving.add(key)
-        if (!(await this.#tried(this.refill(key.resume)))) this.#behindMs = book.nowMs + AGAIN_MS
+        if (!(await this.#tried(this.refill(key.resume)))) {
+          // Only this key pauses: the messages of others may be readable.
+          const pauseMs = AGAIN_MS * Math.ceil(book.starving.size / SLICES_MAX)
+          key.notBeforeMs = book.nowMs + Math.min(pauseMs, PAUSE_MS_MAX)
+          book.place(key)
+        }
       }
       if (this.#needsAhead && this.#aheadMs <= book.nowMs) {
         const isRead = host.admitsKeys() && (await this.#tried(this.#readAhead()))

@@ -27,6 +27,8 @@ export interface TopicLog {
    * Rejects if it cannot be read now.
    */
   message(position: number): Promise<Buffer | null>
+  /** Renews the time for which `message` may wait for the bucket. */
+  beginRound?(): void
 }
 
 /** Queue offsets by queue id. A missing queue counts as 0. */
@@ -40,7 +42,11 @@ export interface Slice {
 }
 
 export function topicLog(store: Store, topic: string): TopicLog {
+  let wait = store.lookups.bucketWait()
   return {
+    beginRound() {
+      wait = store.lookups.bucketWait()
+    },
     queueIds: () => store.queues.queueIds(topic),
     minOffset: queueId => store.queues.minOffset(topic, queueId),
     maxOffset: queueId => store.queues.maxOffset(topic, queueId),
@@ -49,7 +55,7 @@ export function topicLog(store: Store, topic: string): TopicLog {
     endPosition: () => store.lookups.endPosition,
     units: (queueId, offset, max) => store.lookups.units(topic, queueId, offset, max),
     async message(position) {
-      const stored = await store.lookups.messageAt(position)
+      const stored = await store.lookups.messageAt(position, wait)
       if (position < store.tables.keptFrom(position)) return null
       if (stored !== null) return stored
       throw new Error(`no message can be read at ${position}`)

@@ -1,6 +1,7 @@
 import { reasonOf } from '../../platform/index.ts'
 import { getReconsumeTimes, RETRY_PREFIX, retriesOf } from '../../protocol/index.ts'
 import type {
+  BucketWait,
   Command,
   ConsumerOffset,
   MessageInput,
@@ -142,11 +143,12 @@ export class Revival {
 
   #delivery(): DueJob<Popped> {
     const failed = new Set<PopCheckpoint>()
+    const wait = this.#broker.store.lookups.bucketWait()
     return {
       messageOf: async ({ checkpoint, offset }) => {
         if (failed.has(checkpoint)) return 'skip'
         try {
-          return await this.#messageOf(checkpoint, offset)
+          return await this.#messageOf(checkpoint, offset, wait)
         } catch (error) {
           // It is unreadable, or its retry topic cannot be made: others go on.
           failed.add(checkpoint)
@@ -189,7 +191,11 @@ export class Revival {
    * Resolves to null if the message, its group or its topic is gone. Rejects if it cannot be read
    * now.
    */
-  async #messageOf(checkpoint: PopCheckpoint, offset: number): Promise<MessageInput | null> {
+  async #messageOf(
+    checkpoint: PopCheckpoint,
+    offset: number,
+    wait: BucketWait
+  ): Promise<MessageInput | null> {
     const { store, topics, groups, storeHost, logger } = this.#broker
     const { group, topic, queueId } = checkpoint
     const settings = groups.find(group)
@@ -197,7 +203,7 @@ export class Revival {
     const place = await placeOf(store, checkpoint, offset)
     // A newer message of its key has replaced it, and the group gets that one.
     if (place === null && store.tables.compacted.has(topic)) return null
-    const stored = place === null ? null : await store.lookups.messageAt(place)
+    const stored = place === null ? null : await store.lookups.messageAt(place, wait)
     if (stored === null) {
       // Damaged, or just carried further on.
       const isThere = place !== null && !store.lookups.isGone(place)

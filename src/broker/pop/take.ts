@@ -10,6 +10,7 @@ import {
 } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import {
+  type BucketWait,
   type Command,
   orderFreeMs,
   type PopQueueRef,
@@ -27,6 +28,9 @@ import type { PopRequest } from './popRequest.ts'
 import type { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
 import { underOwnTopic } from './retryMessage.ts'
+
+/** Time for which a pop waits for the bucket, over all of its queues, ms. */
+const BUCKET_WAIT_MS = 2_500
 
 type Needs = Pick<
   BrokerContext,
@@ -77,6 +81,8 @@ export class Taken {
   moved = false
   /** Why the first unreadable queue cannot be read: its files are damaged and being repaired. */
   unreadable: unknown = null
+  /** Shared by the queues of the pop; null before its first read. */
+  bucketWait: BucketWait | null = null
   /** Time of the log at which the first blocked queue becomes free, ms. */
   freeMs = Number.POSITIVE_INFINITY
 
@@ -331,6 +337,7 @@ export class Taker {
     const isAlone = pop.retriesAlone && this.#broker.store.tables.popOrder(queue) !== undefined
     // Wait for a repair once per pop, and only while it hides no messages from others.
     const patienceMs = taken.count === 0 && taken.unreadable === null ? REPAIR_PATIENCE_MS : 0
+    taken.bucketWait ??= this.#broker.store.lookups.bucketWait(BUCKET_WAIT_MS)
     // Followers' queues may be read at any time; a pop takes from the leader's only.
     return await this.#broker.store.reader.pull({
       topic,
@@ -340,7 +347,8 @@ export class Taker {
       maxSpan: SPAN_MAX,
       tagHashes,
       filter,
-      patienceMs
+      patienceMs,
+      bucketWait: taken.bucketWait
     })
   }
 

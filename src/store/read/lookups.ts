@@ -3,7 +3,7 @@
  * promises are fine here.
  */
 
-import { reasonOf } from '../../platform/index.ts'
+import { type Clock, reasonOf } from '../../platform/index.ts'
 import { getUint32, NO_GAPS, STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type LogReader } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
@@ -20,12 +20,15 @@ import {
   STORE_TIME_REACH_BYTES,
   StoredMessageView
 } from '../storedMessageView.ts'
+import { BucketWait, limited } from './bucketWait.ts'
 import { rangeOfTime, roughStoreTime } from './historyTimes.ts'
 import { type PullLimits, REPAIR_PATIENCE_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
 import type { WholeLog } from './wholeLog.ts'
 
 const MESSAGE_HEAD_BYTES = 40
+/** Time for which a round of work for many consumers waits for the bucket, ms. */
+const ROUND_WAIT_MS = 500
 /** Limit of the search for an entry with messages. */
 const NEAR_BYTES = 65_536
 /** Candidates read beyond those wanted: hash collisions, and messages of other topics. */
@@ -66,6 +69,7 @@ export interface KeyQueryResult {
 }
 
 export interface LookupsHost {
+  readonly clock: Clock
   readonly queues: QueueTable
   readonly readable: ReadableQueues
   readonly state: KeyValueStore
@@ -92,19 +96,24 @@ export class Lookups {
     return this.#host.appliedPosition()
   }
 
+  /** Returns a limit, in ms, for the reads from the bucket of one round of work. */
+  bucketWait(limitMs = ROUND_WAIT_MS): BucketWait {
+    return new BucketWait(this.#host.clock, this.#host.whole, limitMs)
+  }
+
   /**
    * Returns the message stored at this position, even if only a copy is left (carried.ts); null if
    * no committed message starts there. Accepts any number, because ids come from clients.
    */
-  messageAt(position: number): Promise<Buffer | null> {
-    return this.namedMessage(position).catch(() => null)
+  messageAt(position: number, wait?: BucketWait): Promise<Buffer | null> {
+    return this.namedMessage(position, wait).catch(() => null)
   }
 
   /** As `messageAt`, but rejects if the history cannot be read: a client would take it for gone. */
-  async namedMessage(position: number): Promise<Buffer | null> {
+  async namedMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
     const place = this.#host.tables.inDoubt.placeOf(position)
     try {
-      const message = await this.#message(place, REPAIR_PATIENCE_MS)
+      const message = await this.#message(place, REPAIR_PATIENCE_MS, wait)
       return message === null ? null : originalOf(message)
     } catch (error) {
       // The position is inside an entry, or the message is trimmed or damaged.
@@ -119,7 +128,7 @@ export class Lookups {
   }
 
   /** As `messageAt`, but rejects if the message is unreadable. */
-  async #message(position: number, patienceMs: number): Promise<Buffer | null> {
+  async #message(position: number, patienceMs: number, wait?: BucketWait): Promise<Buffer | null> {
     const { whole } = this.#host
     try {
       if (!whole.isRemote(position)) return await this.#localMessage(position, patienceMs)
@@ -128,9 +137,9 @@ export class Lookups {
       if (!whole.isRemote(position)) throw error
     }
     if (!Number.isSafeInteger(position) || this.isGone(position)) return null
-    const head = await whole.lookUp(position, STORED_MESSAGE_FIXED_BYTES)
+    const head = await limited(whole.lookUp(position, STORED_MESSAGE_FIXED_BYTES), wait)
     if (!isMessageAt(head, 0, position)) return null
-    const message = await whole.lookUp(position, messageSize(head))
+    const message = await limited(whole.lookUp(position, messageSize(head)), wait)
     return (await this.#isQueued(message)) ? message : null
   }
 

@@ -2,6 +2,7 @@
  * Request and result of a pull. Statuses and next offsets are those of RocketMQ's
  * `DefaultMessageStore.getMessage`.
  */
+import type { BucketWait } from './bucketWait.ts'
 
 export interface PullRequest {
   topic: string
@@ -37,6 +38,8 @@ export interface PullRequest {
    * no wait.
    */
   patienceMs?: number
+  /** Limit that this pull shares with others. Absent: it waits as long as any read does. */
+  bucketWait?: BucketWait
   /**
    * Hold `chunks` in `platform.blocks`. The caller must release each once, or the memory is reused
    * late.

@@ -14,6 +14,7 @@ import {
 import { QueueDamagedError } from '../queues/queueFiles.ts'
 import { withdrawnOf } from '../state/withdrawn.ts'
 import { firstStranger, readStoreTime } from '../storedMessageView.ts'
+import { limited } from './bucketWait.ts'
 import {
   type MessageFilter,
   type PullLimits,
@@ -202,7 +203,10 @@ export class Reader {
     selection.diskReads += 1
     try {
       const patienceMs = isFirst ? (request.patienceMs ?? 0) : 0
-      selection.read = await log.patiently(() => log.read(position, size, true), patienceMs)
+      selection.read = await log.patiently(
+        () => this.#load(request, position, size, true),
+        patienceMs
+      )
       return null
     } catch (error) {
       // Return the messages before the unreadable place. The client comes back for the rest.
@@ -211,6 +215,11 @@ export class Reader {
       if (this.#host.whole.keptFrom(position) === position) throw error
       return await this.#passGone(queue, position, Math.max(selection.next + 1, queue.minOffset))
     }
+  }
+
+  #load(request: PullRequest, position: number, length: number, hold?: boolean): Promise<Buffer> {
+    const wait = this.#host.whole.isRemote(position) ? request.bucketWait : undefined
+    return limited(this.#host.log().read(position, length, hold), wait)
   }
 
   /** Answers a pull whose first message, at `position`, was deleted. It goes on from `next`. */
@@ -359,7 +368,7 @@ export class Reader {
       try {
         // Messages already in memory do not wait for a repair.
         const patienceMs = chunks.length === 0 ? (request.patienceMs ?? 0) : 0
-        const read = (): Promise<Buffer> => log.read(position, length, hold)
+        const read = (): Promise<Buffer> => this.#load(request, position, length, hold)
         const chunk = log.peek(position, length, hold)
         // A pull waits for the bucket once at most.
         if (chunk === null && chunks.length > 0 && whole.isRemote(position)) break
