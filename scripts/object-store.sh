@@ -1,7 +1,8 @@
 #!/bin/sh
 # A real S3-compatible store on this machine, to try and test the history (docs/history.md).
-#   object-store.sh install NAME ...                prints the folders of seaweedfs and rclone, for PATH
-#   object-store.sh seaweedfs|rclone KEYS PORT      runs it; its data lie beside the file KEYS
+#   object-store.sh install NAME ...                prints the folders of these programs, for PATH
+#   object-store.sh NAME KEYS PORT                  runs it; its data lie beside the file KEYS
+# NAME is seaweedfs, minio, garage or rclone. Each has the bucket "history".
 # KEYS has SeaweedFS's format. A program that is not on the PATH is fetched from conda-forge.
 set -eu
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/ledgermq/tools"
@@ -10,16 +11,18 @@ cache="${XDG_CACHE_HOME:-$HOME/.cache}/ledgermq/tools"
 find_program() {
   program="$1"
   if [ "$1" = seaweedfs ]; then program=weed; fi
+  package="$1"
+  if [ "$1" = minio ]; then package=minio-server; fi
   if command -v "$program"; then return; fi
-  if [ ! -x "$cache/$1/bin/$program" ]; then
+  if [ ! -x "$cache/$package/bin/$program" ]; then
     conda="$(command -v micromamba || command -v mamba || command -v conda)" || {
       echo "There is no $program on the PATH: install $1, or micromamba, which fetches it." >&2
       exit 1
     }
     echo "Installing $1 from conda-forge into $cache …" >&2
-    "$conda" create -q -y -p "$cache/$1" --override-channels -c conda-forge "$1" >&2
+    "$conda" create -q -y -p "$cache/$package" --override-channels -c conda-forge "$package" >&2
   fi
-  echo "$cache/$1/bin/$program"
+  echo "$cache/$package/bin/$program"
 }
 
 case "${1:-}" in
@@ -31,9 +34,9 @@ case "${1:-}" in
     done
     exit 0
     ;;
-  seaweedfs | rclone) [ $# = 3 ] || exit 2 ;;
+  seaweedfs | minio | garage | rclone) [ $# = 3 ] || exit 2 ;;
   *)
-    sed -n '2,5s/^# //p' "$0" >&2
+    sed -n '2,6s/^# //p' "$0" >&2
     exit 2
     ;;
 esac
@@ -43,10 +46,44 @@ keys="$2"
 port="$3"
 data="$(dirname "$keys")/objects"
 mkdir -p "$data"
+pair="$(sed -E 's/.*"accessKey": *"([^"]*)", *"secretKey": *"([^"]*)".*/\1,\2/' "$keys")"
 if [ "$1" = rclone ]; then
   mkdir -p "$data/history"
-  pair="$(sed -E 's/.*"accessKey": *"([^"]*)", *"secretKey": *"([^"]*)".*/\1,\2/' "$keys")"
   exec "$path" serve s3 "$data" --addr "127.0.0.1:$port" --auth-key "$pair" --etag-hash '' --config ''
+fi
+if [ "$1" = minio ]; then
+  mkdir -p "$data/history"
+  export MINIO_ROOT_USER="${pair%,*}" MINIO_ROOT_PASSWORD="${pair#*,}" MINIO_BROWSER=off MINIO_UPDATE=off
+  exec "$path" server "$data" --address "127.0.0.1:$port" --certs-dir "$data.certs"
+fi
+if [ "$1" = garage ]; then
+  # It takes the next port too. Its key ids are GK and 24 hex digits, its secrets 64 hex digits.
+  export GARAGE_CONFIG_FILE="$data/garage.toml"
+  cat >"$GARAGE_CONFIG_FILE" <<END
+metadata_dir = "$data/meta"
+data_dir = "$data/data"
+db_engine = "sqlite"
+replication_factor = 1
+rpc_bind_addr = "127.0.0.1:$((port + 1))"
+rpc_public_addr = "127.0.0.1:$((port + 1))"
+rpc_secret = "${pair#*,}"
+[s3_api]
+s3_region = "us-east-1"
+api_bind_addr = "127.0.0.1:$port"
+END
+  (
+    until "$path" status >/dev/null 2>&1; do
+      kill -0 $$ || exit
+      sleep 0.2
+    done
+    if "$path" bucket info history >/dev/null 2>&1; then exit; fi
+    "$path" layout assign -z here -c 10G "$("$path" node id -q | cut -c1-16)"
+    "$path" layout apply --version 1
+    "$path" key import --yes "${pair%,*}" "${pair#*,}" >/dev/null
+    "$path" bucket create history
+    "$path" bucket allow --read --write history --key "${pair%,*}"
+  ) &
+  exec "$path" server
 fi
 # It takes seven more ports. By default gRPC would have each port plus 10000, which the system may
 # have given to an outgoing connection. The first write creates a bucket.

@@ -2,11 +2,12 @@ import type { LiveConfig } from '../broker/index.ts'
 import { type Clock, environment } from '../platform/index.ts'
 import type { OpenHistory } from '../store/index.ts'
 import { historyIn } from './openHistory.ts'
-import { S3Bucket, type S3Options } from './s3Bucket.ts'
+import { S3Bucket } from './s3Bucket.ts'
+import type { S3Options } from './s3Client.ts'
 
 const MINUTE_MS = 60_000
 
-/** Returns the history of a broker with `historyBucket`. Its store does not open without keys. */
+/** Returns the history of a broker with `historyBucket`. */
 export function brokerHistory(config: LiveConfig, clock: Clock): OpenHistory {
   const { settings, values } = config
   return historyIn({

@@ -1,9 +1,10 @@
 /** The object store as a history needs it. */
-import type { RequestCounts } from '../store/parts.ts'
+import type { BackupTarget } from '../store/index.ts'
+import { isMissing, type RequestCounts } from '../store/parts.ts'
 
 /** Names are relative to the place that the operator chose. */
 export interface Bucket {
-  /** Returns the names of the objects in a folder, ascending: the first `max` behind `after`. */
+  /** Returns the first `max` names after `after` in a folder, ascending. Some may be missing. */
   list(folder: string, page?: { readonly after?: string; readonly max: number }): Promise<string[]>
   /** Rejects with BucketError, whose status is 404 if the object is missing. */
   read(name: string): Promise<Buffer>
@@ -12,21 +13,29 @@ export interface Bucket {
    * number of bytes, which is smaller if the object ends before. Rejects like `read`.
    */
   readInto(name: string, at: number, buffers: readonly Buffer[]): Promise<number>
-  /** Writes a whole object, or nothing. */
+  /** After a rejection, the store may damage or delete the object of this name at any time. */
   write(name: string, bytes: Buffer): Promise<void>
   /** Succeeds for a missing object too. */
   remove(name: string): Promise<void>
+  /** Returns whether a write has shown that the bucket keeps versions. */
+  isVersioned?(): boolean
   /** Rejects the calls that are under way, and all later ones. */
   close(): void
 }
+
+/** Code of a write whose encryption the store has not confirmed. */
+export const NOT_ENCRYPTED = 'NotEncrypted'
 
 export class BucketError extends Error {
   override readonly name = 'BucketError'
   /** HTTP status; 0 without an answer. */
   readonly status: number
+  /** S3's error code, or `NOT_ENCRYPTED`; empty without one. */
+  readonly code: string
 
-  constructor(message: string, status: number) {
+  constructor(message: string, status: number, code = '') {
     super(message)
+    this.code = code
     this.status = status
   }
 }
@@ -42,16 +51,15 @@ export function scatter(bytes: Buffer, buffers: readonly Buffer[], at = 0): numb
   return copied
 }
 
-/** Resolves to null if the object is missing. */
-export function readIfThere(bucket: Bucket, name: string): Promise<Buffer | null> {
-  return bucket.read(name).catch((error: unknown) => {
-    if (isMissing(error)) return null
-    throw error
-  })
-}
-
-function isMissing(error: unknown): boolean {
-  return error instanceof BucketError && error.status === 404
+/** Returns one folder of a bucket. */
+export function inFolder(bucket: Bucket, folder: string): BackupTarget {
+  return {
+    list: name => bucket.list(`${folder}/${name}`),
+    read: name => bucket.read(`${folder}/${name}`),
+    readInto: (name, at, buffers) => bucket.readInto(`${folder}/${name}`, at, buffers),
+    write: (name, bytes) => bucket.write(`${folder}/${name}`, bytes),
+    remove: name => bucket.remove(`${folder}/${name}`)
+  }
 }
 
 /** Returns a bucket that adds its requests to `counts`, by the kinds that providers charge for. */
@@ -77,6 +85,7 @@ export function counted(bucket: Bucket, counts: Map<string, RequestCounts>): Buc
     readInto: (name, at, buffers) => count('GET', bucket.readInto(name, at, buffers), Number),
     write: (name, bytes) => count('PUT', bucket.write(name, bytes), () => bytes.length),
     remove: name => count('DELETE', bucket.remove(name)),
+    isVersioned: () => bucket.isVersioned?.() === true,
     close: () => bucket.close()
   }
 }

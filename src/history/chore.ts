@@ -29,6 +29,11 @@ export class Chore {
     this.#step = step
   }
 
+  /** As `problem`, once a step has failed twice in a row. */
+  get lastingProblem(): string | null {
+    return this.#failures > 1 ? this.problem : null
+  }
+
   start(delayMs = 0): void {
     if (this.#isStopped) return
     this.#timer = this.#host.clock.after(delayMs, () => {

@@ -3,7 +3,15 @@ import { crc32 } from 'node:zlib'
 import { endOfTurn, type Platform, pause } from '../platform/index.ts'
 import type { BucketReader, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
-import { BLOCK_BYTES, decodeSums, partName, type Range, type Sums, sumsName } from './layout.ts'
+import {
+  attemptAt,
+  BLOCK_BYTES,
+  decodeSums,
+  partName,
+  type Range,
+  type Sums,
+  sumsName
+} from './layout.ts'
 
 /** Requests at once. */
 export const DOWNLOADS_MAX = 16
@@ -68,7 +76,7 @@ export class Downloads {
   async #verified(places: readonly Place[]): Promise<Buffer[]> {
     const { blocks, clock } = this.#platform
     const { segment, part, first } = places[0]!
-    const name = partName(segment.folder, part)
+    const name = partName(segment.folder, part, attemptAt(segment, part.first))
     // Odd sizes would stay in the pool unused.
     const buffers = places.map(({ first, end }) =>
       end - first === BLOCK_BYTES ? blocks.take(BLOCK_BYTES) : Buffer.allocUnsafeSlow(end - first)
@@ -88,8 +96,8 @@ export class Downloads {
     return buffers
   }
 
-  sumsOf({ folder }: StoredSegment, part: Range): Promise<Sums> {
-    const name = sumsName(folder, part.first)
+  sumsOf(segment: StoredSegment, part: Range): Promise<Sums> {
+    const name = sumsName(segment.folder, part.first, attemptAt(segment, part.first))
     const known = this.#sums.get(name)
     if (known !== undefined) return known
     const sums = this.#bucket.read(name).then(bytes => {

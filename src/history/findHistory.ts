@@ -1,6 +1,6 @@
 import type { BackupTarget } from '../store/index.ts'
-import { readManifest, readPoints } from '../store/parts.ts'
-import { MARKERS } from './layout.ts'
+import { readIfThere, readManifest, readPoints } from '../store/parts.ts'
+import { LATEST_HISTORY, MARKERS } from './layout.ts'
 
 /**
  * Returns the folder from which a group is restored: that of its backups, unless a history is newer
@@ -15,12 +15,14 @@ export async function folderToRestore(
   const backup = (await readPoints(target)).at(-1)
   if (backup !== undefined && untilMs !== null && untilMs <= backup.timeMs) return group
   const found: { folder: string; text: string; logId: () => Promise<string> }[] = []
-  for (const id of await target.list(MARKERS)) {
+  // R-H10: the listing may lack the newest history.
+  const newest = String((await readIfThere(target, LATEST_HISTORY)) ?? '').match(/^\w+$/m) ?? []
+  for (const id of new Set([...(await target.list(MARKERS)), ...newest])) {
     const folder = `${group}/${id}`
     const history = await open(folder)
     const last = (await readPoints(history)).at(-1)
     if (last === undefined || last.timeMs <= (backup?.timeMs ?? 0)) continue
-    const whose = String(await target.read(`${MARKERS}/${id}`)).trim()
+    const whose = String((await readIfThere(target, `${MARKERS}/${id}`)) ?? 'no marker').trim()
     found.push({
       folder,
       text: `${folder} (${whose}, until ${new Date(last.timeMs).toISOString()})`,

@@ -3,23 +3,25 @@
  * (store/backup/backupFiles.ts) with two additions:
  *
  *    log/<position>-<bytes>    sealed segments are cut every 16 MiB and filled up with zeros, so
- *                              the name and the bytes of a part follow from the log alone (R-H3)
+ *                              the bytes of a part follow from the log alone (R-H3)
  *    sums/<position>           checksums of such a part; written after it
  *
- * `<group>/histories/<id>` marks each folder. Checksums, big-endian:
+ * Both names end with `-<attempt>` unless that is 0 (R-H9). `<group>/histories/<id>` marks each
+ * folder, and `<group>/latest/history` has the id of the newest one. Checksums, big-endian:
  *
  *    0  u32  crc      over the rest, continued from that of the object's name
  *    4  f64  entry    position of the entry with the part's first byte, or of the segment's end
  *   12  u32  …        CRC-32 of each block of 1 MiB
  */
 import { crc32 } from 'node:zlib'
-import { nameOf } from '../store/parts.ts'
+import { logPart, nameOf, PART_BYTES, type StoredSegment, withAttempt } from '../store/parts.ts'
 
-export const PART_BYTES = 16 * 1024 * 1024
+export { PART_BYTES }
 /** Unit of reads. */
 export const BLOCK_BYTES = 1024 * 1024
 /** Folder of a group with a marker for each of its histories. */
 export const MARKERS = 'histories'
+export const LATEST_HISTORY = 'latest/history'
 const CRCS_AT = 12
 
 /** Positions [first, end) of the log. */
@@ -39,23 +41,23 @@ export function sliceAt(segment: Range, position: number, bytes: number): Range 
   return { first, end: Math.min(segment.end, first + bytes) }
 }
 
-export function partName(folder: string, { first, end }: Range): string {
-  return `${folder}/log/${nameOf(first, end - first)}`
+export function partName(folder: string, { first, end }: Range, attempt: number): string {
+  return `${folder}/${logPart(first, end, attempt, null).name}`
 }
 
-export function sumsName(folder: string, first: number): string {
-  return `${folder}/sums/${nameOf(first)}`
+export function sumsName(folder: string, first: number, attempt: number): string {
+  return withAttempt(`${folder}/sums/${nameOf(first)}`, attempt)
+}
+
+/** Returns the attempt that has stored the part with this position. */
+export function attemptAt({ firstPosition, attempts }: StoredSegment, position: number): number {
+  return attempts?.[Math.floor((position - firstPosition) / PART_BYTES)] ?? 0
 }
 
 /** Returns the name of the object that marks a folder. */
 export function markerName(folder: string): string {
   const cut = folder.lastIndexOf('/')
   return `${folder.slice(0, cut)}/${MARKERS}${folder.slice(cut)}`
-}
-
-/** Returns the numbers in the name of a listed object; none if it is not ours. */
-export function numbersOf(name: string): number[] {
-  return /^\d{20}(-\d{20})*$/.test(name) ? name.split('-').map(Number) : []
 }
 
 export function encodeSums(name: string, { entryPosition, crcs }: Sums): Buffer {

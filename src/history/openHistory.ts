@@ -1,9 +1,11 @@
 import type { OpenHistory } from '../store/index.ts'
 import type { RequestCounts } from '../store/parts.ts'
+import { Auditor } from './auditor.ts'
 import { Backfill } from './backfill.ts'
 import { type Bucket, counted } from './bucket.ts'
 import { Chore } from './chore.ts'
 import { DownloadPace } from './pace.ts'
+import { Probe } from './probe.ts'
 import { HistoryReader } from './reader.ts'
 import { Remover } from './remover.ts'
 import { Uploader, type UploadSettings } from './uploader.ts'
@@ -32,22 +34,33 @@ export function historyIn(options: HistoryOptions): OpenHistory {
       pace,
       options.cacheBytes
     )
-    const uploader = new Uploader(host, bucket, options)
+    const probe = new Probe(host, bucket, options.group)
+    const auditor: Auditor = new Auditor(host, bucket, () => upload.lastingProblem !== null)
+    const uploader = new Uploader(host, bucket, options, { probe, auditor })
     const remover = new Remover(host, bucket)
     const backfill = new Backfill(host)
     const upload = new Chore({ clock, logger }, 'The upload of the history', () => uploader.step())
     const removal = new Chore({ clock, logger }, 'The removal of old objects', () => remover.step())
     const indexing = new Chore({ clock, logger }, 'Indexing the history', () => backfill.step())
-    const chores = [upload, removal, indexing]
+    const probing = new Chore({ clock, logger }, "The probe of the history's store", () =>
+      probe.step()
+    )
+    const audit = new Chore({ clock, logger }, "The check of the history's objects", () =>
+      auditor.step()
+    )
+    const chores = [probing, upload, removal, indexing, audit]
     return {
       reader,
+      verifier: auditor,
       get status() {
         return {
           behindMs: uploader.behindMs,
           uploadProblem: upload.problem,
           removalProblem: removal.problem,
           indexProblem: indexing.problem,
-          readProblem: reader.problem,
+          readProblem: reader.problem ?? auditor.problem,
+          probeProblem: probing.lastingProblem,
+          lostObjects: auditor.lostObjects,
           requests
         }
       },

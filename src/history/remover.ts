@@ -3,9 +3,8 @@
  * which never falls, so even a deposed leader removes nothing that is needed (R-H4).
  */
 import { decodeManifest } from '../raft/index.ts'
-import type { HistoryHost } from '../store/parts.ts'
-import { type Bucket, readIfThere } from './bucket.ts'
-import { numbersOf } from './layout.ts'
+import { type HistoryHost, numbersOf, readIfThere } from '../store/parts.ts'
+import type { Bucket } from './bucket.ts'
 
 /** Objects of one folder that a step looks at. The oldest ones are listed first. */
 const PAGE = 200
@@ -34,6 +33,7 @@ export class Remover {
     const hasMore =
       oldestIndex === null ||
       (await this.#removeBefore(`${folder}/state`, oldestIndex)) ||
+      (await this.#removeBefore(`${folder}/catalogs`, oldestIndex)) ||
       (await this.#removeBefore(`${folder}/sums`, start)) ||
       (await this.#removeBefore(`${folder}/log`, start))
     if (!hasMore) this.#cleared = start

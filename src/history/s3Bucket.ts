@@ -1,100 +1,78 @@
 /** A bucket in an S3-compatible object store. */
 import { createHash } from 'node:crypto'
-import { AwsV4Signer } from 'aws4fetch'
-import {
-  type Clock,
-  endOfTurn,
-  type HttpAnswer,
-  HttpClient,
-  type HttpRequest,
-  pause,
-  reasonOf
-} from '../platform/index.ts'
-import { type Bucket, BucketError, scatter } from './bucket.ts'
+import type { S3Client, ServerSideEncryption } from '@aws-sdk/client-s3'
+import { endOfTurn, type HttpAnswer, pause, reasonOf } from '../platform/index.ts'
+import { type Bucket, BucketError, NOT_ENCRYPTED, scatter } from './bucket.ts'
+import { type Exchange, loadS3Sdk, S3Connection, type S3Options, type S3Sdk } from './s3Client.ts'
 
 /** Hashed in one turn of the event loop, in about half a millisecond. */
 const HASH_BYTES = 256 * 1024
 const FIRST_PAUSE_MS = 50
+/** Errors below status 500 that a repetition may not meet. */
+const PASSING_CODES = ['RequestTimeout', 'BadDigest', 'OperationAborted', 'RequestTimeTooSkewed']
+const STALE_KEY_CODES = ['ExpiredToken', 'InvalidToken', 'InvalidAccessKeyId']
+/** Statuses that do not come from the store itself, which may still work on the request. */
+const IN_DOUBT = [0, 502, 504]
 
-type Content = Pick<HttpRequest, 'body' | 'sink'>
-type Variables = (name: string) => string | undefined
-
-export interface S3Keys {
-  readonly accessKeyId: string
-  readonly secretAccessKey: string
-  readonly sessionToken?: string
-}
-
-export interface S3Options {
-  readonly clock: Clock
-  /** s3://bucket or s3://bucket/path. */
-  readonly place: string
-  /** Returns the variables of AWS' tools, which stand in for settings that are empty or absent. */
-  readonly variables: Variables
-  readonly endpoint?: string
-  readonly region?: string
-  /** Asked for each request, so that keys can be changed. */
-  keys?(): S3Keys
-  /** Value of `x-amz-server-side-encryption`; empty for the bucket's default. */
-  readonly encryption?: string
-  readonly kmsKeyId?: string
-  /** Times that a request is repeated after a passing failure, with growing pauses. Default 0. */
-  readonly retries?: number
-}
+/** Sends a command. `via` must be passed to `send`. */
+type Send<T> = (client: S3Client, sdk: S3Sdk, via: object) => Promise<T>
 
 export class S3Bucket implements Bucket {
   readonly #options: S3Options
-  readonly #root: string
+  readonly #connection: S3Connection
   /** Empty, or ends with a slash. */
   readonly #path: string
-  readonly #region: string
-  readonly #client = new HttpClient()
-  /** Signing keys, of which there is one a day. */
-  readonly #derived = new Map<string, ArrayBuffer>()
   #wasReached = false
+  #isVersioned = false
 
-  /** Throws if the place is no address of a bucket, or if there are no keys. */
+  /** Throws if the place is no address of a bucket, or if the endpoint is malformed. */
   constructor(options: S3Options) {
-    const { place, variables } = options
-    const [, bucket, path = ''] = /^s3:\/\/([^/]+)(?:\/(.*?))?\/*$/.exec(place) ?? []
-    if (bucket === undefined) throw new Error(`${place}: use s3://bucket/path`)
+    const [, bucket, path = ''] = /^s3:\/\/([^/]+)(?:\/(.*?))?\/*$/.exec(options.place) ?? []
+    if (bucket === undefined) throw new Error(`${options.place}: use s3://bucket/path`)
     this.#options = options
     this.#path = path === '' ? '' : `${path}/`
-    this.#region =
-      options.region || variables('AWS_REGION') || variables('AWS_DEFAULT_REGION') || 'us-east-1'
-    const endpoint =
-      options.endpoint || variables('AWS_ENDPOINT_URL_S3') || variables('AWS_ENDPOINT_URL')
-    this.#root = bucketUrl(bucket, this.#region, endpoint)
-    this.#keys()
+    this.#connection = new S3Connection(options, bucket)
   }
 
   async list(folder: string, page?: { after?: string; max: number }): Promise<string[]> {
-    const names: string[] = []
+    const names = new Set<string>()
     const prefix = `${this.#path}${folder}/`
-    const { after, max = Number.POSITIVE_INFINITY } = page ?? {}
-    let token: string | undefined
-    do {
-      const query = [
-        ['list-type', '2'],
-        ['prefix', prefix]
-      ]
-      if (page !== undefined) query.push(['max-keys', String(max - names.length)])
-      if (token !== undefined) query.push(['continuation-token', token])
-      else if (after !== undefined) query.push(['start-after', prefix + after])
-      const text = query.map(([name, value]) => `${name}=${encodeURIComponent(value!)}`).join('&')
-      const xml = String((await this.#ask('GET', `${this.#root}?${text}`)).body)
-      // The page of a proxy must not pass for an empty folder.
-      if (!xml.includes('<ListBucketResult'))
-        throw new BucketError(`GET ${this.#root}?${text} was not answered with a list`, 0)
-      for (const [, key] of xml.matchAll(/<Key>([^<]*)<\/Key>/g))
-        names.push(key!.slice(key!.lastIndexOf('/') + 1))
-      token = /<NextContinuationToken>([^<]+)</.exec(xml)?.[1]
-    } while (token !== undefined && names.length < max)
-    return names
+    const { max = Number.POSITIVE_INFINITY } = page ?? {}
+    let after = page?.after
+    for (let token: string | undefined; names.size < max; ) {
+      const input = {
+        Bucket: this.#connection.bucket,
+        Prefix: prefix,
+        MaxKeys: page === undefined ? undefined : max - names.size,
+        ContinuationToken: token,
+        StartAfter: token === undefined && after !== undefined ? prefix + after : undefined
+      }
+      const { output, answer } = await this.#ask((client, sdk, via) =>
+        client.send(new sdk.ListObjectsV2Command(input), via)
+      )
+      // The SDK takes the page of a proxy for an empty folder.
+      if (!answer.body.includes('ListBucketResult'))
+        throw new BucketError(`the response to a listing of ${prefix} is no list`, 0)
+      const known = names.size
+      for (const { Key = '' } of output.Contents ?? []) {
+        const name = Key.slice(Key.lastIndexOf('/') + 1)
+        if (name > (page?.after ?? '')) names.add(name)
+        if (name > (after ?? '')) after = name
+      }
+      const next = output.NextContinuationToken || undefined
+      // Some stores end a listing early and call it complete, so only an empty page ends it.
+      if (names.size === known && (next === undefined || next === token)) {
+        if (output.IsTruncated === true && page === undefined)
+          throw new BucketError(`the store does not continue the listing of ${prefix}`, 0)
+        break
+      }
+      token = next
+    }
+    return [...names].sort()
   }
 
   async read(name: string): Promise<Buffer> {
-    return (await this.#ask('GET', this.#urlOf(name))).body
+    return (await this.#get(name)).body
   }
 
   async readInto(name: string, at: number, buffers: readonly Buffer[]): Promise<number> {
@@ -103,13 +81,18 @@ export class S3Bucket implements Bucket {
     const take = (chunk: Buffer, from: number): void => {
       filled = from + scatter(chunk, buffers, from)
     }
-    const headers = { range: `bytes=${at}-${at + bytes - 1}` }
-    const { body } = await this.#ask('GET', this.#urlOf(name), headers, { sink: { bytes, take } })
-    // The status does not tell whether the store has ignored the range: rclone always says 200.
-    if (body.length > 0) take(body.length <= bytes ? body : body.subarray(at), 0)
-    return filled
+    try {
+      const { body } = await this.#get(name, `bytes=${at}-${at + bytes - 1}`, { bytes, take })
+      // The status does not tell whether the store has ignored the range: rclone always says 200.
+      if (body.length > 0) take(body.length <= bytes ? body : body.subarray(at), 0)
+      return filled
+    } catch (error) {
+      if ((error as BucketError).status === 416) return 0
+      throw error
+    }
   }
 
+  /** Rejects with the code `NOT_ENCRYPTED` if the store does not confirm the encryption. */
   async write(name: string, bytes: Buffer): Promise<void> {
     const { encryption, kmsKeyId, clock } = this.#options
     // With it the store refuses a body that was damaged on its way.
@@ -118,104 +101,99 @@ export class S3Bucket implements Bucket {
       if (at > 0) await endOfTurn(clock)
       hash.update(bytes.subarray(at, at + HASH_BYTES))
     }
-    const headers = {
-      'content-md5': hash.digest('base64'),
-      ...(encryption ? { 'x-amz-server-side-encryption': encryption } : {}),
-      ...(kmsKeyId ? { 'x-amz-server-side-encryption-aws-kms-key-id': kmsKeyId } : {})
+    const input = {
+      ...this.#object(name),
+      Body: bytes,
+      ContentMD5: hash.digest('base64'),
+      ServerSideEncryption: (encryption || undefined) as ServerSideEncryption | undefined,
+      SSEKMSKeyId: kmsKeyId || undefined
     }
-    await this.#ask('PUT', this.#urlOf(name), headers, { body: bytes })
+    const send: Send<{
+      ServerSideEncryption?: string | undefined
+      VersionId?: string | undefined
+    }> = (client, sdk, via) => client.send(new sdk.PutObjectCommand(input), via)
+    const { output } = await this.#ask(send, { isWrite: true })
+    this.#isVersioned = (output.VersionId ?? 'null') !== 'null'
+    if (!encryption || output.ServerSideEncryption === encryption) return
+    await this.remove(name).catch(() => {})
+    const reason = `the store has not confirmed the encryption ${encryption}: enable it there, or remove historyEncryption`
+    throw new BucketError(reason, 200, NOT_ENCRYPTED)
   }
 
   async remove(name: string): Promise<void> {
-    await this.#ask('DELETE', this.#urlOf(name)).catch((error: BucketError) => {
+    await this.#ask((client, sdk, via) =>
+      client.send(new sdk.DeleteObjectCommand(this.#object(name)), via)
+    ).catch((error: BucketError) => {
       if (error.status !== 404) throw error
     })
   }
 
+  isVersioned(): boolean {
+    return this.#isVersioned
+  }
+
   close(): void {
-    this.#client.close()
+    this.#connection.close()
   }
 
-  #urlOf(name: string): string {
-    return `${this.#root}/${(this.#path + name).split('/').map(encodeURIComponent).join('/')}`
+  #object(name: string): { Bucket: string; Key: string } {
+    return { Bucket: this.#connection.bucket, Key: this.#path + name }
   }
 
-  #keys(): S3Keys {
-    const { keys, variables } = this.#options
-    const own = keys?.()
-    if (own !== undefined && own.accessKeyId !== '') return own
-    const accessKeyId = variables('AWS_ACCESS_KEY_ID') ?? ''
-    const secretAccessKey = variables('AWS_SECRET_ACCESS_KEY') ?? ''
-    if (accessKeyId === '' || secretAccessKey === '') {
-      const other = own === undefined ? '' : ', or historyAccessKey and historySecretKey'
-      throw new Error(`set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment${other}`)
-    }
-    const sessionToken = variables('AWS_SESSION_TOKEN')
-    return { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) }
+  async #get(name: string, range?: string, sink?: Exchange['sink']): Promise<HttpAnswer> {
+    const input = { ...this.#object(name), Range: range }
+    const send: Send<unknown> = (client, sdk, via) =>
+      client.send(new sdk.GetObjectCommand(input), via)
+    return (await this.#ask(send, { sink })).answer
   }
 
-  async #ask(
-    method: string,
-    url: string,
-    headers: Record<string, string> = {},
-    content: Content = {}
-  ): Promise<HttpAnswer> {
+  async #ask<T>(
+    send: Send<T>,
+    { sink, isWrite = false }: { sink?: Exchange['sink']; isWrite?: boolean } = {}
+  ): Promise<{ output: T; answer: HttpAnswer }> {
     const { clock, retries = 0 } = this.#options
-    for (let tries = 0; ; tries++) {
+    for (let tries = 0, hasMoved = false; ; ) {
+      const exchange: Exchange = { sink }
       try {
-        return await this.#askOnce(method, url, headers, content)
-      } catch (error) {
-        const { status } = error as BucketError
+        const output = await send(await this.#connection.client(), await loadS3Sdk(), { exchange })
+        this.#wasReached = true
+        return { output, answer: exchange.answer! }
+      } catch (cause) {
+        const error = errorOf(cause, exchange)
+        const { status, code } = error
+        this.#wasReached ||= status !== 0
+        const region = exchange.answer?.headers['x-amz-bucket-region']
+        if (!hasMoved && region !== undefined && [301, 307, 400].includes(status)) {
+          this.#connection.moveTo(region)
+          hasMoved = true
+          continue
+        }
+        if (STALE_KEY_CODES.includes(code)) this.#connection.forgetCredentials()
         // A wrong address is reported at once.
-        const mayPass = status >= 500 || status === 429 || (status === 0 && this.#wasReached)
-        if (!mayPass || tries >= retries) throw error
+        const mayPass =
+          (status >= 500 && status !== 501) ||
+          status === 429 ||
+          code === 'ExpiredToken' ||
+          PASSING_CODES.includes(code) ||
+          (status === 0 && this.#wasReached)
+        // R-H9: the caller repeats such a write under another name.
+        if (!mayPass || tries >= retries || (isWrite && IN_DOUBT.includes(status))) throw error
       }
-      await pause(clock, FIRST_PAUSE_MS * 2 ** tries)
+      await pause(clock, FIRST_PAUSE_MS * 2 ** tries++)
     }
-  }
-
-  /** Errors go to logs, so they quote neither headers nor the store's text: both may hold keys. */
-  async #askOnce(
-    method: string,
-    url: string,
-    plain: Record<string, string>,
-    content: Content
-  ): Promise<HttpAnswer> {
-    const headers = await this.#signed(method, url, plain, this.#keys()).catch(() => {
-      throw new BucketError('a request cannot be signed: check the keys for stray characters', 0)
-    })
-    const answer = await this.#client
-      .request({ method, url: new URL(url), headers, ...content })
-      .catch((error: unknown) => {
-        throw new BucketError(`${method} ${url} failed: ${reasonOf(error)}`, 0)
-      })
-    this.#wasReached = true
-    const { status } = answer
-    if (status >= 200 && status < 300) return answer
-    const code = /<Code>(\w{1,64})</.exec(answer.body.toString('utf8', 0, 4096))?.[1] ?? ''
-    throw new BucketError(`${method} ${url} was refused: ${status} ${code}`.trim(), status)
-  }
-
-  async #signed(
-    method: string,
-    url: string,
-    headers: Record<string, string>,
-    keys: S3Keys
-  ): Promise<Record<string, string>> {
-    if (this.#derived.size > 1) this.#derived.clear()
-    const scope = { service: 's3', region: this.#region, cache: this.#derived }
-    const signed = await new AwsV4Signer({ method, url, headers, ...keys, ...scope }).sign()
-    return Object.fromEntries(signed.headers)
   }
 }
 
-/**
- * Returns the bucket's address. Some stores want its name in the host: `{bucket}` in the endpoint.
- */
-function bucketUrl(bucket: string, region: string, endpoint: string | undefined): string {
-  if (!endpoint) return `https://${bucket}.s3.${region}.amazonaws.com`
-  if (!/^https?:\/\/[^@?#\s]+$/.test(endpoint))
-    throw new Error("the bucket's endpoint must look like https://host:port, without a password")
-  const url = endpoint.replace(/\/+$/, '')
-  return url.includes('{bucket}') ? url.replace('{bucket}', bucket) : `${url}/${bucket}`
+/** Errors go to logs, so they quote neither headers nor the store's text: both may hold keys. */
+function errorOf(cause: unknown, { request, answer }: Exchange): BucketError {
+  if (request === undefined) {
+    const remedy = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or provide a profile or a role'
+    return new BucketError(`a request cannot be signed (${reasonOf(cause)}): ${remedy}`, 0)
+  }
+  if (answer === undefined) return new BucketError(`${request} failed: ${reasonOf(cause)}`, 0)
+  if (answer.status < 300) return new BucketError(`${request} got a response that is not S3's`, 0)
+  const { Code } = cause as { Code?: unknown }
+  const code = typeof Code === 'string' && /^\w{1,64}$/.test(Code) ? Code : ''
+  const { status } = answer
+  return new BucketError(`${request} was refused: ${status} ${code}`.trim(), status, code)
 }

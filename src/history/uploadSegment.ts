@@ -8,18 +8,24 @@ import {
 } from '../raft/index.ts'
 import {
   decodeCommands,
+  differenceFrom,
   type HistoryChange,
   type HistoryHead,
   type HistoryHost,
   nameOf,
+  numbersOf,
+  readIfThere,
   readStoreTime,
-  StoredMessageView
+  StoredMessageView,
+  type StoredSegment,
+  writeVerified
 } from '../store/parts.ts'
-import { type Bucket, readIfThere } from './bucket.ts'
+import type { SegmentAttempts } from './attempts.ts'
+import type { Bucket } from './bucket.ts'
 import {
+  attemptAt,
   decodeSums,
   encodeSums,
-  numbersOf,
   PART_BYTES,
   partName,
   type Range,
@@ -37,13 +43,14 @@ export class ForeignPartError extends Error {
   override readonly name = 'ForeignPartError'
 }
 
-/** Resolves to the change that records the segment, once all of it is in the bucket (R-H1). */
+/** Resolves to the change that records the segment, once all of it was read back (R-H1). */
 export async function uploadSegment(
   host: HistoryHost,
   bucket: Bucket,
   { folder, beganAt }: HistoryHead,
-  range: EntryRange
-): Promise<HistoryChange> {
+  range: EntryRange,
+  attempts: SegmentAttempts
+): Promise<Extract<HistoryChange, { kind: 'stored' }>> {
   const deleted: [string, number][] = []
   const seen: { last: Entry | null; messages: Entry | null; firstStoreMs: number | null } = {
     last: null,
@@ -68,7 +75,7 @@ export async function uploadSegment(
       range,
       visit
     )) {
-      const upload = uploadPart(bucket, folder, part)
+      const upload = uploadPart(bucket, folder, part, attempts)
       upload.catch(() => {})
       if (uploads.push(upload) >= PARTS_AT_ONCE) await uploads.shift()
       if (!host.node().ready) throw new Error('this member no longer leads')
@@ -82,6 +89,7 @@ export async function uploadSegment(
   const before = host.tables.history.segments.findLast(each => each.firstPosition < range.first)
   const ownMs = seen.messages === null ? 0 : lastStoreTime(seen.messages)
   const lastStoreMs = Math.max(before?.lastStoreMs ?? 0, ownMs)
+  const used = attempts.publish()
   const segment = {
     folder,
     firstPosition: range.first,
@@ -91,21 +99,38 @@ export async function uploadSegment(
     bytes: last.position + last.bytes.length + BLANK_HEADER_BYTES - range.first,
     lastTimeMs: last.timeMs,
     firstStoreMs: seen.firstStoreMs ?? lastStoreMs,
-    lastStoreMs
+    lastStoreMs,
+    ...(used.some(attempt => attempt > 0) ? { attempts: used } : {})
   }
   return { kind: 'stored', segment, deleted }
 }
 
 /** Skips a part that an earlier attempt, or an earlier leader, has completed. */
-async function uploadPart(bucket: Bucket, folder: string, part: Part): Promise<void> {
-  const name = sumsName(folder, part.first)
-  const sums = encodeSums(name, part)
-  const found = await readIfThere(bucket, name)
-  if (found?.equals(sums) === true) return
-  if (found !== null && decodeSums(name, found) !== null)
+async function uploadPart(
+  bucket: Bucket,
+  folder: string,
+  part: Part,
+  attempts: SegmentAttempts
+): Promise<void> {
+  const hasSums = async (attempt: number): Promise<boolean> => {
+    const name = sumsName(folder, part.first, attempt)
+    const found = await readIfThere(bucket, name)
+    if (found === null || decodeSums(name, found) === null) return false
+    if (found.equals(encodeSums(name, part))) return true
     throw new ForeignPartError(`${name} was written for another log`)
-  await bucket.write(partName(folder, part), part.bytes)
-  await bucket.write(name, sums)
+  }
+  const last = attempts.last(part)
+  const lastName = partName(folder, part, last)
+  if ((await hasSums(last)) && (await differenceFrom(bucket, lastName, part.bytes)) === null) return
+  if (attempts.isDisposable(part))
+    for (const name of [sumsName(folder, part.first, last), lastName])
+      await bucket.remove(name).catch(() => {})
+  const attempt = attempts.next(part)
+  // A copy of this member would choose the same number.
+  if (attempt !== last) await hasSums(attempt)
+  await writeVerified(bucket, partName(folder, part, attempt), part.bytes)
+  const name = sumsName(folder, part.first, attempt)
+  await writeVerified(bucket, name, encodeSums(name, part))
 }
 
 /** The messages of an entry have one store time, unless they were imported. */
@@ -116,17 +141,30 @@ function lastStoreTime({ bytes, count }: Entry): number {
   return view.storeTimestamp
 }
 
-/** Removes the pieces that points have added while the segment grew. Its parts replace them. */
-export async function removePieces(bucket: Bucket, folder: string, segment: Range): Promise<void> {
+/**
+ * Removes the pieces that points have added while the segment grew. Its parts replace them.
+ * `lastAttempt`: higher ones may be those of a later leader.
+ */
+export async function removePieces(
+  bucket: Bucket,
+  segment: Range,
+  stored: StoredSegment,
+  lastAttempt: number
+): Promise<void> {
+  const { folder } = stored
+  const isPiece = async (first: number, bytes: number, attempt: number): Promise<boolean> => {
+    const part = sliceAt(segment, first, PART_BYTES)
+    if (part.first !== first || part.end - first !== bytes) return true
+    if (attempt === 0 || attempt === attemptAt(stored, first) || attempt > lastAttempt) return false
+    return (await readIfThere(bucket, sumsName(folder, first, attempt))) === null
+  }
   for (let after = nameOf(segment.first); ; ) {
     const names = await bucket.list(`${folder}/log`, { after, max: PAGE })
     for (const name of names) {
-      const [first, bytes] = numbersOf(name)
+      const [first, bytes = 0, attempt = 0] = numbersOf(name)
       if (first === undefined || first < segment.first) continue
       if (first >= segment.end) return
-      const part = sliceAt(segment, first, PART_BYTES)
-      if (part.first !== first || part.end - first !== bytes)
-        await bucket.remove(`${folder}/log/${name}`)
+      if (await isPiece(first, bytes, attempt)) await bucket.remove(`${folder}/log/${name}`)
     }
     const last = names.at(-1) ?? ''
     if (names.length < PAGE || last <= after) return

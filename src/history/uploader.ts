@@ -3,23 +3,26 @@
  * point now and then, to which `mqadmin restore` can return.
  *
  * A deposed leader may go on without harm (R-H3): it uploads committed bytes only, under names that
- * follow from them, and the log takes no more records from it.
+ * determine them, and the log takes no more records from it.
  */
-import { join } from 'node:path'
-import { type CopiedSegment, encodeManifest, Feature, type Manifest } from '../raft/index.ts'
+import { Feature } from '../raft/index.ts'
 import {
   type HistoryChange,
   type HistoryHead,
   type HistoryHost,
-  type HistoryPoint,
-  nameOf,
-  POINT_STATE,
-  pointName
+  readIfThere,
+  readLatest,
+  type StoredSegment,
+  writeVerified
 } from '../store/parts.ts'
-import { type Bucket, readIfThere } from './bucket.ts'
-import { markerName, PART_BYTES, partName, sumsName } from './layout.ts'
-import { type EntryRange, partsOf } from './logParts.ts'
+import { Attempts } from './attempts.ts'
+import type { Auditor } from './auditor.ts'
+import { type Bucket, BucketError, inFolder, NOT_ENCRYPTED } from './bucket.ts'
+import { attemptAt, LATEST_HISTORY, markerName, sumsName } from './layout.ts'
+import type { EntryRange } from './logParts.ts'
+import type { Probe } from './probe.ts'
 import { ForeignPartError, removePieces, uploadSegment } from './uploadSegment.ts'
+import { writePoint } from './writePoint.ts'
 
 const ID_BYTES = 8
 /** Pause after a point has failed, ms: each attempt writes the whole state to the disk. */
@@ -36,6 +39,11 @@ export class Uploader {
   readonly #host: HistoryHost
   readonly #bucket: Bucket
   readonly #settings: UploadSettings
+  readonly #probe: Probe
+  readonly #auditor: Auditor
+  readonly #attempts: Attempts
+  /** Whether the catalog of the last point names parts that were replaced since. */
+  #isCatalogStale = false
   /** Term in which the bucket was last found to be the group's; 0 after a failure. */
   #checkedTerm = 0
   /** Monotonic times, ms. */
@@ -43,8 +51,16 @@ export class Uploader {
   #pointRetryMs = 0
   #pointError: unknown = null
 
-  constructor(host: HistoryHost, bucket: Bucket, settings: UploadSettings) {
+  constructor(
+    host: HistoryHost,
+    bucket: Bucket,
+    settings: UploadSettings,
+    checks: { probe: Probe; auditor: Auditor }
+  ) {
     this.#host = host
+    this.#probe = checks.probe
+    this.#auditor = checks.auditor
+    this.#attempts = new Attempts(host)
     this.#bucket = bucket
     this.#settings = settings
     this.#caughtUpMs = this.#nowMs
@@ -64,6 +80,8 @@ export class Uploader {
       if (this.#host.node().ready && (await this.#work())) return true
     } catch (error) {
       this.#checkedTerm = 0
+      // Further attempts would store more plain text.
+      if (error instanceof BucketError && error.code === NOT_ENCRYPTED) this.#probe.repeat()
       if (this.#host.node().ready) throw error
     }
     this.#caughtUpMs = this.#nowMs
@@ -73,16 +91,20 @@ export class Uploader {
   async #work(): Promise<boolean> {
     const { tables, node, logger } = this.#host
     const { head } = tables.history
+    this.#attempts.leadIn(node().term)
     // A restored group has another id. Its predecessor may still run, and owns the old folder.
     if (head?.logId !== node().status().logId) return await this.#begin()
     const isPointDue = this.#isPointDue(head)
     // No restore reaches back before the first point, so it does not wait for a backlog.
     const isFirst = isPointDue && head.point === null && this.#pointError === null
     const sealed = isFirst ? null : this.#nextSealed()
-    if (sealed === null && !isPointDue) return false
+    const lost = this.#auditor.repairable(head.folder)
+    if (sealed === null && !isPointDue && lost === null) return false
+    await this.#probe.pass()
     await this.#checkBucket(head)
     try {
-      if (sealed === null) await this.#tryPoint(head)
+      if (lost !== null) await this.#repair(head, lost)
+      else if (sealed === null) await this.#tryPoint(head)
       else await this.#store(head, sealed)
     } catch (error) {
       if (!(error instanceof ForeignPartError)) throw error
@@ -105,20 +127,39 @@ export class Uploader {
     const after = tables.history.head?.folder ?? null
     this.#checkedTerm = 0
     await this.#record({ kind: 'begin', folder, after, logId, segmentBytes })
+    this.#attempts.advance()
     logger.info('The history begins in a new folder of the bucket', { folder, after })
     return true
   }
 
   /** Rejects if this member's bucket is not the one that earlier leaders wrote to. */
-  async #checkBucket({ folder }: HistoryHead): Promise<void> {
+  async #checkBucket(head: HistoryHead): Promise<void> {
     const { term } = this.#host.node()
-    if (term === this.#checkedTerm) return
-    const last = this.#host.tables.history.segments.findLast(each => each.folder === folder)
-    const name = last === undefined ? null : sumsName(folder, last.firstPosition)
-    if (name !== null && (await readIfThere(this.#bucket, name)) === null)
-      throw new Error(`the bucket lacks ${name}: do all members have the same historyBucket?`)
-    await this.#bucket.write(markerName(folder), Buffer.from(`${this.#settings.description}\n`))
+    const mayLackMarker = head.point !== null && head.point === this.#auditor.lostPoint
+    if (term === this.#checkedTerm && !mayLackMarker) return
+    if (term !== this.#checkedTerm) await this.#mustBeOurs(head)
+    const { folder } = head
+    const { group, description } = this.#settings
+    const marker = Buffer.from(`${description}\n`)
+    if ((await readIfThere(this.#bucket, markerName(folder)))?.equals(marker) !== true) {
+      const id = Buffer.from(`${folder.slice(folder.lastIndexOf('/') + 1)}\n`)
+      await this.#bucket.write(`${group}/${LATEST_HISTORY}`, id)
+      await writeVerified(this.#bucket, markerName(folder), marker)
+    }
     this.#checkedTerm = term
+  }
+
+  async #mustBeOurs({ folder, point }: HistoryHead): Promise<void> {
+    const own = this.#host.tables.history.segments.filter(each => each.folder === folder)
+    const last = own.at(-1)
+    // Whatever the bucket lacks can still be uploaded from the disk.
+    if (last === undefined || own[0]!.firstPosition >= this.#host.log().startPosition) return
+    const name = sumsName(folder, last.firstPosition, attemptAt(last, last.firstPosition))
+    if ((await readIfThere(this.#bucket, name)) !== null) return
+    // The right bucket may have lost that one object.
+    const latest = await readLatest(inFolder(this.#bucket, folder))
+    if (latest === null || point === null || latest.index < point.index)
+      throw new Error(`the bucket lacks ${name}: do all members have the same historyBucket?`)
   }
 
   /** Returns the first segment that the bucket lacks; null if it may still change. */
@@ -135,10 +176,40 @@ export class Uploader {
   }
 
   async #store(head: HistoryHead, range: EntryRange): Promise<void> {
-    await this.#record(await uploadSegment(this.#host, this.#bucket, head, range))
-    if ((head.point?.position ?? 0) <= range.first) return
-    // Pieces that are left go when the segment expires.
-    await removePieces(this.#bucket, head.folder, range).catch(() => {})
+    const attempts = this.#attempts.of(head.folder, range.first, null)
+    const change = await uploadSegment(this.#host, this.#bucket, head, range, attempts)
+    await this.#record(change)
+    this.#attempts.advance()
+    // Only the next catalog tells a restore the names of parts with attempt numbers.
+    if ((head.point?.position ?? 0) > range.first && change.segment.attempts === undefined)
+      await this.#removePieces(change.segment)
+  }
+
+  /** Uploads the parts of a stored segment again that the bucket has lost. */
+  async #repair(head: HistoryHead, stored: StoredSegment): Promise<void> {
+    const { folder, firstPosition, firstIndex, lastIndex } = stored
+    const range = {
+      first: firstPosition,
+      end: firstPosition + head.segmentBytes,
+      firstIndex,
+      lastIndex
+    }
+    const attempts = this.#attempts.of(folder, firstPosition, stored)
+    const { segment } = await uploadSegment(this.#host, this.#bucket, head, range, attempts)
+    if (segment.attempts?.some((attempt, i) => attempt !== (stored.attempts?.[i] ?? 0))) {
+      await this.#record({ kind: 'repaired', folder, firstPosition, attempts: segment.attempts })
+      this.#isCatalogStale = true
+    }
+    this.#auditor.repaired(stored)
+    this.#host.logger.info('A segment that the bucket had lost is stored again', {
+      position: firstPosition
+    })
+  }
+
+  /** Pieces that are left go when the segment expires. */
+  async #removePieces(segment: StoredSegment): Promise<void> {
+    const range = { first: segment.firstPosition, end: this.#host.tables.history.endOf(segment) }
+    await removePieces(this.#bucket, range, segment, this.#attempts.highest).catch(() => {})
   }
 
   async #record(change: HistoryChange): Promise<void> {
@@ -150,7 +221,7 @@ export class Uploader {
     const { node, machine, tables, log } = this.#host
     // Segments that are to leave the disk may be in no folder, or in another group's.
     if (log().startPosition < tables.trim.position) return false
-    if (point === null) return true
+    if (point === null || point === this.#auditor.lostPoint || this.#isCatalogStale) return true
     // The record of a point is no reason for the next one.
     if (machine.appliedIndex <= point.index + 1) return false
     return node().timeMs() - point.timeMs >= this.#settings.pointIntervalMs()
@@ -158,103 +229,32 @@ export class Uploader {
 
   async #tryPoint(head: HistoryHead): Promise<void> {
     if (this.#nowMs < this.#pointRetryMs) throw this.#pointError
-    const { platform, directory } = this.#host
-    const path = join(directory, POINT_STATE)
     try {
-      await this.#writePoint(head, path)
+      await this.#writePoint(head)
       this.#pointError = null
     } catch (error) {
       if (this.#pointError !== null) this.#pointRetryMs = this.#nowMs + POINT_RETRY_MS
       this.#pointError = error instanceof ForeignPartError ? null : error
       throw error
-    } finally {
-      await platform.disk.remove(path)
     }
   }
 
-  /** Writes the manifest last: it makes the rest valid. */
-  async #writePoint(head: HistoryHead, statePath: string): Promise<void> {
-    const { node, dates, machine, tables, checkpoints, saveState } = this.#host
-    const { folder } = head
-    const state = await saveState(statePath)
-    // The log goes on while the state is saved. The point needs all that is stored by its time.
-    const at = { index: machine.appliedIndex, timeMs: dates.storeMs() }
-    const { trim } = tables
-    await checkpoints.sync()
-    const described = await node().manifestOf(`point-${at.index}`, { ...state, index: at.index })
-    // The restored group would not know where its log starts.
-    if (described.start.position > trim.position) throw new Error('the log was trimmed meanwhile')
-    const manifest = { ...described, stateIndex: state.index }
-    const last = manifest.segments.at(-1)!
-    for (let sealed = this.#nextSealed(); sealed !== null && sealed.first < last.firstPosition; ) {
-      await this.#store(head, sealed)
-      sealed = this.#nextSealed()
-    }
-    await this.#uploadPieces(head, manifest)
-    await this.#uploadState(
-      statePath,
-      state.bytes,
-      offset => `${folder}/state/${nameOf(at.index, at.timeMs, offset)}`
-    )
-    if (!manifest.segments.every(segment => segment === last || this.#isStored(segment, folder)))
-      throw new Error('the log was trimmed meanwhile')
-    const earlier = this.#earlier(head, manifest.start.position)
-    await this.#bucket.write(`${folder}/${pointName(at)}`, encodeManifest({ ...manifest, earlier }))
-    const { index, endPosition: position, start } = manifest
-    const point = { index, position, start: start.position, timeMs: node().timeMs() }
-    await this.#record({ kind: 'point', folder, point })
-  }
-
-  #isStored({ firstPosition }: CopiedSegment, folder: string): boolean {
-    return this.#host.tables.history.segmentAt(firstPosition)?.folder === folder
-  }
-
-  /** Uploads what the growing segment has got since the last point. */
-  async #uploadPieces({ folder, point }: HistoryHead, manifest: Manifest): Promise<void> {
-    const last = manifest.segments.at(-1)!
-    const goesOn =
-      point !== null && point.position > last.firstPosition && (await this.#has(folder, point))
-    const range = {
-      first: goesOn ? point.position : last.firstPosition,
-      firstIndex: goesOn ? point.index + 1 : last.firstIndex,
-      end: manifest.endPosition,
-      lastIndex: manifest.index
-    }
-    const { log, platform } = this.#host
-    for await (const piece of partsOf({ log: log(), clock: platform.clock }, range))
-      await this.#bucket.write(partName(folder, piece), piece.bytes)
-  }
-
-  /** Whether the point is in this bucket: `historyBucket` may have changed since it was written. */
-  async #has(folder: string, { index }: HistoryPoint): Promise<boolean> {
-    const after = nameOf(index)
-    const [name] = await this.#bucket.list(`${folder}/points`, { after, max: 1 })
-    return name?.startsWith(after) === true
-  }
-
-  async #uploadState(path: string, size: number, name: (offset: number) => string): Promise<void> {
-    const file = await this.#host.platform.disk.open(path)
-    try {
-      for (let offset = 0; offset < size; offset += PART_BYTES) {
-        const bytes = Buffer.allocUnsafeSlow(Math.min(PART_BYTES, size - offset))
-        if ((await file.read(bytes, 0, bytes.length, offset)) !== bytes.length)
-          throw new Error(`${path} ends too early`)
-        await this.#bucket.write(name(offset), bytes)
+  async #writePoint(head: HistoryHead): Promise<void> {
+    const { folder, point: before } = head
+    const point = await writePoint(this.#host, inFolder(this.#bucket, folder), head, {
+      reusesPieces: before !== this.#auditor.lostPoint,
+      nextAttempt: () => this.#attempts.draw(),
+      storeBefore: async position => {
+        for (let next = this.#nextSealed(); next !== null && next.first < position; ) {
+          await this.#store(head, next)
+          next = this.#nextSealed()
+        }
       }
-    } finally {
-      await file.close()
-    }
-  }
-
-  /** Returns the segments that have left the disk since the last point, up to a gap among them. */
-  #earlier({ folder, point, segmentBytes }: HistoryHead, start: number): CopiedSegment[] {
-    const earlier: CopiedSegment[] = []
-    for (let end = start; point !== null && end >= point.position; end -= segmentBytes) {
-      const segment = this.#host.tables.history.segmentAt(end - 1)
-      if (segment?.folder !== folder) break
-      const { firstPosition, firstIndex, lastIndex, lastHeaderCrc, bytes } = segment
-      earlier.push({ firstPosition, firstIndex, lastIndex, lastHeaderCrc, bytes })
-    }
-    return earlier.reverse()
+    })
+    await this.#record({ kind: 'point', folder, point })
+    this.#isCatalogStale = false
+    const sealed =
+      before === null ? undefined : this.#host.tables.history.segmentAt(before.position - 1)
+    if (sealed?.folder === folder && sealed.attempts !== undefined) await this.#removePieces(sealed)
   }
 }

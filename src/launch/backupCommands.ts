@@ -64,7 +64,16 @@ const backup: Command = {
     value('c', 'clusterName', 'copy every group of this cluster, from its leader'),
     required('d', 'directory', `${PLACE}; each group gets a directory of its own there`),
     value('k', 'keepDays', 'then remove backups that are older (default: keep all)'),
-    value('l', 'keepLast', 'then remove all but so many backups; with -k, those that neither keeps')
+    value(
+      'l',
+      'keepLast',
+      'then remove all but so many backups; with -k, those that neither keeps'
+    ),
+    flag(
+      'v',
+      'verify',
+      'Compare the checksums of all parts of earlier runs. Default: 1 GiB of them.'
+    )
   ],
   oneOf: ['b', 'c'],
   async run(context) {
@@ -119,12 +128,17 @@ async function backUp(
     read: (snapshotId, name, offset, length) =>
       brokers.readBackup(broker, { snapshotId, name, offset, length })
   }
-  const { point, allBytes, copiedBytes, removedPoints, oldest } = await takeBackup({
+  const { point, allBytes, copiedBytes, repaired, removedPoints, oldest } = await takeBackup({
     source,
     target: await openTarget(context, group),
     ...keep,
+    verifyAll: context.args.has('v'),
     progress: (done, all) => context.progress(`copying ${group}`, done, all)
   })
+  if (repaired.length > 0)
+    context.warn(
+      `${group}: damaged parts of earlier runs were copied again: ${repaired.length}. ${repaired[0]}`
+    )
   await brokers.backupDone(broker, madeMs).catch((error: unknown) => {
     // Brokers of 0.1.0 do not watch backups.
     if (isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return

@@ -11,6 +11,7 @@ import type { ImportPart } from '../migration/index.ts'
 import { keepingOwner, silentLogger } from '../platform/index.ts'
 import type { CheckPart } from '../store/index.ts'
 import { BACKUP_COMMANDS } from './backupCommands.ts'
+import { checkBucket } from './checkBucket.ts'
 import { readEnvironment } from './environment.ts'
 import { errorsTo, loadMigration, loadStore, mustBeConfirmed } from './storeAccess.ts'
 import { importPlanText, restorePlanText, storeReportText } from './storeReport.ts'
@@ -213,6 +214,7 @@ function onStoreAt(option: string, command: Command): Command {
 
 export const STORE_COMMANDS: readonly Command[] = [
   ...BACKUP_COMMANDS,
+  checkBucket,
   onStoreAt('p', checkStoreCommand),
   onStoreAt('p', raftRestoreCommand),
   importStoreCommand,

@@ -1,4 +1,6 @@
+import { readFile } from 'node:fs/promises'
 import http from 'node:http'
+import { Readable } from 'node:stream'
 import { buffersDropped } from './garbage.ts'
 
 /** A connection that is silent for so long is given up, ms. */
@@ -6,12 +8,14 @@ const SILENCE_MS = 15_000
 /** Limit of a whole request, for servers that trickle, ms. */
 const REQUEST_MS = 300_000
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024
+/** A proxy would take these hosts for its own machine. */
+const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/
 
 export interface HttpRequest {
   readonly method: string
   readonly url: URL
   readonly headers: Readonly<Record<string, string>>
-  readonly body?: Buffer | undefined
+  readonly body?: Uint8Array | string | undefined
   /**
    * Takes the body of a successful answer as it arrives, if that announces exactly `bytes`. The
    * answer's `body` is then empty. `take` is not called after the request has failed.
@@ -21,23 +25,43 @@ export interface HttpRequest {
 
 export interface HttpAnswer {
   readonly status: number
+  /** By names in lower case. */
+  readonly headers: Record<string, string>
   readonly body: Buffer
 }
 
-/** Sends HTTP and HTTPS requests with large bodies, which `fetch` would copy several times. */
+/** Returns a stream of these bytes. */
+export function streamOf(bytes: Buffer): Readable {
+  return Readable.from([bytes], { objectMode: false })
+}
+
+/**
+ * Sends HTTP and HTTPS requests with large bodies, which `fetch` would copy several times. Follows
+ * HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
+ */
 export class HttpClient {
+  /** By protocol and proxy. */
   readonly #agents = new Map<string, http.Agent>()
+  readonly #caFile: string | undefined
+  #ca: Buffer | undefined
   #isClosed = false
+
+  /** `caFile`: PEM certificates that replace the authorities of Node.js. */
+  constructor(caFile?: string) {
+    this.#caFile = caFile
+  }
 
   /** Rejects if there is no complete answer. */
   async request({ method, url, headers, body, sink }: HttpRequest): Promise<HttpAnswer> {
     const protocol = url.protocol === 'https:' ? (await import('node:https')).default : http
+    if (this.#caFile) this.#ca ??= await readFile(this.#caFile)
+    const agent = await this.#agentFor(url, protocol.Agent)
     if (this.#isClosed) throw new Error('the client is closed')
-    const agent = this.#agents.get(url.protocol) ?? new protocol.Agent({ keepAlive: true })
-    this.#agents.set(url.protocol, agent)
     let deadline: NodeJS.Timeout | undefined
+    let tunnel: NodeJS.Timeout | undefined
     return await new Promise<HttpAnswer>((resolve, reject) => {
-      const request = protocol.request(url, { method, headers, agent, timeout: SILENCE_MS })
+      const options = { method, headers, agent, ca: this.#ca, timeout: SILENCE_MS }
+      const request = protocol.request(url, options)
       let hasFailed = false
       const fail = (error: Error): void => {
         hasFailed = true
@@ -45,6 +69,9 @@ export class HttpClient {
         request.destroy()
       }
       deadline = setTimeout(() => fail(new Error(`no end after ${REQUEST_MS} ms`)), REQUEST_MS)
+      // The socket's timeout begins only when a proxy has made the connection.
+      tunnel = setTimeout(() => fail(new Error(`no connection after ${SILENCE_MS} ms`)), SILENCE_MS)
+      request.on('socket', () => clearTimeout(tunnel))
       request.on('timeout', () => fail(new Error(`no answer for ${SILENCE_MS} ms`)))
       request.on('error', fail)
       request.on('response', answer => {
@@ -63,13 +90,38 @@ export class HttpClient {
           if (bytes > ANSWER_BYTES_MAX) fail(new Error(`the answer has over ${bytes} bytes`))
         })
         answer.on('end', () => {
-          resolve({ status, body: Buffer.concat(chunks) })
+          resolve({
+            status,
+            headers: answer.headers as Record<string, string>,
+            body: Buffer.concat(chunks)
+          })
           // A refusal may come before the body is sent. The server need not read the rest.
           if (!request.writableFinished) request.destroy()
         })
       })
       request.end(body)
-    }).finally(() => clearTimeout(deadline))
+    }).finally(() => {
+      clearTimeout(deadline)
+      clearTimeout(tunnel)
+    })
+  }
+
+  async #agentFor(url: URL, Direct: typeof http.Agent): Promise<http.Agent> {
+    const { getProxyForUrl } = await import('proxy-from-env')
+    const proxy = LOOPBACK.test(url.hostname) ? '' : getProxyForUrl(url.href)
+    const Proxied =
+      proxy === ''
+        ? null
+        : url.protocol === 'https:'
+          ? (await import('https-proxy-agent')).HttpsProxyAgent
+          : (await import('http-proxy-agent')).HttpProxyAgent
+    const key = `${url.protocol} ${proxy}`
+    const options = { keepAlive: true, ca: this.#ca }
+    const agent =
+      this.#agents.get(key) ??
+      (Proxied === null ? new Direct(options) : new Proxied(proxy, options))
+    this.#agents.set(key, agent)
+    return agent
   }
 
   /** Rejects the requests that are under way, and all later ones. */

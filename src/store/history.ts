@@ -9,6 +9,7 @@ import type { Machine } from './machine.ts'
 import type { QueueFiles } from './queues/queueFiles.ts'
 import type { QueueTable } from './queues/queueTable.ts'
 import type { BucketReader, WholeLog, WholeLogHost } from './read/wholeLog.ts'
+import type { TrimVerifier } from './retention/historyRetention.ts'
 import type { Command, CommandResult } from './state/commands.ts'
 
 export interface HistoryHost extends Omit<WholeLogHost, 'bucket'> {
@@ -40,6 +41,10 @@ export interface HistoryStatus {
   readonly indexProblem: string | null
   /** Reason of a read that failed in the last minute; null if none did. */
   readonly readProblem: string | null
+  /** Reason why the object store has not passed the probe; null if it has, or may yet. */
+  readonly probeProblem: string | null
+  /** Describes the stored objects that the leader has found missing or damaged; null if none. */
+  readonly lostObjects: string | null
   /** Totals since the store was opened, by kind of request. */
   readonly requests: ReadonlyMap<string, RequestCounts>
 }
@@ -53,6 +58,7 @@ export interface RequestCounts {
 export interface History {
   readonly reader: BucketReader
   readonly status: HistoryStatus
+  readonly verifier: TrimVerifier
   start(): void
   /** Resolves when it uses the store no more. */
   stop(): Promise<void>

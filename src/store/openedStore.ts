@@ -193,7 +193,15 @@ export class OpenedStore implements StateMachine {
       }) ?? null
     const hasBucket = this.#history !== null
     this.retention = new Retention(
-      { ...shared, lookups, losses, hasBucket, trimmer: this.#trimmer, pinned: events.pinned.tell },
+      {
+        ...shared,
+        lookups,
+        losses,
+        hasBucket,
+        verifier: this.#history?.verifier ?? null,
+        trimmer: this.#trimmer,
+        pinned: events.pinned.tell
+      },
       parts.retention
     )
     this.offsets = new OffsetCommits(

@@ -6,7 +6,28 @@
 export type { Copies } from './append/append.ts'
 export { BATCH_BYTES_TARGET, CommandBatch } from './append/batch.ts'
 export { failureOf } from './append/failures.ts'
-export { nameOf, pointName, readManifest, readPoints } from './backup/backupFiles.ts'
+export {
+  type BackupPoint,
+  catalogName,
+  encodeCatalog,
+  logPart,
+  nameOf,
+  numbersOf,
+  PART_BYTES,
+  pointName,
+  readCatalog,
+  type StoredPart,
+  statePart,
+  withAttempt
+} from './backup/backupFiles.ts'
+export {
+  publishPoint,
+  readIfIntact,
+  readLatest,
+  readManifest,
+  readPoints
+} from './backup/backupPoints.ts'
+export { damageOf, differenceFrom, isMissing, readIfThere, writeVerified } from './backup/verify.ts'
 export { encodeNumber } from './checkpoint/tablesCodec.ts'
 export type { History, HistoryHost, RequestCounts } from './history.ts'
 export { topicSeed } from './keys/keyHash.ts'
@@ -17,6 +38,7 @@ export { QUEUE_FILE_NAME } from './queues/queueFiles.ts'
 export type { BucketReader } from './read/wholeLog.ts'
 export { scanMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
+export type { TrimVerdict, TrimVerifier } from './retention/historyRetention.ts'
 export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
 export type {
   HistoryChange,

@@ -88,6 +88,7 @@ class Stage {
       },
       runtime: () => ({ logStartPosition: 0 }),
       lookups: {
+        bucketWait: () => undefined,
         unit: async (_topic: string, _queueId: number, offset: number) =>
           offset === this.gone ? null : { physicalOffset: offset, size: 1, tagsCode: 0 },
         messageAt: async (at: number) =>

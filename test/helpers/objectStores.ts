@@ -9,9 +9,18 @@ import { S3Bucket, type S3Options } from '../../src/history/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 
 /** Stores by the names of their programs. */
-export const STORES = { weed: 'seaweedfs', rclone: 'rclone' } as const
+export const STORES = {
+  weed: 'seaweedfs',
+  minio: 'minio',
+  garage: 'garage',
+  rclone: 'rclone'
+} as const
 export type StoreName = (typeof STORES)[keyof typeof STORES]
-export const KEYS = { accessKeyId: 'ledgermq-test-id', secretAccessKey: 'ledgermq-test-secret' }
+/** In the form that Garage demands. */
+export const KEYS = {
+  accessKeyId: `GK${'c0ffee'.repeat(4)}`,
+  secretAccessKey: 'c0ffee00'.repeat(8)
+}
 export const PLACE = 's3://history/mq'
 const START_MS = 180_000
 const SLOW_MS = 4_000

@@ -6,7 +6,9 @@ import { CopyReader } from '../../src/broker/tracking/copies.ts'
 import { folderToRestore } from '../../src/history/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeManifest, encodeManifest } from '../../src/raft/index.ts'
-import { pointName, readPoints, StoredBytes } from '../../src/store/backup/backupFiles.ts'
+import { pointName } from '../../src/store/backup/backupFiles.ts'
+import { readPoints } from '../../src/store/backup/backupPoints.ts'
+import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { promoteSlave } from '../../src/store/index.ts'
 import { OpenedStore } from '../../src/store/openedStore.ts'
 import { halt, newDirectory, platform, serving, startBroker } from '../broker/helpers.ts'
@@ -118,7 +120,7 @@ t.test('a restore takes the newest copy, also while its group goes on', t =>
     t.equal(await choose(manifest.configuration.clusterId, timeMs), 'g')
     await t.rejects(choose('other', null), new RegExp(`-g: ${folder} .* -t ${timeMs}$`))
 
-    const log = await StoredBytes.ofLog(target)
+    const log = await StoredBytes.ofLog(target, manifest, [point!])
     const [piece] = bucket.names(`${folder}/log`)
     const bytes = await target.read(`log/${piece}`)
     await scene.send('T', MANY)

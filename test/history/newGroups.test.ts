@@ -1,7 +1,6 @@
 /** `siteTakeOver`, `raftRestore` and restores of groups with a history. */
 import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
-import { sumsName } from '../../src/history/layout.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { planBackupRestore, restoreBackup } from '../../src/store/index.ts'
 import {
@@ -112,7 +111,7 @@ t.test('a restored group gives up what the old one has expired since the point',
   const plan = await planBackupRestore(target, null)
   old.config.update([['historyReservedTime', '2']])
   await old.store.cleanExpired()
-  await until(() => !bucket.objects.has(sumsName(folderOf(old), 0)))
+  await until(() => Number.parseInt(bucket.names(`${folderOf(old)}/sums`)[0]!, 10) > 0)
   const { selfId } = old.store.raft.status()
   await halt(old)
 

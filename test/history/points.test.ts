@@ -1,6 +1,7 @@
 /** Tests restores to the points of a history. */
 import t from 'tap'
-import { readPoints, StoredBytes } from '../../src/store/backup/backupFiles.ts'
+import { readPoints } from '../../src/store/backup/backupPoints.ts'
+import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { planBackupRestore } from '../../src/store/index.ts'
 import { targetOf } from '../sim/history.ts'
 import { onCluster } from './onCluster.ts'
@@ -15,8 +16,9 @@ t.test('a point is whole in a bucket that lacks the one before', t =>
     await scene.until('a leader', () => scene.cluster.leader() !== null && scene.store.ready)
     await scene.send('T', 1)
     await scene.until('another', async () => (await readPoints(target)).length === 1)
-    const { manifest } = await planBackupRestore(target, null)
-    t.equal((await StoredBytes.ofLog(target)).endFrom(0), manifest.endPosition)
+    const { manifest, points } = await planBackupRestore(target, null)
+    const log = await StoredBytes.ofLog(target, manifest, points)
+    await t.resolves(log.readAll(0, manifest.endPosition))
   })
 )
 

@@ -64,6 +64,14 @@ for (const [program, name] of Object.entries(STORES)) {
       fileReservedTime: '0',
       historyEncryption: name === 'seaweedfs' ? 'AES256' : ''
     }
+    const probe = async (historyEncryption: string): ReturnType<typeof mqadmin> => {
+      const own = { ...settings, historyEncryption, storePathRootDir: newDirectory() }
+      return await mqadmin('checkBucket', '-c', await fileOf(own))
+    }
+    const fit = await probe('')
+    t.match(fit, { status: 0, text: /is fit/ }, fit.text)
+    if (name !== 'rclone') t.notMatch(fit.text, 'WARNING')
+    t.equal((await probe('AES256')).status, name === 'seaweedfs' ? 0 : 1, 'only one encrypts')
     const platform = movedPlatform()
     const broker = await startBroker(t, settings, { logger, platform })
     await serving(broker)
@@ -135,7 +143,7 @@ for (const [program, name] of Object.entries(STORES)) {
     t.match(refusal, /was refused: 40[03]/)
     const shown = String((await client.ask(RequestCode.GET_BROKER_CONFIG)).body)
     await halt(broker)
-    t.notMatch([refusal, shown, ...lines].join('\n'), /ledgermq-test-/, 'no key is shown')
+    t.notMatch([refusal, shown, ...lines].join('\n'), /c0ffee/, 'no key is shown')
     await bucket.remove(`${folder}/sums/${parts[0]}`)
     await bucket.remove(`${folder}/sums/${parts[0]}`)
     await t.rejects(bucket.read(`${folder}/sums/${parts[0]}`), /refused: 404/)

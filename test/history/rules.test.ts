@@ -1,7 +1,7 @@
 import t from 'tap'
 import { newTopic } from '../../src/broker/topics/index.ts'
 import { encodeSums, sumsName } from '../../src/history/layout.ts'
-import { readPoints } from '../../src/store/backup/backupFiles.ts'
+import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { type GroupSettings, planBackupRestore, type Store } from '../../src/store/index.ts'
 import { targetOf } from '../sim/history.ts'
 import { SHOWN_DISK_BYTES } from '../sim/machine.ts'
@@ -255,7 +255,7 @@ t.test('a leader with another bucket uploads nothing, and one with a twin moves 
     )
     t.equal(bucket.objects.size, 0)
     for (const [name, bytes] of objects) bucket.objects.set(name, bytes)
-    const name = sumsName(folder, stored)
+    const name = sumsName(folder, stored, 0)
     bucket.objects.set(name, encodeSums(name, { entryPosition: stored, crcs: [1] }))
     await scene.offload()
     t.not(scene.store.tables.history.head!.folder, folder)

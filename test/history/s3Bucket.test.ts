@@ -20,7 +20,11 @@ t.test(
     const server = createServer(({ headers }, answer) => {
       seen.push(headers)
       // As AWS, which quotes the key's id.
-      answer.writeHead(403).end(`<Code>InvalidAccessKeyId</Code>${headers.authorization}`)
+      answer
+        .writeHead(403)
+        .end(
+          `<Error><Code>InvalidAccessKeyId</Code><Message>${headers.authorization}</Message></Error>`
+        )
     })
     await once(server.listen(0, '127.0.0.1'), 'listening')
     t.teardown(() => server.close())
@@ -38,7 +42,7 @@ t.test(
       'x-amz-server-side-encryption': 'aws:kms',
       'x-amz-server-side-encryption-aws-kms-key-id': 'alias/mq'
     })
-    t.notMatch(config.lines(), 'ledgermq-test-')
+    t.notMatch(config.lines(), 'c0ffee')
     config.update([['historyAccessKey', 'next-id']])
     await refusal()
     t.match(seen[1]?.authorization, 'Credential=next-id/')

@@ -211,8 +211,6 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   t.test('the same from an object store', async t => {
     const { url, objects } = await objectStore(t)
     const bucket = 's3://backups/mq'
-    const refused = await mqadmin('backup', '-b', leader.address, '-d', bucket)
-    t.match(refused, { status: 1, err: /set AWS_ACCESS_KEY_ID/ })
     const keys = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' }
     Object.assign(env, keys, { AWS_REGION: 'region-1', AWS_ENDPOINT_URL: url })
     for (let round = 0; round < 2; round++)

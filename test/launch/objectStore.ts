@@ -13,7 +13,7 @@ export async function objectStore(t: Test): Promise<{ url: string; objects: Map<
     const chunks: Buffer[] = []
     for await (const chunk of request) chunks.push(chunk)
     const url = new URL(request.url!, 'http://store')
-    const key = url.pathname.slice(1)
+    const key = url.pathname.slice(1).replace(/\/$/, '')
     const signature = /^AWS4-HMAC-SHA256 Credential=key\/\d{8}\/region-1\/s3\/aws4_request, /
     const answer = (status: number, body: string | Buffer = ''): void => {
       response.writeHead(status).end(body)
@@ -38,7 +38,7 @@ export async function objectStore(t: Test): Promise<{ url: string; objects: Map<
       .filter(key => key.startsWith(`${bucket}/${query.get('prefix')}`) && key > after)
       .sort((a, b) => (a < b ? -1 : 1))
     const page = left.slice(0, PAGE_KEYS)
-    const keys = page.map(key => `<Key>${key.slice(bucket.length + 1)}</Key>`)
+    const keys = page.map(key => `<Contents><Key>${key.slice(bucket.length + 1)}</Key></Contents>`)
     const next = left.length > page.length ? page.at(-1) : undefined
     const token = next === undefined ? '' : `<NextContinuationToken>${next}</NextContinuationToken>`
     return `<ListBucketResult>${keys.join('')}${token}</ListBucketResult>`

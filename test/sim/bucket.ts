@@ -3,12 +3,13 @@ import { type Bucket, BucketError } from '../../src/history/index.ts'
 import type { Dice } from './dice.ts'
 import type { Owner, Scheduler } from './scheduler.ts'
 
-export const BUCKET_FAULTS = ['away', 'slow', 'errors', 'twice', 'full', 'rot'] as const
-/** Random runs do not draw `busy`: to a broker it differs from `away` in the status only. */
-export type BucketFault = (typeof BUCKET_FAULTS)[number] | 'busy'
+export const BUCKET_FAULTS = ['away', 'slow', 'errors', 'twice', 'full', 'rot', 'stalls'] as const
+/** Random runs do not draw `busy` and `hangs`, which differ little from `away` and `slow`. */
+export type BucketFault = (typeof BUCKET_FAULTS)[number] | 'busy' | 'hangs'
 
 const USUAL_MS = 20
 const LATE_MS_MAX = 20_000
+const TIMEOUT_MS = 15_000
 
 /**
  * An object store on simulated time. A request takes effect when it arrives, also if its sender has
@@ -18,6 +19,8 @@ const LATE_MS_MAX = 20_000
  *   errors  half fail, with or without effect twice  changes take effect again, up to 20 s later
  *   full    writes are refused                rot    half of the reads return a flipped bit
  *   busy    every request is answered with 503
+ *   hangs   every request times out after 15 s
+ *   stalls  half of the writes time out, and delete the object of their name up to 20 s later
  */
 export class SimBucket {
   readonly objects = new Map<string, Buffer>()
@@ -26,6 +29,8 @@ export class SimBucket {
   readonly requests: string[] = []
   /** Called before a change is sent. */
   onChange: (name: string, bytes: Buffer | null) => void = () => {}
+  /** Returns what the store keeps of a write that it confirms. */
+  kept: (name: string, bytes: Buffer) => Buffer = (_name, bytes) => bytes
   readonly #scheduler: Scheduler
   readonly #dice: Dice
 
@@ -50,6 +55,12 @@ export class SimBucket {
         if (isClosed) throw new BucketError('closed', 0)
         this.requests.push(`${method} ${name}`)
         waiting.add(reject)
+        if (this.faults.has('hangs')) {
+          this.#scheduler.after(TIMEOUT_MS, owner, 'net', () =>
+            reject(new BucketError('no answer', 0))
+          )
+          return
+        }
         this.#scheduler.after(this.#delayMs(), null, 'net', () => {
           let answer: () => void
           try {
@@ -79,7 +90,13 @@ export class SimBucket {
       write: (name, bytes) => {
         const copy = Buffer.from(bytes)
         this.onChange(name, copy)
-        return call('PUT', name, () => void this.objects.set(name, copy))
+        if (!this.faults.has('stalls') || this.#dice.chance(0.5))
+          return call('PUT', name, () => void this.objects.set(name, this.kept(name, copy)))
+        return call('PUT', name, () => {
+          const abort = (): void => void this.objects.delete(name)
+          this.#scheduler.after(this.#dice.skewed(1, LATE_MS_MAX), null, 'net', abort)
+          throw new BucketError('no answer', 0)
+        })
       },
       remove: name => {
         this.onChange(name, null)

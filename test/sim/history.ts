@@ -1,13 +1,12 @@
-/** Checks the rules R-H1 to R-H7 in runs with a bucket. */
+/** Checks the rules R-H1 to R-H7 and R-H9 in runs with a bucket. */
 import { crc32 } from 'node:zlib'
+import { BucketError, scatter } from '../../src/history/bucket.ts'
+import { attemptAt, partName, sumsName } from '../../src/history/layout.ts'
 import { decodeStoredMessage, decodeStoredMessages } from '../../src/protocol/index.ts'
 import { entryHeaderCrc, entryIsSound, entrySize, type Manifest } from '../../src/raft/index.ts'
-import {
-  readLogParts,
-  readPoints,
-  readStateParts,
-  StoredBytes
-} from '../../src/store/backup/backupFiles.ts'
+import { readStateParts } from '../../src/store/backup/backupFiles.ts'
+import { readPoints } from '../../src/store/backup/backupPoints.ts'
+import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { type BackupTarget, planBackupRestore, type Store } from '../../src/store/index.ts'
 import { type Archived, archived } from './archive.ts'
 import type { SimBucket } from './bucket.ts'
@@ -23,13 +22,15 @@ export function targetOf(
   folder: string
 ): BackupTarget {
   const refuse = (): Promise<void> => Promise.reject(new Error('a restore changes nothing'))
+  const read = async (name: string): Promise<Buffer> => {
+    const object = bucket.objects.get(`${folder}/${name}`)
+    if (object === undefined) throw new BucketError(`there is no ${name}`, 404)
+    return object
+  }
   return {
     list: async name => bucket.names(`${folder}/${name}`),
-    read: async name => {
-      const object = bucket.objects.get(`${folder}/${name}`)
-      if (object === undefined) throw new Error(`there is no ${name}`)
-      return object
-    },
+    read,
+    readInto: async (name, at, buffers) => scatter((await read(name)).subarray(at), buffers),
     write: refuse,
     remove: refuse
   }
@@ -71,13 +72,13 @@ export class HistoryJudge {
         cluster.violation(`R-H2: the log starts at ${trim.position}, beyond what is stored`)
       if (history.gapFrom(tables.keptFrom(0)) >= 0 && losses.of('gap') === null)
         cluster.violation('R-H2: the history has a gap of which nobody was told')
-      for (const { folder, firstPosition } of history.segments) {
-        const [first, bytes] = [firstPosition, history.head.segmentBytes].map(number =>
-          String(number).padStart(20, '0')
-        )
-        for (const name of [`${folder}/log/${first}-${bytes}`, `${folder}/sums/${first}`])
-          if (firstPosition >= this.#start && !this.#bucket.objects.has(name))
-            cluster.violation(`R-H1, R-H4: ${name} is recorded as stored, and missing`)
+      for (const segment of history.segments) {
+        const { folder, firstPosition: first } = segment
+        const attempt = attemptAt(segment, first)
+        const part = partName(folder, { first, end: history.endOf(segment) }, attempt)
+        for (const name of [part, sumsName(folder, first, attempt)])
+          if (first >= this.#start && !this.#bucket.objects.has(name))
+            cluster.violation(`R-H1, R-H4, R-H9: ${name} is recorded as stored, and missing`)
       }
     }
   }
@@ -130,7 +131,6 @@ export class HistoryJudge {
     const target = targetOf(this.#bucket, tables.history.head!.folder)
     const points = await readPoints(target)
     if (points.length === 0) return 'R-H5: the history has no point'
-    const log = new StoredBytes(target, await readLogParts(target))
     const states = await readStateParts(target)
     const lastMs = points.at(-1)!.timeMs
     for (const { timeMs } of points) {
@@ -138,16 +138,18 @@ export class HistoryJudge {
       const {
         manifest,
         base,
+        points: used,
         timeMs: reachedMs
       } = await planBackupRestore(target, untilMs).catch((error: unknown) => {
         // Points that have expired may still be listed, and be written late.
         if (this.#start === 0) throw error
-        return { manifest: null, base: null, timeMs: untilMs }
+        return { manifest: null, base: null, points: [], timeMs: untilMs }
       })
       if (manifest === null || manifest.start.position < this.#start) continue
       if (reachedMs !== untilMs) return `R-H5: a restore to ${untilMs} reaches ${reachedMs} only`
       if (base !== null && !states.some(({ point }) => point.index === base.index))
         return `R-H5: point ${base.index} has no state`
+      const log = await StoredBytes.ofLog(target, manifest, used)
       if (!(await isWhole(log, manifest))) return `R-H5: the log of ${untilMs} is not whole`
     }
     return null

@@ -454,6 +454,15 @@ export const MUTANTS: readonly Mutant[] = [
     { test: 'history/reading.test.js' }
   ),
   one(
+    'R-H9',
+    'a repeated upload uses the name of the one that stalled',
+    'test',
+    'history/attempts.js',
+    'isOld ? 0 : ++this.highest',
+    '0',
+    { test: 'history/verification.test.js' }
+  ),
+  one(
     'H2',
     'a segment leaves the disk while its keys are in memory only',
     'test',

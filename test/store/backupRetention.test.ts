@@ -1,6 +1,13 @@
 import t from 'tap'
+import { BucketError, scatter } from '../../src/history/bucket.ts'
 import { encodeManifest, type Manifest } from '../../src/raft/log/manifest.ts'
-import { type BackupSource, type BackupTarget, takeBackup } from '../../src/store/index.ts'
+import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
+import {
+  type BackupSource,
+  type BackupTarget,
+  planBackupRestore,
+  takeBackup
+} from '../../src/store/index.ts'
 
 const SEGMENT_BYTES = 1_000
 const ENTRY_BYTES = 100
@@ -36,27 +43,51 @@ function member(first: number, last: number, timeMs: number): BackupSource {
 }
 
 class Place implements BackupTarget {
-  readonly #files = new Map<string, Buffer>()
+  readonly files = new Map<string, Buffer>()
+  /** Names that listings leave out. */
+  hidden = /^$/
+  /** Runs in place of a write. */
+  store = (name: string, bytes: Buffer): void => void this.files.set(name, bytes)
 
   async list(folder: string): Promise<string[]> {
-    const names = [...this.#files.keys()].filter(name => name.startsWith(`${folder}/`))
+    const names = [...this.files.keys()].filter(
+      name => name.startsWith(`${folder}/`) && !this.hidden.test(name)
+    )
     return names.map(name => name.slice(folder.length + 1)).sort((a, b) => (a < b ? -1 : 1))
   }
 
   async read(name: string): Promise<Buffer> {
-    return this.#files.get(name)!
+    const file = this.files.get(name)
+    if (file === undefined) throw new BucketError(`${name} is missing`, 404)
+    return file
+  }
+
+  async readInto(name: string, at: number, buffers: readonly Buffer[]): Promise<number> {
+    return scatter((await this.read(name)).subarray(at), buffers)
   }
 
   async write(name: string, bytes: Buffer): Promise<void> {
-    this.#files.set(name, bytes)
+    this.store(name, bytes)
   }
 
   async remove(name: string): Promise<void> {
-    this.#files.delete(name)
+    this.files.delete(name)
   }
 
   backUp(source: BackupSource, keepCount: number | null): ReturnType<typeof takeBackup> {
     return takeBackup({ source, target: this, keepMs: null, keepCount, progress: () => {} })
+  }
+
+  /** Reads the log of the newest point, as a restore does. Resolves to the point's time. */
+  async restore(): Promise<number> {
+    const { manifest, points, timeMs } = await planBackupRestore(this, null)
+    const log = await StoredBytes.ofLog(this, manifest, points)
+    for (const { firstPosition, bytes } of manifest.segments)
+      if (!(await log.readAll(firstPosition, bytes)).equals(Buffer.alloc(bytes)))
+        throw new Error(`other bytes at ${firstPosition}`)
+    const state = await StoredBytes.ofState(this, points[0]!, manifest.stateBytes)
+    await state.readAll(0, manifest.stateBytes)
+    return timeMs
   }
 
   /** Returns the first number in each name. */
@@ -90,4 +121,78 @@ t.test('a backup fails if another run has removed its parts', async t => {
   }
   await t.rejects(place.backUp({ ...slow, read }, null), /another run has removed/)
   t.strictSame(await place.numbers('points'), [4])
+})
+
+const DAMAGES: Record<string, Buffer | null> = {
+  cut: Buffer.alloc(ENTRY_BYTES / 2),
+  longer: Buffer.alloc(ENTRY_BYTES + 1),
+  changed: Buffer.alloc(ENTRY_BYTES, 1),
+  gone: null
+}
+
+for (const [how, bytes] of Object.entries(DAMAGES)) {
+  t.test(`a part that is ${how} is copied again, whichever run has left it`, async t => {
+    for (const isComplete of [true, false]) {
+      const place = new Place()
+      await place.backUp(member(0, 1, 10), null)
+      const name = `log/${(await place.list('log'))[0]}`
+      if (!isComplete)
+        for (const key of place.files.keys()) if (!key.startsWith('log/')) place.files.delete(key)
+      if (bytes === null) place.files.delete(name)
+      else place.files.set(name, bytes)
+      const { copiedBytes } = await place.backUp(member(0, 1, 20), null)
+      t.equal(copiedBytes, ENTRY_BYTES + 1, 'that part and the state')
+      t.equal(await place.restore(), 20)
+    }
+  })
+
+  t.test(`a backup fails if the store confirms a part that is ${how}`, async t => {
+    const place = new Place()
+    place.store = (name, written) => {
+      const kept = name.startsWith('log/') ? bytes : written
+      if (kept !== null) place.files.set(name, kept)
+    }
+    await t.rejects(place.backUp(member(0, 1, 10), null), /the store confirmed a write, but/)
+    t.strictSame(await place.list('points'), [])
+  })
+}
+
+t.test('uploads that time out, and delete their object later, cost no backup', async t => {
+  const place = new Place()
+  const stalled: string[] = []
+  place.store = (name, bytes) => {
+    if (name.startsWith('log/') && stalled.length < 6 && stalled.push(name) > 0)
+      throw new Error('no answer')
+    place.files.set(name, bytes)
+  }
+  await t.rejects(place.backUp(member(0, 1, 10), null), /no answer/)
+  await place.backUp(member(0, 1, 20), null)
+  for (const name of stalled) place.files.delete(name)
+  t.equal(await place.restore(), 20)
+})
+
+t.test('restores and retention do not depend on listings', async t => {
+  const place = new Place()
+  for (const at of [1, 2, 3, 4]) await place.backUp(member(2 * at, 2 * at, 10 * at), null)
+  place.hidden = /^(log|state)\/|^points\/.*[234]0$/
+  t.equal(await place.restore(), 40)
+  t.equal((await planBackupRestore(place, 25)).timeMs, 20)
+  place.hidden = /^points\/.*[234]0$/
+  await place.backUp(member(10, 10, 50), 3)
+  place.hidden = /^$/
+  t.strictSame(await place.numbers('points'), [7, 9, 11])
+  t.strictSame(await place.numbers('log'), [6_000, 8_000, 10_000])
+})
+
+t.test('a lost newest point fails the restore; half of an unfinished one does not', async t => {
+  const place = new Place()
+  for (const timeMs of [10, 20]) await place.backUp(member(0, 0, timeMs), null)
+  const newest = `points/${(await place.list('points'))[1]}`
+  place.files.set(newest.replace(/20$/, '30'), place.files.get(newest)!.subarray(0, 50))
+  t.equal(await place.restore(), 20)
+  place.files.delete(newest)
+  await t.rejects(place.restore(), /is missing or damaged: give an earlier time with -t/)
+  t.equal((await planBackupRestore(place, 10)).timeMs, 10)
+  await place.backUp(member(0, 0, 40), 2)
+  t.equal(await place.restore(), 40)
 })

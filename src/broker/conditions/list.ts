@@ -109,6 +109,19 @@ export const conditions: readonly Condition[] = [
     find: ({ store }) => bucketProblem(store)
   },
   {
+    name: 'historyStoreUnfit',
+    severity: 'warning',
+    says: 'The object store of the history has not passed the probe, so this member uploads nothing',
+    find: ({ store }) => store.history.status?.probeProblem ?? null
+  },
+  {
+    name: 'historyObjectsLost',
+    severity: 'critical',
+    says: 'Objects of the history are missing or damaged in the bucket',
+    ofGroup: true,
+    find: ({ store }) => store.history.status?.lostObjects ?? null
+  },
+  {
     name: 'historyIndexing',
     severity: 'warning',
     says: 'This member cannot serve all of the history yet',

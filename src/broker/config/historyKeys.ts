@@ -13,7 +13,11 @@ export const historyKeys = {
     'URL of the object store, with {bucket} if the host names it; empty: AWS_ENDPOINT_URL, or AWS.'
   ),
   historyRegion: stringKey('', 'start', 'Region of the bucket; empty: AWS_REGION, or us-east-1.'),
-  historyAccessKey: stringKey('', 'now', 'Key id for the bucket; empty: AWS_ACCESS_KEY_ID.'),
+  historyAccessKey: stringKey(
+    '',
+    'now',
+    'Key id for the bucket; empty: the default credential chain of AWS (variables, profile, role).'
+  ),
   historySecretKey: stringKey('', 'now', 'Secret of historyAccessKey.'),
   historyReservedTime: intKey(
     0,

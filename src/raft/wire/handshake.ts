@@ -9,9 +9,11 @@ export const Feature = {
   /** Proves to other members' brokers that it is a member, instead of sending them a key. */
   proof: 2,
   /** A history in a bucket. */
-  history: 4
+  history: 4,
+  /** Objects of a history with an attempt number in their names (R-H9). */
+  objectAttempts: 32
 } as const
-export const OWN_FEATURES = Feature.light | Feature.proof | Feature.history
+export const OWN_FEATURES = Feature.light | Feature.proof | Feature.history | Feature.objectAttempts
 
 /** Refusals by the wire protocol itself. Lower codes are the core's (`RefuseCode`). */
 export const WireRefuseCode = {

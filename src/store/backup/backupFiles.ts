@@ -3,17 +3,20 @@
  *
  *    log/<position>-<bytes>           a part of the log, from this position on
  *    state/<index>-<time>-<offset>    a part of the derived state as of entry <index>
- *    points/<index>-<time>            the manifest of a snapshot; written last, it makes the others
- *                                     valid
+ *    catalogs/<index>-<time>          the parts that a point needs, with their checksums
+ *    points/<index>-<time>            the manifest of a snapshot; it makes the others valid
+ *    latest/point                     the name of the newest point; written last
  *
- * Numbers have 20 digits. Parts of the log are shared by all backups, and may overlap: committed
- * bytes never change.
+ * Numbers have 20 digits. The name of a part may end with `-<attempt>` (R-H9). Parts of the log are
+ * shared by all backups, and may overlap: committed bytes never change.
  */
-import { decodeManifest, type Manifest } from '../../raft/index.ts'
+import { crc32 } from 'node:zlib'
 import type { BackupTarget } from './backupTarget.ts'
+import { readIfThere } from './verify.ts'
 
 const DIGITS = 20
-const NAME = /^\d{20}(-\d{20}){1,2}$/
+/** Largest part. */
+export const PART_BYTES = 16 * 1024 * 1024
 
 /** A moment to which the group can be restored as it was. */
 export interface BackupPoint {
@@ -23,125 +26,106 @@ export interface BackupPoint {
   readonly timeMs: number
 }
 
-/** Bytes in a file of the target. */
+/** Bytes [first, end) of the log or of a state, in a file of the target. */
 export interface StoredPart {
   readonly name: string
   readonly first: number
   readonly end: number
+  /** 0 if the name has none. */
+  readonly attempt: number
+  /** CRC-32 of the file; null if unknown. */
+  readonly crc: number | null
 }
+
+/** The files of a point. Versions before this format wrote none. */
+export interface Catalog {
+  readonly log: readonly StoredPart[]
+  readonly state: readonly StoredPart[]
+  /** Position of the log at which the next backup continues to compare checksums. */
+  readonly verifiedUntil: number
+}
+
+type Row = [first: number, end: number, attempt: number, crc: number | null]
 
 export function nameOf(...numbers: readonly number[]): string {
   return numbers.map(number => String(number).padStart(DIGITS, '0')).join('-')
+}
+
+/** Returns the numbers in the name of a listed file; none if it is not ours. */
+export function numbersOf(name: string): number[] {
+  return /^\d{20}(-\d{20})*$/.test(name) ? name.split('-').map(Number) : []
+}
+
+export function withAttempt(name: string, attempt: number): string {
+  return attempt === 0 ? name : `${name}-${nameOf(attempt)}`
 }
 
 export function pointName({ index, timeMs }: BackupPoint): string {
   return `points/${nameOf(index, timeMs)}`
 }
 
-async function numbersIn(target: BackupTarget, folder: string): Promise<number[][]> {
-  const names = (await target.list(folder)).filter(name => NAME.test(name)).sort()
-  return names.map(name => name.split('-').map(Number))
+export function catalogName({ index, timeMs }: BackupPoint): string {
+  return `catalogs/${nameOf(index, timeMs)}`
 }
 
-/** Returns all points, oldest first. */
-export async function readPoints(target: BackupTarget): Promise<BackupPoint[]> {
-  const points = await numbersIn(target, 'points')
-  return points.map(([index, timeMs]) => ({ index: index!, timeMs: timeMs! }))
+export function logPart(...[first, end, attempt, crc]: Row): StoredPart {
+  const name = withAttempt(`log/${nameOf(first, end - first)}`, attempt)
+  return { name, first, end, attempt, crc }
 }
 
-export async function readManifest(target: BackupTarget, point: BackupPoint): Promise<Manifest> {
-  const name = pointName(point)
-  const manifest = decodeManifest(await target.read(name))
-  if (manifest === null)
-    throw new Error(`${name} is damaged, or was written by a newer version: use another backup`)
-  return manifest
+export function statePart(point: BackupPoint, ...[first, end, attempt, crc]: Row): StoredPart {
+  const name = withAttempt(`state/${nameOf(point.index, point.timeMs, first)}`, attempt)
+  return { name, first, end, attempt, crc }
 }
 
-/** Returns the parts of the log, by position. */
+/** Returns the numbers of each listed name that has at least two, ascending. */
+export async function numbersIn(target: BackupTarget, folder: string): Promise<number[][]> {
+  const names = [...(await target.list(folder))].sort()
+  return names.map(numbersOf).filter(({ length }) => length >= 2)
+}
+
+/** Returns the listed parts of the log, by position. */
 export async function readLogParts(target: BackupTarget): Promise<StoredPart[]> {
   const parts = await numbersIn(target, 'log')
-  return parts.map(([first, bytes]) => ({
-    name: `log/${nameOf(first!, bytes!)}`,
-    first: first!,
-    end: first! + bytes!
-  }))
+  return parts.map(([first, bytes, attempt = 0]) => logPart(first!, first! + bytes!, attempt, null))
 }
 
-/** Returns the parts of all states, with the point to which each belongs. */
+/** Returns the listed parts of all states, with the point to which each belongs. */
 export async function readStateParts(
   target: BackupTarget
-): Promise<{ name: string; point: BackupPoint; offset: number }[]> {
+): Promise<{ name: string; point: BackupPoint; offset: number; attempt: number }[]> {
   const parts = await numbersIn(target, 'state')
-  return parts.map(([index, timeMs, offset]) => ({
-    name: `state/${nameOf(index!, timeMs!, offset!)}`,
-    point: { index: index!, timeMs: timeMs! },
-    offset: offset!
-  }))
+  return parts.map(([index, timeMs, offset = 0, attempt = 0]) => {
+    const point = { index: index!, timeMs: timeMs! }
+    return { name: statePart(point, offset, offset, attempt, null).name, point, offset, attempt }
+  })
 }
 
-/** Reads ranges of bytes that are stored in parts. Keeps the last part in memory. */
-export class StoredBytes {
-  readonly #target: BackupTarget
-  #parts: readonly StoredPart[]
-  readonly #listAgain: (() => Promise<StoredPart[]>) | null
-  #last: { part: StoredPart; bytes: Buffer } | null = null
-
-  /** `parts`: by first byte. */
-  constructor(
-    target: BackupTarget,
-    parts: readonly StoredPart[],
-    listAgain: (() => Promise<StoredPart[]>) | null = null
-  ) {
-    this.#target = target
-    this.#parts = parts
-    this.#listAgain = listAgain
-  }
-
-  /** A running group replaces the pieces of its history's last segment when that is sealed. */
-  static async ofLog(target: BackupTarget): Promise<StoredBytes> {
-    return new StoredBytes(target, await readLogParts(target), () => readLogParts(target))
-  }
-
-  /** Returns the first byte from `position` on that is in no part. */
-  endFrom(position: number): number {
-    let end = position
-    for (const part of this.#parts) if (part.first <= end && part.end > end) end = part.end
-    return end
-  }
-
-  /** Returns at least the byte at `position`, at most `length` bytes. Rejects if there is none. */
-  async read(position: number, length: number): Promise<Buffer> {
-    const known = this.#last
-    const isKnown = known !== null && holds(known.part, position)
-    const part = isKnown ? known.part : this.#parts.findLast(other => holds(other, position))
-    if (part === undefined) throw new Error(`the backup lacks the byte ${position} of its log`)
-    let bytes: Buffer
-    try {
-      bytes = isKnown ? known.bytes : await this.#target.read(part.name)
-    } catch (error) {
-      this.#parts = (await this.#listAgain?.()) ?? this.#parts
-      if (this.#parts.some(({ name }) => name === part.name)) throw error
-      return await this.read(position, length)
-    }
-    if (bytes.length !== part.end - part.first)
-      throw new Error(`${part.name} has ${bytes.length} bytes: it is damaged`)
-    this.#last = { part, bytes }
-    const at = position - part.first
-    return bytes.subarray(at, at + length)
-  }
-
-  /** Returns exactly `length` bytes, from one or more parts. */
-  async readAll(position: number, length: number): Promise<Buffer> {
-    const pieces: Buffer[] = []
-    for (let done = 0; done < length; ) {
-      const piece = await this.read(position + done, length - done)
-      pieces.push(piece)
-      done += piece.length
-    }
-    return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
-  }
+/** Returns a CRC-32 of four bytes, followed by JSON. */
+export function encodeCatalog({ log, state, verifiedUntil }: Catalog): Buffer {
+  const row = ({ first, end, attempt, crc }: StoredPart): Row => [first, end, attempt, crc]
+  const json = JSON.stringify({ log: log.map(row), state: state.map(row), verifiedUntil })
+  const bytes = Buffer.from(`    ${json}`)
+  bytes.writeUInt32BE(crc32(json), 0)
+  return bytes
 }
 
-function holds({ first, end }: StoredPart, position: number): boolean {
-  return first <= position && position < end
+/** Resolves to null if the point has no catalog, or a damaged one. */
+export async function readCatalog(
+  target: Pick<BackupTarget, 'read'>,
+  point: BackupPoint
+): Promise<Catalog | null> {
+  const bytes = await readIfThere(target, catalogName(point))
+  if (bytes === null || bytes.length <= 4 || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
+    return null
+  const found = JSON.parse(bytes.toString('utf8', 4)) as {
+    log: Row[]
+    state: Row[]
+    verifiedUntil: number
+  }
+  return {
+    log: found.log.map(row => logPart(...row)),
+    state: found.state.map(row => statePart(point, ...row)),
+    verifiedUntil: found.verifiedUntil
+  }
 }

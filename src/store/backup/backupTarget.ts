@@ -1,4 +1,4 @@
-/** Places for backups: flat files in few folders, never changed once they are written. */
+/** Places for backups: flat files in few folders. */
 import { join } from 'node:path'
 import type { Disk } from '../../platform/index.ts'
 
@@ -6,11 +6,14 @@ import type { Disk } from '../../platform/index.ts'
 const MODE = 0o600
 
 export interface BackupTarget {
-  /** Returns the names of all files in a folder; none if it is missing. */
+  /** Whether a failed write is known to leave the file of that name alone, also later. */
+  readonly isAtomic?: boolean
+  /** Returns the names of files in a folder; none if it is missing. Object stores may omit some. */
   list(folder: string): Promise<readonly string[]>
-  /** `name` is `folder/file`. */
+  /** `name` is `folder/file`. Rejects with an error that `isMissing` knows if there is none. */
   read(name: string): Promise<Buffer>
-  /** Writes a whole file, or nothing. */
+  /** Fills the buffers from byte `at` on. Resolves to the number of bytes; rejects as `read`. */
+  readInto(name: string, at: number, buffers: readonly Buffer[]): Promise<number>
   write(name: string, bytes: Buffer): Promise<void>
   remove(name: string): Promise<void>
 }
@@ -19,10 +22,21 @@ export interface BackupTarget {
 export function folderTarget(disk: Disk, directory: string): BackupTarget {
   const made = new Set<string>()
   return {
+    isAtomic: true,
     async list(folder) {
       return (await disk.list(join(directory, folder))).map(({ name }) => name)
     },
     read: name => disk.readFile(join(directory, name)),
+    async readInto(name, at, buffers) {
+      const file = await disk.open(join(directory, name))
+      try {
+        let bytes = 0
+        for (const buffer of buffers) bytes += await file.read(buffer, 0, buffer.length, at + bytes)
+        return bytes
+      } finally {
+        await file.close()
+      }
+    },
     async write(name, bytes) {
       const folder = name.slice(0, name.lastIndexOf('/'))
       if (!made.has(folder)) await disk.makeDirectory(join(directory, folder))

@@ -25,15 +25,10 @@ import { percentOf } from '../repair/percent.ts'
 import { readStoreTime, STORE_TIME_REACH_BYTES } from '../storedMessageView.ts'
 import { lockStore } from '../storeLock.ts'
 import { mustBeNew } from '../storeOwner.ts'
-import {
-  type BackupPoint,
-  nameOf,
-  readManifest,
-  readPoints,
-  readStateParts,
-  StoredBytes
-} from './backupFiles.ts'
+import type { BackupPoint } from './backupFiles.ts'
+import { pointsFrom, readIfIntact, readManifest, readPoints } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
+import { StoredBytes } from './storedBytes.ts'
 
 /** Allows for queues and key index, which take less. */
 const ROOM_FACTOR = 1.3
@@ -44,6 +39,8 @@ export interface BackupPlan {
   readonly manifest: Manifest
   /** The backup whose state is used; null if the log alone is enough. */
   readonly base: BackupPoint | null
+  /** The backups whose catalogs name the parts of the log. */
+  readonly points: readonly BackupPoint[]
   /** All messages stored until then are in it, ms since 1970. */
   readonly timeMs: number
 }
@@ -76,24 +73,47 @@ export async function planBackupRestore(
   if (last === undefined)
     throw new Error('there is no complete backup of this group: name another one with -g')
   if (untilMs === null || untilMs === last.timeMs)
-    return { manifest: await readManifest(target, last), base: last, timeMs: last.timeMs }
+    return planOf({ point: last, manifest: await readManifest(target, last) })
   if (untilMs > last.timeMs)
     throw new Error(`the last backup is of ${dateText(last)}: give that time or an earlier one`)
-  const after = points.findIndex(({ timeMs }) => timeMs > untilMs)
-  const next = await readManifest(target, points[after]!)
-  const base = points[after - 1] ?? null
-  if (base === null && next.start.index > 0)
-    throw new Error(`the first backup is of ${dateText(points[0]!)}: give that time or a later one`)
-  const before = base === null ? null : await readManifest(target, base)
-  const whole = before === null ? withoutState(next) : joined(before, next)
+  let after = points.findIndex(({ timeMs }) => timeMs > untilMs)
+  while (after + 1 < points.length && (await readIfIntact(target, points[after]!)) === null)
+    after += 1
+  let next: Found | null = null
+  let before: Found | null = null
+  for await (const found of pointsFrom(target, points.slice(0, after + 1))) {
+    if (found.point.timeMs > untilMs) next = found
+    else {
+      before = found
+      break
+    }
+  }
+  if (next === null && before !== null) return planOf(before)
+  if (next === null) throw new Error('the manifests of all backups are missing or damaged')
+  if (before === null && next.manifest.start.index > 0)
+    throw new Error(`the first backup is of ${dateText(next.point)}: give that time or a later one`)
+  const whole =
+    before === null ? withoutState(next.manifest) : joined(before.manifest, next.manifest)
   // The log was trimmed between the two backups.
-  if (whole === null) return { manifest: before!, base, timeMs: base!.timeMs }
-  const log = await StoredBytes.ofLog(target)
+  if (whole === null) return planOf(before!)
+  const base = before?.point ?? null
+  const used = base === null ? [next.point] : [next.point, base]
+  const log = await StoredBytes.ofLog(target, whole, used)
   return {
-    manifest: await cutAfter(log, whole, before, base?.timeMs, untilMs),
+    manifest: await cutAfter(log, whole, before?.manifest ?? null, base?.timeMs, untilMs),
     base,
+    points: used,
     timeMs: untilMs
   }
+}
+
+interface Found {
+  readonly point: BackupPoint
+  readonly manifest: Manifest
+}
+
+function planOf({ point, manifest }: Found): BackupPlan {
+  return { manifest, base: point, points: [point], timeMs: point.timeMs }
 }
 
 function dateText({ timeMs }: BackupPoint): string {
@@ -246,19 +266,12 @@ async function partsOf({
   plan,
   progress
 }: RestoreBackupOptions): Promise<(part: MissingPart) => Promise<Buffer>> {
-  const { manifest, base } = plan
-  const log = await StoredBytes.ofLog(target)
-  const offsets = (await readStateParts(target))
-    .filter(({ point }) => point.index === base?.index && point.timeMs === base.timeMs)
-    .map(({ offset }) => offset)
-  const state = new StoredBytes(
-    target,
-    offsets.map((first, at) => ({
-      name: `state/${nameOf(base!.index, base!.timeMs, first)}`,
-      first,
-      end: offsets[at + 1] ?? manifest.stateBytes
-    }))
-  )
+  const { manifest, base, points } = plan
+  const log = await StoredBytes.ofLog(target, manifest, points)
+  const state =
+    base === null
+      ? new StoredBytes(target, [])
+      : await StoredBytes.ofState(target, base, manifest.stateBytes)
   const allBytes = manifestBytes(manifest)
   let doneBytes = 0
   return async ({ file, offset, bytes }) => {

@@ -5,40 +5,29 @@ import {
   entryPrevCrc,
   headerIsSound,
   type Manifest,
-  manifestBytes,
-  STATE_NAME
+  manifestBytes
 } from '../../raft/index.ts'
+import { BackupCopy, type BackupSource, type CopyOptions } from './backupCopy.ts'
 import {
   type BackupPoint,
+  type Catalog,
+  catalogName,
+  encodeCatalog,
   nameOf,
   pointName,
+  readCatalog,
   readLogParts,
-  readManifest,
-  readPoints,
-  readStateParts,
-  StoredBytes
+  readStateParts
 } from './backupFiles.ts'
+import { isBefore, pointsFrom, publishPoint, readPoints } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
+import { damageOf } from './verify.ts'
 
-/** Size of a stored part. One is in memory at a time. */
-const PART_BYTES = 16 * 1024 * 1024
-
-/** A running member. */
-export interface BackupSource {
-  /** Makes a snapshot; `timeMs` is the store time after it. */
-  make(): Promise<{ readonly manifest: Buffer; readonly timeMs: number }>
-  /** Returns at least one byte from `offset` on. */
-  read(snapshotId: string, name: string, offset: number, length: number): Promise<Buffer>
-}
-
-export interface BackupOptions {
-  readonly source: BackupSource
-  readonly target: BackupTarget
+export interface BackupOptions extends CopyOptions {
   /** Keeps the points of this period, and the last one before it. */
   readonly keepMs: number | null
   /** Keeps so many of the newest points. A point stays if either says so, or if both are null. */
   readonly keepCount?: number | null
-  progress(doneBytes: number, allBytes: number): void
 }
 
 export interface BackupReport {
@@ -46,67 +35,46 @@ export interface BackupReport {
   /** Bytes of the log and the state as of this point. */
   readonly allBytes: number
   readonly copiedBytes: number
+  /** What was wrong with each part of earlier runs that had to be copied again. */
+  readonly repaired: readonly string[]
   readonly removedPoints: number
   /** The oldest point that is left. */
   readonly oldest: BackupPoint
 }
 
 /**
- * Can be repeated after an interruption: parts that were copied stay. Rejects with a sentence if
- * the target has backups of another log.
+ * Resolves when all files of the new point were verified. Can be repeated after an interruption:
+ * parts that were copied stay. Rejects with a sentence if the target has backups of another log.
  */
 export async function takeBackup(options: BackupOptions): Promise<BackupReport> {
-  const { source, target, progress } = options
+  const { source, target } = options
   const made = await source.make()
   const manifest = decodeManifest(made.manifest)
   if (manifest === null)
     throw new Error('this version does not understand the snapshot: use the mqadmin of the broker')
-  const { snapshotId, index, segments, stateBytes } = manifest
-  const point = { index, timeMs: made.timeMs }
-  const last = (await readPoints(target)).at(-1)
-  if (last !== undefined) await mustContinue(source, manifest, await readManifest(target, last))
-  const log = new StoredBytes(target, await readLogParts(target))
-  const allBytes = manifestBytes(manifest)
-  let doneBytes = 0
-  let copiedBytes = 0
-  const copy = async (
-    file: string,
-    from: number,
-    end: number,
-    name: (offset: number, bytes: number) => string
-  ): Promise<void> => {
-    for (let offset = from; offset < end; ) {
-      const pieces: Buffer[] = []
-      const partEnd = Math.min(end, offset + PART_BYTES)
-      let at = offset
-      while (at < partEnd) {
-        const piece = await source.read(snapshotId, file, at, partEnd - at)
-        if (piece.length === 0) throw new Error(`the broker's file ${file} ends at byte ${at}`)
-        pieces.push(piece)
-        at += piece.length
-        doneBytes += piece.length
-        progress(doneBytes, allBytes)
-      }
-      await target.write(name(offset, at - offset), Buffer.concat(pieces))
-      copiedBytes += at - offset
-      offset = at
-    }
+  const point = { index: manifest.index, timeMs: made.timeMs }
+  const newest = await pointsFrom(target, await readPoints(target)).next()
+  const last = newest.done === true ? null : newest.value
+  if (last !== null) await mustContinue(source, manifest, last.manifest)
+  const copy = new BackupCopy(options, manifest, point)
+  const catalog = await copy.run(last === null ? null : await readCatalog(target, last.point))
+  await mustHaveParts(target, manifest, catalog)
+  await copy.write(catalogName(point), encodeCatalog(catalog))
+  await publishPoint(target, (name, bytes) => copy.write(name, bytes), point, {
+    ...manifest,
+    previous: last?.point
+  })
+  const used = new Set(catalog.log.map(({ name }) => name))
+  // An account that may not delete can still back up.
+  for (const name of copy.damage.keys())
+    if (!used.has(name)) await target.remove(name).catch(() => {})
+  return {
+    point,
+    allBytes: manifestBytes(manifest),
+    copiedBytes: copy.copiedBytes,
+    repaired: [...copy.damage.values()],
+    ...(await removeOld(options, point))
   }
-  for (const { firstPosition, bytes } of segments) {
-    const have = Math.min(log.endFrom(firstPosition) - firstPosition, bytes)
-    doneBytes += have
-    await copy(
-      nameOf(firstPosition),
-      have,
-      bytes,
-      (offset, length) => `log/${nameOf(firstPosition + offset, length)}`
-    )
-  }
-  await copy(STATE_NAME, 0, stateBytes, offset => `state/${nameOf(index, point.timeMs, offset)}`)
-  await mustHaveParts(target, manifest, point)
-  await target.write(pointName(point), made.manifest)
-  const { removedPoints, oldest } = await removeOld(options, point)
-  return { point, allBytes, copiedBytes, removedPoints, oldest }
 }
 
 /** Rejects if the member's log is not that of the last backup. */
@@ -135,16 +103,16 @@ async function mustContinue(source: BackupSource, now: Manifest, before: Manifes
 /** Rejects if a run at another member has removed parts of this backup meanwhile. */
 async function mustHaveParts(
   target: BackupTarget,
-  { segments, stateBytes }: Manifest,
-  own: BackupPoint
+  { segmentBytes }: Manifest,
+  { log, state }: Catalog
 ): Promise<void> {
-  const log = new StoredBytes(target, await readLogParts(target))
-  const state = (await readStateParts(target)).filter(
-    ({ point }) => pointName(point) === pointName(own)
-  )
-  const hasLog = segments.every(({ firstPosition: at, bytes }) => log.endFrom(at) >= at + bytes)
-  if (!hasLog || state.length < Math.ceil(stateBytes / PART_BYTES))
-    throw new Error('another run has removed parts of this backup: run one at a time')
+  // Such a run removes whole segments, each from its start.
+  for (const { name, first, end } of [
+    ...log.filter(part => part.first % segmentBytes === 0),
+    ...state
+  ])
+    if ((await damageOf(target, name, end - first)) !== null)
+      throw new Error('another run has removed parts of this backup: run one at a time')
 }
 
 /** Removes points that are too old, and what only they needed. */
@@ -152,22 +120,30 @@ async function removeOld(
   { target, keepMs, keepCount = null }: BackupOptions,
   newest: BackupPoint
 ): Promise<Pick<BackupReport, 'removedPoints' | 'oldest'>> {
-  const points = await readPoints(target)
+  const listed = await readPoints(target)
+  if (keepMs === null && keepCount === null)
+    return { removedPoints: 0, oldest: listed[0] ?? newest }
+  const points: (BackupPoint & { start: number })[] = []
+  for await (const { point, manifest } of pointsFrom(target, listed))
+    points.push({ ...point, start: manifest.start.position })
+  points.reverse()
   const firsts: number[] = []
   // A restore to a time continues from the point before it.
   if (keepMs !== null)
     firsts.push(points.findLastIndex(({ timeMs }) => timeMs <= newest.timeMs - keepMs))
   if (keepCount !== null) firsts.push(points.length - keepCount)
-  const first = firsts.length === 0 ? 0 : Math.max(0, Math.min(...firsts))
-  const oldest = points[first]!
+  const first = Math.max(0, Math.min(...firsts))
+  const oldest = points[first] ?? newest
   if (first === 0) return { removedPoints: 0, oldest }
   // A later backup may begin earlier: members trim their logs at different moments.
-  let start = Number.POSITIVE_INFINITY
-  for (const point of points.slice(first))
-    start = Math.min(start, (await readManifest(target, point)).start.position)
-  for (const point of points.slice(0, first)) await target.remove(pointName(point))
+  const start = points.slice(first).reduce((min, point) => Math.min(min, point.start), Infinity)
+  const old = [...points, ...listed].filter(point => isBefore(point, oldest))
+  for (const point of new Map(old.map(each => [pointName(each), each])).values()) {
+    await target.remove(pointName(point))
+    await target.remove(catalogName(point))
+  }
   for (const { name, point } of await readStateParts(target))
-    if (pointName(point) < pointName(oldest)) await target.remove(name)
+    if (isBefore(point, oldest)) await target.remove(name)
   for (const { name, end } of await readLogParts(target))
     if (end <= start) await target.remove(name)
   return { removedPoints: first, oldest }

@@ -23,7 +23,24 @@ export interface HistorySettings {
   cleanFileForcibly: boolean
 }
 
+export interface TrimVerdict {
+  /** Position up to which the objects were just read back and found intact. */
+  readonly intactUntil: number
+  /** Position of the first segment with a missing or damaged object; infinite if none is known. */
+  readonly lostFrom: number
+  /** Whether the bucket fails, or is too slow to wait for. */
+  readonly isStalled: boolean
+}
+
+/** Reads stored segments back before they leave the disks (R-H2). */
+export interface TrimVerifier {
+  /** Resolves within seconds. Longer work continues, and counts for the next call. */
+  verify(from: number, until: number): Promise<TrimVerdict>
+}
+
 export interface HistoryRetentionHost extends CountingHost {
+  /** null if this member has no bucket. */
+  readonly verifier: TrimVerifier | null
   readonly logger: Logger
   readonly tables: Tables
   readonly losses: Losses
@@ -89,19 +106,44 @@ export class HistoryRetention {
 
   /**
    * Removes segments from the disks, at most up to the last of `starts`, which are those that the
-   * log could begin with. Returns whether it did.
+   * log could begin with. `isUrgent`: the disks are full. Returns whether it did.
    */
-  async trim(starts: readonly SegmentInfo[]): Promise<boolean> {
+  async trim(starts: readonly SegmentInfo[], isUrgent: boolean): Promise<boolean> {
     const { tables, losses, logger } = this.#host
     const stored = tables.history.storedUntil
-    const first = starts.findLast(({ firstPosition }) => firstPosition <= stored)
-    if (first === undefined) return await this.#makeGap(starts, stored)
-    this.obstacle = null
+    const wanted = starts.findLast(({ firstPosition }) => firstPosition <= stored)
+    if (wanted === undefined) return await this.#makeGap(starts, stored)
+    const safe = await this.#safeUntil(wanted.firstPosition, isUrgent)
+    const first = starts.findLast(({ firstPosition }) => firstPosition <= safe)
+    if (first === undefined) return false
     const { firstIndex: index, firstPosition: position } = first
     if (position <= tables.trim.position) return false
     logger.info('Deleting segments from the disk that the bucket has', { index, position })
     await losses.execute({ type: 'trimPrefix', index, position }, [])
     return true
+  }
+
+  /** Returns the position up to which stored segments may leave the disks now. */
+  async #safeUntil(wanted: number, isUrgent: boolean): Promise<number> {
+    const { verifier, tables, logger } = this.#host
+    const from = tables.trim.position
+    // A member without a bucket cannot verify anything.
+    const { intactUntil, lostFrom, isStalled } = (await verifier?.verify(from, wanted)) ?? {
+      intactUntil: from,
+      lostFrom: Number.POSITIVE_INFINITY,
+      isStalled: true
+    }
+    this.obstacle = null
+    if (!isUrgent || intactUntil > from) return intactUntil
+    // They were verified after their upload, and the alternative is to reject sends.
+    if (lostFrom > from) return isStalled ? Math.min(wanted, lostFrom) : from
+    const { cleanFileForcibly, historyWhenDiskFull } = this.#settings
+    if (!isStalled || !cleanFileForcibly || historyWhenDiskFull !== 'DELETE_ANY') {
+      this.obstacle = `the bucket has lost objects of the segment at ${from}`
+      return from
+    }
+    logger.error('Deleting a segment whose objects the bucket has lost', { position: from })
+    return tables.history.endOf(tables.history.segmentAt(from)!)
   }
 
   /** Deletes segments that the bucket lacks, as far as the operator's rule allows. */

@@ -184,8 +184,10 @@ export class Retention {
     const segments = node()
       .segments()
       .filter(({ firstPosition }) => firstPosition >= from)
-    const { count, expired } = await this.#countToDrop(segments, manual, this.#roomFrom())
-    if (tables.history.isOn) return await this.history.trim(segments.slice(1, count + 1))
+    const roomFrom = this.#roomFrom()
+    const { count, expired } = await this.#countToDrop(segments, manual, roomFrom)
+    if (tables.history.isOn)
+      return await this.history.trim(segments.slice(1, count + 1), roomFrom > from)
     const first = segments[count]
     if (count === 0 || first === undefined) return false
     const { firstIndex: index, firstPosition: position } = first

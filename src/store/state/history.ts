@@ -30,6 +30,8 @@ export interface StoredSegment extends CopiedSegment {
   /** Store times of its first and last message, ms. Without messages, the last one before it. */
   readonly firstStoreMs: number
   readonly lastStoreMs: number
+  /** Attempt number in the object names of each part (R-H9). Absent if all are 0. */
+  readonly attempts?: readonly number[]
 }
 
 /** A moment to which the group can be restored from the bucket. */
@@ -71,6 +73,8 @@ export type HistoryChange =
     }
   /** `deleted`: topics that the segment deletes before `beganAt`, with the entries' positions. */
   | { kind: 'stored'; segment: StoredSegment; deleted: readonly (readonly [string, number])[] }
+  /** Parts of a stored segment were lost in the bucket, and uploaded again. */
+  | { kind: 'repaired'; folder: string; firstPosition: number; attempts: readonly number[] }
   | { kind: 'point'; folder: string; point: HistoryPoint }
   /** Gives up the segments before a position. */
   | { kind: 'expire'; position: number }
@@ -205,10 +209,15 @@ export class HistoryTable {
       case 'stored': {
         const { segment } = change
         if (segment.folder !== head?.folder || segment.firstPosition !== head.stored) return false
-        this.segments[this.#indexFrom(segment.firstPosition)] = segment
-        this.#values.put(SEGMENTS_ROOM, String(segment.firstPosition), JSON.stringify(segment))
+        this.#putSegment(segment)
         for (const [topic, at] of change.deleted) this.topicDeleted(topic, at)
         this.#setHead({ ...head, stored: this.endOf(segment) })
+        return true
+      }
+      case 'repaired': {
+        const segment = this.segmentAt(change.firstPosition)
+        if (segment?.folder !== change.folder) return false
+        this.#putSegment({ ...segment, attempts: change.attempts })
         return true
       }
       case 'point': {
@@ -253,6 +262,11 @@ export class HistoryTable {
       this.#values.put(SEGMENTS_ROOM, String(firstPosition), null)
     this.segments = this.segments.slice(gone.length)
     return gone.length > 0
+  }
+
+  #putSegment(segment: StoredSegment): void {
+    this.segments[this.#indexFrom(segment.firstPosition)] = segment
+    this.#values.put(SEGMENTS_ROOM, String(segment.firstPosition), JSON.stringify(segment))
   }
 
   #setHead(head: HistoryHead | null): void {

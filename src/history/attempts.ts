@@ -1,0 +1,114 @@
+/**
+ * Chooses object names, so that no name of a part is written twice (R-H9). An upload that has timed
+ * out may still be open in the store. When it ends, some stores delete or cut the object of that
+ * name, although a later upload has completed it.
+ */
+import { Feature } from '../raft/index.ts'
+import type { HistoryHost, StoredSegment } from '../store/parts.ts'
+import { PART_BYTES, type Range } from './layout.ts'
+
+/** At one attempt every 15 s, these last for eight years. */
+const ATTEMPTS_A_TERM = 2 ** 24
+
+/** The attempts for the parts of one segment. */
+export class SegmentAttempts {
+  /** The last attempt for each part. */
+  readonly #used: number[]
+  readonly #first: number
+  readonly #isUntouched: boolean
+  readonly #draw: () => number
+  /** Parts for which this object has begun an attempt. */
+  readonly #begun = new Set<number>()
+  /** Parts whose last attempt no record can name. */
+  readonly #private = new Set<number>()
+
+  /** `isUntouched`: no leader can have begun to upload the segment. `draw` may return 0. */
+  constructor(first: number, used: readonly number[], isUntouched: boolean, draw: () => number) {
+    this.#used = [...used]
+    this.#first = first
+    this.#isUntouched = isUntouched
+    this.#draw = draw
+  }
+
+  last(part: Range): number {
+    this.#used[this.#indexOf(part)] ??= 0
+    return this.#used[this.#indexOf(part)]!
+  }
+
+  /** Returns whether nobody else knows the last attempt, so that its objects may be removed. */
+  isDisposable(part: Range): boolean {
+    return this.#private.has(this.#indexOf(part))
+  }
+
+  next(part: Range): number {
+    const index = this.#indexOf(part)
+    const attempt = this.#isUntouched && !this.#begun.has(index) ? 0 : this.#draw()
+    this.#begun.add(index)
+    if (attempt === 0) return this.last(part)
+    this.#private.add(index)
+    this.#used[index] = attempt
+    return attempt
+  }
+
+  /** Returns the attempts for a record. That may be committed even if proposing it fails. */
+  publish(): number[] {
+    this.#private.clear()
+    return [...this.#used]
+  }
+
+  #indexOf({ first }: Range): number {
+    return (first - this.#first) / PART_BYTES
+  }
+}
+
+export class Attempts {
+  /** No attempt of this member, or of an earlier leader, is higher. Those of later leaders are. */
+  highest = 0
+  readonly #host: Pick<HistoryHost, 'node' | 'tables'>
+  #term = 0
+  #current: { key: string; stored: StoredSegment | null; attempts: SegmentAttempts } | null = null
+  /** Key of the segment that became the next one in this term, until its upload begins. */
+  #untouched: string | null = null
+
+  constructor(host: Pick<HistoryHost, 'node' | 'tables'>) {
+    this.#host = host
+  }
+
+  /** Called before each step, with a term in which this member leads. */
+  leadIn(term: number): void {
+    if (term === this.#term) return
+    this.#term = term
+    this.highest = Math.max(this.highest, term * ATTEMPTS_A_TERM)
+    this.#current = null
+    this.#untouched = null
+  }
+
+  /** Called when this leader has recorded a segment or a folder. Nobody has gone beyond it. */
+  advance(): void {
+    const { head } = this.#host.tables.history
+    this.#current = null
+    this.#untouched = head === null ? null : `${head.folder} ${head.stored}`
+  }
+
+  /** Returns the attempts of a segment. `stored`: its record, if it is being repaired. */
+  of(folder: string, first: number, stored: StoredSegment | null): SegmentAttempts {
+    const key = `${folder} ${first}`
+    if (this.#current?.key === key && this.#current.stored === stored) return this.#current.attempts
+    const isUntouched = this.#untouched === key
+    if (isUntouched) this.#untouched = null
+    // An older member would ignore the record of a repair for good, so all must be known.
+    const draw = (): number => this.draw(stored === null)
+    const attempts = new SegmentAttempts(first, stored?.attempts ?? [], isUntouched, draw)
+    this.#current = { key, stored, attempts }
+    return attempts
+  }
+
+  /** Returns a new attempt number; 0 while a member could not read such names. */
+  draw(trustsUnknown = true): number {
+    const { peers } = this.#host.node().status()
+    const isOld = peers.some(({ features }) =>
+      features === null ? !trustsUnknown : !(features & Feature.objectAttempts)
+    )
+    return isOld ? 0 : ++this.highest
+  }
+}

@@ -1,0 +1,288 @@
+/**
+ * Finds objects that the bucket has lost since their upload, on the leader (R-H12). It reads whole
+ * segments back before they leave the disks, and walks through the sizes of all objects in the
+ * background. The uploader replaces what the disk still has.
+ */
+import { crc32 } from 'node:zlib'
+import { atMostAwake, reasonOf } from '../platform/index.ts'
+import {
+  damageOf,
+  type HistoryHost,
+  type HistoryPoint,
+  readCatalog,
+  readIfIntact,
+  readIfThere,
+  readLatest,
+  type StoredPart,
+  type StoredSegment,
+  type TrimVerdict,
+  type TrimVerifier
+} from '../store/parts.ts'
+import { type Bucket, inFolder } from './bucket.ts'
+import {
+  attemptAt,
+  BLOCK_BYTES,
+  decodeSums,
+  markerName,
+  PART_BYTES,
+  partName,
+  sliceAt,
+  sumsName
+} from './layout.ts'
+
+/** Pause between two walks, ms. A walk takes one part a second. */
+const REST_MS = 30_000
+/** Retention waits so long for a verification that it has started, ms. */
+const TRIM_WAIT_MS = 3_000
+/** Full disks wait so long for the verification of a segment, ms. */
+const STALLED_MS = 60_000
+/** An older verification no longer counts, ms. */
+const STALE_MS = 3_600_000
+const PROBLEM_MS = 60_000
+/** Lost parts that are remembered, besides those that can be repaired. */
+const LOST_MAX = 1_000
+
+interface Lost {
+  readonly segment: StoredSegment
+  readonly reason: string
+  /** Whether it takes a read of all bytes to see the damage. */
+  readonly isDeep: boolean
+}
+
+/** The verification of segments that are to leave the disks. */
+interface Run {
+  position: number
+  /** Monotonic time at which `position` was reached, ms. */
+  reachedMs: number
+  isDone: boolean
+}
+
+export class Auditor implements TrimVerifier {
+  /** The recorded point, if an object that it needs is lost. */
+  lostPoint: HistoryPoint | null = null
+  readonly #host: HistoryHost
+  readonly #bucket: Bucket
+  readonly #uploadFails: () => boolean
+  /** By the position of the part. */
+  readonly #lost = new Map<number, Lost>()
+  #run: Run | null = null
+  #failure: { reason: string; atMs: number } | null = null
+  #hasRunFailed = false
+  /** Next part of the walk; null before this leader's first step. */
+  #position: number | null = null
+  /** Objects of the last point that the walk has yet to check. */
+  #pointParts: { point: HistoryPoint; parts: StoredPart[] } | null = null
+  /** Monotonic times, ms. */
+  #dueMs = { parts: 0, point: 0, lost: 0 }
+
+  constructor(host: HistoryHost, bucket: Bucket, uploadFails: () => boolean) {
+    this.#host = host
+    this.#bucket = bucket
+    this.#uploadFails = uploadFails
+  }
+
+  get #nowMs(): number {
+    return this.#host.platform.clock.monotonicMs()
+  }
+
+  /** Reason why an object could not be checked in the last minute; null if all could. */
+  get problem(): string | null {
+    const failure = this.#failure
+    return failure !== null && this.#nowMs - failure.atMs < PROBLEM_MS ? failure.reason : null
+  }
+
+  get lostObjects(): string | null {
+    const lost = this.#stillLost()
+    const remote = lost.filter(({ segment }) => !this.#isOnDisk(segment))
+    if (lost.length === 0) return null
+    const count = `${lost.length}${lost.length >= LOST_MAX ? ' or more' : ''}`
+    return `parts: ${count}, without a copy on the disks: ${remote.length}; ${(remote[0] ?? lost[0]!).reason}`
+  }
+
+  /** Returns a segment of this folder that the bucket has lost and the disk has, or null. */
+  repairable(folder: string): StoredSegment | null {
+    const segments = this.#stillLost().map(({ segment }) => segment)
+    return segments.find(segment => segment.folder === folder && this.#isOnDisk(segment)) ?? null
+  }
+
+  repaired(stored: StoredSegment): void {
+    for (const [first, { segment }] of this.#lost) if (segment === stored) this.#lost.delete(first)
+  }
+
+  async verify(from: number, until: number): Promise<TrimVerdict> {
+    let run = this.#run
+    if (run === null || run.position < from || this.#nowMs - run.reachedMs > STALE_MS) {
+      run = { position: from, reachedMs: this.#nowMs, isDone: false }
+      this.#run = run
+      await atMostAwake(this.#host.platform.clock, TRIM_WAIT_MS, this.#readBack(run, until))
+    }
+    if (run.isDone) this.#run = null
+    const lostFrom = this.#lostFrom(from)
+    const isSlow = this.#hasRunFailed || this.#nowMs - run.reachedMs > STALLED_MS
+    return {
+      intactUntil: Math.min(run.position, until, lostFrom),
+      lostFrom,
+      isStalled: lostFrom === from ? this.#uploadFails() : isSlow
+    }
+  }
+
+  async #readBack(run: Run, until: number): Promise<void> {
+    const { history } = this.#host.tables
+    try {
+      while (run.position < Math.min(until, this.#lostFrom(run.position))) {
+        const segment = history.segmentAt(run.position)
+        if (segment === undefined) return
+        const end = history.endOf(segment)
+        for (let at = run.position; at < end; at += PART_BYTES) {
+          if (this.#run !== run || !this.#host.node().ready) return
+          const isIntact = await this.#check(segment, at, true)
+          this.#hasRunFailed = false
+          if (!isIntact) return
+        }
+        run.position = end
+        run.reachedMs = this.#nowMs
+      }
+    } catch {
+      // `problem` has the reason, and the next pass of retention tries again.
+      this.#hasRunFailed = true
+    } finally {
+      run.isDone = true
+    }
+  }
+
+  /** Does one step of each walk. */
+  async step(): Promise<false> {
+    const { node, tables } = this.#host
+    const { head } = tables.history
+    if (!node().ready || head === null || head.logId !== node().status().logId) {
+      this.#lost.clear()
+      this.#position = null
+      this.#run = null
+      return false
+    }
+    if (this.#nowMs >= this.#dueMs.parts) await this.#checkNextPart()
+    if (this.#nowMs >= this.#dueMs.lost) await this.#checkLostAgain()
+    if (this.#nowMs >= this.#dueMs.point && head.point !== null)
+      await this.#checkPoint(head.folder, head.point)
+    return false
+  }
+
+  async #checkNextPart(): Promise<void> {
+    const { tables, platform } = this.#host
+    const { history } = tables
+    if (history.segments.length === 0) return
+    // Leaders that change often would otherwise never reach the end.
+    this.#position ??=
+      history.segments[platform.random.below(history.segments.length)]!.firstPosition
+    const position = history.storedFrom(this.#position)
+    const segment = history.segmentAt(position)
+    if (segment === undefined) {
+      this.#position = 0
+      this.#dueMs.parts = this.#nowMs + REST_MS
+      return
+    }
+    this.#position = Math.min(history.endOf(segment), position + PART_BYTES)
+    if (!this.#lost.has(position)) await this.#check(segment, position, false)
+  }
+
+  /** Notices objects that the operator has put back. */
+  async #checkLostAgain(): Promise<void> {
+    this.#stillLost()
+    const [oldest] = this.#lost
+    if (oldest === undefined) return
+    const [first, lost] = oldest
+    this.#lost.delete(first)
+    this.#lost.set(first, lost)
+    const isIntact = await this.#check(lost.segment, first, lost.isDeep)
+    if (!isIntact) this.#dueMs.lost = this.#nowMs + (lost.isDeep ? REST_MS : REST_MS / 6)
+  }
+
+  async #checkPoint(folder: string, point: HistoryPoint): Promise<void> {
+    const { tables, logger } = this.#host
+    const target = inFolder(this.#bucket, folder)
+    let reason: string | null = null
+    if (this.#pointParts?.point !== point) {
+      const latest = await readLatest(target)
+      const isWhole =
+        latest !== null &&
+        latest.index >= point.index &&
+        (await readIfIntact(target, latest)) !== null
+      const catalog = isWhole ? await readCatalog(target, latest) : null
+      if (catalog === null) reason = 'its name, manifest or catalog is missing or damaged'
+      else if ((await readIfThere(this.#bucket, markerName(folder))) === null)
+        reason = `${markerName(folder)} is missing`
+      const pieces = catalog?.log.filter(({ first }) => first >= tables.history.head!.stored) ?? []
+      this.#pointParts = { point, parts: [...pieces, ...(catalog?.state ?? [])] }
+    } else {
+      const { name, first, end } = this.#pointParts.parts.pop()!
+      reason = await damageOf(target, name, end - first)
+      // The parts of a sealed segment replace its pieces.
+      if (name.startsWith('log/') && tables.history.segmentAt(first)?.folder === folder)
+        reason = null
+    }
+    if (reason === null && this.#pointParts.parts.length > 0) return
+    this.#pointParts = null
+    this.#dueMs.point = this.#nowMs + REST_MS
+    if (reason === null || point !== tables.history.head?.point || point === this.lostPoint) return
+    this.lostPoint = point
+    logger.warn('The last point of the history cannot be restored; writing another', { reason })
+  }
+
+  /** Resolves to whether a part is intact, and remembers if not. Rejects if the bucket fails. */
+  async #check(segment: StoredSegment, first: number, isDeep: boolean): Promise<boolean> {
+    const look = (): Promise<string | null> => this.#damageOf(segment, first, isDeep)
+    // One bad response is no lost object.
+    const isIntact = (await look().catch(reasonOf)) === null
+    const reason = isIntact
+      ? null
+      : await look().catch((error: unknown) => {
+          this.#failure = { reason: reasonOf(error), atMs: this.#nowMs }
+          throw error
+        })
+    const known = this.#lost.get(first)
+    if (reason === null) {
+      if (isDeep || known?.isDeep === false) this.#lost.delete(first)
+      return true
+    }
+    if (known !== undefined || this.#host.tables.history.segmentAt(first) !== segment) return false
+    const isOnDisk = this.#isOnDisk(segment)
+    if (this.#lost.size >= LOST_MAX && !(isOnDisk && this.#lost.size < 2 * LOST_MAX)) return false
+    this.#lost.set(first, { segment, reason, isDeep })
+    this.#host.logger.error('The bucket has lost an object of the history', { reason, isOnDisk })
+    return false
+  }
+
+  async #damageOf(segment: StoredSegment, first: number, isDeep: boolean): Promise<string | null> {
+    const whole = { first: segment.firstPosition, end: this.#host.tables.history.endOf(segment) }
+    const part = sliceAt(whole, first, PART_BYTES)
+    const attempt = attemptAt(segment, first)
+    const name = sumsName(segment.folder, first, attempt)
+    const found = await readIfThere(this.#bucket, name)
+    const sums = found === null ? null : decodeSums(name, found)
+    if (sums === null) return `${name} is ${found === null ? 'missing' : 'damaged'}`
+    const isRight = (chunk: Buffer, at: number): boolean => {
+      for (let i = 0; i < chunk.length; i += BLOCK_BYTES)
+        if (crc32(chunk.subarray(i, i + BLOCK_BYTES)) !== sums.crcs[(at + i) / BLOCK_BYTES])
+          return false
+      return true
+    }
+    const object = partName(segment.folder, part, attempt)
+    return await damageOf(this.#bucket, object, part.end - first, isDeep ? isRight : undefined)
+  }
+
+  /** Forgets parts whose segments have expired or were stored again, and returns the others. */
+  #stillLost(): Lost[] {
+    for (const [first, { segment }] of this.#lost)
+      if (this.#host.tables.history.segmentAt(first) !== segment) this.#lost.delete(first)
+    return [...this.#lost.values()]
+  }
+
+  #lostFrom(from: number): number {
+    const positions = this.#stillLost().map(({ segment }) => segment.firstPosition)
+    return Math.min(...positions.filter(position => position >= from))
+  }
+
+  #isOnDisk({ firstPosition }: StoredSegment): boolean {
+    return firstPosition >= this.#host.log().startPosition
+  }
+}

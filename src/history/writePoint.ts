@@ -1,0 +1,169 @@
+/** Uploads a point: the state, the end of the log, and the catalog and manifest of both (R-H5). */
+import { join } from 'node:path'
+import type { CopiedSegment, Manifest } from '../raft/index.ts'
+import type { BackupTarget } from '../store/index.ts'
+import {
+  type BackupPoint,
+  catalogName,
+  damageOf,
+  encodeCatalog,
+  type HistoryHead,
+  type HistoryHost,
+  type HistoryPoint,
+  logPart,
+  POINT_STATE,
+  publishPoint,
+  readCatalog,
+  readLatest,
+  type StoredPart,
+  statePart,
+  writeVerified
+} from '../store/parts.ts'
+import { attemptAt, PART_BYTES } from './layout.ts'
+import { partsOf } from './logParts.ts'
+
+/** Pieces of earlier points whose size a new point checks. The auditor checks all of them. */
+const PIECES_CHECKED = 32
+
+export interface PointSteps {
+  /** Whether the pieces of the last point may be used again. */
+  readonly reusesPieces: boolean
+  nextAttempt(): number
+  /** Uploads and records the sealed segments before a position. */
+  storeBefore(position: number): Promise<void>
+}
+
+/** Resolves to the point's record when all of its objects were verified. `target`: its folder. */
+export async function writePoint(
+  host: HistoryHost,
+  target: BackupTarget,
+  head: HistoryHead,
+  steps: PointSteps
+): Promise<HistoryPoint> {
+  const { node, dates, machine, tables, checkpoints, saveState, platform } = host
+  const path = join(host.directory, POINT_STATE)
+  try {
+    const saved = await saveState(path)
+    // The log goes on while the state is saved. The point needs all that is stored by its time.
+    const at = { index: machine.appliedIndex, timeMs: dates.storeMs() }
+    const { trim } = tables
+    await checkpoints.sync()
+    const described = await node().manifestOf(`point-${at.index}`, { ...saved, index: at.index })
+    // The restored group would not know where its log starts.
+    if (described.start.position > trim.position) throw new Error('the log was trimmed meanwhile')
+    const manifest = { ...described, stateIndex: saved.index }
+    await steps.storeBefore(manifest.segments.at(-1)!.firstPosition)
+    const previous = (await readLatest(target)) ?? undefined
+    const pieces = await uploadPieces(host, target, head, manifest, previous, steps)
+    const state = await uploadState(host, target, at, path, saved.bytes)
+    const earlier = earlierSegments(host, head, manifest.start.position)
+    const sealed = [...earlier, ...manifest.segments.slice(0, -1)]
+    const log = [...sealed.flatMap(segment => storedParts(host, head, segment)), ...pieces]
+    const write = (name: string, bytes: Buffer): Promise<void> => writeVerified(target, name, bytes)
+    await write(catalogName(at), encodeCatalog({ log, state, verifiedUntil: 0 }))
+    await publishPoint(target, write, at, { ...manifest, earlier, previous })
+    const { index, endPosition: position, start } = manifest
+    return { index, position, start: start.position, timeMs: node().timeMs() }
+  } finally {
+    await platform.disk.remove(path)
+  }
+}
+
+function storedParts(
+  { tables }: HistoryHost,
+  { folder, segmentBytes }: HistoryHead,
+  { firstPosition }: CopiedSegment
+): StoredPart[] {
+  const stored = tables.history.segmentAt(firstPosition)
+  if (stored?.folder !== folder) throw new Error('the log was trimmed meanwhile')
+  const end = firstPosition + segmentBytes
+  const parts: StoredPart[] = []
+  for (let at = firstPosition; at < end; at += PART_BYTES)
+    parts.push(logPart(at, Math.min(end, at + PART_BYTES), attemptAt(stored, at), null))
+  return parts
+}
+
+/** Uploads what the growing segment has got since the last point. Resolves to all its pieces. */
+async function uploadPieces(
+  { log, platform }: HistoryHost,
+  target: BackupTarget,
+  { point }: HistoryHead,
+  manifest: Manifest,
+  previous: BackupPoint | undefined,
+  { reusesPieces, nextAttempt }: PointSteps
+): Promise<StoredPart[]> {
+  const { firstPosition, firstIndex } = manifest.segments.at(-1)!
+  const pieces =
+    reusesPieces && point !== null && previous !== undefined && point.position > firstPosition
+      ? await intactPieces(target, previous, firstPosition, point.position)
+      : []
+  const range = {
+    first: pieces.length > 0 ? point!.position : firstPosition,
+    firstIndex: pieces.length > 0 ? point!.index + 1 : firstIndex,
+    end: manifest.endPosition,
+    lastIndex: manifest.index
+  }
+  for await (const { first, end, bytes } of partsOf({ log: log(), clock: platform.clock }, range)) {
+    // A checksum would stall the event loop, and each entry of the log has one.
+    const piece = logPart(first, end, nextAttempt(), null)
+    await writeVerified(target, piece.name, bytes)
+    pieces.push(piece)
+  }
+  return pieces
+}
+
+/** Returns a point's pieces of [first, end); none unless they are all there. */
+async function intactPieces(
+  target: BackupTarget,
+  point: BackupPoint,
+  first: number,
+  end: number
+): Promise<StoredPart[]> {
+  const { log = [] } = (await readCatalog(target, point)) ?? {}
+  const pieces = log.filter(piece => piece.first >= first && piece.end <= end)
+  if (pieces[0]?.first !== first || pieces.at(-1)!.end !== end) return []
+  for (const piece of pieces.slice(-PIECES_CHECKED))
+    if ((await damageOf(target, piece.name, piece.end - piece.first)) !== null) return []
+  return pieces
+}
+
+/** Needs no attempt numbers: a point that has failed is repeated with another time. */
+async function uploadState(
+  { platform }: HistoryHost,
+  target: BackupTarget,
+  point: BackupPoint,
+  path: string,
+  size: number
+): Promise<StoredPart[]> {
+  const file = await platform.disk.open(path)
+  try {
+    const parts: StoredPart[] = []
+    for (let offset = 0; offset < size; offset += PART_BYTES) {
+      const bytes = Buffer.allocUnsafeSlow(Math.min(PART_BYTES, size - offset))
+      if ((await file.read(bytes, 0, bytes.length, offset)) !== bytes.length)
+        throw new Error(`${path} ends too early`)
+      const part = statePart(point, offset, offset + bytes.length, 0, null)
+      await writeVerified(target, part.name, bytes)
+      parts.push(part)
+    }
+    return parts
+  } finally {
+    await file.close()
+  }
+}
+
+/** Returns the segments that have left the disk since the last point, up to a gap among them. */
+function earlierSegments(
+  { tables }: HistoryHost,
+  { folder, point, segmentBytes }: HistoryHead,
+  start: number
+): CopiedSegment[] {
+  const earlier: CopiedSegment[] = []
+  for (let end = start; point !== null && end >= point.position; end -= segmentBytes) {
+    const segment = tables.history.segmentAt(end - 1)
+    if (segment?.folder !== folder) break
+    const { firstPosition, firstIndex, lastIndex, lastHeaderCrc, bytes } = segment
+    earlier.push({ firstPosition, firstIndex, lastIndex, lastHeaderCrc, bytes })
+  }
+  return earlier.reverse()
+}

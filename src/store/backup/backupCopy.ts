@@ -1,0 +1,191 @@
+/** Gets the bytes of one snapshot into a backup target, and verifies those that are there. */
+import { crc32 } from 'node:zlib'
+import { type Manifest, manifestBytes, STATE_NAME } from '../../raft/index.ts'
+import {
+  type BackupPoint,
+  type Catalog,
+  logPart,
+  nameOf,
+  PART_BYTES,
+  readLogParts,
+  type StoredPart,
+  statePart
+} from './backupFiles.ts'
+import type { BackupTarget } from './backupTarget.ts'
+import { damageOf, differenceFrom, writeVerified } from './verify.ts'
+
+/** Bytes of earlier backups whose checksums one run compares. The next run continues there. */
+const VERIFY_BYTES = 1024 * 1024 * 1024
+const SIZE_CHECKS_AT_ONCE = 16
+const WRITE_ATTEMPTS = 4
+
+/** A running member. */
+export interface BackupSource {
+  /** Makes a snapshot; `timeMs` is the store time after it. */
+  make(): Promise<{ readonly manifest: Buffer; readonly timeMs: number }>
+  /** Returns at least one byte from `offset` on. */
+  read(snapshotId: string, name: string, offset: number, length: number): Promise<Buffer>
+}
+
+export interface CopyOptions {
+  readonly source: BackupSource
+  readonly target: BackupTarget
+  /** Whether to compare the checksums of all earlier parts. Default: of 1 GiB. */
+  readonly verifyAll?: boolean
+  progress(doneBytes: number, allBytes: number): void
+}
+
+export class BackupCopy {
+  copiedBytes = 0
+  /** What is wrong with parts that were in the target, by their names. */
+  readonly damage = new Map<string, string>()
+  readonly #options: CopyOptions
+  readonly #manifest: Manifest
+  readonly #point: BackupPoint
+  readonly #allBytes: number
+  #doneBytes = 0
+
+  constructor(options: CopyOptions, manifest: Manifest, point: BackupPoint) {
+    this.#options = options
+    this.#manifest = manifest
+    this.#point = point
+    this.#allBytes = manifestBytes(manifest)
+  }
+
+  /** Resolves to a catalog whose parts were all verified. `last`: that of the last run. */
+  async run(last: Catalog | null): Promise<Catalog> {
+    const { segments, segmentBytes, start, endPosition, stateBytes } = this.#manifest
+    const isNeeded = ({ first, end }: StoredPart): boolean =>
+      end > start.position && first < endPosition
+    const known = last?.log.filter(isNeeded) ?? []
+    await this.#checkSizes(known)
+    const verifiedUntil = await this.#checkSums(known, last?.verifiedUntil ?? 0)
+    const names = new Set(known.map(({ name }) => name))
+    // Parts of interrupted runs and of older versions.
+    const listed = (await readLogParts(this.#options.target)).filter(({ name }) => !names.has(name))
+    const bySegment = new Map<number, StoredPart[]>()
+    for (const part of [...known, ...listed]) {
+      const position = part.first - (part.first % segmentBytes)
+      const parts = bySegment.get(position) ?? []
+      bySegment.set(position, parts)
+      parts.push(part)
+    }
+    const log: StoredPart[] = []
+    for (const { firstPosition, bytes } of segments)
+      log.push(...(await this.#segment(firstPosition, bytes, bySegment.get(firstPosition) ?? [])))
+    const state: StoredPart[] = []
+    for (let first = 0; first < stateBytes; first += PART_BYTES) {
+      const end = Math.min(stateBytes, first + PART_BYTES)
+      const bytes = await this.#read(STATE_NAME, first, end)
+      state.push(await this.#copy(bytes, (...rest) => statePart(this.#point, first, end, ...rest)))
+      this.#advance(bytes.length)
+    }
+    return { log, state, verifiedUntil }
+  }
+
+  /** Writes a small file and reads it back, with a few attempts. */
+  async write(name: string, bytes: Buffer): Promise<void> {
+    await this.#attempt(() => writeVerified(this.#options.target, name, bytes))
+  }
+
+  async #checkSizes(parts: readonly StoredPart[]): Promise<void> {
+    const check = async ({ name, first, end }: StoredPart): Promise<void> =>
+      this.#note(name, await damageOf(this.#options.target, name, end - first))
+    for (let at = 0; at < parts.length; at += SIZE_CHECKS_AT_ONCE)
+      await Promise.all(parts.slice(at, at + SIZE_CHECKS_AT_ONCE).map(check))
+  }
+
+  /** Begins at `from` and wraps around. Resolves to the position at which it has stopped. */
+  async #checkSums(parts: readonly StoredPart[], from: number): Promise<number> {
+    const { target, verifyAll = false } = this.#options
+    const start = Math.max(
+      0,
+      parts.findIndex(({ first }) => first >= from)
+    )
+    let leftBytes = verifyAll ? Number.POSITIVE_INFINITY : VERIFY_BYTES
+    for (const { name, first, end, crc } of [...parts.slice(start), ...parts.slice(0, start)]) {
+      if (leftBytes <= 0) return first
+      leftBytes -= end - first
+      let found = 0
+      const isRight = (chunk: Buffer, at: number): boolean => {
+        found = crc32(chunk, found)
+        return first + at + chunk.length < end || found === crc
+      }
+      if (!this.damage.has(name))
+        this.#note(name, await damageOf(target, name, end - first, isRight))
+    }
+    return 0
+  }
+
+  /** Returns consecutive parts with the segment's bytes: those `found`, or new ones. */
+  async #segment(first: number, size: number, found: readonly StoredPart[]): Promise<StoredPart[]> {
+    const end = first + size
+    const read = (from: number, to: number): Promise<Buffer> =>
+      this.#read(nameOf(first), from - first, to - first)
+    const parts: StoredPart[] = []
+    for (let at = first; at < end; ) {
+      const from = at
+      const usable = found.filter(
+        part => !this.damage.has(part.name) && (part.crc !== null || part.end <= end)
+      )
+      let part = usable.find(each => each.first <= from && from < each.end)
+      if (part === undefined) {
+        const nexts = usable.map(each => each.first).filter(position => position > from)
+        const to = Math.min(end, from + PART_BYTES, ...nexts)
+        part = await this.#copy(await read(from, to), (...rest) => logPart(from, to, ...rest))
+      } else if (part.crc === null) {
+        const bytes = await read(part.first, part.end)
+        this.#note(part.name, await differenceFrom(this.#options.target, part.name, bytes))
+        if (this.damage.has(part.name)) continue
+        part = { ...part, crc: crc32(bytes) }
+      }
+      parts.push(part)
+      this.#advance(Math.min(end, part.end) - at)
+      at = part.end
+    }
+    return parts
+  }
+
+  async #read(file: string, from: number, end: number): Promise<Buffer> {
+    const pieces: Buffer[] = []
+    for (let at = from; at < end; ) {
+      const piece = await this.#options.source.read(this.#manifest.snapshotId, file, at, end - at)
+      if (piece.length === 0) throw new Error(`the broker's file ${file} ends at byte ${at}`)
+      pieces.push(piece)
+      at += piece.length
+    }
+    return Buffer.concat(pieces)
+  }
+
+  #copy(bytes: Buffer, partOf: (attempt: number, crc: number) => StoredPart): Promise<StoredPart> {
+    const { target } = this.#options
+    const crc = crc32(bytes)
+    return this.#attempt(async tries => {
+      // R-H9: a stalled upload of this run, or of an earlier one, may still reach the store.
+      const attempt = target.isAtomic === true ? 0 : this.#point.timeMs * WRITE_ATTEMPTS + tries
+      const part = partOf(attempt, crc)
+      await writeVerified(target, part.name, bytes)
+      this.copiedBytes += bytes.length
+      return part
+    })
+  }
+
+  async #attempt<T>(write: (tries: number) => Promise<T>): Promise<T> {
+    for (let tries = 0; ; tries++) {
+      try {
+        return await write(tries)
+      } catch (error) {
+        if (tries + 1 === WRITE_ATTEMPTS) throw error
+      }
+    }
+  }
+
+  #note(name: string, damage: string | null): void {
+    if (damage !== null) this.damage.set(name, damage)
+  }
+
+  #advance(bytes: number): void {
+    this.#doneBytes += bytes
+    this.#options.progress(this.#doneBytes, this.#allBytes)
+  }
+}

@@ -1,0 +1,129 @@
+import { crc32 } from 'node:zlib'
+import type { Manifest } from '../../raft/index.ts'
+import {
+  type BackupPoint,
+  logPart,
+  PART_BYTES,
+  readCatalog,
+  readLogParts,
+  readStateParts,
+  type StoredPart,
+  statePart
+} from './backupFiles.ts'
+import { readLatest } from './backupPoints.ts'
+import type { BackupTarget } from './backupTarget.ts'
+import { readIfThere } from './verify.ts'
+
+/**
+ * Reads ranges of bytes that are stored in parts. If a part is missing or damaged, another one with
+ * the same bytes replaces it. Keeps the last part in memory.
+ */
+export class StoredBytes {
+  readonly #target: BackupTarget
+  #parts: readonly StoredPart[]
+  readonly #findMore: () => Promise<StoredPart[]>
+  /** What is wrong with a part, by its name. */
+  readonly #damage = new Map<string, string>()
+  #last: { part: StoredPart; bytes: Buffer } | null = null
+
+  /** Earlier `parts` are preferred. `findMore` is asked when none of them has a byte. */
+  constructor(
+    target: BackupTarget,
+    parts: readonly StoredPart[],
+    findMore: () => Promise<StoredPart[]> = async () => []
+  ) {
+    this.#target = target
+    this.#parts = parts
+    this.#findMore = findMore
+  }
+
+  /** Reads the log of `manifest` by the catalogs of these points, as far as they reach. */
+  static async ofLog(
+    target: BackupTarget,
+    manifest: Manifest,
+    points: readonly BackupPoint[]
+  ): Promise<StoredBytes> {
+    const catalogued = async (point: BackupPoint | null): Promise<readonly StoredPart[]> =>
+      point === null ? [] : ((await readCatalog(target, point))?.log ?? [])
+    // Backups replace damaged parts, and a history the pieces of a segment that was sealed.
+    const findMore = async (): Promise<StoredPart[]> => [
+      ...(await catalogued(await readLatest(target))),
+      ...(await readLogParts(target)),
+      ...sealedParts(manifest)
+    ]
+    return new StoredBytes(target, (await Promise.all(points.map(catalogued))).flat(), findMore)
+  }
+
+  static async ofState(
+    target: BackupTarget,
+    point: BackupPoint,
+    stateBytes: number
+  ): Promise<StoredBytes> {
+    const findMore = async (): Promise<StoredPart[]> =>
+      (await readStateParts(target))
+        .filter(each => each.point.index === point.index && each.point.timeMs === point.timeMs)
+        .map(({ offset, attempt }) =>
+          statePart(point, offset, Math.min(offset + PART_BYTES, stateBytes), attempt, null)
+        )
+    return new StoredBytes(target, (await readCatalog(target, point))?.state ?? [], findMore)
+  }
+
+  /** Returns at least the byte at `position`, at most `length` bytes. Rejects if there is none. */
+  async read(position: number, length: number): Promise<Buffer> {
+    if (this.#last === null || !holds(this.#last.part, position))
+      this.#last = await this.#load(position)
+    const at = position - this.#last.part.first
+    return this.#last.bytes.subarray(at, at + length)
+  }
+
+  /** Returns exactly `length` bytes, from one or more parts. */
+  async readAll(position: number, length: number): Promise<Buffer> {
+    const pieces: Buffer[] = []
+    for (let done = 0; done < length; ) {
+      const piece = await this.read(position + done, length - done)
+      pieces.push(piece)
+      done += piece.length
+    }
+    return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
+  }
+
+  async #load(position: number): Promise<{ part: StoredPart; bytes: Buffer }> {
+    const known = await this.#firstIntact(position)
+    if (known !== null) return known
+    const names = new Set(this.#parts.map(({ name }) => name))
+    const more = (await this.#findMore()).filter(({ name }) => !names.has(name))
+    this.#parts = [...this.#parts, ...more]
+    const found = await this.#firstIntact(position)
+    if (found !== null) return found
+    const part = this.#parts.find(each => holds(each, position))
+    const why = part === undefined ? '' : `: ${part.name} ${this.#damage.get(part.name)}`
+    throw new Error(`the backup lacks the byte ${position}${why}`)
+  }
+
+  async #firstIntact(position: number): Promise<{ part: StoredPart; bytes: Buffer } | null> {
+    for (const part of this.#parts) {
+      const { name, first, end, crc } = part
+      if (!holds(part, position) || this.#damage.has(name)) continue
+      const bytes = await readIfThere(this.#target, name)
+      if (bytes?.length === end - first && (crc === null || crc32(bytes) === crc))
+        return { part, bytes }
+      this.#damage.set(name, bytes === null ? 'is missing' : 'is damaged')
+    }
+    return null
+  }
+}
+
+function holds({ first, end }: StoredPart, position: number): boolean {
+  return first <= position && position < end
+}
+
+/** Returns the parts that a history usually has of these segments, once they are sealed. */
+function sealedParts({ segments, segmentBytes }: Manifest): StoredPart[] {
+  const parts: StoredPart[] = []
+  for (const { firstPosition } of segments) {
+    const end = firstPosition + segmentBytes
+    for (let at = firstPosition; at < end; at += PART_BYTES)
+      parts.push(logPart(at, Math.min(end, at + PART_BYTES), 0, null))
+  }
+  return parts
+}
