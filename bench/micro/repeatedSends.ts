@@ -1,10 +1,10 @@
 /**
- * Cost of telling a repeated send from another (src/broker/send/openSends.ts), ns for each message
+ * Cost of telling a repeated send from another (src/broker/produce/send/openSends.ts), ns for each message
  * of 1 KiB: while nothing is open, and while a thousand sends are. `node
  * build/bench/micro/repeatedSends.js [messages]`; one thread, nothing is stored.
  */
 import process from 'node:process'
-import { OpenSends } from '../../src/broker/send/openSends.ts'
+import { OpenSends } from '../../src/broker/produce/send/openSends.ts'
 import { createRealPlatform, Stalls, silentLogger } from '../../src/platform/index.ts'
 import {
   encodeProperties,

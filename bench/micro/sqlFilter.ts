@@ -6,7 +6,7 @@
 
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
-import { SqlFilter } from '../../src/broker/filter/index.ts'
+import { SqlFilter } from '../../src/broker/metadata/filter/index.ts'
 import { encodeProperties } from '../../src/protocol/index.ts'
 
 const rowMs = Number(process.argv[2] ?? 300)

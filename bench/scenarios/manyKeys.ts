@@ -16,7 +16,7 @@ import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { PromiseWaiter } from '../../src/broker/due/index.ts'
+import { PromiseWaiter } from '../../src/broker/core/due/index.ts'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import {

@@ -1,4 +1,15 @@
+export type { BrokerContext } from './admin/context.ts'
+export { collectMetrics } from './admin/metrics/index.ts'
+export { answerProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
+export type { CopyStatus, TakeOverAnswer } from './cluster/copiedMaster.ts'
+export {
+  type Migration,
+  MigrationValue,
+  type OpenMigration,
+  type Submit
+} from './cluster/migration.ts'
+export { noteRestore } from './cluster/sites/index.ts'
 export {
   configKeys,
   IMPORTANT_KEYS,
@@ -6,17 +17,7 @@ export {
   type Settings,
   shownValue
 } from './config/index.ts'
-export type {
-  BrokerContext,
-  Caller,
-  CopyStatus,
-  Handler,
-  TakeOverAnswer
-} from './dispatch/index.ts'
-export { leadershipOf } from './due/index.ts'
-export { memberKeyOf } from './forward/index.ts'
-export { collectMetrics } from './metrics/index.ts'
-export { type Migration, MigrationValue, type OpenMigration, type Submit } from './migration.ts'
+export { leadershipOf } from './core/due/index.ts'
+export type { Caller, Handler } from './core/handler.ts'
+export { memberKeyOf } from './core/members/keys.ts'
 export { openBroker } from './open.ts'
-export { answerProbe } from './probes.ts'
-export { noteRestore } from './sites/index.ts'

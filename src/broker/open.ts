@@ -9,13 +9,13 @@ import { encodeHost, hostText } from '../protocol/index.ts'
 import { isGivenUp, type RaftOptions, type RaftTimings } from '../raft/index.ts'
 import { RemotingClient, RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import { openStore, type Store, type StoreOptions, type StoreSettings } from '../store/index.ts'
-import { AccessControl } from './acl/index.ts'
 import { Broker } from './broker.ts'
+import type { OpenMigration } from './cluster/migration.ts'
+import { mustHaveOwnName } from './cluster/registration/index.ts'
+import { SiteFile } from './cluster/sites/index.ts'
+import { noteAhead, openAsMaster, setAside } from './cluster/slaves/index.ts'
 import { type LiveConfig, reportKeys, type Settings } from './config/index.ts'
-import type { OpenMigration } from './migration.ts'
-import { mustHaveOwnName } from './registration/index.ts'
-import { SiteFile } from './sites/index.ts'
-import { noteAhead, openAsMaster, setAside } from './slaves/index.ts'
+import { AccessControl } from './security/acl/index.ts'
 
 export interface BrokerOptions {
   /** Timings of the Raft node that differ from the defaults, for tests. */

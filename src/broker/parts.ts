@@ -1,6 +1,6 @@
-import type { BrokerContext } from './dispatch/index.ts'
-import type { OpenMigration } from './migration.ts'
-import type { SiteFile } from './sites/index.ts'
+import type { BrokerContext } from './admin/context.ts'
+import type { OpenMigration } from './cluster/migration.ts'
+import type { SiteFile } from './cluster/sites/index.ts'
 
 type Opened = 'store' | 'server' | 'client' | 'access' | 'address' | 'storeHost'
 

@@ -53,7 +53,7 @@ export interface PeersHost {
 
 /**
  * The gateways that share a protocol's sessions. Each stores a heartbeat with its positions. The
- * brokers' leader decides who is dead (`src/broker/pop/gateways.ts`), and one of the others takes
+ * brokers' leader decides who is dead (`src/broker/consume/pop/gateways.ts`), and one of the others takes
  * over.
  */
 export class Peers {

@@ -3,7 +3,7 @@
  * `npm run alerts [-- PART OF A SCENE'S TITLE …]`. Needs root, and mounts and a network of its own.
  */
 import process from 'node:process'
-import { conditions } from '../../src/broker/conditions/index.ts'
+import { conditions } from '../../src/broker/admin/conditions/index.ts'
 import { Cluster, IDS, until } from './cluster.ts'
 import { type Alert, type Stage, scenes } from './scenes.ts'
 

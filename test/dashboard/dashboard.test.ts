@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { Producer, PushConsumer } from '../../src/client/index.ts'
 import type { loadCluster } from '../../src/dashboard/cluster/cluster.ts'
 import type { Group, GroupRow } from '../../src/dashboard/groups/groups.ts'

@@ -11,7 +11,7 @@ import { LockBatchRequestBody, RequestCode } from '../../src/protocol/index.ts'
 import { until } from '../broker/helpers.ts'
 import { LiteClient } from '../broker/liteClient.ts'
 import { PopClient } from '../broker/popClient.ts'
-import { commitOf, UserClient } from '../broker/teams.ts'
+import { commitOf, UserClient } from '../broker/security/teams.ts'
 import { Collector, startCluster } from '../client/cluster.ts'
 import { type Console, openConsole } from './console.ts'
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import type { Group } from '../../src/dashboard/groups/groups.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
@@ -13,7 +13,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { movedPlatform, until } from '../broker/helpers.ts'
 import { PopClient } from '../broker/popClient.ts'
-import { makeTeams, secretOf, UserClient, withUsers } from '../broker/teams.ts'
+import { makeTeams, secretOf, UserClient, withUsers } from '../broker/security/teams.ts'
 import { Collector, startCluster } from '../client/cluster.ts'
 import { openConsole } from './console.ts'
 

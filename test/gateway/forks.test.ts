@@ -1,7 +1,7 @@
 /** Clients of gateways and of the proxy that live through a fork of the log skip no message. */
 import t from 'tap'
 import { connect, next, startGateway as startJms } from '../amqp/amqpClient.ts'
-import { Forking, named } from '../broker/forking.ts'
+import { Forking, named } from '../broker/cluster/forking.ts'
 import { newDirectory, until } from '../broker/helpers.ts'
 import { MqttClient, startGateway as startMqtt } from '../mqtt/mqttClient.ts'
 import { startNameServer } from '../namesrv/helpers.ts'

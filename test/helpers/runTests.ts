@@ -66,11 +66,11 @@ const ALL_ONLY = [
   // Waits for real seconds at a rate limit.
   'client/mq/workersFailover.',
   // Four brokers, restarted again and again; broker/sites has the same with two.
-  'broker/siteGroup.',
+  'broker/cluster/siteGroup.',
   // Waits for the members' questions, one a second.
-  'broker/siteClaims.',
+  'broker/cluster/siteClaims.',
   // Groups of processes repeat what raft/node, broker and the simulation test in one process.
-  'broker/compactionMembers.',
+  'broker/produce/compactionMembers.',
   'launch/acl.',
   'launch/disks.',
   'launch/mastersAndSlaves.',

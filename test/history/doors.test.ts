@@ -1,6 +1,6 @@
 /** Messages that only the bucket has, where a path of its own reads them. */
 import t from 'tap'
-import { CopyReader } from '../../src/broker/tracking/copies.ts'
+import { CopyReader } from '../../src/broker/admin/tracking/copies.ts'
 import { connect, DeadLetter } from '../../src/client/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeStoredMessages, RequestCode } from '../../src/protocol/index.ts'

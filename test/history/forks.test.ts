@@ -1,8 +1,8 @@
 /** Histories of logs that fork: by a takeover, `raftRestore` or `restore`. */
 import { cp } from 'node:fs/promises'
 import t from 'tap'
+import { CopyReader } from '../../src/broker/admin/tracking/copies.ts'
 import type { Broker } from '../../src/broker/index.ts'
-import { CopyReader } from '../../src/broker/tracking/copies.ts'
 import { folderToRestore } from '../../src/history/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeManifest, encodeManifest } from '../../src/raft/index.ts'

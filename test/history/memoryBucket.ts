@@ -1,6 +1,6 @@
 /** A bucket for brokers that run on real time in the test's process. */
 import type { Broker } from '../../src/broker/index.ts'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { scatter } from '../../src/history/bucket.ts'
 import { type Bucket, BucketError, historyIn } from '../../src/history/index.ts'
 import type { OpenHistory } from '../../src/store/index.ts'

@@ -3,6 +3,8 @@ import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { planBackupRestore, restoreBackup } from '../../src/store/index.ts'
+import { caughtUp } from '../broker/cluster/masterAndSlave.ts'
+import { SLAVE, TwoSites } from '../broker/cluster/twoSites.ts'
 import {
   halt,
   movedPlatform,
@@ -11,8 +13,6 @@ import {
   startBroker,
   until
 } from '../broker/helpers.ts'
-import { caughtUp } from '../broker/masterAndSlave.ts'
-import { SLAVE, TwoSites } from '../broker/twoSites.ts'
 import { mqadmin } from '../launch/programs.ts'
 import { targetOf } from '../sim/history.ts'
 import { message, send } from '../store/helpers.ts'

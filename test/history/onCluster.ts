@@ -1,8 +1,8 @@
 /** Runs a test against the stores of a simulated group with a bucket. */
 import type { Test } from 'tap'
-import { findings } from '../../src/broker/conditions/index.ts'
+import { findings } from '../../src/broker/admin/conditions/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import type { Store } from '../../src/store/index.ts'
 import { QueueDamagedError } from '../../src/store/queues/queueFiles.ts'
 import type { SimBucket } from '../sim/bucket.ts'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { encodeSums, sumsName } from '../../src/history/layout.ts'
 import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { type GroupSettings, planBackupRestore, type Store } from '../../src/store/index.ts'

@@ -1,6 +1,6 @@
 /** Stores that confirm what they have not kept, lose objects, or hang. */
 import t from 'tap'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { Admin } from '../../src/client/index.ts'
 import { folderToRestore } from '../../src/history/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'

@@ -1,8 +1,8 @@
 import { constants, deflateSync } from 'node:zlib'
 import t, { type Test } from 'tap'
-import { tagSubscription } from '../../src/broker/clients/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { tagSubscription } from '../../src/broker/metadata/clients/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { RouteTable } from '../../src/namesrv/routeTable.ts'
 import type { Registration, TopicQueues } from '../../src/namesrv/routeTypes.ts'
 import {

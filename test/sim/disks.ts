@@ -1,4 +1,4 @@
-import { findings } from '../../src/broker/conditions/index.ts'
+import { findings } from '../../src/broker/admin/conditions/index.ts'
 import type { SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import { type Machine, SHOWN_DISK_BYTES } from './machine.ts'

@@ -771,42 +771,42 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K1',
     'a key is free while a consumer has it',
-    'broker/keyed/key.js',
+    'broker/consume/keyed/key.js',
     'out === undefined || out.given === 0 ? 0 : out.visibleMs',
     '0'
   ),
   keyOrder(
     'K2',
     'the handle of an earlier delivery acknowledges',
-    'broker/keyed/keyBook.js',
+    'broker/consume/keyed/keyBook.js',
     ' || out.popTime !== message.popTime',
     ''
   ),
   keyOrder(
     'K3',
     'a new leader forgets which messages are out',
-    'broker/keyed/keyBook.js',
+    'broker/consume/keyed/keyBook.js',
     'if (out !== undefined) {\n                key.out',
     'if (false) {\n                key.out'
   ),
   keyOrder(
     'K4',
     'a new message is listed before older ones that are not in memory',
-    'broker/keyed/keyBook.js',
+    'broker/consume/keyed/keyBook.js',
     'if (key.isComplete && !this.#list(key, position))',
     'if (!this.#list(key, position))'
   ),
   keyOrder(
     'K5',
     'a key continues in a slice that begins behind its place',
-    'broker/keyed/keyBook.js',
+    'broker/consume/keyed/keyBook.js',
     'key.resume >= from && key.resume <= end',
     'key.resume <= end'
   ),
   keyOrder(
     'K6',
     'a slice goes beyond the unread messages of a queue',
-    'broker/keyed/topicLog.js',
+    'broker/consume/keyed/topicLog.js',
     'if (read.length < count)',
     'if (false)'
   ),
@@ -834,28 +834,28 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K10',
     'a rewind leaves the consumer offsets ahead',
-    'broker/keyed/reading.js',
+    'broker/consume/keyed/reading.js',
     'Math.min(offset, this.#offsets.get(queueId) ?? 0)',
     'this.#offsets.get(queueId) ?? 0'
   ),
   keyOrder(
     'K11',
     'a rewound key is free while a consumer has it',
-    'broker/keyed/keyBook.js',
+    'broker/consume/keyed/keyBook.js',
     'key.out?.isVoid === true && freeMs <= nowMs',
     'key.out?.isVoid === true'
   ),
   keyOrder(
     'K12',
     'consumer offsets follow the cursor',
-    'broker/keyed/reading.js',
+    'broker/consume/keyed/reading.js',
     'book.floor()',
     'book.cursor'
   ),
   keyOrder(
     'K13',
     'no alarm is set for a key that pauses',
-    'broker/keyed/dispatcher.js',
+    'broker/consume/keyed/dispatcher.js',
     'Math.min(graceMs, book.nextDueMs, reading.readMs)',
     'Math.min(graceMs, reading.readMs)'
   )

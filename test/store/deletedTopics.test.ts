@@ -1,5 +1,5 @@
 import t from 'tap'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import type { Command } from '../../src/store/state/commands.ts'
 import { DELETED_NAMES_MAX } from '../../src/store/state/history.ts'

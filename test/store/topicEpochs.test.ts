@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import t from 'tap'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'

@@ -1,6 +1,6 @@
-import { pause, type TextAnswer } from '../platform/index.ts'
-import { ELECTION_TIMEOUT_MS } from '../raft/index.ts'
-import type { Broker } from './broker.ts'
+import { pause, type TextAnswer } from '../../platform/index.ts'
+import { ELECTION_TIMEOUT_MS } from '../../raft/index.ts'
+import type { Broker } from '../broker.ts'
 
 /** Committed entries that a serving member may lack. An entry holds up to some MB of messages. */
 const BEHIND_MAX = 100

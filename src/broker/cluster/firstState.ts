@@ -1,6 +1,6 @@
-import { pause, reasonOf } from '../platform/index.ts'
-import type { BrokerContext } from './dispatch/index.ts'
-import { ensureKeys } from './forward/index.ts'
+import { pause, reasonOf } from '../../platform/index.ts'
+import type { BrokerContext } from '../admin/context.ts'
+import { ensureKeys } from '../core/members/keys.ts'
 
 /** Time after which a failed attempt is repeated, ms. It doubles each time up to the longest. */
 const RETRY_MIN_MS = 1_000

@@ -1,5 +1,5 @@
-import { pause, type Timer } from '../platform/index.ts'
-import type { BrokerContext } from './dispatch/index.ts'
+import { pause, type Timer } from '../../platform/index.ts'
+import type { BrokerContext } from '../admin/context.ts'
 import type { Forwarder } from './forward/index.ts'
 
 type Needs = Pick<

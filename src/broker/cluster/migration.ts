@@ -1,7 +1,9 @@
-import type { RemotingCommand } from '../protocol/index.ts'
-import type { Connection } from '../remoting/index.ts'
-import type { Store } from '../store/index.ts'
-import type { BrokerContext, Caller, CopiedMaster, Handler } from './dispatch/index.ts'
+import type { RemotingCommand } from '../../protocol/index.ts'
+import type { Connection } from '../../remoting/index.ts'
+import type { Store } from '../../store/index.ts'
+import type { BrokerContext } from '../admin/context.ts'
+import type { Caller, Handler } from '../core/handler.ts'
+import type { CopiedMaster } from './copiedMaster.ts'
 
 /** Serves the clients while this group copies a RocketMQ master. `src/migration` implements it. */
 export interface Migration extends CopiedMaster {

@@ -1,4 +1,4 @@
-import type { RaftStatus } from '../raft/index.ts'
+import type { RaftStatus } from '../../raft/index.ts'
 
 /**
  * Returns why a node serves no clients, as a sentence; null if it does. `copies`: its group copies

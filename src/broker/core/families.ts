@@ -1,6 +1,6 @@
 import type { MetricFamily, MetricValue } from '../../platform/index.ts'
 import type { LiveConfig } from '../config/index.ts'
-import type { Histogram } from '../stats/index.ts'
+import type { Histogram } from './stats/index.ts'
 
 export type Labels = Readonly<Record<string, string>>
 /** Values of a family, each with the labels that distinguish it. */

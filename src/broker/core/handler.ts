@@ -1,6 +1,6 @@
 import type { RemotingCommand } from '../../protocol/index.ts'
+import type { BrokerContext } from '../admin/context.ts'
 import type { Caller } from './caller.ts'
-import type { BrokerContext } from './context.ts'
 
 export type { Caller }
 

@@ -4,9 +4,9 @@ import {
   distributionText,
   latencyAt,
   runtimeText
-} from '../../src/broker/admin/stats.ts'
-import type { Broker } from '../../src/broker/index.ts'
-import { RuntimeRates } from '../../src/broker/stats/index.ts'
+} from '../../../src/broker/admin/requests/stats.ts'
+import { RuntimeRates } from '../../../src/broker/core/stats/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   BrokerStatsData,
   CreateTopicListRequestBody,
@@ -27,10 +27,10 @@ import {
   TopicConfigSerializeWrapper,
   TopicList,
   TopicStatsTable
-} from '../../src/protocol/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
-import { serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
+import { serving, startBroker, TestClient, until } from '../helpers.ts'
 
 const topicFields = (
   topic: string,

@@ -22,9 +22,9 @@ import {
   response,
   TopicConfigSerializeWrapper,
   TopicList
-} from '../../src/protocol/index.ts'
-import { leaderOf, serving, startBroker, TestClient, until } from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../../../src/protocol/index.ts'
+import { leaderOf, serving, startBroker, TestClient, until } from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 const newTopic = (topic: string): Record<string, string | number | boolean> => ({
   topic,

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   decodeStoredMessage,
   MessageSysFlag,
@@ -7,8 +7,8 @@ import {
   parseOffsetMessageId,
   RequestCode,
   Version
-} from '../../src/protocol/index.ts'
-import { thorough } from '../helpers/needs.ts'
+} from '../../../src/protocol/index.ts'
+import { thorough } from '../../helpers/needs.ts'
 import {
   halt,
   movedPlatform,
@@ -18,9 +18,9 @@ import {
   startBroker,
   type TestClient,
   until
-} from './helpers.ts'
-import { PopClient, type Popped } from './popClient.ts'
-import { Group } from './threeMembers.ts'
+} from '../helpers.ts'
+import { PopClient, type Popped } from '../popClient.ts'
+import { Group } from '../threeMembers.ts'
 
 const SEGMENT_BYTES = 262_144
 const PATIENCE_MS = 60_000

@@ -1,15 +1,15 @@
 /** What an operator has to know reaches log, `mqadmin check`, metrics, alerts and documents. */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { runMqadmin } from '../../src/admin/index.ts'
-import { conditions, findings } from '../../src/broker/conditions/index.ts'
-import { type Broker, collectMetrics } from '../../src/broker/index.ts'
-import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
-import { makeCertificate } from '../../src/platform/certificate.ts'
-import { type Platform, pause, silentLogger, TLS_DEFAULTS } from '../../src/platform/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
+import { runMqadmin } from '../../../src/admin/index.ts'
+import { conditions, findings } from '../../../src/broker/admin/conditions/index.ts'
+import { type Broker, collectMetrics } from '../../../src/broker/index.ts'
+import { STORE_COMMANDS } from '../../../src/launch/storeCommands.ts'
+import { makeCertificate } from '../../../src/platform/certificate.ts'
+import { type Platform, pause, silentLogger, TLS_DEFAULTS } from '../../../src/platform/index.ts'
+import { freePorts } from '../../helpers/freePorts.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   newDirectory,
   platform,
@@ -18,7 +18,7 @@ import {
   startBroker,
   TestClient,
   until
-} from './helpers.ts'
+} from '../helpers.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

@@ -1,14 +1,14 @@
 /** Messages that go unconsumed reach the log, the conditions and the metrics. */
 import t from 'tap'
-import { findings } from '../../src/broker/conditions/index.ts'
-import type { Broker } from '../../src/broker/index.ts'
-import { collectMetrics } from '../../src/broker/metrics/index.ts'
-import { newTopic } from '../../src/broker/topics/index.ts'
-import { lightQueueOf, RequestCode } from '../../src/protocol/index.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { halt, newDirectory, serving, startBroker, TestClient, until } from './helpers.ts'
-import { PopClient } from './popClient.ts'
-import { Group } from './threeMembers.ts'
+import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import { collectMetrics } from '../../../src/broker/admin/metrics/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
+import { lightQueueOf, RequestCode } from '../../../src/protocol/index.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { halt, newDirectory, serving, startBroker, TestClient, until } from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
+import { Group } from '../threeMembers.ts'
 
 const SEGMENT_BYTES = 65_536
 const expiring = { mappedFileSizeCommitLog: String(SEGMENT_BYTES) }

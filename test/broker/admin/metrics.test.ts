@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { collectMetrics } from '../../src/broker/index.ts'
-import type { MetricFamily, MetricValue } from '../../src/platform/index.ts'
-import { MessageSysFlag, parseOffsetMessageId, RequestCode } from '../../src/protocol/index.ts'
-import { halt, newDirectory, serving, startBroker, TestClient, until } from './helpers.ts'
-import { PopClient } from './popClient.ts'
+import { collectMetrics } from '../../../src/broker/index.ts'
+import type { MetricFamily, MetricValue } from '../../../src/platform/index.ts'
+import { MessageSysFlag, parseOffsetMessageId, RequestCode } from '../../../src/protocol/index.ts'
+import { halt, newDirectory, serving, startBroker, TestClient, until } from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
 
 const on = { metricsExporterType: 'PROM', metricsLabel: 'zone:a,nonsense,te-am:b' }
 const common = { zone: 'a', te_am: 'b', cluster: 'C', node_type: 'broker', node_id: 'b' }

@@ -1,10 +1,10 @@
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { answerProbe } from '../../src/broker/index.ts'
-import { ClusterInfo, RequestCode, TopicRouteData } from '../../src/protocol/index.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
-import { halt, platform, TestClient, until } from './helpers.ts'
-import { Group } from './threeMembers.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { answerProbe } from '../../../src/broker/index.ts'
+import { ClusterInfo, RequestCode, TopicRouteData } from '../../../src/protocol/index.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
+import { halt, platform, TestClient, until } from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 const statusOf = async (broker: Broker | null, path: string): Promise<number | undefined> =>
   (await answerProbe(broker, path))?.status

@@ -5,8 +5,8 @@ import {
   RequestCode,
   ResponseCode,
   TopicRouteData
-} from '../../src/protocol/index.ts'
-import { halt, serving, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { halt, serving, TestClient, until } from '../helpers.ts'
 import { caughtUp, Pair } from './masterAndSlave.ts'
 
 t.test('a slave locks queues while it acts as master, and nobody can send to it', async t => {

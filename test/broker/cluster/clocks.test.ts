@@ -1,16 +1,16 @@
 import t, { type Test } from 'tap'
-import { findings } from '../../src/broker/conditions/index.ts'
-import type { Broker } from '../../src/broker/index.ts'
-import { connect } from '../../src/client/index.ts'
-import { type Platform, silentLogger } from '../../src/platform/index.ts'
+import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { connect } from '../../../src/client/index.ts'
+import { type Platform, silentLogger } from '../../../src/platform/index.ts'
 import {
   LockBatchRequestBody,
   LockBatchResponseBody,
   MessageSysFlag,
   RequestCode
-} from '../../src/protocol/index.ts'
-import type { Dates } from '../../src/store/dates.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
+} from '../../../src/protocol/index.ts'
+import type { Dates } from '../../../src/store/dates.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   halt,
   newDirectory,
@@ -19,8 +19,8 @@ import {
   serving,
   startBroker,
   until
-} from './helpers.ts'
-import { PopClient } from './popClient.ts'
+} from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
 
 const HOUR_MS = 3_600_000
 const { clock } = platform

@@ -1,7 +1,7 @@
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   LockBatchRequestBody,
   LockBatchResponseBody,
@@ -11,9 +11,9 @@ import {
   RequestCode,
   ResponseCode,
   type StoredMessage
-} from '../../src/protocol/index.ts'
-import { platform, TestClient, until } from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../../../src/protocol/index.ts'
+import { platform, TestClient, until } from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 const COMMIT = MessageSysFlag.transactionCommit
 const ROLLBACK = MessageSysFlag.transactionRollback

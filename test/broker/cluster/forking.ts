@@ -1,11 +1,11 @@
 import { cp } from 'node:fs/promises'
 import type { Test } from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
-import { RequestCode } from '../../src/protocol/index.ts'
-import { promoteSlave } from '../../src/store/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
+import { promoteSlave } from '../../../src/store/index.ts'
+import { freePorts } from '../../helpers/freePorts.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import {
   halt,
   newDirectory,
@@ -14,7 +14,7 @@ import {
   serving,
   startBroker,
   TestClient
-} from './helpers.ts'
+} from '../helpers.ts'
 
 /** A broker that keeps its address while its log is replaced by an older copy. */
 export class Forking {

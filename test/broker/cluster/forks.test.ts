@@ -1,19 +1,19 @@
 /** After a fork of the log, no reader skips a message (R-F1 to R-F5). */
 import { rm } from 'node:fs/promises'
 import t, { type Test } from 'tap'
-import { findings } from '../../src/broker/conditions/index.ts'
-import { collectMetrics } from '../../src/broker/metrics/index.ts'
+import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import { collectMetrics } from '../../../src/broker/admin/metrics/index.ts'
 import {
   ConsumeStats,
   decodeStoredMessages,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import { isEpochOffset, nextEpoch } from '../../src/store/state/epochs.ts'
+} from '../../../src/protocol/index.ts'
+import { isEpochOffset, nextEpoch } from '../../../src/store/state/epochs.ts'
+import { TestClient, until } from '../helpers.ts'
+import { LiteClient } from '../liteClient.ts'
+import { PopClient } from '../popClient.ts'
 import { Forking, named } from './forking.ts'
-import { TestClient, until } from './helpers.ts'
-import { LiteClient } from './liteClient.ts'
-import { PopClient } from './popClient.ts'
 
 const SUSPEND = 2
 const OLD = named('old', 3)

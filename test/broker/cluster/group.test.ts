@@ -4,11 +4,11 @@ import {
   GetConsumerListByGroupResponseBody,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import { thorough } from '../helpers/needs.ts'
-import { steady } from '../helpers/steady.ts'
-import { halt, platform, TestClient, until } from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../../../src/protocol/index.ts'
+import { thorough } from '../../helpers/needs.ts'
+import { steady } from '../../helpers/steady.ts'
+import { halt, platform, TestClient, until } from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 t.test('a follower does what it may and forwards what only the leader may do', async t => {
   const group = await Group.start(t)

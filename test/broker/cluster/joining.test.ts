@@ -1,9 +1,9 @@
 import { rm } from 'node:fs/promises'
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { thorough } from '../helpers/needs.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { freePorts } from '../../helpers/freePorts.ts'
+import { thorough } from '../../helpers/needs.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   halt,
   memberSettings,
@@ -12,7 +12,7 @@ import {
   startBroker,
   TestClient,
   until
-} from './helpers.ts'
+} from '../helpers.ts'
 
 const voters = ({ store }: Broker): string =>
   store.raft

@@ -1,9 +1,9 @@
 import type { Test } from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { type Logger, silentLogger } from '../../src/platform/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
-import { kill, newDirectory, type Settings, startBroker, until } from './helpers.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { type Logger, silentLogger } from '../../../src/platform/index.ts'
+import { freePorts } from '../../helpers/freePorts.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
+import { kill, newDirectory, type Settings, startBroker, until } from '../helpers.ts'
 
 /** A master, its slaves and a name server, configured as in RocketMQ. */
 export class Pair {

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { cp, rm } from 'node:fs/promises'
 import t from 'tap'
-import { halt, serving, TestClient, until } from './helpers.ts'
+import { halt, serving, TestClient, until } from '../helpers.ts'
 import { caughtUp, Pair } from './masterAndSlave.ts'
 
 const bodies = (messages: readonly { body: Buffer }[]): string[] =>

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { memberKeyOf } from '../../src/broker/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import { memberKeyOf } from '../../../src/broker/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
 import {
   CHALLENGE,
   challengeOf,
@@ -11,10 +11,10 @@ import {
   ResponseCode,
   request,
   signRequest
-} from '../../src/protocol/index.ts'
-import { RemotingClient } from '../../src/remoting/index.ts'
-import { PATIENCE_MS, platform, until } from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../../../src/protocol/index.ts'
+import { RemotingClient } from '../../../src/remoting/index.ts'
+import { PATIENCE_MS, platform, until } from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 const FORWARDED_REQUEST = 9_900
 const ADMIN = { accessKey: 'admin', secretKey: 'twelve cats' }

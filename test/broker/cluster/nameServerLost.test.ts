@@ -1,10 +1,10 @@
 /** Name servers that some or all members of a group cannot reach (R-E12). */
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { pause } from '../../src/platform/index.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
-import { platform, until } from './helpers.ts'
-import { Group } from './threeMembers.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { pause } from '../../../src/platform/index.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
+import { platform, until } from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 const NOWHERE = '127.0.0.1:1'
 /** The time after which a leader hands over, and some more, ms. */

@@ -1,9 +1,9 @@
 /** An empty broker does not take the name of another one in silence. */
 import t from 'tap'
-import { findings } from '../../src/broker/conditions/index.ts'
-import type { Broker } from '../../src/broker/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
+import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { freePorts } from '../../helpers/freePorts.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   halt,
   newDirectory,
@@ -12,7 +12,7 @@ import {
   startBroker,
   TestClient,
   until
-} from './helpers.ts'
+} from '../helpers.ts'
 
 async function names(broker: Broker): Promise<string[]> {
   const found = (await findings(broker)).filter(({ condition }) => /^name[HT]/.test(condition.name))

@@ -1,9 +1,9 @@
 import { createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { NameServerLink } from '../../src/broker/registration/nameServerLink.ts'
-import { RegistrationRequests } from '../../src/broker/registration/requests.ts'
-import { newTopic } from '../../src/broker/topics/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import { NameServerLink } from '../../../src/broker/cluster/registration/nameServerLink.ts'
+import { RegistrationRequests } from '../../../src/broker/cluster/registration/requests.ts'
+import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
 import {
   decodeRegisterBrokerBody,
   type RemotingCommand,
@@ -12,12 +12,12 @@ import {
   response,
   TopicRouteData,
   Version
-} from '../../src/protocol/index.ts'
-import type { RemotingClient } from '../../src/remoting/index.ts'
-import { thorough } from '../helpers/needs.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
-import { halt, platform, serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import type { RemotingClient } from '../../../src/remoting/index.ts'
+import { thorough } from '../../helpers/needs.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
+import { halt, platform, serving, startBroker, TestClient, until } from '../helpers.ts'
 
 /** Asks a name server for routes. */
 class Routes {

@@ -4,9 +4,17 @@ import {
   HARuntimeInfo,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import { halt, newDirectory, platform, serving, startBroker, TestClient, until } from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../../../src/protocol/index.ts'
+import {
+  halt,
+  newDirectory,
+  platform,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 async function haStatus(client: TestClient): Promise<HARuntimeInfo> {
   return HARuntimeInfo.decode((await client.ask(RequestCode.GET_BROKER_HA_STATUS)).body)

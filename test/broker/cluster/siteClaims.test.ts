@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs'
 import t from 'tap'
-import { memberKeyOf } from '../../src/broker/index.ts'
-import { membershipProof } from '../../src/protocol/index.ts'
-import { halt, memberSettings, newDirectory, serving, startBroker, until } from './helpers.ts'
+import { memberKeyOf } from '../../../src/broker/index.ts'
+import { membershipProof } from '../../../src/protocol/index.ts'
+import { halt, memberSettings, newDirectory, serving, startBroker, until } from '../helpers.ts'
 import { caughtUp } from './masterAndSlave.ts'
 import { SLAVE, TwoSites } from './twoSites.ts'
 

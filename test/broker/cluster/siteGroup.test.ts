@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import t from 'tap'
-import { eventually, leaderOf, until } from './helpers.ts'
+import { eventually, leaderOf, until } from '../helpers.ts'
 import { caughtUp } from './masterAndSlave.ts'
 import { SLAVE, TwoSites } from './twoSites.ts'
 

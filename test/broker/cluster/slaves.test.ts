@@ -4,9 +4,9 @@ import {
   RequestCode,
   ResponseCode,
   TopicRouteData
-} from '../../src/protocol/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { halt, platform, serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { freePorts } from '../../helpers/freePorts.ts'
+import { halt, platform, serving, startBroker, TestClient, until } from '../helpers.ts'
 import { caughtUp, Pair } from './masterAndSlave.ts'
 
 const bodies = (messages: readonly { body: Buffer }[]): string[] =>

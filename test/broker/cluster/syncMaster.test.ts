@@ -1,7 +1,7 @@
 import t from 'tap'
-import { RaftRequestCode, RaftStatusBody, ResponseCode } from '../../src/protocol/index.ts'
+import { RaftRequestCode, RaftStatusBody, ResponseCode } from '../../../src/protocol/index.ts'
 
-import { halt, serving, TestClient, until } from './helpers.ts'
+import { halt, serving, TestClient, until } from '../helpers.ts'
 import { caughtUp, Pair } from './masterAndSlave.ts'
 
 t.test('a SYNC_MASTER acknowledges what a slave has, as RocketMQ 4.9', async t => {

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { runMqadmin } from '../../src/admin/index.ts'
-import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
+import { runMqadmin } from '../../../src/admin/index.ts'
+import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 
-import { halt, platform, serving, TestClient, until } from './helpers.ts'
+import { halt, platform, serving, TestClient, until } from '../helpers.ts'
 import { caughtUp, Pair } from './masterAndSlave.ts'
 
 const bodies = (messages: readonly { body: Buffer }[]): string[] =>

@@ -2,13 +2,13 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { runMqadmin } from '../../src/admin/index.ts'
-import { findings } from '../../src/broker/conditions/index.ts'
-import type { Broker } from '../../src/broker/index.ts'
-import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
-import { ResponseCode } from '../../src/protocol/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
+import { runMqadmin } from '../../../src/admin/index.ts'
+import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { STORE_COMMANDS } from '../../../src/launch/storeCommands.ts'
+import { ResponseCode } from '../../../src/protocol/index.ts'
+import { freePorts } from '../../helpers/freePorts.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   eventually,
   halt,
@@ -20,7 +20,7 @@ import {
   startBroker,
   TestClient,
   until
-} from './helpers.ts'
+} from '../helpers.ts'
 
 /** Three members that start as the chart's pods do, and a backup with the message `old`. */
 async function release(t: Test) {

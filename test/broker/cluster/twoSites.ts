@@ -1,9 +1,9 @@
 import type { Test } from 'tap'
-import { runMqadmin } from '../../src/admin/index.ts'
-import type { Broker } from '../../src/broker/index.ts'
-import { type Platform, type Socket, silentLogger } from '../../src/platform/index.ts'
-import { freePorts } from '../helpers/freePorts.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
+import { runMqadmin } from '../../../src/admin/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { type Platform, type Socket, silentLogger } from '../../../src/platform/index.ts'
+import { freePorts } from '../../helpers/freePorts.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   halt,
   memberSettings,
@@ -14,7 +14,7 @@ import {
   type StartOptions,
   startBroker,
   TestClient
-} from './helpers.ts'
+} from '../helpers.ts'
 
 export const SLAVE = 's10'
 

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { reportKeys } from '../../src/broker/config/index.ts'
-import { configKeys, LiveConfig } from '../../src/broker/index.ts'
-import { createRealPlatform, type LogFields, type Logger } from '../../src/platform/index.ts'
-import { ConfigError, parsePropertiesFile } from '../../src/protocol/index.ts'
+import { reportKeys } from '../../../src/broker/config/index.ts'
+import { configKeys, LiveConfig } from '../../../src/broker/index.ts'
+import { createRealPlatform, type LogFields, type Logger } from '../../../src/platform/index.ts'
+import { ConfigError, parsePropertiesFile } from '../../../src/protocol/index.ts'
 
 const platform = createRealPlatform()
 const base: [string, string][] = [['storePathRootDir', '/data/store']]

@@ -1,15 +1,15 @@
 import t from 'tap'
-import { LiveConfig } from '../../src/broker/index.ts'
-import { createRealPlatform, type Disk } from '../../src/platform/index.ts'
+import { LiveConfig } from '../../../src/broker/index.ts'
+import { createRealPlatform, type Disk } from '../../../src/platform/index.ts'
 import {
   changePropertiesFile,
   parsePropertiesFile,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import { MemoryDisk } from '../helpers/memoryDisk.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { newDirectory, startBroker, TestClient } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { MemoryDisk } from '../../helpers/memoryDisk.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { newDirectory, startBroker, TestClient } from '../helpers.ts'
 
 t.test('a changed properties file', async t => {
   const change = (text: string, ...changes: [string, string][]): string =>

@@ -8,8 +8,8 @@ import {
   ResponseCode,
   response,
   SubscriptionData
-} from '../../src/protocol/index.ts'
-import { serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { serving, startBroker, TestClient, until } from '../helpers.ts'
 
 const SQL92 = 'SQL92'
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { Audience } from '../../src/broker/lite/audiences.ts'
-import type { LightQueue } from '../../src/store/index.ts'
+import { Audience } from '../../../src/broker/consume/lite/audiences.ts'
+import type { LightQueue } from '../../../src/store/index.ts'
 
 t.test('lite topics with news come oldest first and without a search, however many', async t => {
   let searches = 0

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   CheckClientRequestBody,
   decodeStoredMessages,
@@ -9,8 +9,8 @@ import {
   ResponseCode,
   retryTopic,
   SubscriptionData
-} from '../../src/protocol/index.ts'
-import { movedPlatform, serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { movedPlatform, serving, startBroker, TestClient, until } from '../helpers.ts'
 
 const SQL92 = 'SQL92'
 const classFilterFlag = 8

@@ -1,15 +1,15 @@
 import t from 'tap'
-import type { BrokerContext } from '../../src/broker/dispatch/context.ts'
+import type { BrokerContext } from '../../../src/broker/admin/context.ts'
 import {
   isFullOfSessions,
   Rooms,
   retainedFiller,
   sessionsFiller
-} from '../../src/broker/gateways/rooms.ts'
-import { FairLimits } from '../../src/broker/limits/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
-import { retainedSpace } from '../../src/protocol/index.ts'
-import { platform, startBroker } from './helpers.ts'
+} from '../../../src/broker/consume/gateways/rooms.ts'
+import { FairLimits } from '../../../src/broker/core/limits/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
+import { retainedSpace } from '../../../src/protocol/index.ts'
+import { platform, startBroker } from '../helpers.ts'
 
 const picture = 'x'.repeat(4 * 1024 * 1024)
 

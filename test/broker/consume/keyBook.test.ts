@@ -1,9 +1,9 @@
 import t from 'tap'
-import { KEYED_LIMITS, type KeyedHost } from '../../src/broker/keyed/host.ts'
-import { KeyBook } from '../../src/broker/keyed/keyBook.ts'
-import { release } from '../../src/broker/keyed/operations.ts'
-import type { Reading } from '../../src/broker/keyed/reading.ts'
-import type { KeyState } from '../../src/store/index.ts'
+import { KEYED_LIMITS, type KeyedHost } from '../../../src/broker/consume/keyed/host.ts'
+import { KeyBook } from '../../../src/broker/consume/keyed/keyBook.ts'
+import { release } from '../../../src/broker/consume/keyed/operations.ts'
+import type { Reading } from '../../../src/broker/consume/keyed/reading.ts'
+import type { KeyState } from '../../../src/store/index.ts'
 
 const limits = { ...KEYED_LIMITS, round: 2 }
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { collectMetrics } from '../../src/broker/metrics/index.ts'
+import { collectMetrics } from '../../../src/broker/admin/metrics/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   CHANGE_KEY,
   GET_KEY_PROGRESS,
@@ -12,11 +12,11 @@ import {
   RequestCode,
   ResponseCode,
   SubscriptionGroupConfig
-} from '../../src/protocol/index.ts'
-import type { Shares } from '../../src/store/index.ts'
-import { halt, movedPlatform, newDirectory, serving, startBroker, until } from './helpers.ts'
-import { PopClient, type PopGiven, type Popped } from './popClient.ts'
-import { Group } from './threeMembers.ts'
+} from '../../../src/protocol/index.ts'
+import type { Shares } from '../../../src/store/index.ts'
+import { halt, movedPlatform, newDirectory, serving, startBroker, until } from '../helpers.ts'
+import { PopClient, type PopGiven, type Popped } from '../popClient.ts'
+import { Group } from '../threeMembers.ts'
 
 const bodies = (batch: readonly Popped[]): string[] => batch.map(({ body }) => body)
 

@@ -1,12 +1,12 @@
 import t from 'tap'
-import { LiteExpiry } from '../../src/broker/lite/expiry.ts'
-import { silentLogger } from '../../src/platform/index.ts'
-import { RequestCode } from '../../src/protocol/index.ts'
-import type { Command } from '../../src/store/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
-import { halt, platform, serving, startBroker, until } from './helpers.ts'
-import { LiteClient } from './liteClient.ts'
-import { Group } from './threeMembers.ts'
+import { LiteExpiry } from '../../../src/broker/consume/lite/expiry.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
+import type { Command } from '../../../src/store/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
+import { halt, platform, serving, startBroker, until } from '../helpers.ts'
+import { LiteClient } from '../liteClient.ts'
+import { Group } from '../threeMembers.ts'
 
 t.test('lite topics', async t => {
   const broker = await startBroker(t)

@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { PopHolds } from '../../src/broker/pop/holds.ts'
-import type { PopRequest } from '../../src/broker/pop/popRequest.ts'
+import { PopHolds } from '../../../src/broker/consume/pop/holds.ts'
+import type { PopRequest } from '../../../src/broker/consume/pop/popRequest.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   MessageProperty,
   QueryAssignmentRequestBody,
@@ -10,7 +10,7 @@ import {
   RequestCode,
   ResponseCode,
   SetMessageRequestModeRequestBody
-} from '../../src/protocol/index.ts'
+} from '../../../src/protocol/index.ts'
 import {
   halt,
   movedPlatform,
@@ -19,8 +19,8 @@ import {
   serving,
   startBroker,
   until
-} from './helpers.ts'
-import { messagesOf, PopClient, type PopGiven } from './popClient.ts'
+} from '../helpers.ts'
+import { messagesOf, PopClient, type PopGiven } from '../popClient.ts'
 
 const { clock } = platform
 const LONG = 60_000

@@ -1,10 +1,10 @@
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
-import { thorough } from '../helpers/needs.ts'
-import { halt, movedPlatform, PATIENCE_MS, platform, until } from './helpers.ts'
-import { PopClient, type Popped } from './popClient.ts'
-import { Group } from './threeMembers.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { thorough } from '../../helpers/needs.ts'
+import { halt, movedPlatform, PATIENCE_MS, platform, until } from '../helpers.ts'
+import { PopClient, type Popped } from '../popClient.ts'
+import { Group } from '../threeMembers.ts'
 
 const { clock } = platform
 const LONG = 120_000

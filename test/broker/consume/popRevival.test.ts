@@ -1,16 +1,16 @@
 import { crc32 } from 'node:zlib'
 import t from 'tap'
-import { Gateways } from '../../src/broker/pop/gateways.ts'
-import { InFlight } from '../../src/broker/pop/inFlight.ts'
-import { Revival } from '../../src/broker/pop/revival.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import { Gateways } from '../../../src/broker/consume/pop/gateways.ts'
+import { InFlight } from '../../../src/broker/consume/pop/inFlight.ts'
+import { Revival } from '../../../src/broker/consume/pop/revival.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
 import {
   encodeProperties,
   type MessageFields,
   storedMessageSize,
   writeStoredMessage
-} from '../../src/protocol/index.ts'
-import type { Connection } from '../../src/remoting/index.ts'
+} from '../../../src/protocol/index.ts'
+import type { Connection } from '../../../src/remoting/index.ts'
 import type {
   AppendRefusal,
   BatchAppendWaiter,
@@ -18,10 +18,10 @@ import type {
   CommandResult,
   MessageInput,
   PopCheckpoint
-} from '../../src/store/index.ts'
-import { PopTable } from '../../src/store/state/pop.ts'
-import type { PopTake } from '../../src/store/state/popTypes.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
+} from '../../../src/store/index.ts'
+import { PopTable } from '../../../src/store/state/pop.ts'
+import type { PopTake } from '../../../src/store/state/popTypes.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
 
 const host = Buffer.from([127, 0, 0, 1, 0, 0, 0x2a, 0x9f])
 const queue = { group: 'G', topic: 'T', queueId: 0 }

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { RequestCode } from '../../src/protocol/index.ts'
-import { serving, startBroker } from './helpers.ts'
-import { PopClient } from './popClient.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
+import { serving, startBroker } from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
 
 t.test('priorities', async t => {
   const broker = await startBroker(t)

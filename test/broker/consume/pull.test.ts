@@ -1,8 +1,8 @@
 import t from 'tap'
-import { silentLogger } from '../../src/platform/index.ts'
-import { decodeStoredMessages, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
-import { RawPeer } from '../helpers/rawPeer.ts'
-import { platform, serving, startBroker, TestClient, until } from './helpers.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
+import { decodeStoredMessages, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { RawPeer } from '../../helpers/rawPeer.ts'
+import { platform, serving, startBroker, TestClient, until } from '../helpers.ts'
 
 t.test('pulls', async t => {
   const broker = await startBroker(t)

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { parseOffsetMessageId, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
-import { serving, startBroker, until } from './helpers.ts'
-import { messagesOf, PopClient } from './popClient.ts'
+import { parseOffsetMessageId, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { serving, startBroker, until } from '../helpers.ts'
+import { messagesOf, PopClient } from '../popClient.ts'
 
 t.test('a group that changes from PULL to POP gets what it had sent back', async t => {
   const broker = await startBroker(t, { messageDelayLevel: '1s' })

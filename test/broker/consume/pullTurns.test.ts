@@ -1,9 +1,9 @@
 import t from 'tap'
-import { Pull } from '../../src/broker/pull/pull.ts'
-import { PullTurns } from '../../src/broker/pull/turns.ts'
-import { GATEWAY_GROUP, PullHeader } from '../../src/protocol/index.ts'
-import type { Connection } from '../../src/remoting/index.ts'
-import { HandClock } from '../helpers/handClock.ts'
+import { Pull } from '../../../src/broker/consume/pull/pull.ts'
+import { PullTurns } from '../../../src/broker/consume/pull/turns.ts'
+import { GATEWAY_GROUP, PullHeader } from '../../../src/protocol/index.ts'
+import type { Connection } from '../../../src/remoting/index.ts'
+import { HandClock } from '../../helpers/handClock.ts'
 
 /** Pulls that take `tookMs` each; `done` has the offsets of those that were evaluated. */
 function turnsOf(tookMs: number) {

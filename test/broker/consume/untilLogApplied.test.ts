@@ -1,7 +1,7 @@
 import t from 'tap'
-import type { BrokerContext } from '../../src/broker/dispatch/context.ts'
-import { untilLogApplied } from '../../src/broker/gateways/untilLogApplied.ts'
-import { platform } from './helpers.ts'
+import type { BrokerContext } from '../../../src/broker/admin/context.ts'
+import { untilLogApplied } from '../../../src/broker/consume/gateways/untilLogApplied.ts'
+import { platform } from '../helpers.ts'
 
 t.test('a read that waits for the disk leaves the event loop to others', async t => {
   let reads = 0

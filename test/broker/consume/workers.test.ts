@@ -1,11 +1,11 @@
 import t from 'tap'
-import type { BrokerContext } from '../../src/broker/dispatch/context.ts'
-import type { Caller } from '../../src/broker/dispatch/handler.ts'
-import { FairLimits } from '../../src/broker/limits/index.ts'
-import { Pace } from '../../src/broker/workers/pace.ts'
-import { PermitService } from '../../src/broker/workers/permitService.ts'
-import { ReportService } from '../../src/broker/workers/reportService.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import type { BrokerContext } from '../../../src/broker/admin/context.ts'
+import { Pace } from '../../../src/broker/consume/workers/pace.ts'
+import { PermitService } from '../../../src/broker/consume/workers/permitService.ts'
+import { ReportService } from '../../../src/broker/consume/workers/reportService.ts'
+import type { Caller } from '../../../src/broker/core/handler.ts'
+import { FairLimits } from '../../../src/broker/core/limits/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
 import {
   CallReports,
   HandlerReports,
@@ -13,7 +13,7 @@ import {
   type RemotingCommand,
   ResponseCode,
   request
-} from '../../src/protocol/index.ts'
+} from '../../../src/protocol/index.ts'
 
 /** The parts of a leader that the services use, on a clock that stands still until `pass`. */
 function leader(mayReadGroups = true) {

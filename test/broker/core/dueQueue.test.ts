@@ -1,6 +1,6 @@
 import t from 'tap'
-import { DueQueue } from '../../src/broker/due/index.ts'
-import { createRealPlatform } from '../../src/platform/index.ts'
+import { DueQueue } from '../../../src/broker/core/due/index.ts'
+import { createRealPlatform } from '../../../src/platform/index.ts'
 
 t.test('the queue of what falls due gives the earliest first', async t => {
   const { random } = createRealPlatform()

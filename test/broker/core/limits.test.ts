@@ -1,9 +1,9 @@
 import t from 'tap'
-import { collectMetrics } from '../../src/broker/index.ts'
-import { RequestCode } from '../../src/protocol/index.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { serving, startBroker, TestClient, until } from './helpers.ts'
-import { PopClient } from './popClient.ts'
+import { collectMetrics } from '../../../src/broker/index.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { serving, startBroker, TestClient, until } from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
 
 t.test('a group that acknowledges nothing leaves room for the pops of others', async t => {
   const logger = new RecordingLogger()

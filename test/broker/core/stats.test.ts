@@ -1,6 +1,6 @@
 import t from 'tap'
-import { BrokerStats } from '../../src/broker/stats/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
+import { BrokerStats } from '../../../src/broker/core/stats/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
 
 t.test('statistics show a minute, an hour and a day as the original samples them', async t => {
   const clock = new FakeClock()

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { FairLimits } from '../../src/broker/limits/index.ts'
-import { PollRoom } from '../../src/broker/waiting/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
+import { FairLimits } from '../../../src/broker/core/limits/index.ts'
+import { PollRoom } from '../../../src/broker/core/waiting/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
 
 t.test('waiting requests of one client leave room for those of others', async t => {
   const room = new PollRoom(new FairLimits(new FakeClock(), silentLogger), 'waiting', () => 10)

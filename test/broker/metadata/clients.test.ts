@@ -1,16 +1,16 @@
 import t from 'tap'
+import { FairLimits } from '../../../src/broker/core/limits/index.ts'
 import {
   ClientHousekeeping,
   ConsumerTable,
   ProducerTable,
   tagSubscription
-} from '../../src/broker/clients/index.ts'
-import { FairLimits } from '../../src/broker/limits/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
-import { javaHash } from '../../src/protocol/index.ts'
-import type { Connection } from '../../src/remoting/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
+} from '../../../src/broker/metadata/clients/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
+import { javaHash } from '../../../src/protocol/index.ts'
+import type { Connection } from '../../../src/remoting/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 
 t.test('tag expressions', async t => {
   t.equal(tagSubscription('T', '*', 1).codes, null)

@@ -1,7 +1,7 @@
 import t from 'tap'
-import type { Caller } from '../../src/broker/dispatch/handler.ts'
-import { CommitOrder } from '../../src/broker/offsets/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
+import type { Caller } from '../../../src/broker/core/handler.ts'
+import { CommitOrder } from '../../../src/broker/metadata/offsets/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
 
 t.test('a commit is sure to be in order when nothing older could come behind it', async t => {
   const clock = new FakeClock()

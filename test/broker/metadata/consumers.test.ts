@@ -7,9 +7,9 @@ import {
   RequestCode,
   ResponseCode,
   SubscriptionData
-} from '../../src/protocol/index.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { serving, startBroker, TestClient, until } from '../helpers.ts'
 
 t.test('groups of clients', async t => {
   const broker = await startBroker(t)

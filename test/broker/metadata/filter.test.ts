@@ -5,23 +5,27 @@ import {
   compileOrder,
   generalEqual,
   generalOrder
-} from '../../src/broker/filter/comparisons.ts'
-import { compileCondition, compiling } from '../../src/broker/filter/compile.ts'
-import { FilterCache, FilterSyntaxError, SqlFilter } from '../../src/broker/filter/index.ts'
+} from '../../../src/broker/metadata/filter/comparisons.ts'
+import { compileCondition, compiling } from '../../../src/broker/metadata/filter/compile.ts'
+import {
+  FilterCache,
+  FilterSyntaxError,
+  SqlFilter
+} from '../../../src/broker/metadata/filter/index.ts'
 import {
   DEPTH_MAX,
   EXPRESSION_CHARACTERS_MAX,
   parseExpression,
   TERMS_MAX
-} from '../../src/broker/filter/parser.ts'
-import { PropertyLookup } from '../../src/broker/filter/propertyLookup.ts'
-import { Searcher } from '../../src/broker/filter/searcher.ts'
-import type { Node, OrderOperator } from '../../src/broker/filter/syntax.ts'
-import { parseDouble, parseInteger, parseLong } from '../../src/broker/filter/values.ts'
-import { encodeProperties } from '../../src/protocol/index.ts'
-import { sized } from '../helpers/needs.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { Dice } from '../robustness/dice.ts'
+} from '../../../src/broker/metadata/filter/parser.ts'
+import { PropertyLookup } from '../../../src/broker/metadata/filter/propertyLookup.ts'
+import { Searcher } from '../../../src/broker/metadata/filter/searcher.ts'
+import type { Node, OrderOperator } from '../../../src/broker/metadata/filter/syntax.ts'
+import { parseDouble, parseInteger, parseLong } from '../../../src/broker/metadata/filter/values.ts'
+import { encodeProperties } from '../../../src/protocol/index.ts'
+import { sized } from '../../helpers/needs.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { Dice } from '../../robustness/dice.ts'
 
 /** Rounds of the tests with random input. */
 const ROUNDS = sized(3_000, 20_000)

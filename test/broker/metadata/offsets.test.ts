@@ -1,7 +1,7 @@
 import t from 'tap'
-import { RequestCode } from '../../src/protocol/index.ts'
-import { NotLeaderError } from '../../src/raft/index.ts'
-import { platform, serving, startBroker, TestClient } from './helpers.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
+import { NotLeaderError } from '../../../src/raft/index.ts'
+import { platform, serving, startBroker, TestClient } from '../helpers.ts'
 
 t.test('consumer offsets in trouble', async t => {
   const broker = await startBroker(t)

@@ -4,8 +4,8 @@ import {
   parseOffsetMessageId,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import { movedPlatform, serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { movedPlatform, serving, startBroker, TestClient, until } from '../helpers.ts'
 
 t.test('a topic gets more or fewer queues', async t => {
   const moved = movedPlatform()

@@ -1,9 +1,9 @@
 import t, { type Test } from 'tap'
-import { runMqadmin } from '../../src/admin/index.ts'
-import type { Broker } from '../../src/broker/index.ts'
-import { SENT_ON } from '../../src/broker/staticTopics/lateArrivals.ts'
-import { TransactionProducer } from '../../src/client/index.ts'
-import { pause } from '../../src/platform/index.ts'
+import { runMqadmin } from '../../../src/admin/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { SENT_ON } from '../../../src/broker/metadata/staticTopics/lateArrivals.ts'
+import { TransactionProducer } from '../../../src/client/index.ts'
+import { pause } from '../../../src/platform/index.ts'
 import {
   decodeStoredMessages,
   MessageSysFlag,
@@ -16,7 +16,7 @@ import {
   ResponseCode,
   TopicRouteData,
   Version
-} from '../../src/protocol/index.ts'
+} from '../../../src/protocol/index.ts'
 import {
   type Cluster,
   Collector,
@@ -24,12 +24,12 @@ import {
   PATIENCE_MS,
   producerOf,
   startCluster
-} from '../client/cluster.ts'
-import { thorough } from '../helpers/needs.ts'
-import { RawPeer } from '../helpers/rawPeer.ts'
-import { register } from '../namesrv/helpers.ts'
-import { movedPlatform, platform, type StartOptions, TestClient, until } from './helpers.ts'
-import { caughtUp, Pair } from './masterAndSlave.ts'
+} from '../../client/cluster.ts'
+import { thorough } from '../../helpers/needs.ts'
+import { RawPeer } from '../../helpers/rawPeer.ts'
+import { register } from '../../namesrv/helpers.ts'
+import { caughtUp, Pair } from '../cluster/masterAndSlave.ts'
+import { movedPlatform, platform, type StartOptions, TestClient, until } from '../helpers.ts'
 
 const GROUP_OFFSET = RequestCode.QUERY_CONSUMER_OFFSET
 

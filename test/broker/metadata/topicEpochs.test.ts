@@ -1,12 +1,12 @@
 import t, { type Test } from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   definitionOf,
   jobNames,
   putDefinition,
   putTime,
   tickMsOf
-} from '../../src/broker/jobs/jobTable.ts'
+} from '../../../src/broker/schedule/cron/jobTable.ts'
 import {
   ConsumeStats,
   JobRequestCode,
@@ -15,7 +15,7 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
+} from '../../../src/protocol/index.ts'
 import {
   eventually,
   halt,
@@ -24,9 +24,9 @@ import {
   serving,
   startBroker,
   until
-} from './helpers.ts'
-import { PopClient } from './popClient.ts'
-import { Group } from './threeMembers.ts'
+} from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
+import { Group } from '../threeMembers.ts'
 
 const FROM_MAX = { initMode: 1 }
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { findings } from '../../src/broker/conditions/index.ts'
-import { compactedBytesMax } from '../../src/broker/intake/index.ts'
+import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import { compactedBytesMax } from '../../../src/broker/produce/intake/index.ts'
 import {
   CancelList,
   decodeStoredMessages,
@@ -9,10 +9,10 @@ import {
   MessageSysFlag,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import type { Shares } from '../../src/store/index.ts'
-import { expire, smallSegments, TableClient, textOf } from './compacted.ts'
-import { movedPlatform, serving, startBroker, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import type { Shares } from '../../../src/store/index.ts'
+import { expire, smallSegments, TableClient, textOf } from '../compacted.ts'
+import { movedPlatform, serving, startBroker, until } from '../helpers.ts'
 
 const DAY_MS = 86_400_000
 const TOTAL_BYTES = 1e12

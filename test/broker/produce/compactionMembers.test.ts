@@ -1,14 +1,14 @@
 import t from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
 import {
   folderTarget,
   planBackupRestore,
   rebuildStore,
   restoreBackup,
   takeBackup
-} from '../../src/store/index.ts'
-import { expire, smallSegments, TableClient } from './compacted.ts'
+} from '../../../src/store/index.ts'
+import { expire, smallSegments, TableClient } from '../compacted.ts'
 import {
   halt,
   movedPlatform,
@@ -17,8 +17,8 @@ import {
   serving,
   startBroker,
   until
-} from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 t.test('last values survive a snapshot, and a leader that dies while it carries', async t => {
   const moved = movedPlatform()

@@ -6,8 +6,8 @@ import {
   GatewayStored,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import { serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { serving, startBroker, TestClient, until } from '../helpers.ts'
 
 const REPLY_TO = { REPLY_TO_CLIENT: 'nobody' }
 

@@ -1,10 +1,17 @@
 /** Transactions, deduplication keys and cancel records do not end with `fileReservedTime`. */
 import t, { type Test } from 'tap'
-import { connect } from '../../src/client/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
-import { MessageSysFlag } from '../../src/protocol/index.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
-import { movedPlatform, type Settings, serving, startBroker, TestClient, until } from './helpers.ts'
+import { connect } from '../../../src/client/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
+import { MessageSysFlag } from '../../../src/protocol/index.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
+import {
+  movedPlatform,
+  type Settings,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from '../helpers.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { encodePair, PropertyScan } from '../../src/broker/intake/index.ts'
-import { decodeProperties } from '../../src/protocol/index.ts'
+import { encodePair, PropertyScan } from '../../../src/broker/produce/intake/index.ts'
+import { decodeProperties } from '../../../src/protocol/index.ts'
 
 const props = (text: string): Buffer =>
   Buffer.from(text.replaceAll('=', '\u0001').replaceAll(';', '\u0002'))

@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   encodeBatch,
   encodeProperties,
@@ -7,9 +7,9 @@ import {
   RequestCode,
   ResponseCode,
   SystemTopic
-} from '../../src/protocol/index.ts'
-import { FakeLog, FakeNode } from '../helpers/fakeRaft.ts'
-import { MemoryState } from '../store/helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { FakeLog, FakeNode } from '../../helpers/fakeRaft.ts'
+import { MemoryState } from '../../store/helpers.ts'
 import {
   eventually,
   movedPlatform,
@@ -18,8 +18,8 @@ import {
   startBroker,
   TestClient,
   until
-} from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 interface Stage {
   broker: Broker

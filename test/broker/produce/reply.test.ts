@@ -9,10 +9,10 @@ import {
   ResponseCode,
   response,
   sendExtFields
-} from '../../src/protocol/index.ts'
-import { thorough } from '../helpers/needs.ts'
-import { halt, serving, startBroker, TestClient, until } from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../../../src/protocol/index.ts'
+import { thorough } from '../../helpers/needs.ts'
+import { halt, serving, startBroker, TestClient, until } from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 const replyTopic = 'C_REPLY_TOPIC'
 

@@ -6,8 +6,8 @@ import {
   parseOffsetMessageId,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import { ofBroker, serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { ofBroker, serving, startBroker, TestClient, until } from '../helpers.ts'
 
 t.test('sends', async t => {
   const broker = await startBroker(t)

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import {
   decodeStoredMessage,
   MessageSysFlag,
@@ -9,8 +9,8 @@ import {
   RequestCode,
   ResponseCode,
   type StoredMessage
-} from '../../src/protocol/index.ts'
-import { thorough } from '../helpers/needs.ts'
+} from '../../../src/protocol/index.ts'
+import { thorough } from '../../helpers/needs.ts'
 import {
   halt,
   leaderOf,
@@ -20,8 +20,8 @@ import {
   startBroker,
   TestClient,
   until
-} from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 const HALF = 'RMQ_SYS_TRANS_HALF_TOPIC'
 const COMMIT = MessageSysFlag.transactionCommit

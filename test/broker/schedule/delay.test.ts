@@ -6,8 +6,8 @@ import {
   parseOffsetMessageId,
   RequestCode,
   ResponseCode
-} from '../../src/protocol/index.ts'
-import { ofBroker, platform, serving, startBroker, TestClient, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { ofBroker, platform, serving, startBroker, TestClient, until } from '../helpers.ts'
 
 t.test('delays and retries', async t => {
   const broker = await startBroker(t, { messageDelayLevel: '1s 2s 1s 1h' })

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { DelayService } from '../../src/broker/delay/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
-import type { BatchAppendWaiter, Command, MessageInput } from '../../src/store/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
-import { HOST, waitingMessage } from './waitingMessage.ts'
+import { DelayService } from '../../../src/broker/schedule/delay/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
+import type { BatchAppendWaiter, Command, MessageInput } from '../../../src/store/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
+import { HOST, waitingMessage } from '../waitingMessage.ts'
 
 /** A leader with one level; messages lie at 1000, 1001, … */
 class Stage {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { scheduleOf } from '../../src/broker/jobs/schedule.ts'
+import { scheduleOf } from '../../../src/broker/schedule/cron/schedule.ts'
 
 /** Returns the next ticks after a time, in UTC to the minute. */
 function ticks(cron: string, timeZone: string, after: string, count: number): string {

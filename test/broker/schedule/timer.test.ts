@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { parseRecallHandle, recallHandle } from '../../src/broker/timer/handle.ts'
-import { dueTime, slotTime } from '../../src/broker/timer/timedSend.ts'
+import { parseRecallHandle, recallHandle } from '../../../src/broker/produce/intake/recallHandle.ts'
+import { dueTime, slotTime } from '../../../src/broker/produce/intake/timedSend.ts'
 import {
   decodeStoredMessage,
   encodeBatch,
@@ -10,9 +10,9 @@ import {
   RequestCode,
   ResponseCode,
   type StoredMessage
-} from '../../src/protocol/index.ts'
-import { thorough } from '../helpers/needs.ts'
-import { bin, Program } from '../launch/programs.ts'
+} from '../../../src/protocol/index.ts'
+import { thorough } from '../../helpers/needs.ts'
+import { bin, Program } from '../../launch/programs.ts'
 import {
   halt,
   movedPlatform,
@@ -23,8 +23,8 @@ import {
   startBroker,
   TestClient,
   until
-} from './helpers.ts'
-import { Group } from './threeMembers.ts'
+} from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 
 const timerTopic = 'rmq_sys_wheel_timer'
 /** A busy machine is slow. */

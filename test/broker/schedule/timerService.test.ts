@@ -1,22 +1,22 @@
 import t from 'tap'
-import { recallHandle } from '../../src/broker/timer/handle.ts'
-import { recallMessage, TimerService } from '../../src/broker/timer/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import { recallHandle } from '../../../src/broker/produce/intake/recallHandle.ts'
+import { recallMessage, TimerService } from '../../../src/broker/schedule/timer/index.ts'
+import { silentLogger } from '../../../src/platform/index.ts'
 import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   request
-} from '../../src/protocol/index.ts'
+} from '../../../src/protocol/index.ts'
 import type {
   AppendRefusal,
   BatchAppendWaiter,
   Command,
   MessageInput,
   TimerRef
-} from '../../src/store/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
-import { HOST, waitingMessage } from './waitingMessage.ts'
+} from '../../../src/store/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
+import { HOST, waitingMessage } from '../waitingMessage.ts'
 
 interface Append {
   bodies: string[]

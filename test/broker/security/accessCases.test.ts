@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { parseAclFile } from '../../src/broker/acl/accounts.ts'
-import type { Broker } from '../../src/broker/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { parseAclFile } from '../../../src/broker/security/acl/accounts.ts'
 import {
   decodeStoredMessage,
   encodeBatch,
@@ -13,8 +13,9 @@ import {
   RequestCode,
   ResponseCode,
   SystemTopic
-} from '../../src/protocol/index.ts'
-import { type Settings, serving, startBroker, until } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { type Settings, serving, startBroker, until } from '../helpers.ts'
+import { Group } from '../threeMembers.ts'
 import {
   commitOf,
   grant,
@@ -24,7 +25,6 @@ import {
   UserClient,
   withUsers
 } from './teams.ts'
-import { Group } from './threeMembers.ts'
 
 const { NO_PERMISSION, SUCCESS } = ResponseCode
 const { VIEW_MESSAGE_BY_ID, CONSUMER_SEND_MSG_BACK, CHECK_TRANSACTION_STATE } = RequestCode

@@ -1,10 +1,11 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { brokerRules, nameServerRules, type Rule, type Rules } from '../../src/access/index.ts'
-import { CHALLENGE, INTRODUCTION, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
-import { RemotingServer } from '../../src/remoting/index.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
+import { brokerRules, nameServerRules, type Rule, type Rules } from '../../../src/access/index.ts'
+import { CHALLENGE, INTRODUCTION, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { RemotingServer } from '../../../src/remoting/index.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { startNameServer } from '../../namesrv/helpers.ts'
+import { newDirectory, serving, startBroker } from '../helpers.ts'
 import {
   AT_BROKER,
   AT_NAME_SERVER,
@@ -16,7 +17,6 @@ import {
   type Named,
   type Touched
 } from './accessRequests.ts'
-import { newDirectory, serving, startBroker } from './helpers.ts'
 import {
   grant,
   homeWithAccounts,

@@ -1,4 +1,4 @@
-import { batchAckBody } from '../../src/client/read/pop.ts'
+import { batchAckBody } from '../../../src/client/read/pop.ts'
 import {
   CHANGE_KEY,
   CHECK_ACCESS,
@@ -27,7 +27,7 @@ import {
   TopicConfig,
   TopicList,
   TRACK_MESSAGE
-} from '../../src/protocol/index.ts'
+} from '../../../src/protocol/index.ts'
 import { commitOf, type Sent } from './teams.ts'
 
 export const CODES: Readonly<Record<string, number>> = {

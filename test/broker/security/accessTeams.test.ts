@@ -1,19 +1,19 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'
-import { Gateways } from '../../src/broker/pop/gateways.ts'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import { Gateways } from '../../../src/broker/consume/pop/gateways.ts'
+import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
   Demand,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   SubscriptionGroupConfig
-} from '../../src/protocol/index.ts'
-import { type Settings, serving, startBroker, until } from './helpers.ts'
-import { PopClient } from './popClient.ts'
+} from '../../../src/protocol/index.ts'
+import { type Settings, serving, startBroker, until } from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
+import { Group } from '../threeMembers.ts'
 import { grant, homeWithAccounts, makeTeams, UserClient, withOperator, withUsers } from './teams.ts'
-import { Group } from './threeMembers.ts'
 
 const { NO_PERMISSION, SUCCESS } = ResponseCode
 const codeOf = async (answer: Promise<RemotingCommand>): Promise<number> => (await answer).code

@@ -1,9 +1,9 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { AccessGate, type Accounts, brokerRules, words4 } from '../../src/access/index.ts'
-import { parseAclFile } from '../../src/broker/acl/accounts.ts'
-import { isListed, parseAddressRule } from '../../src/broker/acl/addresses.ts'
-import { AccessControl } from '../../src/broker/acl/index.ts'
+import { AccessGate, type Accounts, brokerRules, words4 } from '../../../src/access/index.ts'
+import { parseAclFile } from '../../../src/broker/security/acl/accounts.ts'
+import { isListed, parseAddressRule } from '../../../src/broker/security/acl/addresses.ts'
+import { AccessControl } from '../../../src/broker/security/acl/index.ts'
 import {
   encodeHost,
   HeartbeatData,
@@ -12,11 +12,11 @@ import {
   RequestCode,
   request,
   signRequest
-} from '../../src/protocol/index.ts'
-import type { Store } from '../../src/store/index.ts'
-import { FakeClock } from '../helpers/fakeClock.ts'
-import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { platform } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import type { Store } from '../../../src/store/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { platform } from '../helpers.ts'
 
 const yaml = await loadYaml()
 const host = (address: string): Buffer => encodeHost(address, 40_000)

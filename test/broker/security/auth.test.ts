@@ -1,17 +1,17 @@
 import t from 'tap'
-import { brokerRules } from '../../src/access/index.ts'
-import { isInRange, parseRange, type Resource } from '../../src/access/model.ts'
-import { needsOf } from '../../src/access/needs.ts'
-import { compilePolicies, decide } from '../../src/access/policies.ts'
-import { Admin, type AuthAcl, type AuthPolicyEntry } from '../../src/client/index.ts'
-import { batchAckBody } from '../../src/client/read/pop.ts'
+import { brokerRules } from '../../../src/access/index.ts'
+import { isInRange, parseRange, type Resource } from '../../../src/access/model.ts'
+import { needsOf } from '../../../src/access/needs.ts'
+import { compilePolicies, decide } from '../../../src/access/policies.ts'
+import { Admin, type AuthAcl, type AuthPolicyEntry } from '../../../src/client/index.ts'
+import { batchAckBody } from '../../../src/client/read/pop.ts'
 import {
   encodeHost,
   type RemotingCommand,
   RequestCode,
   request as remotingRequest
-} from '../../src/protocol/index.ts'
-import { serving, startBroker } from './helpers.ts'
+} from '../../../src/protocol/index.ts'
+import { serving, startBroker } from '../helpers.ts'
 
 const host = (address: string): Buffer => encodeHost(address, 40_000)
 

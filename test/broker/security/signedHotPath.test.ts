@@ -1,7 +1,7 @@
 import t from 'tap'
-import { Admin } from '../../src/client/index.ts'
-import { RequestCode, signRequest } from '../../src/protocol/index.ts'
-import { serving, startBroker, TestClient } from './helpers.ts'
+import { Admin } from '../../../src/client/index.ts'
+import { RequestCode, signRequest } from '../../../src/protocol/index.ts'
+import { serving, startBroker, TestClient } from '../helpers.ts'
 
 t.test('signed sends and pulls are decided without decoding them', async t => {
   const broker = await startBroker(t, {

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import type { Test } from 'tap'
-import type { Broker } from '../../src/broker/index.ts'
-import { newTopic } from '../../src/broker/topics/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
   HeartbeatData,
   MessageSysFlag,
@@ -9,9 +9,9 @@ import {
   type RemotingCommand,
   RequestCode,
   signed
-} from '../../src/protocol/index.ts'
-import { newDirectory, type Settings, until } from './helpers.ts'
-import { LiteClient } from './liteClient.ts'
+} from '../../../src/protocol/index.ts'
+import { newDirectory, type Settings, until } from '../helpers.ts'
+import { LiteClient } from '../liteClient.ts'
 
 export const secretOf = (user: string): string => `secret of ${user}`
 

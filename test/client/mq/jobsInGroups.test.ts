@@ -12,7 +12,7 @@ import {
   startBroker,
   TestClient
 } from '../../broker/helpers.ts'
-import { grant, makeTeams, secretOf, withUsers } from '../../broker/teams.ts'
+import { grant, makeTeams, secretOf, withUsers } from '../../broker/security/teams.ts'
 import { Collector, startCluster, until } from '../cluster.ts'
 
 const HOUR_MS = 3_600_000

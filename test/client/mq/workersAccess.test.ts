@@ -12,7 +12,7 @@ import {
   TRACK_MESSAGE
 } from '../../../src/protocol/index.ts'
 import { eventually } from '../../broker/helpers.ts'
-import { grant, makeTeams, secretOf, UserClient, withUsers } from '../../broker/teams.ts'
+import { grant, makeTeams, secretOf, UserClient, withUsers } from '../../broker/security/teams.ts'
 import { Collector, startCluster } from '../cluster.ts'
 
 t.test('only those who may read a group see why its handlers failed', async t => {

@@ -2,8 +2,8 @@
  * One run of the order checker: producers, consumers that come and go, an operator, and faults.
  * Then the faults end. All keys but a stuck one must finish, and at last that one too.
  */
-import * as operations from '../../../src/broker/keyed/operations.ts'
-import type { Given } from '../../../src/broker/keyed/serving.ts'
+import * as operations from '../../../src/broker/consume/keyed/operations.ts'
+import type { Given } from '../../../src/broker/consume/keyed/serving.ts'
 import {
   encodeProperties,
   putPhysicalOffset,

@@ -1,9 +1,9 @@
 /** The broker's dispatcher and the store's tables, over a simulated log and clock. */
 import { setImmediate as microtasksDone } from 'node:timers/promises'
-import { DueQueue } from '../../../src/broker/due/dueQueue.ts'
-import { Dispatcher } from '../../../src/broker/keyed/dispatcher.ts'
-import type { KeyedHost, KeyedLimits } from '../../../src/broker/keyed/host.ts'
-import type { Operation } from '../../../src/broker/keyed/operations.ts'
+import { Dispatcher } from '../../../src/broker/consume/keyed/dispatcher.ts'
+import type { KeyedHost, KeyedLimits } from '../../../src/broker/consume/keyed/host.ts'
+import type { Operation } from '../../../src/broker/consume/keyed/operations.ts'
+import { DueQueue } from '../../../src/broker/core/due/dueQueue.ts'
 import { compareText, getPhysicalOffset } from '../../../src/protocol/index.ts'
 import { loadRecord, takeDirtyRecords } from '../../../src/store/checkpoint/tablesCodec.ts'
 import type { Command, KeyValueChange } from '../../../src/store/index.ts'

@@ -1,12 +1,12 @@
-import { getQueueId, getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
+import { getQueueId, getQueueOffset, getStoreTimestamp } from '../../../protocol/index.ts'
 import {
   COPY_BYTES,
   deletedKey,
   type LastRef,
   lastCopy,
   type MessageInput
-} from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../store/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 type Needs = Pick<BrokerContext, 'store' | 'storeHost'>
 

@@ -1,4 +1,4 @@
-import type { BrokerContext } from '../dispatch/context.ts'
+import type { BrokerContext } from '../context.ts'
 
 /** Place in the log for the time of the last complete backup, so that every leader knows it. */
 const ROOM = 'backup'

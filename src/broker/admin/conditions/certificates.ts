@@ -1,5 +1,5 @@
-import { expiryOf, reasonOf } from '../../platform/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+import { expiryOf, reasonOf } from '../../../platform/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 const DAY_MS = 86_400_000
 

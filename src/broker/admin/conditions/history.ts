@@ -1,5 +1,5 @@
 /** Details of the conditions of a history. Each function returns null while all is well. */
-import { NO_BUCKET, type Store } from '../../store/index.ts'
+import { NO_BUCKET, type Store } from '../../../store/index.ts'
 
 const MIB = 1024 * 1024
 /** Time for which uploads may fail, and for which they may lag without failing, ms. */

@@ -1,9 +1,9 @@
-import { setAsideText } from '../../protocol/index.ts'
-import type { MemberStatus } from '../../raft/index.ts'
-import type { LossCause } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { retainedFiller, sessionsFiller } from '../gateways/index.ts'
-import { compactedBytesMax, compactedBytesSpare } from '../intake/index.ts'
+import { setAsideText } from '../../../protocol/index.ts'
+import type { MemberStatus } from '../../../raft/index.ts'
+import type { LossCause } from '../../../store/index.ts'
+import { retainedFiller, sessionsFiller } from '../../consume/gateways/index.ts'
+import { compactedBytesMax, compactedBytesSpare } from '../../produce/intake/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { backupAgeMs } from './backups.ts'
 import {
   clientCertificates,

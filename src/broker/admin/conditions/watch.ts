@@ -1,5 +1,5 @@
-import { reasonOf, type Timer } from '../../platform/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+import { reasonOf, type Timer } from '../../../platform/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { type Condition, conditions } from './list.ts'
 
 const PERIOD_MS = 10_000

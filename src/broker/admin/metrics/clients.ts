@@ -1,7 +1,7 @@
-import { isSystemGroup, languageName, versionName } from '../../protocol/index.ts'
-import type { ClientInfo } from '../clients/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Families, Labels } from './families.ts'
+import { isSystemGroup, languageName, versionName } from '../../../protocol/index.ts'
+import type { Families, Labels } from '../../core/families.ts'
+import type { ClientInfo } from '../../metadata/clients/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 /** Names of 5.3 for the fields of heartbeats. */
 const consumeModes: Readonly<Record<string, string>> = {

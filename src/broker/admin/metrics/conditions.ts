@@ -1,7 +1,7 @@
-import { LOSS_CAUSES, type LossCause } from '../../store/index.ts'
+import { LOSS_CAUSES, type LossCause } from '../../../store/index.ts'
+import type { Families } from '../../core/families.ts'
 import { backupAgeMs, conditions, findings } from '../conditions/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Families } from './families.ts'
+import type { BrokerContext } from '../context.ts'
 
 /** Adds what an operator has to know. The alert `LedgerMQCondition` fires for each of them. */
 export async function conditionMetrics(broker: BrokerContext, families: Families): Promise<void> {

@@ -1,6 +1,6 @@
+import type { Families } from '../../core/families.ts'
 import { unstoredBytes } from '../conditions/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Families } from './families.ts'
+import type { BrokerContext } from '../context.ts'
 
 /** Adds the state of the history, if the group has one. */
 export function historyMetrics({ store }: BrokerContext, families: Families): void {

@@ -1,9 +1,9 @@
-import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { Pace } from '../dispatch/largeAnswers.ts'
-import { awaitedTopics, isAwaited } from '../groups/index.ts'
-import { keyProgress, STUCK_STATES } from '../keyed/index.ts'
-import type { Families, Labels } from './families.ts'
+import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../../protocol/index.ts'
+import { keyProgress, STUCK_STATES } from '../../consume/keyed/index.ts'
+import type { Families, Labels } from '../../core/families.ts'
+import { Pace } from '../../core/largeAnswers.ts'
+import { awaitedTopics, isAwaited } from '../../metadata/groups/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { groupLabels } from './messages.ts'
 
 /** Lag of a group on a topic. Times are wall clock in ms, infinite if no message waits. */

@@ -1,6 +1,6 @@
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { FairLimit } from '../limits/index.ts'
-import type { Families, Labels, Values } from './families.ts'
+import type { Families, Labels, Values } from '../../core/families.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 /** Adds how full the shared limits are, and who fills them. RocketMQ has no such limits. */
 export function limitMetrics({ limits }: BrokerContext, families: Families): void {

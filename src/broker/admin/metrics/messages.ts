@@ -6,10 +6,10 @@ import {
   retryTopic,
   SystemTopic,
   topicTypeOf
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { type Histogram, StatName } from '../stats/index.ts'
-import type { Families, Labels, Values } from './families.ts'
+} from '../../../protocol/index.ts'
+import type { Families, Labels, Values } from '../../core/families.ts'
+import { type Histogram, StatName } from '../../core/stats/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 /** Adds messages stored and delivered, by topic and group, as counted by this node. */
 export function messageMetrics(broker: BrokerContext, families: Families): void {

@@ -1,6 +1,6 @@
-import { ownVersion } from '../../platform/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Families, Values } from './families.ts'
+import { ownVersion } from '../../../platform/index.ts'
+import type { Families, Values } from '../../core/families.ts'
+import type { BrokerContext } from '../context.ts'
 
 /** Adds the state of the Raft group, as this member sees it. RocketMQ has no such metrics. */
 export async function raftMetrics({ store }: BrokerContext, families: Families): Promise<void> {

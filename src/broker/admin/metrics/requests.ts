@@ -1,7 +1,7 @@
-import { RequestCode, ResponseCode } from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Histogram } from '../stats/index.ts'
-import type { Families, Labels } from './families.ts'
+import { RequestCode, ResponseCode } from '../../../protocol/index.ts'
+import type { Families, Labels } from '../../core/families.ts'
+import type { Histogram } from '../../core/stats/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 const requestNames = namesOf(RequestCode)
 const responseNames = namesOf(ResponseCode)

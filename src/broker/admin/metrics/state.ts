@@ -1,6 +1,6 @@
-import type { BrokerContext } from '../dispatch/context.ts'
-import { StatName } from '../stats/index.ts'
-import type { Families, Values } from './families.ts'
+import type { Families, Values } from '../../core/families.ts'
+import { StatName } from '../../core/stats/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 const disk = { storage_type: 'local', storage_medium: 'disk' }
 

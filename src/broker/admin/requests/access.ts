@@ -4,7 +4,7 @@ import {
   type Proof,
   questionRules,
   senderOf
-} from '../../access/index.ts'
+} from '../../../access/index.ts'
 import {
   AccessField,
   AccessNews,
@@ -24,10 +24,10 @@ import {
   requiredText,
   response,
   YamlError
-} from '../../protocol/index.ts'
-import { type AclChange, AclError } from '../acl/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import { type AclChange, AclError } from '../../security/acl/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { success, systemError } from './refusals.ts'
 
 /**

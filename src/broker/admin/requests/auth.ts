@@ -1,4 +1,4 @@
-import { AuthError, isSameUser, parseUser, type User, userInfo } from '../../access/index.ts'
+import { AuthError, isSameUser, parseUser, type User, userInfo } from '../../../access/index.ts'
 import {
   AccessField,
   AclInfo,
@@ -10,9 +10,9 @@ import {
   response,
   UserInfo,
   UserInfos
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { BrokerContext } from '../context.ts'
 import { invalidParameter, success } from './refusals.ts'
 
 /**

@@ -4,7 +4,7 @@ import {
   RequestCode,
   ResponseCode,
   response
-} from '../../protocol/index.ts'
+} from '../../../protocol/index.ts'
 import {
   ConfigFileError,
   ConfigForbiddenError,
@@ -12,9 +12,9 @@ import {
   keySpec,
   nearestKey,
   reportWithoutEffect
-} from '../config/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../config/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { BrokerContext } from '../context.ts'
 import { invalidParameter, success } from './refusals.ts'
 
 /** GET_BROKER_CONFIG (26): settings of this node, with its current role and id. */

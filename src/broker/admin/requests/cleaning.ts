@@ -1,5 +1,5 @@
-import { RequestCode } from '../../protocol/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+import { RequestCode } from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { success } from './refusals.ts'
 
 /**

@@ -1,5 +1,5 @@
-import { redeliveryNeeds } from '../../access/index.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { redeliveryNeeds } from '../../../access/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   ConsumerConnection,
   request as clientRequest,
@@ -20,13 +20,13 @@ import {
   Version,
   versionName,
   withoutCredentials
-} from '../../protocol/index.ts'
-import { RemotingError } from '../../remoting/index.ts'
-import { messageRefusal } from '../auth/index.ts'
-import type { ClientInfo, Subscription } from '../clients/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { RemotingError } from '../../../remoting/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { ClientInfo, Subscription } from '../../metadata/clients/index.ts'
+import { messageRefusal } from '../../security/auth/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { success, systemError } from './refusals.ts'
 
 /**

@@ -10,13 +10,13 @@ import {
   RequestCode,
   requiredText,
   TopicList
-} from '../../protocol/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import type { Pace } from '../dispatch/largeAnswers.ts'
-import { keyLag } from '../keyed/index.ts'
-import { StatName } from '../stats/index.ts'
+} from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
+import { keyLag } from '../../consume/keyed/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { Pace } from '../../core/largeAnswers.ts'
+import { StatName } from '../../core/stats/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { success, topicUnknown } from './refusals.ts'
 

@@ -1,12 +1,12 @@
-import { pause } from '../../platform/index.ts'
+import { pause } from '../../../platform/index.ts'
 import {
   DeleteSubscriptionGroupListRequestBody,
   type RemotingCommand,
   RequestCode,
   TopicList
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { BrokerContext } from '../context.ts'
 import { removeGroup } from './groups.ts'
 import { groupProblemText, invalidParameter, success } from './refusals.ts'
 import { deletionRefusal, removeTopic } from './topics.ts'

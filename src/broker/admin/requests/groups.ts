@@ -12,13 +12,13 @@ import {
   SubscriptionGroupConfig,
   SubscriptionGroupList,
   SubscriptionGroupWrapper
-} from '../../protocol/index.ts'
-import { type GroupSettings, POP_MESSAGES_MAX } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
-import { forgetAwaited } from '../groups/index.ts'
-import { liteGroupOf } from '../lite/index.ts'
-import { TOPIC_QUEUES_MAX } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
+import { liteGroupOf } from '../../consume/lite/index.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { forgetAwaited } from '../../metadata/groups/index.ts'
+import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
+import type { BrokerContext } from '../context.ts'
 import {
   type AttributeRules,
   alterAttributes,

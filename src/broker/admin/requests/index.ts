@@ -1,4 +1,4 @@
-import type { Handler } from '../dispatch/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { accessAdminHandlers, checkAccess } from './access.ts'
 import { authAdminHandlers } from './auth.ts'
 import { settingsAdminHandlers } from './brokerConfig.ts'

@@ -1,4 +1,4 @@
-import { READ, topicNeed } from '../../access/index.ts'
+import { READ, topicNeed } from '../../../access/index.ts'
 import {
   type ConsumeQueueData,
   FRAME_BYTES_MAX,
@@ -10,12 +10,12 @@ import {
   requiredLong,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import { messageRefusal } from '../auth/index.ts'
-import { isTagType, type Subscription } from '../clients/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Handler } from '../../core/handler.ts'
+import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
+import { messageRefusal } from '../../security/auth/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { success, systemError } from './refusals.ts'
 

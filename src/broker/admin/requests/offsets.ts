@@ -1,4 +1,4 @@
-import { topicNeed, UPDATE } from '../../access/index.ts'
+import { topicNeed, UPDATE } from '../../../access/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
   request as clientRequest,
@@ -21,15 +21,15 @@ import {
   retryTopic,
   Version,
   versionName
-} from '../../protocol/index.ts'
-import type { ConsumerOffset, TopicSettings } from '../../store/index.ts'
-import { readsByPop } from '../assignment/index.ts'
-import type { ClientInfo } from '../clients/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
-import { isStatic, type StaticTopic } from '../staticTopics/index.ts'
-import { queueCount } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { readsByPop } from '../../metadata/assignment/index.ts'
+import type { ClientInfo } from '../../metadata/clients/index.ts'
+import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
+import { queueCount } from '../../metadata/topics/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { success, systemError } from './refusals.ts'
 import { logicalOffsetsByTime, storeLogicalOffsets } from './staticReset.ts'
 

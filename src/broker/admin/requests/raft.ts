@@ -6,10 +6,10 @@ import {
   ResponseCode,
   response,
   SLAVE_PRIORITY
-} from '../../protocol/index.ts'
-import type { MembershipChange } from '../../raft/index.ts'
+} from '../../../protocol/index.ts'
+import type { MembershipChange } from '../../../raft/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { recordBackup } from '../conditions/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
 import { invalidParameter, success, systemError } from './refusals.ts'
 
 /**

@@ -5,8 +5,8 @@ import {
   response,
   topicProblemText,
   Version
-} from '../../protocol/index.ts'
-import { LimitReachedError } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import { LimitReachedError } from '../../metadata/topics/index.ts'
 import { AttributeError } from './attributes.ts'
 
 /**

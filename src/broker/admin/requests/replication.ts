@@ -4,9 +4,9 @@ import {
   type HAConnectionRuntimeInfo,
   HARuntimeInfo,
   RequestCode
-} from '../../protocol/index.ts'
-import type { FollowerProgress } from '../../raft/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { FollowerProgress } from '../../../raft/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { success } from './refusals.ts'
 
 /**

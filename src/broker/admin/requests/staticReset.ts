@@ -5,11 +5,11 @@ import {
   RequestCode,
   ResponseCode,
   requiredLong
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller } from '../dispatch/handler.ts'
-import { offsetHandlers } from '../offsets/index.ts'
-import { overLogicalQueues, type StaticTopic } from '../staticTopics/index.ts'
+} from '../../../protocol/index.ts'
+import type { Caller } from '../../core/handler.ts'
+import { offsetHandlers } from '../../metadata/offsets/index.ts'
+import { overLogicalQueues, type StaticTopic } from '../../metadata/staticTopics/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 const handlers = new Map(overLogicalQueues(offsetHandlers).map(each => [each.code, each]))
 

@@ -5,9 +5,9 @@ import {
   ResponseCode,
   response,
   TopicQueueMappingDetail
-} from '../../protocol/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { mappingProblem, mergedMapping } from '../staticTopics/index.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import { mappingProblem, mergedMapping } from '../../metadata/staticTopics/index.ts'
 import { changeFailed, invalidParameter } from './refusals.ts'
 import { putTopic, topicRefusal, topicSettingsOf, wantedTopic } from './topicSettings.ts'
 

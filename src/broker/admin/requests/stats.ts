@@ -1,4 +1,4 @@
-import { expiryOf, ownVersion } from '../../platform/index.ts'
+import { expiryOf, ownVersion } from '../../../platform/index.ts'
 import {
   BrokerStatsData,
   compareText,
@@ -8,11 +8,11 @@ import {
   requiredText,
   SystemTopic,
   Version
-} from '../../protocol/index.ts'
-import { PENDING_SENDS_MAX, PUT_LATENCY_BUCKETS } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import { PENDING_SENDS_MAX, PUT_LATENCY_BUCKETS } from '../../../store/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { findings } from '../conditions/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+import type { BrokerContext } from '../context.ts'
 import { success, systemError } from './refusals.ts'
 
 /** RocketMQ's value for "no buffer pool". */

@@ -23,12 +23,17 @@ import {
   TYPE_ATTRIBUTE,
   topicProblem,
   topicProblemText
-} from '../../protocol/index.ts'
-import type { ConsumerOffset, TopicSettings } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller } from '../dispatch/handler.ts'
-import { isStatic, queuesUsed } from '../staticTopics/index.ts'
-import { isLiteParent, LimitReachedError, queueCount, TOPIC_QUEUES_MAX } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
+import type { Caller } from '../../core/handler.ts'
+import { isStatic, queuesUsed } from '../../metadata/staticTopics/index.ts'
+import {
+  isLiteParent,
+  LimitReachedError,
+  queueCount,
+  TOPIC_QUEUES_MAX
+} from '../../metadata/topics/index.ts'
+import type { BrokerContext } from '../context.ts'
 import {
   AttributeError,
   type AttributeRules,

@@ -19,13 +19,13 @@ import {
   type TopicQueueMappingDetail,
   TopicStatsTable,
   topicProblemText
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
-import { forgetAwaited } from '../groups/index.ts'
-import { isStatic, mappingDetailOf, type StaticTopic } from '../staticTopics/index.ts'
-import { StatName } from '../stats/index.ts'
-import { isLiteParent, ownerOfGroupName, queueCount } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { StatName } from '../../core/stats/index.ts'
+import { forgetAwaited } from '../../metadata/groups/index.ts'
+import { isStatic, mappingDetailOf, type StaticTopic } from '../../metadata/staticTopics/index.ts'
+import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
+import type { BrokerContext } from '../context.ts'
 import {
   changeFailed,
   invalidParameter,

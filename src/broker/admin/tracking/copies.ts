@@ -1,5 +1,5 @@
 /** Delays, retries and dead letters are copies of a message. All of them keep its UNIQ_KEY. */
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   DLQ_PREFIX,
   decodeStoredMessage,
@@ -11,11 +11,11 @@ import {
   RETRY_PREFIX,
   type StoredMessage,
   SystemTopic
-} from '../../protocol/index.ts'
-import { NOT_INDEXED, type Store } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { Pace } from '../dispatch/largeAnswers.ts'
-import { ownerOfGroupName } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import { NOT_INDEXED, type Store } from '../../../store/index.ts'
+import { Pace } from '../../core/largeAnswers.ts'
+import { ownerOfGroupName } from '../../metadata/topics/index.ts'
+import type { BrokerContext } from '../context.ts'
 
 /** Topics in which messages wait before they reach their own. */
 export const WAITING_TOPICS: readonly string[] = [

@@ -1,4 +1,4 @@
-import { READ, type Sender, topicNeed } from '../../access/index.ts'
+import { READ, type Sender, topicNeed } from '../../../access/index.ts'
 import {
   compareText,
   FIND_MESSAGES,
@@ -9,12 +9,12 @@ import {
   ResponseCode,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { keyNamed } from '../keyed/index.ts'
+} from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
+import { keyNamed } from '../../consume/keyed/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { BrokerContext } from '../context.ts'
 import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 
 /** One request ends after so many topics, or after this time, ms. The next one continues. */

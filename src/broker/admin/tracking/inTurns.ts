@@ -1,8 +1,8 @@
-import { endOfTurn, Turns } from '../../platform/index.ts'
-import { ResponseCode, response } from '../../protocol/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { hostOf } from '../limits/index.ts'
+import { endOfTurn, Turns } from '../../../platform/index.ts'
+import { ResponseCode, response } from '../../../protocol/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Handler } from '../../core/handler.ts'
+import { hostOf } from '../../core/limits/index.ts'
 
 /** Requests of one user that run or wait. */
 const OF_USER_MAX = 64

@@ -1,4 +1,4 @@
-import type { Handler } from '../dispatch/handler.ts'
+import type { Handler } from '../../core/handler.ts'
 import { findMessages } from './find.ts'
 import { inTurns } from './inTurns.ts'
 import { openMessages } from './openMessages.ts'

@@ -5,10 +5,10 @@ import {
   ResponseCode,
   response,
   SystemTopic
-} from '../../protocol/index.ts'
-import { isWithdrawn, type Store } from '../../store/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { Pace } from '../dispatch/largeAnswers.ts'
+} from '../../../protocol/index.ts'
+import { isWithdrawn, type Store } from '../../../store/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import { Pace } from '../../core/largeAnswers.ts'
 import { type Copy, CopyReader } from './copies.ts'
 import type { Pops } from './track.ts'
 

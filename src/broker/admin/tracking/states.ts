@@ -11,11 +11,16 @@ import {
   POP_ORDER_REVIVE_QUEUE,
   RetryMark,
   SystemTopic
-} from '../../protocol/index.ts'
-import { firstOpen, isWithdrawn, type KeyedProgress, type PopQueueRef } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { keyNamed } from '../keyed/index.ts'
-import { isStatic } from '../staticTopics/index.ts'
+} from '../../../protocol/index.ts'
+import {
+  firstOpen,
+  isWithdrawn,
+  type KeyedProgress,
+  type PopQueueRef
+} from '../../../store/index.ts'
+import { keyNamed } from '../../consume/keyed/index.ts'
+import { isStatic } from '../../metadata/staticTopics/index.ts'
+import type { BrokerContext } from '../context.ts'
 import type { Copy } from './copies.ts'
 
 type Needs = Pick<

@@ -1,4 +1,4 @@
-import { groupNeed, READ, type Sender, topicNeed } from '../../access/index.ts'
+import { groupNeed, READ, type Sender, topicNeed } from '../../../access/index.ts'
 import {
   BODY_CORRECTED,
   compareText,
@@ -19,13 +19,13 @@ import {
   retryTopic,
   TRACK_MESSAGE,
   TrackedMessage
-} from '../../protocol/index.ts'
-import { messageRefusal } from '../auth/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { liteGroupOf } from '../lite/index.ts'
-import type { PopService } from '../pop/index.ts'
+} from '../../../protocol/index.ts'
+import { liteGroupOf } from '../../consume/lite/index.ts'
+import type { PopService } from '../../consume/pop/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Handler } from '../../core/handler.ts'
+import { messageRefusal } from '../../security/auth/index.ts'
+import type { BrokerContext } from '../context.ts'
 import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 import { stateOf } from './states.ts'
 

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   AccessField,
   CHALLENGE,
@@ -10,22 +10,21 @@ import {
   RequestCode,
   ResponseCode,
   response
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import type { Connection, RequestHandler } from '../../remoting/index.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { Connection, RequestHandler } from '../../../remoting/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { placeOf } from '../../core/caller.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { isOldKey } from '../../core/members/keys.ts'
 import {
   directCaller,
   FORWARDED_REQUEST,
-  type Forwarder,
-  Introductions,
-  isOldKey,
   markNotLeader,
   unwrapForwarded
-} from '../forward/index.ts'
-import { LimitReachedError } from '../topics/index.ts'
-import { placeOf } from './caller.ts'
-import type { BrokerContext } from './context.ts'
-import type { Caller, Handler } from './handler.ts'
+} from '../../core/members/mark.ts'
+import { LimitReachedError } from '../../metadata/topics/index.ts'
+import { type Forwarder, Introductions } from '../forward/index.ts'
 
 /**
  * Requests that members also send for themselves, so that no client has signed them. To know the

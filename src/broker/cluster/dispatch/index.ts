@@ -1,5 +1,1 @@
-export type { BrokerContext } from './context.ts'
-export type { CopiedMaster, CopyStatus, TakeOverAnswer } from './copiedMaster.ts'
 export { Dispatcher } from './dispatcher.ts'
-export type { Caller, Handler } from './handler.ts'
-export { LargeAnswers } from './largeAnswers.ts'

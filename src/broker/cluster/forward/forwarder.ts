@@ -1,12 +1,12 @@
-import type { Logger, Platform, Stalls, Timer } from '../../platform/index.ts'
-import { isOneway, type RemotingCommand, ResponseCode, response } from '../../protocol/index.ts'
-import { RemotingError, type ResponseReceiver } from '../../remoting/index.ts'
-import { Shares, type Store } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
-import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
-import { isNotLeaderAnswer, wrapForwarded } from './mark.ts'
-import type { MemberLinks } from './memberLinks.ts'
+import type { Logger, Platform, Stalls, Timer } from '../../../platform/index.ts'
+import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
+import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
+import { Shares, type Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
+import { isNotLeaderAnswer, wrapForwarded } from '../../core/members/mark.ts'
+import type { MemberLinks } from '../../core/members/memberLinks.ts'
 
 /** Period of checks on held requests, ms. A role change checks at once. */
 const RETRY_PERIOD_MS = 50

@@ -1,5 +1,2 @@
 export { Forwarder } from './forwarder.ts'
 export { Introductions } from './introductions.ts'
-export { ensureKeys, isOldKey, memberKeyOf } from './keys.ts'
-export { directCaller, FORWARDED_REQUEST, markNotLeader, unwrapForwarded } from './mark.ts'
-export { MemberLinks } from './memberLinks.ts'

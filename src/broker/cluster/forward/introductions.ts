@@ -1,4 +1,4 @@
-import type { Random } from '../../platform/index.ts'
+import type { Random } from '../../../platform/index.ts'
 import {
   challenge,
   introduced,
@@ -8,10 +8,10 @@ import {
   type RemotingCommand,
   ResponseCode,
   response
-} from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import type { Store } from '../../store/index.ts'
-import { memberKeyOf } from './keys.ts'
+} from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type { Store } from '../../../store/index.ts'
+import { memberKeyOf } from '../../core/members/keys.ts'
 
 const NUMBER_BYTES = 16
 

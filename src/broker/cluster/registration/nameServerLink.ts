@@ -1,6 +1,12 @@
-import { afterAwake, type Clock, type Logger, reasonOf, type Timer } from '../../platform/index.ts'
-import { type RemotingCommand, ResponseCode } from '../../protocol/index.ts'
-import type { RemotingClient } from '../../remoting/index.ts'
+import {
+  afterAwake,
+  type Clock,
+  type Logger,
+  reasonOf,
+  type Timer
+} from '../../../platform/index.ts'
+import { type RemotingCommand, ResponseCode } from '../../../protocol/index.ts'
+import type { RemotingClient } from '../../../remoting/index.ts'
 import type { RegistrationRequests } from './requests.ts'
 
 const UNREGISTER_TIMEOUT_MS = 3_000

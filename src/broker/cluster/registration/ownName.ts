@@ -1,9 +1,9 @@
 /** Keeps an empty broker from taking the name of another one, whose messages it would hide. */
 import { join } from 'node:path'
-import type { Disk } from '../../platform/index.ts'
-import { ClusterInfo, parseHostText, RequestCode, request } from '../../protocol/index.ts'
-import type { RemotingClient } from '../../remoting/index.ts'
-import type { Settings } from '../config/index.ts'
+import type { Disk } from '../../../platform/index.ts'
+import { ClusterInfo, parseHostText, RequestCode, request } from '../../../protocol/index.ts'
+import type { RemotingClient } from '../../../remoting/index.ts'
+import type { Settings } from '../../config/index.ts'
 
 const ASK_TIMEOUT_MS = 1_000
 const LEADER_ID = 0

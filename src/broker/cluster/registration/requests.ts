@@ -17,10 +17,10 @@ import {
   type TopicQueueMappingInfo,
   TopicRouteData,
   Version
-} from '../../protocol/index.ts'
-import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
-import { mappingInfoOf } from '../staticTopics/mapping.ts'
+} from '../../../protocol/index.ts'
+import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
+import { mappingInfoOf } from '../../metadata/staticTopics/mapping.ts'
 
 const LEADER_ID = 0
 

@@ -1,5 +1,5 @@
-import { RaftRequestCode, RaftStatusBody, type RemotingCommand } from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/index.ts'
+import { RaftRequestCode, RaftStatusBody, type RemotingCommand } from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 import type { SiteFile } from './siteFile.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store'>

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type Disk, type Logger, type Platform, reasonOf } from '../../platform/index.ts'
+import { type Disk, type Logger, type Platform, reasonOf } from '../../../platform/index.ts'
 import {
   isSlaveId,
   RaftRequestCode,
@@ -7,11 +7,11 @@ import {
   request,
   SiteFileBody,
   signed
-} from '../../protocol/index.ts'
-import { UnusableLogError } from '../../raft/index.ts'
-import type { RemotingClient } from '../../remoting/index.ts'
-import { promoteSlave } from '../../store/index.ts'
-import type { Settings } from '../config/index.ts'
+} from '../../../protocol/index.ts'
+import { UnusableLogError } from '../../../raft/index.ts'
+import type { RemotingClient } from '../../../remoting/index.ts'
+import { promoteSlave } from '../../../store/index.ts'
+import type { Settings } from '../../config/index.ts'
 import { listedLeaders } from '../registration/index.ts'
 import { moveStore } from '../slaves/index.ts'
 

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { pause, reasonOf, type Timer } from '../../platform/index.ts'
+import { pause, reasonOf, type Timer } from '../../../platform/index.ts'
 import {
   type Fork,
   isSlave,
@@ -15,10 +15,11 @@ import {
   SiteStatusBody,
   setAsideText,
   signed
-} from '../../protocol/index.ts'
-import { forkedMessages } from '../../store/index.ts'
-import type { BrokerContext, Handler } from '../dispatch/index.ts'
-import { memberKeyOf } from '../forward/index.ts'
+} from '../../../protocol/index.ts'
+import { forkedMessages } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
+import { memberKeyOf } from '../../core/members/keys.ts'
 import { RestoredStore } from './restoredStore.ts'
 import type { SiteFile } from './siteFile.ts'
 

@@ -1,4 +1,3 @@
-export { ActingLocks } from './actingLocks.ts'
 export { KeptOffsets } from './keptOffsets.ts'
 export { MasterLink } from './masterLink.ts'
 export { moveStore, noteAhead, setAside } from './setAside.ts'

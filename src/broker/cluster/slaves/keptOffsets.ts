@@ -4,10 +4,10 @@ import {
   type Platform,
   reasonOf,
   type Timer
-} from '../../platform/index.ts'
-import { RequestCode, ResponseCode, request } from '../../protocol/index.ts'
-import type { ConsumerOffset, Store } from '../../store/index.ts'
-import type { MemberLinks } from '../forward/memberLinks.ts'
+} from '../../../platform/index.ts'
+import { RequestCode, ResponseCode, request } from '../../../protocol/index.ts'
+import type { ConsumerOffset, Store } from '../../../store/index.ts'
+import type { MemberLinks } from '../../core/members/memberLinks.ts'
 
 /** Delay from a commit to its write to the disk, ms. */
 const WRITE_MS = 1_000

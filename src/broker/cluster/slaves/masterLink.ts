@@ -1,4 +1,4 @@
-import { pause, reasonOf, type Timer } from '../../platform/index.ts'
+import { pause, reasonOf, type Timer } from '../../../platform/index.ts'
 import {
   ClusterInfo,
   hostText,
@@ -13,9 +13,9 @@ import {
   request,
   SLAVE_PRIORITY,
   signRequest
-} from '../../protocol/index.ts'
-import { ELECTION_TIMEOUT_MS, type RaftStatus } from '../../raft/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import { ELECTION_TIMEOUT_MS, type RaftStatus } from '../../../raft/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 
 type Needs = Pick<
   BrokerContext,

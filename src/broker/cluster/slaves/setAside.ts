@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import type { Disk, Logger, Platform } from '../../platform/index.ts'
-import type { Settings } from '../config/index.ts'
+import type { Disk, Logger, Platform } from '../../../platform/index.ts'
+import type { Settings } from '../../config/index.ts'
 
 /** Names the directory that takes the store at the next start. */
 const MARK = 'aheadOfMaster'

@@ -1,7 +1,7 @@
-import { type Logger, type Platform, reasonOf, type Timer } from '../../platform/index.ts'
-import { ResponseCode } from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
+import { type Logger, type Platform, reasonOf, type Timer } from '../../../platform/index.ts'
+import { ResponseCode } from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
 
 /** Interval of checks how far the slaves are behind, ms. */
 const LOOK_MS = 1_000

@@ -1,7 +1,7 @@
-import type { Logger, Platform } from '../../platform/index.ts'
-import { RaftStartError } from '../../raft/index.ts'
-import { promoteSlave, type Store } from '../../store/index.ts'
-import type { Settings } from '../config/index.ts'
+import type { Logger, Platform } from '../../../platform/index.ts'
+import { RaftStartError } from '../../../raft/index.ts'
+import { promoteSlave, type Store } from '../../../store/index.ts'
+import type { Settings } from '../../config/index.ts'
 
 /**
  * Opens the store with `open`. If this master was a slave at its last start, as after RocketMQ's

@@ -6,8 +6,8 @@ import {
   GatewayValues,
   ResponseCode,
   response
-} from '../../protocol/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import type { PopService } from '../pop/index.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 

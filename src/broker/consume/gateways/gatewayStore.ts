@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { Turns } from '../../platform/index.ts'
+import { Turns } from '../../../platform/index.ts'
 import {
   ByteRange,
   decodeGatewayStore,
@@ -21,20 +21,26 @@ import {
   TopicPerm,
   topicTypeOf,
   Version
-} from '../../protocol/index.ts'
+} from '../../../protocol/index.ts'
 import {
   type Command,
   type MessageInput,
   StoreError,
   type StoreTables,
   type TopicSettings
-} from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { leadershipOf, storeOnce } from '../due/index.ts'
-import { forbidden, ILLEGAL, IN_PLACE, type NewTopic, type SendRefusal } from '../intake/index.ts'
+} from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { leadershipOf, storeOnce } from '../../core/due/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import {
+  forbidden,
+  ILLEGAL,
+  IN_PLACE,
+  type NewTopic,
+  type SendRefusal
+} from '../../produce/intake/index.ts'
+import type { SendPath } from '../../produce/send/index.ts'
 import type { PopService } from '../pop/index.ts'
-import type { SendPath } from '../send/index.ts'
 import { type Rooms, roomForSessions } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 

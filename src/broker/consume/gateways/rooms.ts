@@ -2,10 +2,10 @@
  * Memory for the values of gateways, which every member has. Retained messages and sessions have a
  * room each, so that neither can keep out the other.
  */
-import { GATEWAY_SPACE, type GatewayChange, RETAINED_SPACES } from '../../protocol/index.ts'
-import type { StoreTables } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { FairLimit } from '../limits/index.ts'
+import { GATEWAY_SPACE, type GatewayChange, RETAINED_SPACES } from '../../../protocol/index.ts'
+import type { StoreTables } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
 
 type Needs = Pick<BrokerContext, 'store' | 'limits'>
 

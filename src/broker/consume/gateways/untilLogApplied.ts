@@ -1,5 +1,5 @@
-import { pause } from '../../platform/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+import { pause } from '../../../platform/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 
 /** Interval at which the end of the log is looked for, ms. Disks take as long for an entry. */
 const LOOK_MS = 1

@@ -10,9 +10,9 @@ import {
   requiredLong,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import type { KeyedService } from './keyedService.ts'
 import { type Operation, retry, rewind, skip } from './operations.ts'
 import { keyProgress } from './progress.ts'

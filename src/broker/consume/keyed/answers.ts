@@ -6,7 +6,7 @@ import {
   RetryMark,
   response,
   startOffsetInfo
-} from '../../protocol/index.ts'
+} from '../../../protocol/index.ts'
 import type { PopRequest } from '../pop/popRequest.ts'
 import { underOwnTopic } from '../pop/retryMessage.ts'
 import type { Given } from './serving.ts'

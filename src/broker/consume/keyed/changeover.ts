@@ -1,7 +1,7 @@
 /** Remains of the ways in which a group read a topic before it went by key. */
-import type { PopQueueRef, TopicSettings } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { retryTopicsOfPop } from '../topics/index.ts'
+import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 
 type Needs = Pick<BrokerContext, 'store' | 'config' | 'gate'>
 

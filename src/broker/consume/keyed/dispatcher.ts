@@ -8,8 +8,8 @@
  * otherwise, all that is in memory is built again from the log's records.
  */
 
-import { endOfTurn } from '../../platform/index.ts'
-import { DueAlarm } from '../due/index.ts'
+import { endOfTurn } from '../../../platform/index.ts'
+import { DueAlarm } from '../../core/due/index.ts'
 import { CHANGEOVER_LOOK_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
 import type { Worker } from './key.ts'

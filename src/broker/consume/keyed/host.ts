@@ -1,6 +1,6 @@
-import type { Clock } from '../../platform/index.ts'
-import { type Failure, retriesOf } from '../../protocol/index.ts'
-import type { GroupSettings, KeyedChange, StoreTables } from '../../store/index.ts'
+import type { Clock } from '../../../platform/index.ts'
+import { type Failure, retriesOf } from '../../../protocol/index.ts'
+import type { GroupSettings, KeyedChange, StoreTables } from '../../../store/index.ts'
 import type { BookLimits } from './keyBook.ts'
 import type { TopicLog } from './topicLog.ts'
 

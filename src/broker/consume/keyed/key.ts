@@ -1,4 +1,4 @@
-import type { KeyOut, KeyState } from '../../store/index.ts'
+import type { KeyOut, KeyState } from '../../../store/index.ts'
 
 /** A key as the leader knows it: its record in the log, and what can be derived again. */
 export class Key {

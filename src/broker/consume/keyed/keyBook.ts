@@ -1,5 +1,10 @@
-import { firstOpen, type KeyedChange, type KeyedProgress, type KeyOut } from '../../store/index.ts'
-import { DueQueue } from '../due/index.ts'
+import {
+  firstOpen,
+  type KeyedChange,
+  type KeyedProgress,
+  type KeyOut
+} from '../../../store/index.ts'
+import { DueQueue } from '../../core/due/index.ts'
 import { Key, type Worker } from './key.ts'
 import { ReadyKeys } from './readyKeys.ts'
 import type { Slice } from './topicLog.ts'

@@ -1,4 +1,4 @@
-import { reasonOf, type Timer } from '../../platform/index.ts'
+import { reasonOf, type Timer } from '../../../platform/index.ts'
 import {
   boundedFailure,
   type Failure,
@@ -10,18 +10,24 @@ import {
   ResponseCode,
   response,
   type StoredMessage
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import { failureBytes, passesFilter, SHORT_REASON, Shares, StoreError } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { PromiseWaiter } from '../due/index.ts'
-import type { FairLimit } from '../limits/index.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import {
+  failureBytes,
+  passesFilter,
+  SHORT_REASON,
+  Shares,
+  StoreError
+} from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { PromiseWaiter } from '../../core/due/index.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { storedBytes } from '../../core/stats/index.ts'
+import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
 import { checkRead } from '../pop/checks.ts'
 import { POLL_LOOK_MS, type PopRequest } from '../pop/popRequest.ts'
 import { deadMessage } from '../pop/retryMessage.ts'
 import { firstOffset } from '../pop/take.ts'
-import { storedBytes } from '../stats/index.ts'
-import { LongPolls, type PollRoom } from '../waiting/index.ts'
 import { emptyAnswer, foundAnswer } from './answers.ts'
 import { leftRetries, obstacleOf } from './changeover.ts'
 import { Dispatcher } from './dispatcher.ts'

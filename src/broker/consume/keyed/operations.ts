@@ -1,5 +1,5 @@
 /** Operations of consumers and operators on keys. The dispatcher runs each within a round. */
-import type { Failure } from '../../protocol/index.ts'
+import type { Failure } from '../../../protocol/index.ts'
 import type { KeyedHost } from './host.ts'
 import type { Delivered } from './keyBook.ts'
 import type { Reading } from './reading.ts'

@@ -1,6 +1,6 @@
 /** Lag and stuck keys of a group, from the log's records alone. */
-import { getStoreTimestamp, type KeyInfo, type KeyProgress } from '../../protocol/index.ts'
-import { firstOpen, type KeyState, openMessages, type Store } from '../../store/index.ts'
+import { getStoreTimestamp, type KeyInfo, type KeyProgress } from '../../../protocol/index.ts'
+import { firstOpen, type KeyState, openMessages, type Store } from '../../../store/index.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */

@@ -1,5 +1,5 @@
-import { isOrderedByKey } from '../../protocol/index.ts'
-import { type KeyedChange, orderFreeMs } from '../../store/index.ts'
+import { isOrderedByKey } from '../../../protocol/index.ts'
+import { type KeyedChange, orderFreeMs } from '../../../store/index.ts'
 import type { KeyedHost } from './host.ts'
 import { KeyBook } from './keyBook.ts'
 import { countFrom, type Offsets, offsetsAt, readSlice } from './topicLog.ts'

@@ -1,5 +1,5 @@
-import { getQueueId, getQueueOffset } from '../../protocol/index.ts'
-import type { KeyMessage } from '../../store/index.ts'
+import { getQueueId, getQueueOffset } from '../../../protocol/index.ts'
+import type { KeyMessage } from '../../../store/index.ts'
 import type { KeyedHost, KeyPolicy } from './host.ts'
 import type { Key, Worker } from './key.ts'
 import type { KeyBook } from './keyBook.ts'

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { ByteRange, findProperty, getPropertiesRange, orderKeyOf } from '../../protocol/index.ts'
-import type { QueueUnit, Store } from '../../store/index.ts'
+import { ByteRange, findProperty, getPropertiesRange, orderKeyOf } from '../../../protocol/index.ts'
+import type { QueueUnit, Store } from '../../../store/index.ts'
 
 /** A slice ends after so many bytes of messages. */
 const SLICE_BYTES = 4_194_304

@@ -1,14 +1,14 @@
-import type { Clock, Timer } from '../../platform/index.ts'
-import { lightQueueOf } from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import { type LightQueue, orderFreeMs, type Store } from '../../store/index.ts'
-import { DueQueue } from '../due/index.ts'
+import type { Clock, Timer } from '../../../platform/index.ts'
+import { lightQueueOf } from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import { type LightQueue, orderFreeMs, type Store } from '../../../store/index.ts'
+import { DueQueue } from '../../core/due/index.ts'
 import type { LitePopRequest } from './litePopRequest.ts'
 
 /** Interval at which blocked lite topics are looked at, ms. */
 const LOOK_MS = 100
 
-import type { Caller } from '../dispatch/caller.ts'
+import type { Caller } from '../../core/caller.ts'
 
 /**
  * Time for which a client of another member holds its id, ms. The leader does not see its

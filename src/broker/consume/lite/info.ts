@@ -1,4 +1,4 @@
-import { GET, topicNeed } from '../../access/index.ts'
+import { GET, topicNeed } from '../../../access/index.ts'
 import {
   BrokerLiteInfo,
   LiteClientInfo,
@@ -15,12 +15,12 @@ import {
   ResponseCode,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { LightQueue, TopicSettings } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Answer, Caller, Handler } from '../dispatch/handler.ts'
-import { isLiteParent } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import type { LightQueue, TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Answer, Caller, Handler } from '../../core/handler.ts'
+import { isLiteParent } from '../../metadata/topics/index.ts'
 import { type Audiences, queuesOf, unreadOf } from './audiences.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 

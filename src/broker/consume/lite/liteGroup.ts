@@ -1,4 +1,4 @@
-import type { GroupSettings } from '../../store/index.ts'
+import type { GroupSettings } from '../../../store/index.ts'
 
 /** Lite topics of one client unless `lite.sub.client.quota` says otherwise. */
 const QUOTA = 2_000

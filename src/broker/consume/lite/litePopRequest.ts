@@ -4,8 +4,8 @@ import {
   requiredInt,
   requiredLong,
   requiredText
-} from '../../protocol/index.ts'
-import type { Caller } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Caller } from '../../core/handler.ts'
 import { PopRequest } from '../pop/popRequest.ts'
 
 /** One POP_LITE_MESSAGE, or NOTIFICATION of a lite consumer: ordered, of no particular queue. */

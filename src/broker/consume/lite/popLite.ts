@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   lightQueueOf,
   POP_ORDER_REVIVE_QUEUE,
@@ -6,17 +6,17 @@ import {
   RequestCode,
   ResponseCode,
   response
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import { type LightQueue, orderFreeMs } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { type LightQueue, orderFreeMs } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { LongPolls } from '../../core/waiting/index.ts'
 import { notificationAnswer } from '../pop/notification.ts'
 import type { PopPath } from '../pop/popPath.ts'
 import { POLL_LOOK_MS, pollMsOf } from '../pop/popRequest.ts'
 import type { Taken, TakenQueue } from '../pop/take.ts'
-import { LongPolls } from '../waiting/index.ts'
 import { type Audience, type Audiences, hasMore } from './audiences.ts'
 import { checkLitePop, liteIdRefusal } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'

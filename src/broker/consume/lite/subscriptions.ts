@@ -1,4 +1,4 @@
-import type { Sender } from '../../access/index.ts'
+import type { Sender } from '../../../access/index.ts'
 import {
   isLiteTopicName,
   type LiteSubscription,
@@ -10,11 +10,11 @@ import {
   ResponseCode,
   request as requestOf,
   response
-} from '../../protocol/index.ts'
-import type { TakenOver } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { TakenOver } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
 import type { Audiences } from './audiences.ts'
 import { liteIdRefusal } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'

@@ -11,10 +11,10 @@ import {
   requiredLong,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import { POP_MESSAGES_MAX, type PopAck, type PopQueueRef } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { POP_MESSAGES_MAX, type PopAck, type PopQueueRef } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
 import { acknowledge, type KeyedService } from '../keyed/index.ts'
 import type { PopHolds } from './holds.ts'
 import type { InFlight } from './inFlight.ts'

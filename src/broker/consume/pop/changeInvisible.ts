@@ -11,10 +11,10 @@ import {
   requiredLong,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { PopQueueRef } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { PopQueueRef } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
 import { type KeyedService, pause, renew } from '../keyed/index.ts'
 import { checkOffset, checkQueue } from './acks.ts'
 import { checkInvisible } from './checks.ts'

@@ -4,11 +4,15 @@ import {
   ResponseCode,
   response,
   TopicPerm
-} from '../../protocol/index.ts'
-import { POP_MESSAGES_MAX, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../store/index.ts'
-import { isTagType, SubscriptionSyntaxError, tagSubscription } from '../clients/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { FilterSyntaxError, SQL92 } from '../filter/index.ts'
+} from '../../../protocol/index.ts'
+import { POP_MESSAGES_MAX, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import {
+  isTagType,
+  SubscriptionSyntaxError,
+  tagSubscription
+} from '../../metadata/clients/index.ts'
+import { FilterSyntaxError, SQL92 } from '../../metadata/filter/index.ts'
 import type { PopRequest } from './popRequest.ts'
 
 type Needs = Pick<BrokerContext, 'config' | 'store' | 'topics' | 'groups' | 'filters'>

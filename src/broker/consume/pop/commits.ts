@@ -1,4 +1,4 @@
-import { StoreError } from '../../store/index.ts'
+import { StoreError } from '../../../store/index.ts'
 import type { Taken, TakenQueue } from './take.ts'
 
 /** Bytes of messages that wait for a commit before they are given out. */

@@ -1,8 +1,8 @@
-import type { Timer } from '../../platform/index.ts'
-import { popRetryTopics } from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+import type { Timer } from '../../../platform/index.ts'
+import { popRetryTopics } from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'store'>
 

@@ -1,7 +1,7 @@
-import { isLightQueue, popRetryTopics } from '../../protocol/index.ts'
-import type { Arrival } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { LongPolls, type PollRoom } from '../waiting/index.ts'
+import { isLightQueue, popRetryTopics } from '../../../protocol/index.ts'
+import type { Arrival } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
 import { POLL_LOOK_MS, type PopRequest } from './popRequest.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store'>

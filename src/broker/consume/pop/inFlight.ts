@@ -1,4 +1,4 @@
-import { endOfTurn } from '../../platform/index.ts'
+import { endOfTurn } from '../../../platform/index.ts'
 import {
   orderFreeMs,
   type PopAck,
@@ -7,8 +7,8 @@ import {
   type PopCheckpointRef,
   type PopQueueRef,
   type Store
-} from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'store'>
 

@@ -4,13 +4,13 @@ import {
   RequestCode,
   ResponseCode,
   response
-} from '../../protocol/index.ts'
-import { orderFreeMs, type PopQueueRef, type TopicSettings } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { orderFreeMs, type PopQueueRef, type TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { PollRoom } from '../../core/waiting/index.ts'
+import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { CHANGEOVER_LOOK_MS, type KeyedService, leftRetries, obstacleOf } from '../keyed/index.ts'
-import { retryTopicsOfPop } from '../topics/index.ts'
-import type { PollRoom } from '../waiting/index.ts'
 import { checkRead } from './checks.ts'
 import { PopHolds } from './holds.ts'
 import { PopRequest, pollMsOf } from './popRequest.ts'

@@ -4,12 +4,12 @@ import {
   requiredInt,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import { PullStatus } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { PullStatus } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
+import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { KeyedService } from '../keyed/index.ts'
-import { retryTopicsOfPop } from '../topics/index.ts'
 import { checkRead } from './checks.ts'
 import type { PopHolds } from './holds.ts'
 

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   isOrderedByKey,
   msgOffsetInfo,
@@ -8,15 +8,15 @@ import {
   ResponseCode,
   response,
   startOffsetInfo
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import { type PopOrder, Shares, type TopicSettings } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { type PopOrder, Shares, type TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import type { PollRoom } from '../../core/waiting/index.ts'
 import { type KeyedService, leftRetries } from '../keyed/index.ts'
-import type { FairLimit } from '../limits/index.ts'
-import type { PollRoom } from '../waiting/index.ts'
 import { checkPop } from './checks.ts'
 import { PopCommits } from './commits.ts'
 import { FormerPops } from './formerPops.ts'

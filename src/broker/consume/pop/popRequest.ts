@@ -7,10 +7,10 @@ import {
   requiredInt,
   requiredLong,
   requiredText
-} from '../../protocol/index.ts'
-import type { Connection, RequestHead } from '../../remoting/index.ts'
-import type { MessageFilter } from '../../store/index.ts'
-import type { Caller } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Connection, RequestHead } from '../../../remoting/index.ts'
+import type { MessageFilter } from '../../../store/index.ts'
+import type { Caller } from '../../core/handler.ts'
 
 /** One POP_MESSAGE or NOTIFICATION while it is handled or held, with the fields of its header. */
 export class PopRequest implements RequestHead {

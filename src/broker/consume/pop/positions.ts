@@ -1,6 +1,6 @@
-import { type Clock, pause } from '../../platform/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import { type Command, type PopQueueRef, type Store, StoreError } from '../../store/index.ts'
+import { type Clock, pause } from '../../../platform/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { type Command, type PopQueueRef, type Store, StoreError } from '../../../store/index.ts'
 
 /** Interval at which an entry of unknown fate is looked for, ms. */
 const SETTLE_MS = 100

@@ -1,9 +1,10 @@
-import { reasonOf } from '../../platform/index.ts'
-import { decodeStoredMessage, MessageProperty, retryTopic } from '../../protocol/index.ts'
-import type { MessageInput } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { leadershipOf, storedAgain, storeOnce } from '../due/index.ts'
-import { newTopic, retryTopicsOfPop } from '../topics/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
+import { decodeStoredMessage, MessageProperty, retryTopic } from '../../../protocol/index.ts'
+import type { MessageInput } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { leadershipOf, storeOnce } from '../../core/due/index.ts'
+import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import { storedAgain } from '../../produce/intake/delivery.ts'
 
 type Needs = Pick<
   BrokerContext,

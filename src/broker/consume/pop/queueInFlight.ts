@@ -6,10 +6,10 @@ import {
   type RemotingCommand,
   requiredInt,
   requiredText
-} from '../../protocol/index.ts'
-import type { PopQueueRef } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { isLiteParent } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import type { PopQueueRef } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { isLiteParent } from '../../metadata/topics/index.ts'
 
 /** Fields of a handle before the message's position in the log, which proxies add. */
 const POSITION_FIELD = 8

@@ -16,9 +16,9 @@ import {
   setFailure,
   storedMessageSize,
   writeStoredMessage
-} from '../../protocol/index.ts'
-import type { MessageInput, PopCheckpoint } from '../../store/index.ts'
-import { hostBits, storedAgain } from '../due/index.ts'
+} from '../../../protocol/index.ts'
+import type { MessageInput, PopCheckpoint } from '../../../store/index.ts'
+import { hostBits, storedAgain } from '../../produce/intake/delivery.ts'
 
 /** Returns an unacknowledged message as it is stored in its retry topic. */
 export function revivedMessage(

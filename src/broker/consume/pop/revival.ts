@@ -1,5 +1,5 @@
-import { reasonOf } from '../../platform/index.ts'
-import { getReconsumeTimes, RETRY_PREFIX, retriesOf } from '../../protocol/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
+import { getReconsumeTimes, RETRY_PREFIX, retriesOf } from '../../../protocol/index.ts'
 import type {
   BucketWait,
   Command,
@@ -7,10 +7,10 @@ import type {
   MessageInput,
   PopAck,
   PopCheckpoint
-} from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../due/index.ts'
-import { newTopic, retryTopicsOfPop } from '../topics/index.ts'
+} from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
+import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
 import { deadMessage, revivedMessage } from './retryMessage.ts'
 

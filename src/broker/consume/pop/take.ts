@@ -7,8 +7,8 @@ import {
   RETRY_PREFIX,
   retryMarkOf,
   topicTypeOf
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
 import {
   type BucketWait,
   type Command,
@@ -19,11 +19,11 @@ import {
   REPAIR_PATIENCE_MS,
   StoreError,
   type TopicSettings
-} from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.ts'
-import type { FairLimit } from '../limits/index.ts'
-import { retryTopicsOfPop } from '../topics/index.ts'
+} from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { isYoungQueue, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
+import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { PopRequest } from './popRequest.ts'
 import type { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'

@@ -4,7 +4,7 @@ import {
   ResponseCode,
   request,
   type SubscriptionData
-} from '../../protocol/index.ts'
+} from '../../../protocol/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Time for a consumer's answer, ms. Its pulls wait meanwhile. */

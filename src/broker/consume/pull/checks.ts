@@ -8,19 +8,19 @@ import {
   ResponseCode,
   response,
   TopicPerm
-} from '../../protocol/index.ts'
-import type { GroupSettings, MessageFilter } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { DeletedRetriesFilter } from '../../core/deletedTopics.ts'
 import {
   type ConsumerGroup,
   isTagType,
   type Subscription,
   SubscriptionSyntaxError,
   tagSubscription
-} from '../clients/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { FilterSyntaxError, RetryFilter, SQL92 } from '../filter/index.ts'
-import { badParameterCode } from '../send/index.ts'
-import { DeletedRetriesFilter } from '../topics/index.ts'
+} from '../../metadata/clients/index.ts'
+import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
+import { badParameterCode } from '../../produce/send/index.ts'
 import type { AskedSubscriptions } from './askedSubscriptions.ts'
 import type { Pull } from './pull.ts'
 

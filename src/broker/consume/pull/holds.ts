@@ -1,9 +1,9 @@
-import type { Platform } from '../../platform/index.ts'
-import { isLightQueue } from '../../protocol/index.ts'
-import type { Arrival, Store } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
-import type { FairLimits } from '../limits/index.ts'
-import { LongPolls, PollRoom } from '../waiting/index.ts'
+import type { Platform } from '../../../platform/index.ts'
+import { isLightQueue } from '../../../protocol/index.ts'
+import type { Arrival, Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
+import type { FairLimits } from '../../core/limits/index.ts'
+import { LongPolls, PollRoom } from '../../core/waiting/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Pulls that may be held in any case. One takes about 0.5 KB. */

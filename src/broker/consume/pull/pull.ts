@@ -1,7 +1,7 @@
-import type { PullHeader } from '../../protocol/index.ts'
-import type { Connection, RequestHead } from '../../remoting/index.ts'
-import type { GroupSettings, MessageFilter } from '../../store/index.ts'
-import type { QueuePart } from '../staticTopics/queuePart.ts'
+import type { PullHeader } from '../../../protocol/index.ts'
+import type { Connection, RequestHead } from '../../../remoting/index.ts'
+import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
+import type { QueuePart } from '../../metadata/staticTopics/queuePart.ts'
 
 /** One pull while it is handled or held, with the fields of a header that is reused. */
 export class Pull implements RequestHead {

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   COPYING_GROUP,
   CommandFlag,
@@ -17,12 +17,17 @@ import {
   SignedValues,
   scanPullHeader,
   TOOLS_GROUP
-} from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import { type PullResult, PullStatus, REPAIR_PATIENCE_MS } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { isLogical, logicalAnswer, type QueuePart, StaticPulls } from '../staticTopics/index.ts'
+} from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import { type PullResult, PullStatus, REPAIR_PATIENCE_MS } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
+import {
+  isLogical,
+  logicalAnswer,
+  type QueuePart,
+  StaticPulls
+} from '../../metadata/staticTopics/index.ts'
 import { AskedSubscriptions } from './askedSubscriptions.ts'
 import { PullChecks } from './checks.ts'
 import { Pull } from './pull.ts'

@@ -1,5 +1,5 @@
-import type { Clock } from '../../platform/index.ts'
-import { GATEWAY_GROUP } from '../../protocol/index.ts'
+import type { Clock } from '../../../platform/index.ts'
+import { GATEWAY_GROUP } from '../../../protocol/index.ts'
 import type { Pull } from './pull.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { redeliveryNeeds, type Sender, SUB, topicNeed } from '../../access/index.ts'
+import { redeliveryNeeds, type Sender, SUB, topicNeed } from '../../../access/index.ts'
 import {
   decodePopHandle,
   decodeStoredMessage,
@@ -24,18 +24,19 @@ import {
   setFailure,
   TopicPerm,
   Version
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import type { GroupSettings } from '../../store/index.ts'
-import { messageRefusal } from '../auth/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { PromiseWaiter } from '../due/index.ts'
-import { ILLEGAL, IN_BATCH, IN_PLACE, type Intake } from '../intake/index.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { GroupSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
+import { PromiseWaiter } from '../../core/due/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import { storedBytes } from '../../core/stats/index.ts'
+import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import { ILLEGAL, IN_BATCH, IN_PLACE, type Intake } from '../../produce/intake/index.ts'
+import { messageRefusal } from '../../security/auth/index.ts'
 import type { KeyedService } from '../keyed/index.ts'
-import { storedBytes } from '../stats/index.ts'
-import { awaitsDeletion, deletedTopicOf, retryTopicsOfPop } from '../topics/index.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3

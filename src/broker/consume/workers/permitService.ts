@@ -1,4 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
+import type { Timer } from '../../../platform/index.ts'
 import {
   optionalInt,
   PermitKeys,
@@ -11,13 +11,13 @@ import {
   response,
   TAKE_PERMITS,
   WORKER_BATCH_MAX
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import { Shares } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Answer, Caller, Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { Shares } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Answer, Caller, Handler } from '../../core/handler.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../keyed/index.ts'
-import type { FairLimit } from '../limits/index.ts'
 import { Pace, SLACK_MS } from './pace.ts'
 import { teamOf } from './team.ts'
 

@@ -1,5 +1,5 @@
-import { groupNeed, READ } from '../../access/index.ts'
-import type { Timer } from '../../platform/index.ts'
+import { groupNeed, READ } from '../../../access/index.ts'
+import type { Timer } from '../../../platform/index.ts'
 import {
   boundedFailure,
   type CallReport,
@@ -14,11 +14,11 @@ import {
   requiredText,
   response,
   WORKER_BATCH_MAX
-} from '../../protocol/index.ts'
-import { Shares } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { Shares } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
 import { shortName } from '../keyed/index.ts'
 import { teamOf } from './team.ts'
 

@@ -1,7 +1,7 @@
-import type { RemotingCommand } from '../../protocol/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller } from '../dispatch/handler.ts'
+import type { RemotingCommand } from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Caller } from '../../core/handler.ts'
 
 /**
  * Returns the owner of a group's share of a limit: the sender's account, else the group's

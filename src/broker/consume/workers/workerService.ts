@@ -1,5 +1,5 @@
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
 import { PermitService } from './permitService.ts'
 import { ReportService } from './reportService.ts'
 

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../platform/index.ts'
+import type { Clock, Timer } from '../../../platform/index.ts'
 
 /**
  * Wakes its owner at a time of one of the group's clocks, or earlier: the owner looks what is due.

@@ -1,7 +1,7 @@
-import { reasonOf } from '../../platform/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import type { AppendRefusal, MessageInput } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+import { reasonOf } from '../../../platform/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 import { DueAlarm } from './alarm.ts'
 import { type Mark, storeOnce } from './storeOnce.ts'
 

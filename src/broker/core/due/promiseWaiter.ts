@@ -1,4 +1,4 @@
-import type { AppendFailure, BatchAppendWaiter } from '../../store/index.ts'
+import type { AppendFailure, BatchAppendWaiter } from '../../../store/index.ts'
 
 /** The result of an append. */
 export type AppendOutcome = { stored: true } | { stored: false; reason: AppendFailure }

@@ -1,14 +1,14 @@
-import { pause } from '../../platform/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
+import { pause } from '../../../platform/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
 import {
   type AppendRefusal,
   type Command,
   type MessageInput,
   StoreError
-} from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { awaitsDeletion, deletedTopicOf } from '../deletedTopics.ts'
 import { storedBytes } from '../stats/index.ts'
-import { awaitsDeletion, deletedTopicOf } from '../topics/index.ts'
 import { type AppendOutcome, PromiseWaiter } from './promiseWaiter.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'store' | 'topics' | 'stats'>

@@ -1,5 +1,5 @@
-import type { Clock, Logger } from '../../platform/index.ts'
-import type { SharesView } from '../../store/index.ts'
+import type { Clock, Logger } from '../../../platform/index.ts'
+import type { SharesView } from '../../../store/index.ts'
 
 /** Shortest time between two log lines about one limit, ms. */
 const SAY_AGAIN_MS = 60_000

@@ -1,5 +1,5 @@
-import { Feature } from '../../raft/index.ts'
-import type { Store } from '../../store/index.ts'
+import { Feature } from '../../../raft/index.ts'
+import type { Store } from '../../../store/index.ts'
 
 /** Room of the log's values that holds the keys. */
 const ROOM = 'broker'

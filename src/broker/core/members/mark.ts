@@ -1,6 +1,6 @@
-import { encodeHost, parseHostText, type RemotingCommand } from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import type { Caller } from '../dispatch/caller.ts'
+import { encodeHost, parseHostText, type RemotingCommand } from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type { Caller } from '../caller.ts'
 
 /**
  * Code of a forwarded request. No client uses it, and the hot path ignores it. The real code and

@@ -6,9 +6,9 @@ import {
   type RemotingCommand,
   ResponseCode,
   request
-} from '../../protocol/index.ts'
-import type { Connection, RemotingClient } from '../../remoting/index.ts'
-import type { Store } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import type { Connection, RemotingClient } from '../../../remoting/index.ts'
+import type { Store } from '../../../store/index.ts'
 import { memberKeyOf, oldKeyOf } from './keys.ts'
 import { wrapForwarded } from './mark.ts'
 

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../../platform/index.ts'
-import { SystemTopic, TOOLS_GROUP } from '../../protocol/index.ts'
+import type { Clock, Timer } from '../../../platform/index.ts'
+import { SystemTopic, TOOLS_GROUP } from '../../../protocol/index.ts'
 import { Histogram } from './histogram.ts'
 import { SAMPLE_PERIOD_MS, SAMPLES_PER_HOUR, StatItem } from './item.ts'
 import { RpcLatencies } from './rpcLatencies.ts'

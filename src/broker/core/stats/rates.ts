@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../platform/index.ts'
+import type { Clock, Timer } from '../../../platform/index.ts'
 
 /** Cumulative counters at one moment. */
 export interface RateCounters {

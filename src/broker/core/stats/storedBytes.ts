@@ -1,5 +1,5 @@
-import { STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
-import type { MessageInput } from '../../store/index.ts'
+import { STORED_MESSAGE_FIXED_BYTES } from '../../../protocol/index.ts'
+import type { MessageInput } from '../../../store/index.ts'
 
 /** Size of two IPv4 hosts, which the fixed part includes, bytes. */
 const HOSTS_BYTES = 16

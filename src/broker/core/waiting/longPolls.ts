@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../../platform/index.ts'
-import type { Arrival, MessageFilter, Store } from '../../store/index.ts'
+import type { Clock, Timer } from '../../../platform/index.ts'
+import type { Arrival, MessageFilter, Store } from '../../../store/index.ts'
 import type { PollCost, PollRoom } from './pollRoom.ts'
 
 /** Work of filters for the arrivals of one entry, in units of MessageFilter's work; some 20 ms. */

@@ -1,5 +1,5 @@
-import type { Connection } from '../../remoting/index.ts'
-import { type MessageFilter, Shares } from '../../store/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import { type MessageFilter, Shares } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
 
 /** Polls of one connection that may wait. */

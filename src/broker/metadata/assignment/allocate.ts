@@ -1,4 +1,4 @@
-import { compareText, type MessageQueue } from '../../protocol/index.ts'
+import { compareText, type MessageQueue } from '../../../protocol/index.ts'
 
 /** Returns the sorted queues that the member at `position` of `members` gets. */
 type Strategy = (

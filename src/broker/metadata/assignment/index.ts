@@ -9,12 +9,12 @@ import {
   response,
   SetMessageRequestModeRequestBody,
   topicTypeOf
-} from '../../protocol/index.ts'
-import { REQUEST_MODES, type RequestMode, requestModeText } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import { REQUEST_MODES, type RequestMode, requestModeText } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
 // From its file: the index.ts of that folder exports handlers, which need the context.
 import { consumerIds } from '../clients/consumerIds.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
 import { assign } from './allocate.ts'
 import { SubscribeRoutes } from './routes.ts'
 

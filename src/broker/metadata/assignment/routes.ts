@@ -6,8 +6,8 @@ import {
   request,
   TopicPerm,
   TopicRouteData
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'config' | 'client' | 'topics'>
 

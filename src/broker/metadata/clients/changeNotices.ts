@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../../platform/index.ts'
-import { RequestCode, request } from '../../protocol/index.ts'
-import type { LiveConfig } from '../config/index.ts'
+import type { Clock, Timer } from '../../../platform/index.ts'
+import { RequestCode, request } from '../../../protocol/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
 import type { GroupService } from '../groups/index.ts'
 import type { ConsumerGroup, ConsumerTable } from './consumers.ts'
 

@@ -3,8 +3,8 @@ import {
   RequestCode,
   ResponseCode,
   response
-} from '../../protocol/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { FilterSyntaxError, SQL92 } from '../filter/index.ts'
 import { isTagType } from './subscription.ts'
 

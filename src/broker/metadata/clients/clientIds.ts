@@ -1,4 +1,4 @@
-import type { Sender } from '../../access/index.ts'
+import type { Sender } from '../../../access/index.ts'
 import {
   CLIENT_OWNER,
   type RemotingCommand,
@@ -6,9 +6,9 @@ import {
   request,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
 import { askOtherMembers } from './consumerIds.ts'
 
 /** Returns the user that is connected to this member with the id; undefined if none is. */

@@ -1,4 +1,4 @@
-import type { Connection } from '../../remoting/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 
 /** Most producer groups, and most consumer groups, that one connection may register. */

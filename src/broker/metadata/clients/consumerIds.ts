@@ -4,8 +4,8 @@ import {
   RequestCode,
   ResponseCode,
   request
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 
 /** Time for the answers of the other members, ms. */
 const ANSWERS_TIMEOUT_MS = 500

@@ -4,8 +4,8 @@ import {
   ResponseCode,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { consumerIds, heardConsumerIds, OWN_CONSUMERS_ONLY } from './consumerIds.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   type ConsumerData,
   HeartbeatData,
@@ -6,10 +6,10 @@ import {
   ResponseCode,
   response,
   type SubscriptionData
-} from '../../protocol/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
 import { awaitTopics } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'

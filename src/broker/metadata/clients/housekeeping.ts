@@ -1,4 +1,4 @@
-import type { Clock, Logger, Timer } from '../../platform/index.ts'
+import type { Clock, Logger, Timer } from '../../../platform/index.ts'
 import type { ConsumerTable } from './consumers.ts'
 import type { ProducerTable } from './producers.ts'
 

@@ -1,4 +1,4 @@
-import type { Handler } from '../dispatch/handler.ts'
+import type { Handler } from '../../core/handler.ts'
 import { checkClientConfig } from './checkClientConfig.ts'
 import { clientOwner } from './clientIds.ts'
 import { consumerList } from './consumerList.ts'

@@ -1,7 +1,7 @@
-import type { Clock } from '../../platform/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import { Shares } from '../../store/index.ts'
-import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
+import type { Clock } from '../../../platform/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import { Shares } from '../../../store/index.ts'
+import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import {
   ClientIndex,

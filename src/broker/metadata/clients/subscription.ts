@@ -1,4 +1,4 @@
-import { javaHash } from '../../protocol/index.ts'
+import { javaHash } from '../../../protocol/index.ts'
 import type { SqlFilter } from '../filter/index.ts'
 
 /** A group's subscription to one topic, parsed once so that a pull only compares numbers. */

@@ -1,4 +1,4 @@
-import type { BrokerContext } from '../dispatch/context.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 import type { ChangeNotices } from './changeNotices.ts'
 import { ConsumerTable } from './consumers.ts'
 import { ClientHousekeeping } from './housekeeping.ts'

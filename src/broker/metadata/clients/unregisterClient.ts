@@ -1,6 +1,6 @@
-import { optionalText, RequestCode, ResponseCode, response } from '../../protocol/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { Handler } from '../dispatch/handler.ts'
+import { optionalText, RequestCode, ResponseCode, response } from '../../../protocol/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Handler } from '../../core/handler.ts'
 import { idRefusal } from './clientIds.ts'
 
 /**

@@ -1,4 +1,4 @@
-import type { Logger } from '../../platform/index.ts'
+import type { Logger } from '../../../platform/index.ts'
 import { EXPRESSION_CHARACTERS_MAX, FilterSyntaxError } from './parser.ts'
 import { SqlFilter } from './sqlFilter.ts'
 

@@ -3,8 +3,8 @@ import {
   findProperty,
   getPropertiesRange,
   MessageProperty
-} from '../../protocol/index.ts'
-import type { MessageFilter } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import type { MessageFilter } from '../../../store/index.ts'
 
 const ORIGINAL_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
 const BYTES_OF_ONE_WORK = 32

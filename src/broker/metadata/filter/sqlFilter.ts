@@ -1,5 +1,5 @@
-import { ByteRange, getPropertiesRange } from '../../protocol/index.ts'
-import type { MessageFilter } from '../../store/index.ts'
+import { ByteRange, getPropertiesRange } from '../../../protocol/index.ts'
+import type { MessageFilter } from '../../../store/index.ts'
 import { compileCondition } from './compile.ts'
 import { Outcome, type Test } from './outcome.ts'
 import { parseExpression } from './parser.ts'

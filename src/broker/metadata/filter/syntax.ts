@@ -1,4 +1,4 @@
-import { javaDouble } from '../../protocol/index.ts'
+import { javaDouble } from '../../../protocol/index.ts'
 
 /**
  * A number in the expression. Its kind decides the type to which a property is converted for a

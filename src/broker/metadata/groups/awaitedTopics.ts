@@ -3,8 +3,8 @@
  * subscription, so the group starts at the oldest one, however late it comes back. RocketMQ does so
  * only while the first message of a queue is in memory.
  */
-import { RETRY_PREFIX, topicProblem } from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
+import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
 
 /** Key-value room of the log. Keys are `topic@group`, as those of offsets. */
 const ROOM = 'awaitedTopics'

@@ -1,4 +1,4 @@
-import type { Store } from '../../store/index.ts'
+import type { Store } from '../../../store/index.ts'
 
 /** Room of the log's values. */
 const ROOM = 'forbiddenReads'

@@ -1,13 +1,13 @@
-import { type Clock, type Logger, reasonOf } from '../../platform/index.ts'
+import { type Clock, type Logger, reasonOf } from '../../../platform/index.ts'
 import {
   BUILT_IN_GROUPS,
   groupProblem,
   retryTopic,
   SYSTEM_GROUP_PREFIX
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import type { GroupSettings, Store } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { GroupSettings, Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { forgetAwaited } from './awaitedTopics.ts'
 import { newGroup, UnusedGroups } from './unusedGroups.ts'

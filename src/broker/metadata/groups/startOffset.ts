@@ -1,4 +1,4 @@
-import type { PopQueueRef, Store } from '../../store/index.ts'
+import type { PopQueueRef, Store } from '../../../store/index.ts'
 import { isAwaited } from './awaitedTopics.ts'
 
 /**

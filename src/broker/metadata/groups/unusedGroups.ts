@@ -1,5 +1,5 @@
-import { isSystemGroup } from '../../protocol/index.ts'
-import type { GroupSettings, Store } from '../../store/index.ts'
+import { isSystemGroup } from '../../../protocol/index.ts'
+import type { GroupSettings, Store } from '../../../store/index.ts'
 
 /** Most groups removed at a time. Removing one walks over all offsets. */
 const CANDIDATES_MAX = 32

@@ -1,4 +1,4 @@
-import { LockTable, type QueueRef, type Store } from '../../store/index.ts'
+import { LockTable, type QueueRef, type Store } from '../../../store/index.ts'
 
 /**
  * Queue locks that a slave grants in place of its master. A lock of the master holds here until it

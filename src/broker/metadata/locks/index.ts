@@ -1,4 +1,4 @@
-import type { Handler } from '../dispatch/handler.ts'
+import type { Handler } from '../../core/handler.ts'
 import { lockQueues, unlockQueues } from './lockQueues.ts'
 
 export const lockHandlers: readonly Handler[] = [lockQueues, unlockQueues]

@@ -6,12 +6,12 @@ import {
   RequestCode,
   ResponseCode,
   response
-} from '../../protocol/index.ts'
-import type { QueueRef } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import type { QueueRef } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Handler } from '../../core/handler.ts'
 import { idRefusal } from '../clients/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
 import { leaderOfNamed } from '../staticTopics/index.ts'
 import { queueCount } from '../topics/index.ts'
 

@@ -1,5 +1,5 @@
-import type { Clock } from '../../platform/index.ts'
-import type { Caller } from '../dispatch/caller.ts'
+import type { Clock } from '../../../platform/index.ts'
+import type { Caller } from '../../core/caller.ts'
 
 const PRUNE_EVERY_MS = 10_000
 /** Time for which an operator's reset is expected to come back as a commit, ms. */

@@ -1,4 +1,4 @@
-import type { Handler } from '../dispatch/handler.ts'
+import type { Handler } from '../../core/handler.ts'
 import { queryConsumerOffset } from './queryConsumerOffset.ts'
 import { getEarliestStoreTime, getMaxOffset, getMinOffset, searchOffset } from './queueOffsets.ts'
 import { updateConsumerOffset } from './updateConsumerOffset.ts'

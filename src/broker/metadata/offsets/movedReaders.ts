@@ -1,5 +1,5 @@
-import type { Clock, Logger } from '../../platform/index.ts'
-import type { ConsumerOffset, Store } from '../../store/index.ts'
+import type { Clock, Logger } from '../../../platform/index.ts'
+import type { ConsumerOffset, Store } from '../../../store/index.ts'
 
 /** Most readers that are remembered. The oldest is forgotten first. */
 const READERS_MAX = 10_000

@@ -1,5 +1,5 @@
-import { type Logger, reasonOf } from '../../platform/index.ts'
-import type { Store } from '../../store/index.ts'
+import { type Logger, reasonOf } from '../../../platform/index.ts'
+import type { Store } from '../../../store/index.ts'
 
 /** Key-value room of the log for resets. */
 const room = 'resetOffsets'

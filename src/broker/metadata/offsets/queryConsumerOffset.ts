@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   OffsetsInFlight,
   optionalBoolean,
@@ -7,9 +7,9 @@ import {
   requiredInt,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.ts'
 
 /**

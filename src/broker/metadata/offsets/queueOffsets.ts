@@ -6,8 +6,8 @@ import {
   requiredLong,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
 
 /**
  * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,

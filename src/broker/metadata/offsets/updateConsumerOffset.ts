@@ -6,8 +6,8 @@ import {
   requiredLong,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
 import { queueCount } from '../topics/index.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { Turns } from '../../platform/index.ts'
+import { Turns } from '../../../platform/index.ts'
 import {
   ByteRange,
   decodeStoredMessage,
@@ -8,9 +8,9 @@ import {
   ResponseCode,
   response,
   type SendHeader
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Answer } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Answer } from '../../core/handler.ts'
 
 type Needs = Pick<BrokerContext, 'store'>
 

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   decodeProperties,
   MessageProperty,
@@ -8,9 +8,9 @@ import {
   ResponseCode,
   request,
   sendExtFields
-} from '../../protocol/index.ts'
-import type { MessageInput } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import type { MessageInput } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 import { SENDERS, SENT_ON } from './lateArrivals.ts'
 import { ownersOf, type StaticTopic } from './mapping.ts'
 

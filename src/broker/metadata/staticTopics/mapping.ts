@@ -8,8 +8,8 @@ import {
   TopicQueueMappingDetail,
   TopicQueueMappingInfo,
   Version
-} from '../../protocol/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
 
 /** A topic with logical queues. */
 export interface StaticTopic extends TopicSettings {

@@ -13,9 +13,9 @@ import {
   type Segment,
   segmentAt,
   segmentOffset
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
 import { isLogical, type StaticTopic, segmentsOf } from './mapping.ts'
 import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
 

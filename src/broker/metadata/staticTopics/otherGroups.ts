@@ -1,4 +1,4 @@
-import { type Platform, pause } from '../../platform/index.ts'
+import { type Platform, pause } from '../../../platform/index.ts'
 import {
   ClusterInfo,
   isOneway,
@@ -7,9 +7,9 @@ import {
   ResponseCode,
   request,
   signRequest
-} from '../../protocol/index.ts'
-import { type RemotingClient, RemotingError } from '../../remoting/index.ts'
-import type { LiveConfig } from '../config/index.ts'
+} from '../../../protocol/index.ts'
+import { type RemotingClient, RemotingError } from '../../../remoting/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
 
 /** Time for which addresses are used without asking the name servers again, ms. */
 const ADDRESSES_KEPT_MS = 30_000

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   CommandFlag,
   type RemotingCommand,
@@ -8,8 +8,8 @@ import {
   requiredLong,
   response,
   type Segment
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 import type { StaticTopic } from './mapping.ts'
 import type { AskOptions } from './otherGroups.ts'
 

@@ -9,9 +9,9 @@ import {
   type Segment,
   segmentAt,
   segmentOffset
-} from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
 import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
 import { logicalAnswer, type QueuePart } from './queuePart.ts'

@@ -3,7 +3,7 @@ import {
   type QueueMapping,
   ResponseCode,
   type Segment
-} from '../../protocol/index.ts'
+} from '../../../protocol/index.ts'
 
 /** The segment of a logical queue that a pull reads. */
 export interface QueuePart {

@@ -4,8 +4,8 @@ import {
   type RemotingCommand,
   RequestCode,
   type Segment
-} from '../../protocol/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
 import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
 import { passOn, unknownQueue } from './passOn.ts'
 

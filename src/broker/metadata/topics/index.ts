@@ -1,4 +1,3 @@
-export { awaitsDeletion, DeletedRetriesFilter, deletedTopicOf } from './deletedTopics.ts'
 export { ownerOfGroupName, retryTopicsOfPop } from './retryNames.ts'
 export {
   isLiteParent,

@@ -4,9 +4,9 @@
  * to use the name keeps it; POP gives the others the name with `+`, which clients before 5.2 do not
  * understand.
  */
-import { popRetryTopics, retryTopic } from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
+import { popRetryTopics, retryTopic } from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
 
 /** Returns the existing groups whose POP retries `%RETRY%name` could hold. */
 function poppersOf(name: string, { tables }: Store): string[] {

@@ -1,5 +1,5 @@
-import { Shares, type SharesView, type Store } from '../../store/index.ts'
-import { hostOf } from '../limits/index.ts'
+import { Shares, type SharesView, type Store } from '../../../store/index.ts'
+import { hostOf } from '../../core/limits/index.ts'
 
 /**
  * Clients' shares of `maxTopics`: the host that created each topic by sending. Known for topics

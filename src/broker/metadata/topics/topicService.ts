@@ -1,4 +1,4 @@
-import type { Logger } from '../../platform/index.ts'
+import type { Logger } from '../../../platform/index.ts'
 import {
   dlqTopic,
   isGroupTopic,
@@ -11,10 +11,10 @@ import {
   TopicSysFlag,
   topicProblem,
   topicTypeOf
-} from '../../protocol/index.ts'
-import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
-import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
+} from '../../../protocol/index.ts'
+import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
+import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
 import { TopicMakers } from './topicMakers.ts'
 

@@ -5,10 +5,10 @@ import {
   PROPERTIES_BYTES_MAX,
   ResponseCode,
   TOMBSTONE
-} from '../../protocol/index.ts'
-import { hasTombstoneMark } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { FairLimit } from '../limits/index.ts'
+} from '../../../protocol/index.ts'
+import { hasTombstoneMark } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
 import { encodePair, type PropertyScan } from './propertyScan.ts'
 import { BUSY, ILLEGAL, type SendRefusal } from './refusal.ts'
 

@@ -16,12 +16,12 @@ import {
   MessageSysFlag,
   PROPERTIES_BYTES_MAX,
   SystemTopic
-} from '../../protocol/index.ts'
-import { isWithdrawn, type MessageInput } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { encodePair } from '../intake/propertyScan.ts'
-import { storedElsewhere } from '../staticTopics/lateMessages.ts'
-import { deletedTopicOf } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import { isWithdrawn, type MessageInput } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import { storedElsewhere } from '../../metadata/staticTopics/lateMessages.ts'
+import { encodePair } from './propertyScan.ts'
 
 type Needs = Pick<
   BrokerContext,

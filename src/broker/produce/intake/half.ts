@@ -5,7 +5,7 @@ import {
   PROPERTIES_BYTES_MAX,
   RETRY_PREFIX,
   type SendHeader
-} from '../../protocol/index.ts'
+} from '../../../protocol/index.ts'
 import { encodePair, type PropertyScan } from './propertyScan.ts'
 
 /** Room reserved for TRANSACTION_CHECK_TIMES, which a check adds, bytes. */

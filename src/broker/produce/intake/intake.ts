@@ -1,4 +1,4 @@
-import type { Sender } from '../../access/index.ts'
+import type { Sender } from '../../../access/index.ts'
 import {
   isCompacted,
   isForbiddenForSending,
@@ -11,18 +11,18 @@ import {
   TopicPerm,
   topicProblem,
   topicProblemText
-} from '../../protocol/index.ts'
-import type { MessageInput, TopicSettings } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { FairLimit } from '../limits/index.ts'
-import { timeMessage } from '../timer/timedSend.ts'
-import { LimitReachedError, queueCount } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import type { MessageInput, TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { LimitReachedError, queueCount } from '../../metadata/topics/index.ts'
 import { CompactedIntake } from './compaction.ts'
 import { appendHalfPairs, groupOfHalf } from './half.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan } from './propertyScan.ts'
 import { BUSY, forbidden, ILLEGAL, type SendRefusal } from './refusal.ts'
 import { steeringRefusal } from './steering.ts'
+import { timeMessage } from './timedSend.ts'
 
 type Needs = Pick<
   BrokerContext,

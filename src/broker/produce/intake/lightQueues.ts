@@ -5,10 +5,10 @@ import {
   lightQueueOf,
   MessageProperty,
   ResponseCode
-} from '../../protocol/index.ts'
-import type { Store, TopicSettings } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
-import { isLiteParent } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import type { Store, TopicSettings } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
+import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 import type { SendRefusal } from './refusal.ts'
 

@@ -5,8 +5,8 @@ import {
   type MessageType,
   messageTypeOf,
   topicTypeOf
-} from '../../protocol/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 
 const SHARDING_KEY = Buffer.from(MessageProperty.SHARDING_KEY)

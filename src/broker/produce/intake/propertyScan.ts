@@ -1,4 +1,4 @@
-import { ByteRange, MessageProperty, PROPERTIES_BYTES_MAX } from '../../protocol/index.ts'
+import { ByteRange, MessageProperty, PROPERTIES_BYTES_MAX } from '../../../protocol/index.ts'
 
 const NAME_END = 0x01
 const PAIR_END = 0x02

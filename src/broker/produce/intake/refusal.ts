@@ -1,4 +1,4 @@
-import { ResponseCode } from '../../protocol/index.ts'
+import { ResponseCode } from '../../../protocol/index.ts'
 
 /** Why a message is not stored. */
 export interface SendRefusal {

@@ -1,10 +1,17 @@
-import { type AccessGate, type Need, PUB, type Sender, SUB, topicNeed } from '../../access/index.ts'
+import {
+  type AccessGate,
+  type Need,
+  PUB,
+  type Sender,
+  SUB,
+  topicNeed
+} from '../../../access/index.ts'
 import {
   decodeProperties,
   isGroupTopic,
   isLightQueue,
   MessageProperty
-} from '../../protocol/index.ts'
+} from '../../../protocol/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 import type { SendRefusal } from './refusal.ts'
 

@@ -4,10 +4,10 @@ import {
   MessageProperty,
   RETRY_PREFIX,
   ResponseCode
-} from '../../protocol/index.ts'
-import type { LiveConfig } from '../config/index.ts'
-import { encodePair, type PropertyScan } from '../intake/propertyScan.ts'
-import { recallHandle } from './handle.ts'
+} from '../../../protocol/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
+import { encodePair, type PropertyScan } from './propertyScan.ts'
+import { recallHandle } from './recallHandle.ts'
 
 const MS_PER_SECOND = 1_000
 const longText = /^[+-]?\d{1,19}$/

@@ -1,5 +1,5 @@
-import { isGroupTopic, ResponseCode, topicTypeOf } from '../../protocol/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
+import { isGroupTopic, ResponseCode, topicTypeOf } from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
 import type { SendRefusal } from '../intake/index.ts'
 
 /** Longest key of a repeating job or for deduplication, characters. */

@@ -1,4 +1,4 @@
-import { holdCommand, holdsOf, type LogHold, type Store } from '../../store/index.ts'
+import { holdCommand, holdsOf, type LogHold, type Store } from '../../../store/index.ts'
 
 /** Holds end at multiples of this time, so that one serves many records, ms. */
 const STEP_MS = 600_000

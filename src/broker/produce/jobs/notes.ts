@@ -4,9 +4,9 @@
  * their segment, so they need no limit. Members of all versions store them.
  */
 import { createHash } from 'node:crypto'
-import { getPhysicalOffset, MessageProperty, MessageSysFlag } from '../../protocol/index.ts'
-import type { MessageInput, Store } from '../../store/index.ts'
-import { hostBits } from '../due/index.ts'
+import { getPhysicalOffset, MessageProperty, MessageSysFlag } from '../../../protocol/index.ts'
+import type { MessageInput, Store } from '../../../store/index.ts'
+import { hostBits } from '../intake/delivery.ts'
 import { encodePair } from '../intake/index.ts'
 
 /** The colon keeps clients from sending to it. */

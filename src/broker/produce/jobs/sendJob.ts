@@ -1,4 +1,4 @@
-import { pause, Turns } from '../../platform/index.ts'
+import { pause, Turns } from '../../../platform/index.ts'
 import {
   decodeProperties,
   getPhysicalOffset,
@@ -11,13 +11,13 @@ import {
   ResponseCode,
   requiredLong,
   requiredText
-} from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
-import { leadershipOf, PromiseWaiter } from '../due/index.ts'
+} from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { leadershipOf, PromiseWaiter } from '../../core/due/index.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { recallHandle } from '../intake/recallHandle.ts'
 import { type Append, type SendPath, type StoredSend, sendWith, storedSend } from '../send/index.ts'
-import { recallHandle } from '../timer/index.ts'
 import { illegal, keyRefusal, topicRefusal } from './checks.ts'
 import { holdLog } from './holdLog.ts'
 import { findNote, note, noteName, unreadableError, wasCancelled } from './notes.ts'

@@ -1,4 +1,4 @@
-import type { Handler } from '../dispatch/handler.ts'
+import type { Handler } from '../../core/handler.ts'
 import type { SendPath } from '../send/index.ts'
 import { relayedPush } from './push.ts'
 import { replyHandlers } from './replyHandler.ts'

@@ -1,4 +1,4 @@
-import type { Sender } from '../../access/index.ts'
+import type { Sender } from '../../../access/index.ts'
 import {
   decodeProperties,
   hostText,
@@ -11,15 +11,15 @@ import {
   SendHeader,
   sendHeaderFromCommand,
   TopicSysFlag
-} from '../../protocol/index.ts'
-import { Shares, type TopicSettings } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
-import { PromiseWaiter } from '../due/index.ts'
+} from '../../../protocol/index.ts'
+import { Shares, type TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import { PromiseWaiter } from '../../core/due/index.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { storedBytes } from '../../core/stats/index.ts'
 import { AT_ONCE, ILLEGAL, noTopic } from '../intake/index.ts'
 import type { SendPath } from '../send/index.ts'
-import { storedBytes } from '../stats/index.ts'
 import { pushReply } from './push.ts'
 
 type Needs = Pick<

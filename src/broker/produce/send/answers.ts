@@ -6,9 +6,9 @@ import {
   response,
   SendResponseWriter,
   Version
-} from '../../protocol/index.ts'
-import type { AppendFailure, AppendRefusal, Store } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
+} from '../../../protocol/index.ts'
+import type { AppendFailure, AppendRefusal, Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
 import { BUSY, ILLEGAL, type SendRefusal } from '../intake/index.ts'
 
 const ILLEGAL_REMARK =

@@ -1,4 +1,4 @@
-import type { Sender } from '../../access/index.ts'
+import type { Sender } from '../../../access/index.ts'
 import {
   BatchReader,
   decodeProperties,
@@ -9,10 +9,17 @@ import {
   type RemotingCommand,
   ResponseCode,
   type SendHeader
-} from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import type { AppendRefusal, AppendWaiter, MessageInput, TopicSettings } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type {
+  AppendRefusal,
+  AppendWaiter,
+  MessageInput,
+  TopicSettings
+} from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { storedBytes } from '../../core/stats/index.ts'
+import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import {
   IN_BATCH,
   type Intake,
@@ -20,8 +27,6 @@ import {
   type LightNames,
   type SendRefusal
 } from '../intake/index.ts'
-import type { SentTo } from '../staticTopics/index.ts'
-import { storedBytes } from '../stats/index.ts'
 import type { SendAnswers } from './answers.ts'
 import { hasLowestPriority } from './lowestPriority.ts'
 import type { OpenSends } from './openSends.ts'

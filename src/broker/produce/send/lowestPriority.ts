@@ -1,5 +1,5 @@
-import { OWN_LANGUAGE, OWN_VERSION, type SendHeader, topicTypeOf } from '../../protocol/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
+import { OWN_LANGUAGE, OWN_VERSION, type SendHeader, topicTypeOf } from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
 import type { PropertyScan } from '../intake/index.ts'
 import { typeOf } from '../intake/messageType.ts'
 

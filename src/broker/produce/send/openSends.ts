@@ -1,8 +1,13 @@
-import type { Clock, Logger, Stalls, Timer } from '../../platform/index.ts'
-import { CommandFlag, ProtocolError, RETRY_PREFIX, type SendHeader } from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import { APPEND_TIMEOUT_MS, type AppendFailure, type Store } from '../../store/index.ts'
-import type { SentTo } from '../staticTopics/index.ts'
+import type { Clock, Logger, Stalls, Timer } from '../../../platform/index.ts'
+import {
+  CommandFlag,
+  ProtocolError,
+  RETRY_PREFIX,
+  type SendHeader
+} from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import { APPEND_TIMEOUT_MS, type AppendFailure, type Store } from '../../../store/index.ts'
+import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import { type MessageIdentity, type StoredSend, sentMessages, storedSend } from './storedSend.ts'
 import { BatchSendWaiter, OpenSend, SendWaiter } from './waiters.ts'
 

@@ -8,12 +8,11 @@ import {
   sendHeaderFromCommand,
   TopicSysFlag,
   Version
-} from '../../protocol/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Answer, Caller, Handler } from '../dispatch/handler.ts'
-import { noTopic, type SendRefusal } from '../intake/index.ts'
+} from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Answer, Caller, Handler } from '../../core/handler.ts'
 import {
   isStatic,
   LateArrivals,
@@ -21,7 +20,8 @@ import {
   placeOfSend,
   type SentTo,
   type StaticTopic
-} from '../staticTopics/index.ts'
+} from '../../metadata/staticTopics/index.ts'
+import { noTopic, type SendRefusal } from '../intake/index.ts'
 import type { Append, SendTarget } from './batch.ts'
 import { putBatch } from './batch.ts'
 import type { SendPath } from './sendPath.ts'

@@ -1,4 +1,4 @@
-import type { Stalls } from '../../platform/index.ts'
+import type { Stalls } from '../../../platform/index.ts'
 import {
   CommandFlag,
   type Frame,
@@ -10,16 +10,16 @@ import {
   SignedValues,
   scanSendHeader,
   Version
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import type { AppendFailure } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type { AppendFailure } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { SlaveCopies } from '../../cluster/slaves/index.ts'
+import { storedBytes } from '../../core/stats/index.ts'
+import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import { AT_ONCE, Intake, isHalf, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts'
-import { SlaveCopies } from '../slaves/index.ts'
-import { logicalQueueOf, offsetSentTo } from '../staticTopics/index.ts'
-import { storedBytes } from '../stats/index.ts'
-import { recallHandle } from '../timer/handle.ts'
+import { recallHandle } from '../intake/recallHandle.ts'
 import { keptRemark, SendAnswers } from './answers.ts'
 import { type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
 import { hasLowestPriority } from './lowestPriority.ts'

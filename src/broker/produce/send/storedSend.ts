@@ -15,7 +15,7 @@ import {
   readLong,
   type SendHeader,
   SystemTopic
-} from '../../protocol/index.ts'
+} from '../../../protocol/index.ts'
 
 const UNIQUE_KEY = Buffer.from(MessageProperty.UNIQ_KEY)
 const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)

@@ -1,7 +1,7 @@
-import type { SendAnswer, SendHeader } from '../../protocol/index.ts'
-import type { Connection, RequestHead } from '../../remoting/index.ts'
-import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../store/index.ts'
-import type { SentTo } from '../staticTopics/index.ts'
+import type { SendAnswer, SendHeader } from '../../../protocol/index.ts'
+import type { Connection, RequestHead } from '../../../remoting/index.ts'
+import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
+import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import type { StoredSend } from './storedSend.ts'
 
 /** Receives the results of appends. */

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../../platform/index.ts'
-import { DueQueue } from '../due/index.ts'
+import type { Clock, Timer } from '../../../platform/index.ts'
+import { DueQueue } from '../../core/due/index.ts'
 import type { Asked } from './checkProducers.ts'
 
 /** Interval at which returning producers are looked for, ms. */

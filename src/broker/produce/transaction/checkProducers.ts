@@ -1,4 +1,4 @@
-import { PUB, topicNeed } from '../../access/index.ts'
+import { PUB, topicNeed } from '../../../access/index.ts'
 import {
   MessageProperty,
   offsetMessageId,
@@ -7,10 +7,10 @@ import {
   request,
   storeHostAt,
   storeHostBytes
-} from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
-import type { ClientInfo } from '../clients/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+} from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { checkBody, type HalfMessage } from './halfMessage.ts'
 
 type Needs = Pick<BrokerContext, 'producers' | 'gate'>

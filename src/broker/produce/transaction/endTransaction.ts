@@ -1,4 +1,4 @@
-import { PUB, type Sender, topicNeed } from '../../access/index.ts'
+import { PUB, type Sender, topicNeed } from '../../../access/index.ts'
 import {
   MessageProperty,
   MessageSysFlag,
@@ -10,13 +10,13 @@ import {
   requiredLong,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import type { AppendRefusal } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { storedElsewhere } from '../staticTopics/lateMessages.ts'
-import { deletedTopicOf } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import type { AppendRefusal } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import type { Handler } from '../../core/handler.ts'
+import { storedElsewhere } from '../../metadata/staticTopics/lateMessages.ts'
 import type { Endings } from './endings.ts'
 import { committedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 

@@ -1,8 +1,8 @@
-import { pause } from '../../platform/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import type { AppendRefusal, MessageInput } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { leadershipOf, storeOnce } from '../due/index.ts'
+import { pause } from '../../../platform/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { leadershipOf, storeOnce } from '../../core/due/index.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store' | 'topics' | 'stats'>
 

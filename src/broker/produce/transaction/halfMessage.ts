@@ -12,10 +12,10 @@ import {
   storeHostAt,
   storeHostBytes,
   writeStoredMessage
-} from '../../protocol/index.ts'
-import type { MessageInput } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { storedAgain } from '../due/index.ts'
+} from '../../../protocol/index.ts'
+import type { MessageInput } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { storedAgain } from '../intake/delivery.ts'
 
 /** A half message as stored in the log, with the properties that lead on. */
 export interface HalfMessage {

@@ -1,17 +1,17 @@
-import { PUB, topicNeed, UPDATE } from '../../access/index.ts'
+import { PUB, topicNeed, UPDATE } from '../../../access/index.ts'
 import {
   parseOffsetMessageId,
   RequestCode,
   ResponseCode,
   requiredText,
   response
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import { messageRefusal } from '../auth/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { PromiseWaiter } from '../due/index.ts'
-import { deletedTopicOf } from '../topics/index.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import { PromiseWaiter } from '../../core/due/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import { messageRefusal } from '../../security/auth/index.ts'
 import { resumedMessage } from './halfMessage.ts'
 
 const FAILED = 'Put message back to RMQ_SYS_TRANS_HALF_TOPIC FAILED.'

@@ -1,4 +1,4 @@
-import { GET, groupNeed, SUB, UPDATE } from '../../access/index.ts'
+import { GET, groupNeed, SUB, UPDATE } from '../../../access/index.ts'
 import {
   CancelList,
   JobRequestCode,
@@ -11,13 +11,17 @@ import {
   SystemTopic,
   TOOLS_GROUP,
   WaitingList
-} from '../../protocol/index.ts'
-import type { MessageInput } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import type { MessageInput } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { DueJob } from '../../core/due/index.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { deliveryAt } from '../../produce/intake/delivery.ts'
+import { holdLog } from '../../produce/jobs/holdLog.ts'
+import { note, noteName, unreadableError, wasCancelled } from '../../produce/jobs/notes.ts'
+import { firstOf } from '../../produce/jobs/sendJob.ts'
 import type { DelayService } from '../delay/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
-import { type DueJob, deliveryAt } from '../due/index.ts'
 import type { TimerService } from '../timer/index.ts'
 import {
   type Copy,
@@ -27,9 +31,6 @@ import {
   timerOf,
   waits
 } from './copies.ts'
-import { holdLog } from './holdLog.ts'
-import { note, noteName, unreadableError, wasCancelled } from './notes.ts'
-import { firstOf } from './sendJob.ts'
 import { getReadOffsets, type Outcome, TooManyMarksError, Withdrawals } from './withdrawals.ts'
 
 const MS_PER_HOUR = 3_600_000

@@ -5,10 +5,10 @@ import {
   RETRY_PREFIX,
   type StoredMessage,
   SystemTopic
-} from '../../protocol/index.ts'
-import { isWithdrawn, type Store, type TimerRef } from '../../store/index.ts'
-import { deletedTopicOf } from '../topics/index.ts'
-import { unreadableError } from './notes.ts'
+} from '../../../protocol/index.ts'
+import { isWithdrawn, type Store, type TimerRef } from '../../../store/index.ts'
+import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import { unreadableError } from '../../produce/jobs/notes.ts'
 
 /** Messages of a topic with one key that a request looks at. */
 const COPIES_MAX = 1_000

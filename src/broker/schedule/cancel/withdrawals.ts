@@ -1,4 +1,4 @@
-import { pause } from '../../platform/index.ts'
+import { pause } from '../../../platform/index.ts'
 import {
   isCompacted,
   isOrderedByKey,
@@ -11,16 +11,16 @@ import {
   response,
   SystemTopic,
   TOOLS_GROUP
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import { isWithdrawn, type Store, WITHDRAWN, withdrawnOf } from '../../store/index.ts'
-import { askOtherMembers } from '../clients/consumerIds.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { leadershipOf, type Mark, storeOnce } from '../due/index.ts'
-import type { FairLimit } from '../limits/index.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { isWithdrawn, type Store, WITHDRAWN, withdrawnOf } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { leadershipOf, type Mark, storeOnce } from '../../core/due/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { askOtherMembers } from '../../metadata/clients/consumerIds.ts'
+import { note, noteName, wasCancelled } from '../../produce/jobs/notes.ts'
 import type { Copy } from './copies.ts'
-import { note, noteName, wasCancelled } from './notes.ts'
 
 /** Room for marks, characters. One takes about 12. */
 const MARKS_LENGTH_MAX = 6_000_000

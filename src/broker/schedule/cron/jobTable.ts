@@ -3,7 +3,7 @@
  * name `topic key`: its definition, and the times of its last and next tick, which each tick
  * replaces.
  */
-import type { Command, StoreTables } from '../../store/index.ts'
+import type { Command, StoreTables } from '../../../store/index.ts'
 
 const DEFINITIONS = 'repeatingJobs'
 const TIMES = 'repeatingTimes'

@@ -1,4 +1,4 @@
-import { GET, PUB, SUB, topicNeed } from '../../access/index.ts'
+import { GET, PUB, SUB, topicNeed } from '../../../access/index.ts'
 import {
   compareText,
   decodeProperties,
@@ -18,12 +18,13 @@ import {
   TopicPerm,
   topicTypeOf,
   UniqueKeyGenerator
-} from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import { type MessageInput, Shares } from '../../store/index.ts'
-import { clientOf } from '../dispatch/caller.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Caller, Handler } from '../dispatch/handler.ts'
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { type MessageInput, Shares } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
 import {
   forbidden,
   ILLEGAL,
@@ -31,9 +32,8 @@ import {
   noTopic,
   SENT,
   type SendRefusal
-} from '../intake/index.ts'
-import type { FairLimit } from '../limits/index.ts'
-import { illegal, keyRefusal, topicRefusal } from './checks.ts'
+} from '../../produce/intake/index.ts'
+import { illegal, keyRefusal, topicRefusal } from '../../produce/jobs/checks.ts'
 import { definitionOf, type JobDefinition, jobName, jobNames, tickMsOf } from './jobTable.ts'
 import { ScheduleError, scheduleOf } from './schedule.ts'
 import { Ticker } from './ticker.ts'

@@ -1,5 +1,5 @@
 import { Cron, CronPattern } from 'croner'
-import { reasonOf } from '../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 
 const DAY_MS = 86_400_000
 const CRON_LENGTH_MAX = 256

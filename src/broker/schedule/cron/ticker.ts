@@ -1,8 +1,9 @@
-import { reasonOf } from '../../platform/index.ts'
-import { type MessageInput, Shares } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../due/index.ts'
-import type { SendRefusal } from '../intake/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
+import { type MessageInput, Shares } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
+import type { SendRefusal } from '../../produce/intake/index.ts'
+import { note, noteName } from '../../produce/jobs/notes.ts'
 import {
   areSet,
   definitionOf,
@@ -17,7 +18,6 @@ import {
   putTime,
   tickMsOf
 } from './jobTable.ts'
-import { note, noteName } from './notes.ts'
 import { scheduleOf } from './schedule.ts'
 
 type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store' | 'topics' | 'stats' | 'storeHost'>

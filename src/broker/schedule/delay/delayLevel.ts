@@ -1,17 +1,13 @@
-import { SystemTopic } from '../../protocol/index.ts'
-import type { MessageInput, QueueUnit } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
+import { SystemTopic } from '../../../protocol/index.ts'
+import type { MessageInput, QueueUnit } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import {
-  AT_ONCE,
-  type DueJob,
-  DueWork,
   deliveryAt,
   hasEndedEarly,
-  NEVER,
-  RETRY_MS,
   readWaiting,
   waitingByTime
-} from '../due/index.ts'
+} from '../../produce/intake/delivery.ts'
 import type { PostponedDelays } from './postponed.ts'
 
 type Needs = Pick<

@@ -1,7 +1,7 @@
-import { SystemTopic } from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { DueJob } from '../due/index.ts'
+import { SystemTopic } from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { DueJob } from '../../core/due/index.ts'
 import { DelayLevel } from './delayLevel.ts'
 import { PostponedDelays } from './postponed.ts'
 

@@ -1,5 +1,6 @@
-import type { BrokerContext } from '../dispatch/context.ts'
-import { AT_ONCE, type DueJob, DueWork, deliveryAt, NEVER } from '../due/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { AT_ONCE, type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
+import { deliveryAt } from '../../produce/intake/delivery.ts'
 
 type Needs = Pick<
   BrokerContext,

@@ -1,4 +1,3 @@
-export { recallHandle } from './handle.ts'
 export { recallMessage } from './recall.ts'
 export { switchTimerEngine } from './switchEngine.ts'
 export { TimerService } from './timerService.ts'

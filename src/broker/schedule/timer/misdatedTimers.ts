@@ -1,6 +1,6 @@
-import { decodeStoredMessage, MessageProperty } from '../../protocol/index.ts'
-import type { Store, TimerRef } from '../../store/index.ts'
-import { dueTime } from './timedSend.ts'
+import { decodeStoredMessage, MessageProperty } from '../../../protocol/index.ts'
+import type { Store, TimerRef } from '../../../store/index.ts'
+import { dueTime } from '../../produce/intake/timedSend.ts'
 
 /** Timers that are looked at together. */
 const TIMERS_MAX = 256

@@ -5,11 +5,11 @@ import {
   requiredText,
   response,
   TopicPerm
-} from '../../protocol/index.ts'
-import { findTimers, type TimerRef } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { Handler } from '../dispatch/handler.ts'
-import { parseRecallHandle, type RecallHandle } from './handle.ts'
+} from '../../../protocol/index.ts'
+import { findTimers, type TimerRef } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { Handler } from '../../core/handler.ts'
+import { parseRecallHandle, type RecallHandle } from '../../produce/intake/recallHandle.ts'
 import type { TimerService } from './timerService.ts'
 
 const UNAVAILABLE = 'recall failed, broker service not available'

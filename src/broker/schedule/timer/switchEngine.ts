@@ -1,5 +1,5 @@
-import { optionalText, RequestCode, ResponseCode, response } from '../../protocol/index.ts'
-import type { Handler } from '../dispatch/handler.ts'
+import { optionalText, RequestCode, ResponseCode, response } from '../../../protocol/index.ts'
+import type { Handler } from '../../core/handler.ts'
 
 const FILE_TIME_WHEEL = 'F'
 const ROCKSDB_TIMELINE = 'R'

@@ -1,16 +1,13 @@
-import { getStoreTimestamp, MessageProperty, PROPERTIES_BYTES_MAX } from '../../protocol/index.ts'
-import type { MessageInput, TimerRef } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
 import {
-  AT_ONCE,
-  type DueJob,
-  DueWork,
-  deliveryAt,
-  RETRY_MS,
-  stillWaiting,
-  withoutLevelTime
-} from '../due/index.ts'
-import { encodePair } from '../intake/propertyScan.ts'
+  getStoreTimestamp,
+  MessageProperty,
+  PROPERTIES_BYTES_MAX
+} from '../../../protocol/index.ts'
+import type { MessageInput, TimerRef } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import { AT_ONCE, type DueJob, DueWork, RETRY_MS } from '../../core/due/index.ts'
+import { deliveryAt, stillWaiting, withoutLevelTime } from '../../produce/intake/delivery.ts'
+import { encodePair } from '../../produce/intake/propertyScan.ts'
 import { MisdatedTimers } from './misdatedTimers.ts'
 import { TimerCursor } from './timerCursor.ts'
 

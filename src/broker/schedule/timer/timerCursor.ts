@@ -1,4 +1,4 @@
-import { compareTimers, type Store, type TimerRef } from '../../store/index.ts'
+import { compareTimers, type Store, type TimerRef } from '../../../store/index.ts'
 
 /** Timers handled together. */
 const TIMERS_MAX = 1_024

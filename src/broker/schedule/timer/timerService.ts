@@ -1,7 +1,7 @@
-import { NotLeaderError } from '../../raft/index.ts'
-import type { TimerRef } from '../../store/index.ts'
-import type { BrokerContext } from '../dispatch/context.ts'
-import type { DueJob } from '../due/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import type { TimerRef } from '../../../store/index.ts'
+import type { BrokerContext } from '../../admin/context.ts'
+import type { DueJob } from '../../core/due/index.ts'
 import { TimedDeliveries } from './timedDeliveries.ts'
 
 type Needs = Pick<

@@ -1,5 +1,5 @@
-import { Account } from '../../access/index.ts'
-import type { DataVersion, Yaml } from '../../protocol/index.ts'
+import { Account } from '../../../access/index.ts'
+import type { DataVersion, Yaml } from '../../../protocol/index.ts'
 import { type AddressRule, isListed, parseAddressRule } from './addresses.ts'
 import { AclError } from './error.ts'
 import { type Granted, policiesOf } from './permissions.ts'

@@ -1,4 +1,4 @@
-import { IPV4_HOST_BYTES } from '../../protocol/index.ts'
+import { IPV4_HOST_BYTES } from '../../../protocol/index.ts'
 import { AclError } from './error.ts'
 
 /** Range of one part of an address, inclusive. */

@@ -1,4 +1,4 @@
-import type { DataVersion, Yaml } from '../../protocol/index.ts'
+import type { DataVersion, Yaml } from '../../../protocol/index.ts'
 import { checkKeys, splitEntry } from './accounts.ts'
 import { AclError } from './error.ts'
 import { isPermission } from './permissions.ts'

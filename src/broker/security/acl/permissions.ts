@@ -1,5 +1,5 @@
-import { compilePolicies, type Policies } from '../../access/index.ts'
-import { type PolicyEntryInfo, RETRY_PREFIX, SystemTopic } from '../../protocol/index.ts'
+import { compilePolicies, type Policies } from '../../../access/index.ts'
+import { type PolicyEntryInfo, RETRY_PREFIX, SystemTopic } from '../../../protocol/index.ts'
 
 /** Permissions of an account of 4.x. Topics and groups have a name and a word such as `PUB|SUB`. */
 export interface Granted {

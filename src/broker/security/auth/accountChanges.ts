@@ -1,6 +1,6 @@
-import type { Account, Accounts } from '../../access/index.ts'
-import type { Random } from '../../platform/index.ts'
-import type { AccessNews } from '../../protocol/index.ts'
+import type { Account, Accounts } from '../../../access/index.ts'
+import type { Random } from '../../../platform/index.ts'
+import type { AccessNews } from '../../../protocol/index.ts'
 
 /** Most changes that are kept. A proxy that missed more asks about all its clients again. */
 const CHANGES_MAX = 1_000

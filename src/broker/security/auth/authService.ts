@@ -9,11 +9,11 @@ import {
   type User,
   userInfo,
   usernameOf
-} from '../../access/index.ts'
-import { type Logger, Turns } from '../../platform/index.ts'
-import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
-import type { LiveConfig } from '../config/index.ts'
+} from '../../../access/index.ts'
+import { type Logger, Turns } from '../../../platform/index.ts'
+import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
 
 /** Rooms of the log's values: users by name, policies by subject. */
 const USERS = 'authUsers'

@@ -1,12 +1,12 @@
-import type { AccessGate, Need, Sender } from '../../access/index.ts'
+import type { AccessGate, Need, Sender } from '../../../access/index.ts'
 import {
   decodeStoredMessage,
   holdsWaitingMessages,
   MessageProperty,
   type RemotingCommand,
   type StoredMessage
-} from '../../protocol/index.ts'
-import type { Store } from '../../store/index.ts'
+} from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
 
 /**
  * Resolves to the answer that refuses the sender a message that it named by its position; null if

@@ -1,6 +1,6 @@
-import type { Accounts, Decision, Place } from '../../access/index.ts'
-import type { Clock, Logger, Timer } from '../../platform/index.ts'
-import type { Connection, RemotingServer } from '../../remoting/index.ts'
+import type { Accounts, Decision, Place } from '../../../access/index.ts'
+import type { Clock, Logger, Timer } from '../../../platform/index.ts'
+import type { Connection, RemotingServer } from '../../../remoting/index.ts'
 
 /** Time until a change of a user or policy counts for open connections, ms. */
 const LOOK_MS = 300
