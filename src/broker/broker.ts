@@ -6,7 +6,7 @@ import type { RemotingClient, RemotingServer } from '../remoting/index.ts'
 import type { Store } from '../store/index.ts'
 import { CarryService } from './admin/carry/index.ts'
 import { ConditionLog } from './admin/conditions/index.ts'
-import type { BrokerContext } from './admin/context.ts'
+import type { AdminContext } from './admin/context.ts'
 import { adminHandlers } from './admin/requests/index.ts'
 import { trackingHandlers } from './admin/tracking/index.ts'
 import { Dispatcher } from './cluster/dispatch/index.ts'
@@ -74,7 +74,7 @@ const notTaken = (): boolean => false
  *   opened ── start() ──▶ serving ── stop() ──▶ handing over ──▶ forwarding ──▶ stopped
  *                                      (second stop(), no peer, no clients: straight to stopped)
  */
-export class Broker implements BrokerContext {
+export class Broker implements AdminContext {
   readonly platform: Platform
   readonly logger: Logger
   readonly config: LiveConfig
@@ -303,7 +303,7 @@ export class Broker implements BrokerContext {
   install(): void {
     const sends = this.#sends
     this.#takeFrames()
-    const handlers: Handler[] = [
+    const handlers: Handler<AdminContext>[] = [
       ...sendHandlers(sends),
       ...requestReplyHandlers(sends),
       ...this.#pulls.handlers(),

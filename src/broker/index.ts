@@ -1,7 +1,7 @@
-export type { BrokerContext } from './admin/context.ts'
 export { collectMetrics } from './admin/metrics/index.ts'
 export { answerProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
+export type { ClusterContext } from './cluster/context.ts'
 export type { CopyStatus, TakeOverAnswer } from './cluster/copiedMaster.ts'
 export {
   type Migration,

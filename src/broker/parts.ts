@@ -1,12 +1,11 @@
-import type { BrokerContext } from './admin/context.ts'
+import type { AdminContext } from './admin/context.ts'
 import type { OpenMigration } from './cluster/migration.ts'
 import type { SiteFile } from './cluster/sites/index.ts'
 
 type Opened = 'store' | 'server' | 'client' | 'access' | 'address' | 'storeHost'
 
 /** Everything that `openBroker` prepares for a broker. */
-export interface BrokerParts
-  extends Pick<BrokerContext, 'platform' | 'logger' | 'config' | Opened> {
+export interface BrokerParts extends Pick<AdminContext, 'platform' | 'logger' | 'config' | Opened> {
   readonly openMigration: OpenMigration | undefined
   readonly siteFile: SiteFile
   /** Stops the broker and opens it again. */

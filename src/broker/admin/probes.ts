@@ -1,6 +1,15 @@
 import { pause, type TextAnswer } from '../../platform/index.ts'
 import { ELECTION_TIMEOUT_MS } from '../../raft/index.ts'
-import type { Broker } from '../broker.ts'
+import type { CoreContext } from '../core/context.ts'
+
+interface Probed extends Pick<CoreContext, 'platform' | 'store'> {
+  /** Why this node serves no new clients, as a sentence; null if it does. */
+  readonly refusalReason: string | null
+  /** Monotonic time at which this node last began or ceased to lead, ms. */
+  readonly roleChangedMs: number
+  isMember(): boolean
+  acceptsWrites(): boolean
+}
 
 /** Committed entries that a serving member may lack. An entry holds up to some MB of messages. */
 const BEHIND_MAX = 100
@@ -17,7 +26,7 @@ const CHANGE_POLL_MS = 20
  * `/leader`, but 404 for a member that forwards to the leader (`disable-on-404`).
  * `broker` is null while it starts. Returns null for other paths.
  */
-export async function answerProbe(broker: Broker | null, path: string): Promise<TextAnswer | null> {
+export async function answerProbe(broker: Probed | null, path: string): Promise<TextAnswer | null> {
   switch (path) {
     case '/live':
       return passed('running')
@@ -38,7 +47,7 @@ export async function answerProbe(broker: Broker | null, path: string): Promise<
   }
 }
 
-function ready(broker: Broker | null): TextAnswer {
+function ready(broker: Probed | null): TextAnswer {
   if (broker === null) return failed('starting')
   const { leaderId, leaderless, behind } = broker.store.raft.status()
   if (broker.refusalReason !== null) return failed(broker.refusalReason)
@@ -48,7 +57,7 @@ function ready(broker: Broker | null): TextAnswer {
 }
 
 /** Resolves when the broker begins or ceases to take writes, or after 0.8 s. */
-async function change(broker: Broker): Promise<void> {
+async function change(broker: Probed): Promise<void> {
   const { clock } = broker.platform
   const beganMs = clock.monotonicMs()
   const before = broker.acceptsWrites()
@@ -60,7 +69,7 @@ async function change(broker: Broker): Promise<void> {
     await pause(clock, CHANGE_POLL_MS)
 }
 
-async function leader(broker: Broker | null): Promise<TextAnswer> {
+async function leader(broker: Probed | null): Promise<TextAnswer> {
   if (broker === null) return failed('starting')
   if (broker.acceptsWrites()) {
     // A leader that was cut off, or stood still, may not know yet that there is another one.

@@ -1,6 +1,6 @@
 import { pause, reasonOf } from '../../platform/index.ts'
-import type { BrokerContext } from '../admin/context.ts'
 import { ensureKeys } from '../core/members/keys.ts'
+import type { ClusterContext } from './context.ts'
 
 /** Time after which a failed attempt is repeated, ms. It doubles each time up to the longest. */
 const RETRY_MIN_MS = 1_000
@@ -12,7 +12,7 @@ const RETRY_MAX_MS = 60_000
  * topics for senders. Registers after each attempt, as existing topics must not wait for it.
  */
 export async function makeFirstState(
-  broker: BrokerContext,
+  broker: ClusterContext,
   isLeading: () => boolean
 ): Promise<void> {
   let retryMs = RETRY_MIN_MS
@@ -37,7 +37,7 @@ async function ensureFirstState({
   topics,
   groups,
   auth
-}: BrokerContext): Promise<void> {
+}: ClusterContext): Promise<void> {
   await ensureKeys(store, bytes => platform.random.bytes(bytes))
   await Promise.all([
     topics.ensureSystemTopics(),

@@ -1,9 +1,9 @@
 import { pause, type Timer } from '../../platform/index.ts'
-import type { BrokerContext } from '../admin/context.ts'
+import type { ClusterContext } from './context.ts'
 import type { Forwarder } from './forward/index.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ClusterContext,
   'platform' | 'logger' | 'config' | 'store' | 'producers' | 'consumers'
 >
 

@@ -1,8 +1,8 @@
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
-import type { BrokerContext } from '../admin/context.ts'
 import type { Caller, Handler } from '../core/handler.ts'
+import type { ClusterContext } from './context.ts'
 import type { CopiedMaster } from './copiedMaster.ts'
 
 /** Serves the clients while this group copies a RocketMQ master. `src/migration` implements it. */
@@ -22,7 +22,7 @@ export interface Migration extends CopiedMaster {
 /** Holds a request until this group accepts writes. */
 export type Submit = (handler: Handler, request: RemotingCommand, caller: Caller) => void
 
-export type OpenMigration = (broker: BrokerContext, submit: Submit) => Migration
+export type OpenMigration = (broker: ClusterContext, submit: Submit) => Migration
 
 /** Names of the log's values that tell whether a migration has begun and ended. */
 export const MigrationValue = { ROOM: 'source', POSITION: 'position', TAKEN: 'taken' } as const

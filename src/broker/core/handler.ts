@@ -1,6 +1,6 @@
 import type { RemotingCommand } from '../../protocol/index.ts'
-import type { BrokerContext } from '../admin/context.ts'
 import type { Caller } from './caller.ts'
+import type { CoreContext } from './context.ts'
 
 export type { Caller }
 
@@ -11,7 +11,7 @@ export type Answer = RemotingCommand | null | Promise<RemotingCommand | null>
  * Handles one request code. A throw or rejection is answered with SYSTEM_ERROR (1) and its message.
  * After a NotLeaderError of a handler that needs the leader, the next leader gets the request.
  */
-export interface Handler {
+export interface Handler<Context = CoreContext> {
   readonly code: number
   /**
    * Whether only the leader can do it. Other members forward the request, and hold it up to
@@ -38,5 +38,6 @@ export interface Handler {
    * longer.
    */
   heldMs?(request: RemotingCommand): number
-  handle(request: RemotingCommand, caller: Caller, broker: BrokerContext): Answer
+  /** A property, so that the compiler rejects a handler that needs more than it is given. */
+  readonly handle: (request: RemotingCommand, caller: Caller, broker: Context) => Answer
 }

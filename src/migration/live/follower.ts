@@ -1,4 +1,4 @@
-import type { BrokerContext } from '../../broker/index.ts'
+import type { ClusterContext } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { getPhysicalOffset } from '../../protocol/index.ts'
 import { HaLink } from './haLink.ts'
@@ -18,7 +18,7 @@ const SETTINGS_MS = 10_000
 
 /** Follows the log of a RocketMQ master during one leadership of this group. */
 export class Follower {
-  readonly #broker: BrokerContext
+  readonly #broker: ClusterContext
   readonly #masters: Masters
   readonly #running: Promise<void>
   #isStopped: boolean = false
@@ -30,7 +30,7 @@ export class Follower {
   /** Why nothing is copied now; null if it is. */
   trouble: string | null = NOT_CONNECTED
 
-  constructor(broker: BrokerContext, masters: Masters) {
+  constructor(broker: ClusterContext, masters: Masters) {
     this.#broker = broker
     this.#masters = masters
     this.#running = this.#run()

@@ -1,6 +1,6 @@
 import type {
-  BrokerContext,
   Caller,
+  ClusterContext,
   CopyStatus,
   Handler,
   Migration,
@@ -33,7 +33,7 @@ interface Work {
  * the master.
  */
 class LiveMigration implements Migration {
-  readonly #broker: BrokerContext
+  readonly #broker: ClusterContext
   readonly #submit: Submit
   readonly #masters: Masters
   /** The leader's copy; null if this node does not lead. */
@@ -43,7 +43,7 @@ class LiveMigration implements Migration {
   /** Why the last take-over failed. */
   #failure: string | null = null
 
-  constructor(broker: BrokerContext, submit: Submit) {
+  constructor(broker: ClusterContext, submit: Submit) {
     this.#broker = broker
     this.#submit = submit
     this.#masters = new Masters(broker)

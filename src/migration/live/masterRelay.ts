@@ -1,4 +1,4 @@
-import type { BrokerContext, Caller, Handler, Submit } from '../../broker/index.ts'
+import type { Caller, ClusterContext, Handler, Submit } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
   HeartbeatData,
@@ -41,7 +41,7 @@ const KNOWN_HERE: ReadonlySet<number> = new Set([
  * connections.
  */
 export class MasterRelay {
-  readonly #broker: BrokerContext
+  readonly #broker: ClusterContext
   readonly #masters: Masters
   readonly #submit: Submit
   readonly #client: RemotingClient
@@ -53,7 +53,7 @@ export class MasterRelay {
   #state: 'passing' | 'holding' | 'ended' = 'passing'
 
   /** `submit` holds a request until this group takes writes. */
-  constructor(broker: BrokerContext, masters: Masters, submit: Submit) {
+  constructor(broker: ClusterContext, masters: Masters, submit: Submit) {
     this.#broker = broker
     this.#masters = masters
     this.#submit = submit

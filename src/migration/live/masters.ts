@@ -1,9 +1,9 @@
-import type { BrokerContext } from '../../broker/index.ts'
+import type { ClusterContext } from '../../broker/index.ts'
 import { LedgerMember, peersOf } from './ledgerMember.ts'
 import { RemoteBroker } from './remoteBroker.ts'
 import { changedSettings } from './state.ts'
 
-type Needs = Pick<BrokerContext, 'config' | 'store' | 'client'>
+type Needs = Pick<ClusterContext, 'config' | 'store' | 'client'>
 
 /** The broker that takes writes, as it was found. */
 export interface Master {

@@ -1,4 +1,4 @@
-import type { BrokerContext } from '../../broker/index.ts'
+import type { ClusterContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { RequestCode, request, signed } from '../../protocol/index.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
@@ -9,7 +9,7 @@ const UNREGISTER_MS = 3_000
  * Registers a RocketMQ broker under another name instead of its own, if it does not have it yet.
  */
 export async function rename(
-  { client, config, logger }: Pick<BrokerContext, 'logger' | 'config' | 'client'>,
+  { client, config, logger }: Pick<ClusterContext, 'logger' | 'config' | 'client'>,
   broker: RemoteBroker,
   brokerName: string
 ): Promise<void> {

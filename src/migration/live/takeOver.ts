@@ -1,4 +1,4 @@
-import { type BrokerContext, leadershipOf } from '../../broker/index.ts'
+import { type ClusterContext, leadershipOf } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { parseHostText, REPLACED_SUFFIX } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
@@ -10,7 +10,7 @@ import { rename } from './rename.ts'
 import { HalfMessages, readPopped } from './sourceQueues.ts'
 import { changedSettings, noteChanged, noteTaken } from './state.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
+type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
 
 /** Time for the master's answers to requests under way, ms. */
 const ANSWERS_MS = 1_000
@@ -207,7 +207,7 @@ export class TakeOver {
 }
 
 /** Gives the copied brokers their own settings back, if a take-over has changed them. */
-export async function giveBack(broker: BrokerContext, masters: Masters): Promise<void> {
+export async function giveBack(broker: ClusterContext, masters: Masters): Promise<void> {
   const changed = changedSettings(broker.store)
   if (changed === null) return
   const restoreMaster = async (): Promise<void> => {
@@ -232,7 +232,7 @@ export async function giveBack(broker: BrokerContext, masters: Masters): Promise
  * Routes are by topic: under another name alone, clients would find one that is elected or, in
  * RocketMQ 5, stands in for its master.
  */
-export async function retire(broker: BrokerContext, masters: Masters): Promise<void> {
+export async function retire(broker: ClusterContext, masters: Masters): Promise<void> {
   const changed = changedSettings(broker.store)
   if (changed === null) return
   const { brokerIP1 = '', listenPort = '', brokerName = '' } = changed.settings

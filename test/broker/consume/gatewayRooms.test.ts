@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { BrokerContext } from '../../../src/broker/admin/context.ts'
+import type { AdminContext } from '../../../src/broker/admin/context.ts'
 import {
   isFullOfSessions,
   Rooms,
@@ -21,7 +21,7 @@ t.test(
     const set = (room: string, key: string, value: string | null): boolean =>
       (tables as unknown as { setValue: typeof set }).setValue(room, key, value)
     const limits = new FairLimits(platform.clock, silentLogger)
-    const rooms = new Rooms({ limits, store: { tables } } as unknown as BrokerContext)
+    const rooms = new Rooms({ limits, store: { tables } } as unknown as AdminContext)
     const space = retainedSpace('cameras')
     let count = 0
     while (rooms.admits({ space, key: `cameras/${count}`, value: picture }))

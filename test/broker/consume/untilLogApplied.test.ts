@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { BrokerContext } from '../../../src/broker/admin/context.ts'
+import type { AdminContext } from '../../../src/broker/admin/context.ts'
 import { untilLogApplied } from '../../../src/broker/consume/gateways/untilLogApplied.ts'
 import { platform } from '../helpers.ts'
 
@@ -16,7 +16,7 @@ t.test('a read that waits for the disk leaves the event loop to others', async t
   const pauses: (() => void)[] = []
   const clock = { ...platform.clock, after: (_: number, over: () => void) => pauses.push(over) }
   const broker = { store: { raft }, platform: { ...platform, clock } }
-  const read = untilLogApplied(broker as unknown as BrokerContext)
+  const read = untilLogApplied(broker as unknown as AdminContext)
   await new Promise(resolve => setImmediate(resolve))
   t.equal(reads, 1)
   index = 5

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { BrokerContext } from '../../../src/broker/admin/context.ts'
+import type { AdminContext } from '../../../src/broker/admin/context.ts'
 import { Pace } from '../../../src/broker/consume/workers/pace.ts'
 import { PermitService } from '../../../src/broker/consume/workers/permitService.ts'
 import { ReportService } from '../../../src/broker/consume/workers/reportService.ts'
@@ -43,7 +43,7 @@ function leader(mayReadGroups = true) {
     },
     gate: { isOn: true, allows: () => mayReadGroups },
     limits
-  } as unknown as BrokerContext
+  } as unknown as AdminContext
   const pass = (ms: number): void => {
     nowMs += ms
     for (const timer of [...timers]) {

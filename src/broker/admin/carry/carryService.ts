@@ -2,15 +2,15 @@ import { pause, reasonOf } from '../../../platform/index.ts'
 import { SystemTopic } from '../../../protocol/index.ts'
 import { carriedCopy, type MessageInput, type PopCheckpoint } from '../../../store/index.ts'
 import { placeOf } from '../../consume/pop/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import { PromiseWaiter } from '../../core/due/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { compactedBytesSpare } from '../../produce/intake/index.ts'
 import type { DelayService } from '../../schedule/delay/index.ts'
 import type { TimerService } from '../../schedule/timer/index.ts'
-import type { BrokerContext } from '../context.ts'
 import { lastCopies } from './lastValues.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'config' | 'store' | 'storeHost'>
+type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'storeHost'>
 
 /** Pause between two entries, ms, so that sends and deliveries go on. */
 const PAUSE_MS = 20

@@ -6,9 +6,9 @@ import {
   lastCopy,
   type MessageInput
 } from '../../../store/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { CoreContext } from '../../core/context.ts'
 
-type Needs = Pick<BrokerContext, 'store' | 'storeHost'>
+type Needs = Pick<CoreContext, 'store' | 'storeHost'>
 
 /** Last messages that are looked up together. */
 const PLACES_MAX = 8_192

@@ -1,12 +1,12 @@
 import { expiryOf, reasonOf } from '../../../platform/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { CoreContext } from '../../core/context.ts'
 
 const DAY_MS = 86_400_000
 
 type File = readonly [path: string | null, kind: 'chain' | 'authorities']
 
 /** Returns the certificate files for connections between members. */
-export function memberCertificates({ config }: BrokerContext): File[] {
+export function memberCertificates({ config }: CoreContext): File[] {
   const { memberTls } = config.settings
   if (memberTls === null) return []
   return [
@@ -16,7 +16,7 @@ export function memberCertificates({ config }: BrokerContext): File[] {
 }
 
 /** Returns the certificate files in use for connections with clients and name servers. */
-export function clientCertificates({ platform: { tls } }: BrokerContext): File[] {
+export function clientCertificates({ platform: { tls } }: CoreContext): File[] {
   if (tls === undefined || tls.testMode) return []
   const sides = [
     ...(tls.mode === 'disabled' ? [] : [tls.server]),
@@ -29,23 +29,23 @@ export function clientCertificates({ platform: { tls } }: BrokerContext): File[]
 }
 
 /** Names the files that have expired; null if none has. */
-export function expired(broker: BrokerContext, files: File[]): Promise<string | null> {
+export function expired(broker: CoreContext, files: File[]): Promise<string | null> {
   return describe(broker, files, leftMs => leftMs < 0)
 }
 
 /** Names the files that are due for renewal; null if none is. */
-export function expiring(broker: BrokerContext, files: File[]): Promise<string | null> {
+export function expiring(broker: CoreContext, files: File[]): Promise<string | null> {
   const warningMs = broker.config.values.certificateWarningDays * DAY_MS
   return describe(broker, files, leftMs => leftMs >= 0 && leftMs < warningMs)
 }
 
 /** Names the files without a readable certificate, each with the reason; null if there is none. */
-export function unreadable(broker: BrokerContext, files: File[]): Promise<string | null> {
+export function unreadable(broker: CoreContext, files: File[]): Promise<string | null> {
   return describe(broker, files, null)
 }
 
 async function describe(
-  { platform, store }: BrokerContext,
+  { platform, store }: CoreContext,
   files: File[],
   holds: ((leftMs: number) => boolean) | null
 ): Promise<string | null> {

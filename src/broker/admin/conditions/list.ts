@@ -1,9 +1,9 @@
 import { setAsideText } from '../../../protocol/index.ts'
 import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
+import type { ClusterContext } from '../../cluster/context.ts'
 import { retainedFiller, sessionsFiller } from '../../consume/gateways/index.ts'
 import { compactedBytesMax, compactedBytesSpare } from '../../produce/intake/index.ts'
-import type { BrokerContext } from '../context.ts'
 import { backupAgeMs } from './backups.ts'
 import {
   clientCertificates,
@@ -32,7 +32,7 @@ export interface Condition {
    * Returns the details if the condition holds for this broker now, '' if there are none; null if
    * it does not hold. Called every few seconds, so it looks only at what is known already.
    */
-  find(broker: BrokerContext): string | null | Promise<string | null>
+  find(broker: ClusterContext): string | null | Promise<string | null>
 }
 
 const HOUR_MS = 3_600_000
@@ -336,17 +336,17 @@ export const conditions: readonly Condition[] = [
 ]
 
 /** Returns this node as a member of its group; null if it belongs to none. */
-function ownPart({ raft }: BrokerContext['store']): MemberStatus | null {
+function ownPart({ raft }: ClusterContext['store']): MemberStatus | null {
   const { members, selfId } = raft.status()
   return members.find(({ id }) => id === selfId) ?? null
 }
 
-function isFull(store: BrokerContext['store']): boolean {
+function isFull(store: ClusterContext['store']): boolean {
   return store.diskUsage.isFull || ownPart(store)?.diskFull === true
 }
 
 /** Describes the group's losses if the last one is younger than `lossWarningHours`; else null. */
-function recentLosses({ store, config }: BrokerContext, cause: LossCause): string | null {
+function recentLosses({ store, config }: ClusterContext, cause: LossCause): string | null {
   const account = store.losses.of(cause)
   if (account === null) return null
   const ageMs = Math.max(0, store.raft.timeMs() - account.lastMs)

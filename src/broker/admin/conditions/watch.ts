@@ -1,5 +1,5 @@
 import { reasonOf, type Timer } from '../../../platform/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { ClusterContext } from '../../cluster/context.ts'
 import { type Condition, conditions } from './list.ts'
 
 const PERIOD_MS = 10_000
@@ -13,7 +13,7 @@ export interface Finding {
 }
 
 /** Returns the conditions that hold for this broker now. */
-export async function findings(broker: BrokerContext): Promise<Finding[]> {
+export async function findings(broker: ClusterContext): Promise<Finding[]> {
   const found: Finding[] = []
   for (const condition of conditions) {
     const details = await condition.find(broker)
@@ -24,13 +24,13 @@ export async function findings(broker: BrokerContext): Promise<Finding[]> {
 
 /** Writes to the log when a condition begins to hold, when it ends, and each hour in between. */
 export class ConditionLog {
-  readonly #broker: BrokerContext
+  readonly #broker: ClusterContext
   /** Monotonic time of the last line about each condition that holds, ms. */
   readonly #said = new Map<Condition, number>()
   #timer: Timer | null = null
   #isBusy: boolean = false
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: ClusterContext) {
     this.#broker = broker
   }
 

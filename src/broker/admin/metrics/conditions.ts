@@ -1,10 +1,10 @@
 import { LOSS_CAUSES, type LossCause } from '../../../store/index.ts'
+import type { ClusterContext } from '../../cluster/context.ts'
 import type { Families } from '../../core/families.ts'
 import { backupAgeMs, conditions, findings } from '../conditions/index.ts'
-import type { BrokerContext } from '../context.ts'
 
 /** Adds what an operator has to know. The alert `LedgerMQCondition` fires for each of them. */
-export async function conditionMetrics(broker: BrokerContext, families: Families): Promise<void> {
+export async function conditionMetrics(broker: ClusterContext, families: Families): Promise<void> {
   const found = new Set((await findings(broker)).map(({ condition }) => condition))
   families.gauge(
     'ledgermq_condition',
@@ -28,7 +28,7 @@ export async function conditionMetrics(broker: BrokerContext, families: Families
 }
 
 /** Adds the group's lost messages. All members tell the same, also after a restart. */
-export function lossMetrics({ store }: BrokerContext, families: Families): void {
+export function lossMetrics({ store }: ClusterContext, families: Families): void {
   const total = (cause: LossCause): number => store.losses.of(cause)?.total ?? 0
   families.counter(
     'ledgermq_messages_deleted_early_total',

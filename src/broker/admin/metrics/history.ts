@@ -1,9 +1,9 @@
+import type { CoreContext } from '../../core/context.ts'
 import type { Families } from '../../core/families.ts'
 import { unstoredBytes } from '../conditions/index.ts'
-import type { BrokerContext } from '../context.ts'
 
 /** Adds the state of the history, if the group has one. */
-export function historyMetrics({ store }: BrokerContext, families: Families): void {
+export function historyMetrics({ store }: CoreContext, families: Families): void {
   const { head, segments } = store.tables.history
   if (head === null) return
   const { status, unindexedBytes } = store.history

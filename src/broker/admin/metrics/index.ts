@@ -1,6 +1,6 @@
 import type { MetricFamily } from '../../../platform/index.ts'
+import type { ClusterContext } from '../../cluster/context.ts'
 import { Families } from '../../core/families.ts'
-import type { BrokerContext } from '../context.ts'
 import { clientMetrics } from './clients.ts'
 import { conditionMetrics, lossMetrics } from './conditions.ts'
 import { historyMetrics } from './history.ts'
@@ -15,7 +15,7 @@ import { stateMetrics, transactionMetrics } from './state.ts'
  * Returns the metrics that 5.3 exports with `metricsExporterType`, by their Prometheus names;
  * docs/compatibility.md lists those that are missing. Own ones begin with `ledgermq_`.
  */
-export async function collectMetrics(broker: BrokerContext): Promise<readonly MetricFamily[]> {
+export async function collectMetrics(broker: ClusterContext): Promise<readonly MetricFamily[]> {
   const families = new Families(broker.config)
   messageMetrics(broker, families)
   requestMetrics(broker, families)

@@ -2,8 +2,8 @@ import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../../p
 import { keyProgress, STUCK_STATES } from '../../consume/keyed/index.ts'
 import type { Families, Labels } from '../../core/families.ts'
 import { Pace } from '../../core/largeAnswers.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { awaitedTopics, isAwaited } from '../../metadata/groups/index.ts'
-import type { BrokerContext } from '../context.ts'
 import { groupLabels } from './messages.ts'
 
 /** Lag of a group on a topic. Times are wall clock in ms, infinite if no message waits. */
@@ -25,7 +25,7 @@ interface Lag {
  * Adds the lag of all groups, connected or not. Leader only: it knows what was committed, and a sum
  * over all members would count it several times.
  */
-export async function lagMetrics(broker: BrokerContext, families: Families): Promise<void> {
+export async function lagMetrics(broker: MetadataContext, families: Families): Promise<void> {
   const lags = broker.isLeader() ? await collect(broker) : []
   const nowMs = broker.store.dates.wallMs()
   const gauge = (name: string, help: string, value: (lag: Lag) => number): void =>
@@ -59,7 +59,7 @@ export async function lagMetrics(broker: BrokerContext, families: Families): Pro
   )
 }
 
-async function collect(broker: BrokerContext): Promise<Lag[]> {
+async function collect(broker: MetadataContext): Promise<Lag[]> {
   await broker.store.offsets.settle()
   const pace = new Pace(broker.platform.clock)
   const lags: Lag[] = []
@@ -86,7 +86,7 @@ async function collect(broker: BrokerContext): Promise<Lag[]> {
  * Returns `topic@group` for the subscriptions of connected groups. For the others, it is what the
  * log says that they read, which outlives their last consumer and the leader.
  */
-function consumed({ consumers, groups, store }: BrokerContext): Set<string> {
+function consumed({ consumers, groups, store }: MetadataContext): Set<string> {
   const keys = new Set<string>()
   for (const { name, subscriptions } of consumers.groups())
     for (const topic of subscriptions.keys()) keys.add(`${topic}@${name}`)
@@ -104,7 +104,7 @@ async function addTopic(
   lag: Lag,
   group: string,
   topic: string,
-  { store, stats, topics }: BrokerContext,
+  { store, stats, topics }: MetadataContext,
   pace: Pace
 ): Promise<void> {
   const { tables, queues, lookups } = store

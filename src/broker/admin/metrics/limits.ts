@@ -1,9 +1,9 @@
+import type { CoreContext } from '../../core/context.ts'
 import type { Families, Labels, Values } from '../../core/families.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import type { BrokerContext } from '../context.ts'
 
 /** Adds how full the shared limits are, and who fills them. RocketMQ has no such limits. */
-export function limitMetrics({ limits }: BrokerContext, families: Families): void {
+export function limitMetrics({ limits }: CoreContext, families: Families): void {
   const each = (value: (limit: FairLimit) => number): Values =>
     limits.all.map(limit => [{ limit: limit.name }, value(limit)])
   families.gauge(

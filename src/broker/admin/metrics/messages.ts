@@ -9,10 +9,10 @@ import {
 } from '../../../protocol/index.ts'
 import type { Families, Labels, Values } from '../../core/families.ts'
 import { type Histogram, StatName } from '../../core/stats/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 
 /** Adds messages stored and delivered, by topic and group, as counted by this node. */
-export function messageMetrics(broker: BrokerContext, families: Families): void {
+export function messageMetrics(broker: MetadataContext, families: Families): void {
   const { stats } = broker
   const byTopic = (name: StatName): Values =>
     Array.from(stats.items(name), ([topic, { value }]) => [incoming(topic, broker), value])
@@ -46,7 +46,7 @@ export function messageMetrics(broker: BrokerContext, families: Families): void 
   families.counter('rocketmq_send_to_dlq_messages_total', 'Dead letters', deadLetters(broker))
 }
 
-function incoming(topic: string, broker: BrokerContext): Labels {
+function incoming(topic: string, broker: MetadataContext): Labels {
   return {
     topic,
     message_type: typeLabel(topic, broker),
@@ -55,7 +55,7 @@ function incoming(topic: string, broker: BrokerContext): Labels {
 }
 
 /** Returns the message type of the topic. 5.3 checks each message. */
-function typeLabel(topic: string, broker: BrokerContext): string {
+function typeLabel(topic: string, broker: MetadataContext): string {
   if (topic === SystemTopic.TRANS_HALF) return 'transaction'
   if (topic === SystemTopic.SCHEDULE || topic === SystemTopic.TIMER) return 'delay'
   if (topic.startsWith(RETRY_PREFIX)) return 'delay'
@@ -78,7 +78,7 @@ export function groupLabels(topic: string, group: string): Labels {
 }
 
 /** Returns the dead letters of a group and topic, summed over all owners. */
-function deadLetters({ stats }: BrokerContext): Values {
+function deadLetters({ stats }: MetadataContext): Values {
   const totals = new Map<string, number>()
   for (const [key, { value }] of stats.items(StatName.SNDBCK2DLQ_TIMES)) {
     const [group, topic] = key.split('@').reverse().slice(1)

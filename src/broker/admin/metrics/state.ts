@@ -1,11 +1,11 @@
+import type { CoreContext } from '../../core/context.ts'
 import type { Families, Values } from '../../core/families.ts'
 import { StatName } from '../../core/stats/index.ts'
-import type { BrokerContext } from '../context.ts'
 
 const disk = { storage_type: 'local', storage_medium: 'disk' }
 
 /** Adds the state of the broker and of its disk. */
-export async function stateMetrics(broker: BrokerContext, families: Families): Promise<void> {
+export async function stateMetrics(broker: CoreContext, families: Families): Promise<void> {
   const { store, config, platform } = broker
   const { tables } = store
   families.gauge('rocketmq_topic_number', 'Topics', tables.topics.size)
@@ -40,7 +40,7 @@ export async function stateMetrics(broker: BrokerContext, families: Families): P
   ])
 }
 
-export function transactionMetrics({ store, stats }: BrokerContext, families: Families): void {
+export function transactionMetrics({ store, stats }: CoreContext, families: Families): void {
   const byTopic = (name: StatName): Values =>
     Array.from(stats.items(name), ([topic, { value }]) => [{ topic }, value])
   families.gauge('rocketmq_half_messages', 'Transactions in doubt', store.tables.transactions.size)

@@ -27,7 +27,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { type AclChange, AclError } from '../../security/acl/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { SecurityContext } from '../../security/context.ts'
 import { success, systemError } from './refusals.ts'
 
 /**
@@ -46,7 +46,7 @@ function changing(
   code: number,
   failedCode: number,
   changeOf: (request: RemotingCommand) => AclChange
-): Handler {
+): Handler<SecurityContext> {
   return {
     code,
     needsLeader: true,
@@ -108,7 +108,7 @@ const updateWhiteAddresses = changing(
 )
 
 /** GET_BROKER_CLUSTER_ACL_INFO (52): versions of this member's files. */
-const accessVersions: Handler = {
+const accessVersions: Handler<SecurityContext> = {
   code: RequestCode.GET_BROKER_CLUSTER_ACL_INFO,
   needsLeader: false,
   handle(_request, _caller, broker) {
@@ -126,7 +126,7 @@ const accessVersions: Handler = {
   }
 }
 
-export const accessAdminHandlers: readonly Handler[] = [
+export const accessAdminHandlers: readonly Handler<SecurityContext>[] = [
   updateAccount,
   deleteAccount,
   updateWhiteAddresses,
@@ -138,7 +138,7 @@ export const accessAdminHandlers: readonly Handler[] = [
  * tells which users have changed. With the field `client`, the connection is that client's from now
  * on.
  */
-export const checkAccess: Handler = {
+export const checkAccess: Handler<SecurityContext> = {
   code: CHECK_ACCESS,
   needsLeader: false,
   handle(request, { connection }, broker) {
@@ -160,7 +160,7 @@ export const checkAccess: Handler = {
 
 function refusalOf(
   { accessKey, address, code, fields, isProven, signature, signedText }: AccessQuestion,
-  { gate, accountChanges }: BrokerContext
+  { gate, accountChanges }: SecurityContext
 ): RemotingCommand | null {
   const place: Place = {
     remoteHost: address,

@@ -12,7 +12,7 @@ import {
   UserInfos
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import type { BrokerContext } from '../context.ts'
+import type { SecurityContext } from '../../security/context.ts'
 import { invalidParameter, success } from './refusals.ts'
 
 /**
@@ -22,10 +22,10 @@ import { invalidParameter, success } from './refusals.ts'
 
 type Answering = (
   request: RemotingCommand,
-  broker: BrokerContext
+  broker: SecurityContext
 ) => RemotingCommand | Promise<RemotingCommand>
 
-function handler(code: number, needsLeader: boolean, answer: Answering): Handler {
+function handler(code: number, needsLeader: boolean, answer: Answering): Handler<SecurityContext> {
   return {
     code,
     needsLeader,
@@ -45,14 +45,14 @@ function field(request: RemotingCommand, name: string): string {
 }
 
 /** Returns whether a super user asks. Without authentication everybody counts as one. */
-function isBySuper(request: RemotingCommand, { auth, gate }: BrokerContext): boolean {
+function isBySuper(request: RemotingCommand, { auth, gate }: SecurityContext): boolean {
   return (
     !gate.authenticates(request) ||
     auth.user(field(request, AccessField.ACCESS_KEY))?.isSuper === true
   )
 }
 
-function checkSuper(request: RemotingCommand, broker: BrokerContext, verb: string): void {
+function checkSuper(request: RemotingCommand, broker: SecurityContext, verb: string): void {
   if (!isBySuper(request, broker))
     throw new AuthError(`The super user can only be ${verb} by super user`)
 }
@@ -68,7 +68,7 @@ function shownUser(user: User, isForSuper: boolean): UserInfo {
 function userRequest(
   code: number,
   change: (old: User | undefined, given: UserInfo) => UserInfo
-): Handler {
+): Handler<SecurityContext> {
   return handler(code, true, async (request, broker) => {
     const username = field(request, 'username')
     if (username === '') return invalidParameter(request, 'The username is blank')
@@ -148,7 +148,7 @@ const listAcls = handler(RequestCode.AUTH_LIST_ACL, false, (request, broker) => 
   return success(acls.length === 0 ? null : AclInfos.encode(acls))
 })
 
-export const authAdminHandlers: readonly Handler[] = [
+export const authAdminHandlers: readonly Handler<SecurityContext>[] = [
   createUser,
   updateUser,
   deleteUser,

@@ -5,6 +5,7 @@ import {
   ResponseCode,
   response
 } from '../../../protocol/index.ts'
+import type { ClusterContext } from '../../cluster/context.ts'
 import {
   ConfigFileError,
   ConfigForbiddenError,
@@ -14,11 +15,10 @@ import {
   reportWithoutEffect
 } from '../../config/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import type { BrokerContext } from '../context.ts'
 import { invalidParameter, success } from './refusals.ts'
 
 /** GET_BROKER_CONFIG (26): settings of this node, with its current role and id. */
-const showConfig: Handler = {
+const showConfig: Handler<ClusterContext> = {
   code: RequestCode.GET_BROKER_CONFIG,
   aboutThisMember: true,
   needsLeader: false,
@@ -40,7 +40,7 @@ const BODY_BYTES_MAX = 65_536
  * UPDATE_BROKER_CONFIG (25): changes settings of this node, all lines or none. The changed keys are
  * written to the file given with `-c`; without one a change lasts until the next start.
  */
-const updateConfig: Handler = {
+const updateConfig: Handler<ClusterContext> = {
   code: RequestCode.UPDATE_BROKER_CONFIG,
   aboutThisMember: true,
   needsLeader: false,
@@ -93,7 +93,7 @@ function whatIsLeft(update: ConfigUpdate, isKept: boolean): string | null {
   return left.length === 0 ? null : left.join('\n')
 }
 
-function logUpdate(broker: BrokerContext, update: ConfigUpdate, by: string): void {
+function logUpdate(broker: ClusterContext, update: ConfigUpdate, by: string): void {
   const { file } = broker.config
   broker.logger.info(
     file === null ? 'Configuration changed until the next start' : 'Configuration changed',
@@ -114,4 +114,4 @@ function logUpdate(broker: BrokerContext, update: ConfigUpdate, by: string): voi
     )
 }
 
-export const settingsAdminHandlers: readonly Handler[] = [showConfig, updateConfig]
+export const settingsAdminHandlers: readonly Handler<ClusterContext>[] = [showConfig, updateConfig]

@@ -1,12 +1,13 @@
 import { RequestCode } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { success } from './refusals.ts'
 
 /**
  * CLEAN_EXPIRED_CONSUMEQUEUE (306): always answers 0, as RocketMQ does if it finds nothing. Queue
  * entries are removed together with the log that they point to, so none is ever left.
  */
-const cleanExpiredQueues: Handler = {
+const cleanExpiredQueues: Handler<MetadataContext> = {
   code: RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE,
   aboutThisMember: true,
   needsLeader: false,
@@ -16,7 +17,7 @@ const cleanExpiredQueues: Handler = {
 }
 
 /** CLEAN_UNUSED_TOPIC (316): removes queues and offsets of topics that have no settings. */
-const cleanUnusedTopics: Handler = {
+const cleanUnusedTopics: Handler<MetadataContext> = {
   code: RequestCode.CLEAN_UNUSED_TOPIC,
   aboutThisMember: true,
   needsLeader: true,
@@ -32,7 +33,7 @@ const cleanUnusedTopics: Handler = {
 }
 
 /** DELETE_EXPIRED_COMMITLOG (329): deletes the expired part of the log now, at any hour. */
-const deleteExpiredLog: Handler = {
+const deleteExpiredLog: Handler<MetadataContext> = {
   code: RequestCode.DELETE_EXPIRED_COMMITLOG,
   aboutThisMember: true,
   needsLeader: true,
@@ -43,7 +44,7 @@ const deleteExpiredLog: Handler = {
   }
 }
 
-export const storeAdminHandlers: readonly Handler[] = [
+export const storeAdminHandlers: readonly Handler<MetadataContext>[] = [
   cleanExpiredQueues,
   cleanUnusedTopics,
   deleteExpiredLog

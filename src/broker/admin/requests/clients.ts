@@ -25,15 +25,15 @@ import { RemotingError } from '../../../remoting/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { ClientInfo, Subscription } from '../../metadata/clients/index.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
-import type { BrokerContext } from '../context.ts'
 import { success, systemError } from './refusals.ts'
 
 /**
  * GET_CONSUMER_CONNECTION_LIST (203): members connected to this node. Tools choose the way to reset
  * offsets by the answer's code 206.
  */
-const consumerConnections: Handler = {
+const consumerConnections: Handler<MetadataContext> = {
   code: RequestCode.GET_CONSUMER_CONNECTION_LIST,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -72,7 +72,7 @@ function connectionOf(client: ClientInfo): {
 }
 
 /** GET_PRODUCER_CONNECTION_LIST (204): members of a producer group connected to this node. */
-const producerConnections: Handler = {
+const producerConnections: Handler<MetadataContext> = {
   code: RequestCode.GET_PRODUCER_CONNECTION_LIST,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -84,7 +84,7 @@ const producerConnections: Handler = {
 }
 
 /** GET_ALL_PRODUCER_INFO (328): all producer groups connected to this node. */
-const allProducers: Handler = {
+const allProducers: Handler<MetadataContext> = {
   code: RequestCode.GET_ALL_PRODUCER_INFO,
   needsLeader: false,
   handle(_request, _caller, broker) {
@@ -105,7 +105,7 @@ const allProducers: Handler = {
 }
 
 /** GET_CONSUMER_RUNNING_INFO (307): forwarded to the client, which is connected here. */
-const runningInfo: Handler = {
+const runningInfo: Handler<MetadataContext> = {
   code: RequestCode.GET_CONSUMER_RUNNING_INFO,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -123,7 +123,7 @@ const runningInfo: Handler = {
  * CONSUME_MESSAGE_DIRECTLY (309): has one client consume the message with this id, and returns its
  * result. The id may name any member as host, since all have the same log.
  */
-const consumeDirectly: Handler = {
+const consumeDirectly: Handler<MetadataContext> = {
   code: RequestCode.CONSUME_MESSAGE_DIRECTLY,
   needsLeader: false,
   async handle(request, caller, broker) {
@@ -160,7 +160,7 @@ const PARALLEL_MAX = 64
  * INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223): asks one or all members for their offsets of a topic
  * (221).
  */
-const consumerStatus: Handler = {
+const consumerStatus: Handler<MetadataContext> = {
   code: RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS,
   needsLeader: false,
   async handle(request, _caller, broker) {
@@ -193,7 +193,7 @@ const consumerStatus: Handler = {
 async function offsetsOf(
   member: ClientInfo,
   fields: { topic: string; group: string },
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<QueueTable<number> | null> {
   try {
     const answer = await member.connection.invoke(
@@ -223,7 +223,7 @@ const RELAY_TIMEOUT_MS = 10_000
 async function relayToConsumer(
   to: { group: string; clientId: string },
   question: { code: number; fields: Record<string, string>; body: Buffer | null },
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<RemotingCommand> {
   const { group, clientId } = to
   const client = broker.consumers.findMember(group, clientId)
@@ -263,7 +263,7 @@ export function subscriptionDataOf(subscription: Subscription): SubscriptionData
   })
 }
 
-export const clientAdminHandlers: readonly Handler[] = [
+export const clientAdminHandlers: readonly Handler<MetadataContext>[] = [
   consumerConnections,
   producerConnections,
   allProducers,

@@ -16,12 +16,12 @@ import { keyLag } from '../../consume/keyed/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { Pace } from '../../core/largeAnswers.ts'
 import { StatName } from '../../core/stats/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { success, topicUnknown } from './refusals.ts'
 
 /** GET_CONSUME_STATS (208): how far a group is behind, by queue. */
-const consumeStats: Handler = {
+const consumeStats: Handler<AdminContext> = {
   code: RequestCode.GET_CONSUME_STATS,
   needsLeader: false,
   async handle(request, caller, broker) {
@@ -51,7 +51,7 @@ function topicsToShow(
   group: string,
   topic: string,
   topicList: string[],
-  broker: BrokerContext
+  broker: AdminContext
 ): string[] {
   // Removes duplicates.
   if (topicList.length > 0) return [...new Set(topicList)]
@@ -64,7 +64,7 @@ function topicsToShow(
  * Returns the topics that a connected group subscribes to now, as it is not behind in others; null
  * if the group is not connected.
  */
-function liveTopics(group: string, broker: BrokerContext): { has(topic: string): boolean } | null {
+function liveTopics(group: string, broker: AdminContext): { has(topic: string): boolean } | null {
   const live = broker.consumers.find(group)?.subscriptions
   return live === undefined || live.size === 0 ? null : live
 }
@@ -75,7 +75,7 @@ async function addTopic(
   group: string,
   settings: TopicSettings,
   queues: number,
-  broker: BrokerContext,
+  broker: AdminContext,
   pace: Pace
 ): Promise<void> {
   const topic = settings.topicName
@@ -90,7 +90,7 @@ async function addTopic(
   addRate(stats, group, topic, broker)
 }
 
-function addRate(stats: ConsumeStats, group: string, topic: string, broker: BrokerContext): void {
+function addRate(stats: ConsumeStats, group: string, topic: string, broker: AdminContext): void {
   const rate = broker.stats.find(StatName.GROUP_GET_NUMS, `${topic}@${group}`)
   stats.consumeTps += rate?.spans().minute.tps ?? 0
 }
@@ -99,7 +99,7 @@ async function queueProgress(
   group: string,
   topic: string,
   queueId: number,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<OffsetWrapper> {
   const { store, stats } = broker
   const { queues } = store
@@ -126,7 +126,7 @@ const ALL_QUEUES = -1
  * With `sums`, which RocketMQ does not know, a topic has one entry: that costs a tenth for large
  * clusters.
  */
-const brokerConsumeStats: Handler = {
+const brokerConsumeStats: Handler<AdminContext> = {
   code: RequestCode.GET_BROKER_CONSUME_STATS,
   needsLeader: false,
   async handle(request, caller, broker) {
@@ -168,7 +168,7 @@ async function addSum(
   stats: ConsumeStats,
   group: string,
   { topicName: topic, writeQueueNums }: TopicSettings,
-  broker: BrokerContext,
+  broker: AdminContext,
   pace: Pace
 ): Promise<void> {
   const { store, config } = broker
@@ -193,7 +193,7 @@ async function addSum(
 }
 
 /** Collects the topics of all groups in one pass over the offsets. */
-function topicsByGroup(broker: BrokerContext, orderedOnly: boolean): Map<string, TopicSettings[]> {
+function topicsByGroup(broker: AdminContext, orderedOnly: boolean): Map<string, TopicSettings[]> {
   const topics = new Map<string, TopicSettings[]>()
   for (const group of broker.store.tables.groups.keys()) topics.set(group, [])
   for (const key of broker.store.tables.offsets.keys()) {
@@ -206,7 +206,7 @@ function topicsByGroup(broker: BrokerContext, orderedOnly: boolean): Map<string,
 }
 
 /** QUERY_CONSUME_TIME_SPAN (303): oldest, newest and consumed store time of each queue. */
-const consumeTimeSpan: Handler = {
+const consumeTimeSpan: Handler<AdminContext> = {
   code: RequestCode.QUERY_CONSUME_TIME_SPAN,
   needsLeader: false,
   async handle(request, _caller, broker) {
@@ -225,7 +225,7 @@ async function spanOf(
   group: string,
   topic: string,
   queueId: number,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<QueueTimeSpan> {
   const { store } = broker
   const timeAt = (offset: number): Promise<number> =>
@@ -247,7 +247,7 @@ async function spanOf(
 }
 
 /** QUERY_TOPICS_BY_CONSUMER (343, 5.3): topics for which a group has offsets. */
-const topicsByConsumer: Handler = {
+const topicsByConsumer: Handler<AdminContext> = {
   code: RequestCode.QUERY_TOPICS_BY_CONSUMER,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -258,7 +258,7 @@ const topicsByConsumer: Handler = {
 }
 
 /** QUERY_SUBSCRIPTION_BY_CONSUMER (345, 5.3): a connected group's subscription to a topic. */
-const subscriptionByConsumer: Handler = {
+const subscriptionByConsumer: Handler<AdminContext> = {
   code: RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -275,7 +275,7 @@ const subscriptionByConsumer: Handler = {
   }
 }
 
-export const consumptionAdminHandlers: readonly Handler[] = [
+export const consumptionAdminHandlers: readonly Handler<AdminContext>[] = [
   consumeStats,
   brokerConsumeStats,
   consumeTimeSpan,

@@ -6,7 +6,7 @@ import {
   TopicList
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import type { BrokerContext } from '../context.ts'
+import type { AdminContext } from '../context.ts'
 import { removeGroup } from './groups.ts'
 import { groupProblemText, invalidParameter, success } from './refusals.ts'
 import { deletionRefusal, removeTopic } from './topics.ts'
@@ -20,7 +20,7 @@ const HELD_MS = 500_000
  * DELETE_TOPIC_IN_BROKER_LIST (5002, 5.5.1): like 215 for each topic. If one may not be deleted,
  * none is.
  */
-const deleteTopicList: Handler = {
+const deleteTopicList: Handler<AdminContext> = {
   code: RequestCode.DELETE_TOPIC_IN_BROKER_LIST,
   needsLeader: true,
   heldMs: () => HELD_MS,
@@ -37,7 +37,7 @@ const deleteTopicList: Handler = {
 }
 
 /** DELETE_SUBSCRIPTION_GROUP_LIST (5003, 5.5.1): like 207 for each group. */
-const deleteGroupList: Handler = {
+const deleteGroupList: Handler<AdminContext> = {
   code: RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST,
   needsLeader: true,
   heldMs: () => HELD_MS,
@@ -74,7 +74,7 @@ function listRefusal(
 async function paced(
   names: readonly string[],
   perSecond: number,
-  { platform: { clock } }: BrokerContext,
+  { platform: { clock } }: AdminContext,
   remove: (name: string) => Promise<void>
 ): Promise<void> {
   let nextMs = 0
@@ -86,4 +86,7 @@ async function paced(
   }
 }
 
-export const deleteListHandlers: readonly Handler[] = [deleteTopicList, deleteGroupList]
+export const deleteListHandlers: readonly Handler<AdminContext>[] = [
+  deleteTopicList,
+  deleteGroupList
+]

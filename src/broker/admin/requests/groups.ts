@@ -18,7 +18,7 @@ import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { forgetAwaited } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { AdminContext } from '../context.ts'
 import {
   type AttributeRules,
   alterAttributes,
@@ -40,7 +40,7 @@ import {
  * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). The retry topic is created by the group's first
  * heartbeat.
  */
-const updateGroup: Handler = {
+const updateGroup: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -64,7 +64,7 @@ const GROUPS_MAX = 1_000
  * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225, 5.3): like 200 for each group. If one is invalid,
  * none is changed.
  */
-const updateGroupList: Handler = {
+const updateGroupList: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -93,7 +93,7 @@ const updateGroupList: Handler = {
  * DELETE_SUBSCRIPTIONGROUP (207). Deletes the offsets too if `removeOffset` (4.9) or `cleanOffset`
  * (5.3) is set. An unknown group is no error.
  */
-const deleteGroup: Handler = {
+const deleteGroup: Handler<AdminContext> = {
   code: RequestCode.DELETE_SUBSCRIPTIONGROUP,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -110,7 +110,7 @@ export async function removeGroup(
   group: string,
   wantsClean: boolean,
   caller: Caller,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<void> {
   const { store } = broker
   // As in RocketMQ 5.5. The offsets of a lite group would keep lite topics from expiring.
@@ -138,7 +138,7 @@ export async function removeGroup(
 const READ_BIT = 4
 
 /** GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201): the replicated table. Every member answers. */
-const groupTable: Handler = {
+const groupTable: Handler<AdminContext> = {
   code: RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
   needsLeader: false,
   handle(_request, _caller, broker) {
@@ -166,7 +166,7 @@ const groupTable: Handler = {
  * GET_SUBSCRIPTIONGROUP_CONFIG (352, 5.x). Returns defaults for an unknown group that may be
  * created, as proxies rely on it; RocketMQ creates the group.
  */
-const groupConfig: Handler = {
+const groupConfig: Handler<AdminContext> = {
   code: RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -182,7 +182,7 @@ const groupConfig: Handler = {
  * UPDATE_AND_GET_GROUP_FORBIDDEN (353, 5.3): returns whether a group may read a topic; `readable`
  * sets it.
  */
-const groupForbidden: Handler = {
+const groupForbidden: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -290,7 +290,7 @@ function groupSettingsOf(
 async function putGroup(
   settings: GroupSettings,
   caller: Caller,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<void> {
   const known = broker.groups.find(settings.groupName) !== undefined
   const put = () => broker.store.execute({ type: 'putGroup', group: settings })
@@ -302,7 +302,7 @@ async function putGroup(
   })
 }
 
-export const groupAdminHandlers: readonly Handler[] = [
+export const groupAdminHandlers: readonly Handler<AdminContext>[] = [
   updateGroup,
   updateGroupList,
   deleteGroup,

@@ -1,4 +1,5 @@
 import type { Handler } from '../../core/handler.ts'
+import type { AdminContext } from '../context.ts'
 import { accessAdminHandlers, checkAccess } from './access.ts'
 import { authAdminHandlers } from './auth.ts'
 import { settingsAdminHandlers } from './brokerConfig.ts'
@@ -18,7 +19,7 @@ import { topicAdminHandlers } from './topics.ts'
  * Handlers for topics, groups, accounts, statistics, queries, and requests that are forwarded to
  * clients.
  */
-export const adminHandlers: readonly Handler[] = [
+export const adminHandlers: readonly Handler<AdminContext>[] = [
   ...topicAdminHandlers,
   ...groupAdminHandlers,
   ...deleteListHandlers,

@@ -14,8 +14,8 @@ import {
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
-import type { BrokerContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { success, systemError } from './refusals.ts'
 
@@ -23,7 +23,7 @@ import { success, systemError } from './refusals.ts'
  * VIEW_MESSAGE_BY_ID (33): sent to the address in the message's id, which may be a follower by now,
  * so every member answers.
  */
-const viewMessage: Handler = {
+const viewMessage: Handler<MetadataContext> = {
   code: RequestCode.VIEW_MESSAGE_BY_ID,
   needsLeader: false,
   async handle(request, caller, broker) {
@@ -40,7 +40,7 @@ const viewMessage: Handler = {
 const HEADER_ROOM_BYTES = 65_536
 
 /** QUERY_MESSAGE (12): by key, or by unique key with `_UNIQUE_KEY_QUERY`. */
-const queryMessage: Handler = {
+const queryMessage: Handler<MetadataContext> = {
   code: RequestCode.QUERY_MESSAGE,
   needsLeader: false,
   async handle(request, _caller, broker) {
@@ -92,7 +92,7 @@ function newestThatFit(messages: readonly Buffer[]): readonly Buffer[] {
 const UNITS_MAX = 10_000
 
 /** QUERY_CONSUME_QUEUE (321): units of a queue, and whether a group's filter accepts them. */
-const queryConsumeQueue: Handler = {
+const queryConsumeQueue: Handler<MetadataContext> = {
   code: RequestCode.QUERY_CONSUME_QUEUE,
   needsLeader: false,
   async handle(request, _caller, broker) {
@@ -149,7 +149,7 @@ function passesByTag(subscription: Subscription | undefined, tagsCode: number): 
 async function unitsFrom(
   from: { topic: string; queueId: number; index: number; count: number },
   subscription: Subscription | undefined,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<ConsumeQueueData[]> {
   const data: ConsumeQueueData[] = []
   while (data.length < from.count) {
@@ -172,7 +172,7 @@ async function unitsFrom(
   return data
 }
 
-export const messageAdminHandlers: readonly Handler[] = [
+export const messageAdminHandlers: readonly Handler<MetadataContext>[] = [
   viewMessage,
   queryMessage,
   queryConsumeQueue

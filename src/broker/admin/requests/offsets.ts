@@ -29,7 +29,7 @@ import { readsByPop } from '../../metadata/assignment/index.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { AdminContext } from '../context.ts'
 import { success, systemError } from './refusals.ts'
 import { logicalOffsetsByTime, storeLogicalOffsets } from './staticReset.ts'
 
@@ -52,7 +52,7 @@ interface Reset {
  * of 5.x the broker does it. With useServerSideResetOffset the broker always does it, and the next
  * pull is told.
  */
-const resetOffset: Handler = {
+const resetOffset: Handler<AdminContext> = {
   code: RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -108,7 +108,7 @@ async function resetStatic(
   topic: StaticTopic,
   reset: Reset,
   caller: Caller,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<RemotingCommand> {
   const { group, timestamp } = reset
   if (broker.groups.find(group) === undefined)
@@ -128,7 +128,7 @@ async function atBroker(
   request: RemotingCommand,
   reset: Reset,
   caller: Caller,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<RemotingCommand> {
   const { topic, group, timestamp } = reset
   const { store } = broker
@@ -180,7 +180,7 @@ function oneQueue(
   { topic, group }: Reset,
   queueId: number,
   offset: number,
-  broker: BrokerContext
+  broker: AdminContext
 ): QueueTable<number> | RemotingCommand {
   const min = broker.store.queues.minOffset(topic.topicName, queueId)
   const max = broker.store.queues.maxOffset(topic.topicName, queueId)
@@ -199,7 +199,7 @@ async function byTime(
   reset: Reset,
   only: number,
   version: number,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<QueueTable<number> | RemotingCommand> {
   const topic = reset.topic.topicName
   const { store } = broker
@@ -228,7 +228,7 @@ function tellMembers(
   reset: Reset,
   table: QueueTable<number>,
   members: readonly ClientInfo[],
-  broker: BrokerContext
+  broker: AdminContext
 ): void {
   for (const [{ topic, queueId }, offset] of table)
     broker.offsets.order.told(`${topic}@${reset.group}@${queueId}`, offset)
@@ -255,7 +255,7 @@ function tellMembers(
 async function storeOffsets(
   reset: Reset,
   table: QueueTable<number>,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<void> {
   const offsets: ConsumerOffset[] = table.map(([queue, offset]) => ({
     group: reset.group,
@@ -270,7 +270,7 @@ async function storeOffsets(
  * CLONE_GROUP_OFFSET (314): copies another group's offsets of a topic, or of all its topics except
  * retries. Without `offline`, a connected group's current subscriptions limit the topics.
  */
-const cloneOffset: Handler = {
+const cloneOffset: Handler<AdminContext> = {
   code: RequestCode.CLONE_GROUP_OFFSET,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -310,7 +310,7 @@ const NOTHING_TO_CORRECT = 2 ** 63
  * QUERY_CORRECTION_OFFSET (308): smallest offset of all groups by queue, without `filterGroups`.
  * RocketMQ also deletes the offsets of those groups.
  */
-const correctionOffset: Handler = {
+const correctionOffset: Handler<AdminContext> = {
   code: RequestCode.QUERY_CORRECTION_OFFSET,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -334,7 +334,7 @@ const correctionOffset: Handler = {
 }
 
 /** GET_ALL_CONSUMER_OFFSET (43): RocketMQ's replicas copy offsets with it; here it is for tools. */
-const allConsumerOffsets: Handler = {
+const allConsumerOffsets: Handler<AdminContext> = {
   code: RequestCode.GET_ALL_CONSUMER_OFFSET,
   needsLeader: false,
   async handle(_request, caller, broker) {
@@ -360,7 +360,7 @@ const allConsumerOffsets: Handler = {
 }
 
 /** GET_ALL_DELAY_OFFSET (45): delivered offset of each delay level in use. */
-const allDelayOffsets: Handler = {
+const allDelayOffsets: Handler<AdminContext> = {
   code: RequestCode.GET_ALL_DELAY_OFFSET,
   needsLeader: false,
   handle(_request, _caller, broker) {
@@ -373,7 +373,7 @@ const allDelayOffsets: Handler = {
   }
 }
 
-export const offsetAdminHandlers: readonly Handler[] = [
+export const offsetAdminHandlers: readonly Handler<AdminContext>[] = [
   resetOffset,
   cloneOffset,
   correctionOffset,

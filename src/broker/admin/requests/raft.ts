@@ -8,6 +8,7 @@ import {
   SLAVE_PRIORITY
 } from '../../../protocol/index.ts'
 import type { MembershipChange } from '../../../raft/index.ts'
+import type { ClusterContext } from '../../cluster/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { recordBackup } from '../conditions/index.ts'
 import { invalidParameter, success, systemError } from './refusals.ts'
@@ -34,7 +35,7 @@ function answer({ refusal, text, leaderId }: RaftAnswer): RemotingCommand {
   return success(RaftAnswerBody.encode(body))
 }
 
-const raftStatus: Handler = {
+const raftStatus: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_STATUS,
   aboutThisMember: true,
   needsLeader: false,
@@ -95,7 +96,7 @@ function parseChange(fields: Record<string, string>): MembershipChange | string 
   }
 }
 
-const changeMember: Handler = {
+const changeMember: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_CHANGE_MEMBER,
   aboutThisMember: true,
   needsLeader: true,
@@ -107,7 +108,7 @@ const changeMember: Handler = {
   }
 }
 
-const transferLeader: Handler = {
+const transferLeader: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_TRANSFER_LEADER,
   aboutThisMember: true,
   needsLeader: true,
@@ -128,7 +129,7 @@ const transferLeader: Handler = {
   }
 }
 
-const forceRecover: Handler = {
+const forceRecover: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_FORCE_RECOVER,
   aboutThisMember: true,
   needsLeader: false,
@@ -144,7 +145,7 @@ const forceRecover: Handler = {
   }
 }
 
-const makeBackup: Handler = {
+const makeBackup: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_MAKE_BACKUP,
   aboutThisMember: true,
   needsLeader: false,
@@ -156,7 +157,7 @@ const makeBackup: Handler = {
   }
 }
 
-const readBackup: Handler = {
+const readBackup: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_READ_BACKUP,
   aboutThisMember: true,
   needsLeader: false,
@@ -172,7 +173,7 @@ const readBackup: Handler = {
   }
 }
 
-const backupDone: Handler = {
+const backupDone: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_BACKUP_DONE,
   needsLeader: true,
   repeatable: true,
@@ -185,7 +186,7 @@ const backupDone: Handler = {
   }
 }
 
-const takeOver: Handler = {
+const takeOver: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_TAKE_OVER,
   aboutThisMember: true,
   needsLeader: false,
@@ -198,7 +199,7 @@ const takeOver: Handler = {
   }
 }
 
-export const raftAdminHandlers: readonly Handler[] = [
+export const raftAdminHandlers: readonly Handler<ClusterContext>[] = [
   takeOver,
   raftStatus,
   changeMember,

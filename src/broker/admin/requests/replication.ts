@@ -6,6 +6,7 @@ import {
   RequestCode
 } from '../../../protocol/index.ts'
 import type { FollowerProgress } from '../../../raft/index.ts'
+import type { ClusterContext } from '../../cluster/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { success } from './refusals.ts'
 
@@ -37,7 +38,7 @@ function connectionOf(
   }
 }
 
-const haStatus: Handler = {
+const haStatus: Handler<ClusterContext> = {
   code: RequestCode.GET_BROKER_HA_STATUS,
   aboutThisMember: true,
   needsLeader: false,
@@ -85,7 +86,7 @@ const haStatus: Handler = {
   }
 }
 
-const epochCache: Handler = {
+const epochCache: Handler<ClusterContext> = {
   code: RequestCode.GET_BROKER_EPOCH_CACHE,
   aboutThisMember: true,
   needsLeader: false,
@@ -110,4 +111,4 @@ const epochCache: Handler = {
   }
 }
 
-export const replicationAdminHandlers: readonly Handler[] = [haStatus, epochCache]
+export const replicationAdminHandlers: readonly Handler<ClusterContext>[] = [haStatus, epochCache]

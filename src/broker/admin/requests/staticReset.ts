@@ -7,9 +7,9 @@ import {
   requiredLong
 } from '../../../protocol/index.ts'
 import type { Caller } from '../../core/handler.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { offsetHandlers } from '../../metadata/offsets/index.ts'
 import { overLogicalQueues, type StaticTopic } from '../../metadata/staticTopics/index.ts'
-import type { BrokerContext } from '../context.ts'
 
 const handlers = new Map(overLogicalQueues(offsetHandlers).map(each => [each.code, each]))
 
@@ -21,7 +21,7 @@ export async function logicalOffsetsByTime(
   { topicName: topic, mapping }: StaticTopic,
   timestamp: number,
   caller: Caller,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<QueueTable<number>> {
   const brokerName = logicalBrokerName(mapping.scope)
   const table: QueueTable<number> = []
@@ -40,7 +40,7 @@ export async function storeLogicalOffsets(
   group: string,
   table: QueueTable<number>,
   caller: Caller,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<void> {
   for (const [{ topic, queueId }, offset] of table) {
     const fields = { topic, queueId: String(queueId), commitOffset: String(offset) }
@@ -57,7 +57,7 @@ async function ask(
   code: number,
   fields: Record<string, string>,
   caller: Caller,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<Record<string, string>> {
   const answer = await handlers.get(code)!.handle(brokerRequest(code, fields), caller, broker)
   if (answer?.code === ResponseCode.SUCCESS) return answer.extFields ?? {}

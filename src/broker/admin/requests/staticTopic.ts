@@ -8,6 +8,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { mappingProblem, mergedMapping } from '../../metadata/staticTopics/index.ts'
+import type { AdminContext } from '../context.ts'
 import { changeFailed, invalidParameter } from './refusals.ts'
 import { putTopic, topicRefusal, topicSettingsOf, wantedTopic } from './topicSettings.ts'
 
@@ -18,7 +19,7 @@ import { putTopic, topicRefusal, topicSettingsOf, wantedTopic } from './topicSet
  * `endsAreFinal` in the answer says that the ends of queues that have left this group will not
  * change: all sends that it accepted before are stored. RocketMQ cannot promise that.
  */
-export const updateStaticTopic: Handler = {
+export const updateStaticTopic: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
   needsLeader: true,
   repeatable: true,

@@ -12,7 +12,7 @@ import {
 import { PENDING_SENDS_MAX, PUT_LATENCY_BUCKETS } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { findings } from '../conditions/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { AdminContext } from '../context.ts'
 import { success, systemError } from './refusals.ts'
 
 /** RocketMQ's value for "no buffer pool". */
@@ -23,7 +23,7 @@ const NO_BUFFER_POOL = 2_147_483_647
  * (`AdminBrokerProcessor.prepareRuntimeInfo`). Keys about thread pools show sends that wait for
  * their commit, or 0.
  */
-const runtimeInfo: Handler = {
+const runtimeInfo: Handler<AdminContext> = {
   code: RequestCode.GET_BROKER_RUNTIME_INFO,
   aboutThisMember: true,
   needsLeader: false,
@@ -50,7 +50,7 @@ const runtimeInfo: Handler = {
 
 type Part = Record<string, string | number>
 
-function identity(broker: BrokerContext): Part {
+function identity(broker: AdminContext): Part {
   const { reportedVersion } = broker.config.values
   return {
     bootTimestamp: broker.startedMs,
@@ -63,7 +63,7 @@ function identity(broker: BrokerContext): Part {
   }
 }
 
-function dailyTotals({ stats }: BrokerContext): Part {
+function dailyTotals({ stats }: AdminContext): Part {
   return {
     msgPutTotalYesterdayMorning: stats.putTotalYesterdayMorning,
     msgPutTotalTodayMorning: stats.putTotalTodayMorning,
@@ -74,7 +74,7 @@ function dailyTotals({ stats }: BrokerContext): Part {
   }
 }
 
-function puts({ store, stats }: BrokerContext): Part {
+function puts({ store, stats }: AdminContext): Part {
   const { counters } = store
   const { putLatencyBuckets: buckets, putLatencyMaxMs: longestMs } = counters
   const times = Math.max(1, counters.putMessages)
@@ -92,7 +92,7 @@ function puts({ store, stats }: BrokerContext): Part {
 }
 
 /** Returns rates, each over the last 10, 60 and 600 s. */
-function rates({ rates }: BrokerContext): Part {
+function rates({ rates }: AdminContext): Part {
   const text = (...names: Parameters<typeof rates.perSecond>): string =>
     rates
       .perSecond(...names)
@@ -110,7 +110,7 @@ function rates({ rates }: BrokerContext): Part {
   }
 }
 
-function log(broker: BrokerContext): Part {
+function log(broker: AdminContext): Part {
   const runtime = broker.store.runtime()
   const ratio = javaDouble(runtime.diskRatio)
   return {
@@ -137,7 +137,7 @@ function log(broker: BrokerContext): Part {
   }
 }
 
-function queues(broker: BrokerContext): Part {
+function queues(broker: AdminContext): Part {
   const { values } = broker.config
   const part: Part = {
     sendThreadPoolQueueSize: broker.store.runtime().pendingSends,
@@ -161,7 +161,7 @@ function queues(broker: BrokerContext): Part {
 }
 
 /** Returns `delivered,stored` for each delay level in use. */
-function delays(broker: BrokerContext): Part {
+function delays(broker: AdminContext): Part {
   const { store, config } = broker
   const part: Part = {}
   for (let level = 1; level <= config.settings.delayLevelsMs.length; level++) {
@@ -177,7 +177,7 @@ function delays(broker: BrokerContext): Part {
  * Returns figures of 5.3's timer wheel. Here no wheel can lag behind its queue, so only the waiting
  * messages count.
  */
-function timers(broker: BrokerContext): Part {
+function timers(broker: AdminContext): Part {
   return {
     timerReadBehind: 0,
     timerOffsetBehind: 0,
@@ -188,14 +188,14 @@ function timers(broker: BrokerContext): Part {
 }
 
 /** Returns when the certificate for other members expires, ms since 1970. */
-async function memberTls({ config, platform }: BrokerContext): Promise<Part> {
+async function memberTls({ config, platform }: AdminContext): Promise<Part> {
   const { memberTls: files } = config.settings
   if (files === null) return {}
   return { raftTlsExpires: await expiryOf(platform.disk, files.certPath).catch(() => 0) }
 }
 
 /** Returns what an operator has to know, as `warning.<name>` or `critical.<name>`. */
-async function conditionsOf(broker: BrokerContext): Promise<Part> {
+async function conditionsOf(broker: AdminContext): Promise<Part> {
   const part: Part = {}
   for (const { condition, details } of await findings(broker)) {
     const { name, severity, says, ofGroup } = condition
@@ -206,14 +206,14 @@ async function conditionsOf(broker: BrokerContext): Promise<Part> {
   return part
 }
 
-async function capacity(broker: BrokerContext): Promise<string> {
+async function capacity(broker: AdminContext): Promise<string> {
   const { rootDirectory } = broker.config.settings
   const { totalBytes, freeBytes } = await broker.platform.disk.space(rootDirectory)
   return `Total : ${bytesText(totalBytes)}, Free : ${bytesText(freeBytes)}.`
 }
 
 /** VIEW_BROKER_STATS_DATA (315): this node's counts of the last minute, hour and day. */
-const statsData: Handler = {
+const statsData: Handler<AdminContext> = {
   code: RequestCode.VIEW_BROKER_STATS_DATA,
   aboutThisMember: true,
   needsLeader: false,
@@ -284,4 +284,4 @@ export function bytesText(bytes: number): string {
   return `${scaled.toFixed(1)} ${UNITS[unit]}`
 }
 
-export const statsAdminHandlers: readonly Handler[] = [runtimeInfo, statsData]
+export const statsAdminHandlers: readonly Handler<AdminContext>[] = [runtimeInfo, statsData]

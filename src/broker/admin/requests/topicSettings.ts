@@ -25,6 +25,7 @@ import {
   topicProblemText
 } from '../../../protocol/index.ts'
 import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
 import { isStatic, queuesUsed } from '../../metadata/staticTopics/index.ts'
 import {
@@ -33,7 +34,6 @@ import {
   queueCount,
   TOPIC_QUEUES_MAX
 } from '../../metadata/topics/index.ts'
-import type { BrokerContext } from '../context.ts'
 import {
   AttributeError,
   type AttributeRules,
@@ -82,7 +82,7 @@ export function wantedTopic(fields: ExtFields): TopicConfig {
 export function topicRefusal(
   request: RemotingCommand,
   wanted: TopicConfig,
-  broker: BrokerContext,
+  broker: ConsumeContext,
   mapping: QueueMapping | undefined = broker.topics.find(wanted.topicName)?.mapping
 ): RemotingCommand | null {
   const name = wanted.topicName
@@ -144,7 +144,7 @@ export function topicSettingsOf(
 export async function putTopic(
   settings: TopicSettings,
   caller: Caller,
-  broker: BrokerContext
+  broker: ConsumeContext
 ): Promise<void> {
   const present = broker.topics.find(settings.topicName)
   const misfit = isCompacted(settings.attributes) ? compactionMisfit(settings) : null
@@ -190,7 +190,7 @@ function compactionMisfit(settings: TopicSettings): string | null {
 async function beginNewQueues(
   present: TopicSettings,
   settings: TopicSettings,
-  { store }: BrokerContext
+  { store }: ConsumeContext
 ): Promise<void> {
   const topic = settings.topicName
   const queues = queueCount(settings)

@@ -25,7 +25,7 @@ import { StatName } from '../../core/stats/index.ts'
 import { forgetAwaited } from '../../metadata/groups/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { AdminContext } from '../context.ts'
 import {
   changeFailed,
   invalidParameter,
@@ -45,7 +45,7 @@ import {
 } from './topicSettings.ts'
 
 /** UPDATE_AND_CREATE_TOPIC (17). Name servers are told before the answer. */
-const updateTopic: Handler = {
+const updateTopic: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_CREATE_TOPIC,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -71,7 +71,7 @@ const RETAINED_PER_ENTRY = 1_000
  * UPDATE_AND_CREATE_TOPIC_LIST (18, 5.3): like 17 for each topic. If one is invalid, none is
  * changed.
  */
-const updateTopicList: Handler = {
+const updateTopicList: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_CREATE_TOPIC_LIST,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -101,7 +101,7 @@ const updateTopicList: Handler = {
  * DELETE_TOPIC_IN_BROKER (215): deletes settings, queues and all groups' offsets (5.3; 4.9 leaves
  * the offsets). A new topic of this name gets nothing of it (R-P3). An unknown topic is no error.
  */
-const deleteTopic: Handler = {
+const deleteTopic: Handler<AdminContext> = {
   code: RequestCode.DELETE_TOPIC_IN_BROKER,
   needsLeader: true,
   async handle(request, caller, broker) {
@@ -117,7 +117,7 @@ const deleteTopic: Handler = {
 export function deletionRefusal(
   request: RemotingCommand,
   topic: string,
-  broker: BrokerContext
+  broker: AdminContext
 ): RemotingCommand | null {
   if (topic.trim() === '') return invalidParameter(request, topicProblemText('blank'))
   // The broker's own topics hold waiting messages, so they are protected whatever the settings
@@ -131,7 +131,7 @@ export function deletionRefusal(
 export async function removeTopic(
   topic: string,
   caller: Caller,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<void> {
   const { clearRetryTopicWhenDeleteTopic: clearsRetries } = broker.config.values
   const groups = clearsRetries ? broker.store.tables.groupsOf(topic) : []
@@ -150,7 +150,7 @@ export async function removeTopic(
 }
 
 /** Deletes the retained messages that MQTT clients published to the topic. */
-async function deleteRetained(topic: string, { store }: BrokerContext): Promise<void> {
+async function deleteRetained(topic: string, { store }: AdminContext): Promise<void> {
   const room = retainedSpace(topic)
   const keys = [...store.tables.values(room).keys()]
   for (let at = 0; at < keys.length; at += RETAINED_PER_ENTRY)
@@ -165,7 +165,7 @@ async function deleteRetained(topic: string, { store }: BrokerContext): Promise<
 async function deleteRetryTopics(
   topic: string,
   groups: readonly string[],
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<void> {
   const isOwn = (name: string, group: string): boolean =>
     !broker.gate.isOn ||
@@ -181,7 +181,7 @@ async function deleteRetryTopics(
 }
 
 /** GET_ALL_TOPIC_CONFIG (21): the replicated table. Every member answers. */
-const topicTable: Handler = {
+const topicTable: Handler<AdminContext> = {
   code: RequestCode.GET_ALL_TOPIC_CONFIG,
   needsLeader: false,
   handle(_request, _caller, broker) {
@@ -208,7 +208,7 @@ const topicTable: Handler = {
 
 function detailOf(
   { topicName, mapping }: StaticTopic,
-  broker: BrokerContext
+  broker: AdminContext
 ): TopicQueueMappingDetail {
   return mappingDetailOf(topicName, broker.config.settings.brokerName, mapping)
 }
@@ -217,7 +217,7 @@ function detailOf(
  * GET_TOPIC_CONFIG (351, 5.x): one topic, with `lo` its logical queues too. Tools of 5.x accept
  * only code 17 for an unknown one.
  */
-const topicConfig: Handler = {
+const topicConfig: Handler<AdminContext> = {
   code: RequestCode.GET_TOPIC_CONFIG,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -232,7 +232,7 @@ const topicConfig: Handler = {
 }
 
 /** GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305): tools hide these topics from users. */
-const systemTopics: Handler = {
+const systemTopics: Handler<AdminContext> = {
   code: RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER,
   needsLeader: false,
   handle(_request, _caller, broker) {
@@ -253,7 +253,7 @@ const systemTopics: Handler = {
  * GET_TOPIC_STATS_INFO (202): every queue, also empty ones, since tools wait for them after they
  * created a topic.
  */
-const topicStats: Handler = {
+const topicStats: Handler<AdminContext> = {
   code: RequestCode.GET_TOPIC_STATS_INFO,
   needsLeader: false,
   async handle(request, caller, broker) {
@@ -281,7 +281,7 @@ const topicStats: Handler = {
 async function queueRange(
   topic: string,
   queueId: number,
-  broker: BrokerContext
+  broker: AdminContext
 ): Promise<TopicOffset> {
   const { store } = broker
   const maxOffset = store.queues.maxOffset(topic, queueId)
@@ -297,7 +297,7 @@ async function queueRange(
  * QUERY_TOPIC_CONSUME_BY_WHO (300): groups that subscribe to the topic now, and those with an
  * offset for it.
  */
-const topicGroups: Handler = {
+const topicGroups: Handler<AdminContext> = {
   code: RequestCode.QUERY_TOPIC_CONSUME_BY_WHO,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -310,7 +310,7 @@ const topicGroups: Handler = {
   }
 }
 
-export const topicAdminHandlers: readonly Handler[] = [
+export const topicAdminHandlers: readonly Handler<AdminContext>[] = [
   updateTopic,
   updateStaticTopic,
   updateTopicList,

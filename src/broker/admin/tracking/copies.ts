@@ -1,4 +1,5 @@
 /** Delays, retries and dead letters are copies of a message. All of them keep its UNIQ_KEY. */
+
 import { reasonOf } from '../../../platform/index.ts'
 import {
   DLQ_PREFIX,
@@ -13,9 +14,9 @@ import {
   SystemTopic
 } from '../../../protocol/index.ts'
 import { NOT_INDEXED, type Store } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import { Pace } from '../../core/largeAnswers.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
-import type { BrokerContext } from '../context.ts'
 
 /** Topics in which messages wait before they reach their own. */
 export const WAITING_TOPICS: readonly string[] = [
@@ -54,7 +55,7 @@ export class CopyReader {
   isComplete: boolean = true
   #historyFailure: string | null = null
 
-  constructor({ store, platform }: Pick<BrokerContext, 'store' | 'platform'>) {
+  constructor({ store, platform }: Pick<CoreContext, 'store' | 'platform'>) {
     this.#pace = new Pace(platform.clock)
     this.#store = store
   }

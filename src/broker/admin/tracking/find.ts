@@ -13,8 +13,8 @@ import {
 import type { Store } from '../../../store/index.ts'
 import { keyNamed } from '../../consume/keyed/index.ts'
 import { clientOf } from '../../core/caller.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { Handler } from '../../core/handler.ts'
-import type { BrokerContext } from '../context.ts'
 import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 
 /** One request ends after so many topics, or after this time, ms. The next one continues. */
@@ -58,7 +58,7 @@ function rankOf(topic: string): string {
 }
 
 async function search(
-  { store, gate, platform }: BrokerContext,
+  { store, gate, platform }: CoreContext,
   { sender, key, ranks }: { sender: Sender; key: string; ranks: readonly string[] }
 ): Promise<FoundMessages> {
   const { clock } = platform

@@ -1,6 +1,7 @@
 import { endOfTurn, Turns } from '../../../platform/index.ts'
 import { ResponseCode, response } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { hostOf } from '../../core/limits/index.ts'
 
@@ -11,7 +12,7 @@ const OF_USER_MAX = 64
  * Runs the requests of each user, or of each host without access control, one after the other. A
  * search may read tens of megabytes, and a line for all would let one user keep the others waiting.
  */
-export function inTurns(handler: Handler): Handler {
+export function inTurns<Context extends CoreContext>(handler: Handler<Context>): Handler<Context> {
   const turns = new Turns()
   return {
     ...handler,

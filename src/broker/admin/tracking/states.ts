@@ -1,4 +1,5 @@
 /** The state of one copy of a message for one group, from the log's tables. */
+
 import {
   dlqTopic,
   encodePopHandle,
@@ -19,12 +20,12 @@ import {
   type PopQueueRef
 } from '../../../store/index.ts'
 import { keyNamed } from '../../consume/keyed/index.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
-import type { BrokerContext } from '../context.ts'
 import type { Copy } from './copies.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  MetadataContext,
   'store' | 'config' | 'topics' | 'consumers' | 'stats' | 'storeHost'
 >
 

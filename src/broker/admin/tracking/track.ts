@@ -24,8 +24,8 @@ import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { PopService } from '../../consume/pop/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
-import type { BrokerContext } from '../context.ts'
 import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 import { stateOf } from './states.ts'
 
@@ -48,7 +48,7 @@ interface Wanted {
 }
 
 /** TRACK_MESSAGE: all copies of a message in this log, with their states. */
-export const trackMessage = (pops: Pops): Handler => ({
+export const trackMessage = (pops: Pops): Handler<MetadataContext> => ({
   code: TRACK_MESSAGE,
   needsLeader: true,
   repeatable: true,
@@ -98,7 +98,7 @@ async function wantedOf(
   { extFields: fields }: RemotingCommand,
   sender: Sender,
   reader: CopyReader,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<Wanted | RemotingCommand> {
   const needsOf = (topic: string) => [topicNeed(topic, READ)]
   const offset = optionalLong(fields, 'offset')
@@ -118,7 +118,7 @@ async function wantedOf(
   return refusal ?? { topic: named.origin, uniqueKey: named.uniqueKey, named }
 }
 
-function groupsOf(topic: string, { consumers, store }: BrokerContext): string[] {
+function groupsOf(topic: string, { consumers, store }: MetadataContext): string[] {
   const lite = [...store.tables.groups.values()].filter(each => liteGroupOf(each)?.parent === topic)
   return [
     ...consumers.groupsOfTopic(topic),
@@ -134,7 +134,7 @@ async function copiesOf(
   { topic, uniqueKey, named }: Wanted,
   groups: readonly string[],
   reader: CopyReader,
-  { store }: BrokerContext
+  { store }: MetadataContext
 ): Promise<Copy[]> {
   const ofGroups = groups.flatMap(group => [
     retryTopic(group),
@@ -159,7 +159,7 @@ async function copiesOf(
 async function entriesOf(
   copies: readonly Copy[],
   groups: readonly string[],
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<MessageCopy[]> {
   const original = copies.findLast(({ topic, origin }) => topic === origin)
   const entries: MessageCopy[] = []

@@ -13,7 +13,6 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection, RequestHandler } from '../../../remoting/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { placeOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { isOldKey } from '../../core/members/keys.ts'
@@ -24,6 +23,7 @@ import {
   unwrapForwarded
 } from '../../core/members/mark.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
+import type { ClusterContext } from '../context.ts'
 import { type Forwarder, Introductions } from '../forward/index.ts'
 
 /**
@@ -39,7 +39,7 @@ const OWN_CODES: ReadonlySet<number> = new Set([
 
 /** Passes requests to their handlers, on this node or at the leader. */
 export class Dispatcher {
-  readonly #broker: BrokerContext
+  readonly #broker: ClusterContext
   readonly #acceptsWrites: () => boolean
   readonly #handlers = new Map<number, Handler>()
   #forwarder: Forwarder | null = null
@@ -51,7 +51,7 @@ export class Dispatcher {
     null
 
   /** `acceptsWrites` returns whether this node leads and is not handing over. */
-  constructor(broker: BrokerContext, acceptsWrites: () => boolean) {
+  constructor(broker: ClusterContext, acceptsWrites: () => boolean) {
     this.#broker = broker
     this.#acceptsWrites = acceptsWrites
     const { store, platform, address } = broker

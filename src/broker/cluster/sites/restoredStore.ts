@@ -1,8 +1,8 @@
 import { RaftRequestCode, RaftStatusBody, type RemotingCommand } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { ClusterContext } from '../context.ts'
 import type { SiteFile } from './siteFile.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store'>
+type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'store'>
 
 /** Time for which other members are awaited if their number is unknown, ms. */
 const WAIT_MS = 30_000

@@ -17,13 +17,13 @@ import {
   signed
 } from '../../../protocol/index.ts'
 import { forkedMessages } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { memberKeyOf } from '../../core/members/keys.ts'
+import type { ClusterContext } from '../context.ts'
 import { RestoredStore } from './restoredStore.ts'
 import type { SiteFile } from './siteFile.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
+type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
 
 const LOOK_MS = 1_000
 const ASK_TIMEOUT_MS = 2_000
@@ -308,10 +308,10 @@ export class Sites {
     return client.invoke(address, command, ASK_TIMEOUT_MS)
   }
 
-  handlers(): Handler[] {
+  handlers(): Handler<ClusterContext>[] {
     const { store, config, logger } = this.#broker
     const ofThisMember = { aboutThisMember: true, needsLeader: false } as const
-    const status: Handler = {
+    const status: Handler<ClusterContext> = {
       ...ofThisMember,
       code: RaftRequestCode.SITE_STATUS,
       servedAfterRemoval: true,
@@ -329,7 +329,7 @@ export class Sites {
         return response(ResponseCode.SUCCESS, null, null, body)
       }
     }
-    const takeOver: Handler = {
+    const takeOver: Handler<ClusterContext> = {
       ...ofThisMember,
       code: RaftRequestCode.SITE_TAKE_OVER,
       handle: async (_request, caller) => {

@@ -15,10 +15,10 @@ import {
   signRequest
 } from '../../../protocol/index.ts'
 import { ELECTION_TIMEOUT_MS, type RaftStatus } from '../../../raft/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { ClusterContext } from '../context.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ClusterContext,
   | 'platform'
   | 'logger'
   | 'config'

@@ -8,6 +8,7 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { PopService } from '../pop/index.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
@@ -15,7 +16,7 @@ import { untilLogApplied } from './untilLogApplied.ts'
 const ANSWER_LENGTH = 2 * 1024 * 1024
 
 /** GATEWAY_READ: returns values that gateways have stored, and which gateways are dead. */
-export const gatewayRead = (pops: PopService): Handler => ({
+export const gatewayRead = (pops: PopService): Handler<ConsumeContext> => ({
   code: GATEWAY_READ,
   needsLeader: true,
   repeatable: true,

@@ -29,7 +29,6 @@ import {
   type StoreTables,
   type TopicSettings
 } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { leadershipOf, storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import {
@@ -40,11 +39,12 @@ import {
   type SendRefusal
 } from '../../produce/intake/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { PopService } from '../pop/index.ts'
 import { type Rooms, roomForSessions } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'store' | 'topics' | 'stats'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'topics' | 'stats'>
 
 /**
  * Namespace with the last stored request of each gateway: its number, and the positions of refused
@@ -97,7 +97,11 @@ function told(
  * Creates the handler of GATEWAY_STORE. Messages and their changes become one entry, so that a
  * failover separates them no more than it doubles them.
  */
-export function gatewayStore(path: SendPath, pops: PopService, rooms: Rooms): Handler {
+export function gatewayStore(
+  path: SendPath,
+  pops: PopService,
+  rooms: Rooms
+): Handler<ConsumeContext> {
   /** Requests with messages, by gateway: a repeated one waits for the first. */
   const sending = new Turns()
   /**
@@ -142,7 +146,7 @@ function changesProblem(changes: readonly GatewayChange[]): string | null {
 
 /** Applies changes without messages, each if its condition holds. */
 async function change(
-  { store }: BrokerContext,
+  { store }: ConsumeContext,
   changes: readonly GatewayChange[]
 ): Promise<RemotingCommand> {
   const answer = GatewayStored.of()

@@ -1,6 +1,6 @@
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { SendPath } from '../../produce/send/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { PopService } from '../pop/index.ts'
 import { gatewayRead } from './gatewayRead.ts'
 import { gatewayStore } from './gatewayStore.ts'
@@ -10,9 +10,9 @@ export { retainedFiller, sessionsFiller } from './rooms.ts'
 
 /** Handlers for gateways of other protocols, which keep their state in the log. */
 export function gatewayHandlers(
-  broker: BrokerContext,
+  broker: ConsumeContext,
   path: SendPath,
   pops: PopService
-): readonly Handler[] {
+): readonly Handler<ConsumeContext>[] {
   return [gatewayStore(path, pops, new Rooms(broker)), gatewayRead(pops)]
 }

@@ -2,12 +2,13 @@
  * Memory for the values of gateways, which every member has. Retained messages and sessions have a
  * room each, so that neither can keep out the other.
  */
+
 import { GATEWAY_SPACE, type GatewayChange, RETAINED_SPACES } from '../../../protocol/index.ts'
 import type { StoreTables } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { ConsumeContext } from '../context.ts'
 
-type Needs = Pick<BrokerContext, 'store' | 'limits'>
+type Needs = Pick<ConsumeContext, 'store' | 'limits'>
 
 const MB = 1024 * 1024
 /** Room for retained messages, characters. One RocketMQ topic gets half of it at most. */

@@ -1,5 +1,5 @@
 import { pause } from '../../../platform/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { ConsumeContext } from '../context.ts'
 
 /** Interval at which the end of the log is looked for, ms. Disks take as long for an entry. */
 const LOOK_MS = 1
@@ -12,7 +12,7 @@ const LOOK_MS = 1
 export async function untilLogApplied({
   store,
   platform
-}: Pick<BrokerContext, 'platform' | 'store'>): Promise<void> {
+}: Pick<ConsumeContext, 'platform' | 'store'>): Promise<void> {
   const { lastIndex } = store.raft.status()
   while ((await store.raft.readIndex()) < lastIndex) await pause(platform.clock, LOOK_MS)
 }

@@ -13,6 +13,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { KeyedService } from './keyedService.ts'
 import { type Operation, retry, rewind, skip } from './operations.ts'
 import { keyProgress } from './progress.ts'
@@ -22,7 +23,7 @@ const LIST_DEFAULT = 100
 const LIST_MAX = 1_000
 
 /** GET_KEY_PROGRESS and CHANGE_KEY. */
-export function keyHandlers(keyed: KeyedService): Handler[] {
+export function keyHandlers(keyed: KeyedService): Handler<ConsumeContext>[] {
   return [
     {
       code: GET_KEY_PROGRESS,

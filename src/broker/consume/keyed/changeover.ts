@@ -1,9 +1,10 @@
 /** Remains of the ways in which a group read a topic before it went by key. */
-import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
-import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 
-type Needs = Pick<BrokerContext, 'store' | 'config' | 'gate'>
+import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { ConsumeContext } from '../context.ts'
+
+type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
 
 /** Interval at which the end of a changeover is looked for, ms. */
 export const CHANGEOVER_LOOK_MS = 100

@@ -19,11 +19,11 @@ import {
   Shares,
   StoreError
 } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { PromiseWaiter } from '../../core/due/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { checkRead } from '../pop/checks.ts'
 import { POLL_LOOK_MS, type PopRequest } from '../pop/popRequest.ts'
 import { deadMessage } from '../pop/retryMessage.ts'
@@ -37,7 +37,7 @@ import type { Given, Want } from './serving.ts'
 import { shortName, topicLog } from './topicLog.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   | 'platform'
   | 'logger'
   | 'config'

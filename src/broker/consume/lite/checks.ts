@@ -1,9 +1,9 @@
 import type { Sender } from '../../../access/index.ts'
 import { type RemotingCommand, ResponseCode, response, TopicPerm } from '../../../protocol/index.ts'
 import { POP_MESSAGES_MAX } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { idRefusal } from '../../metadata/clients/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { checkInvisible } from '../pop/checks.ts'
 import type { PopRequest } from '../pop/popRequest.ts'
 import type { Audience } from './audiences.ts'
@@ -18,7 +18,7 @@ const LATE_MS = 500
  */
 export function checkLitePop(
   pop: PopRequest,
-  broker: Pick<BrokerContext, 'config' | 'store' | 'topics' | 'groups'>
+  broker: Pick<ConsumeContext, 'config' | 'store' | 'topics' | 'groups'>
 ): RemotingCommand | null {
   const { config, store, topics, groups } = broker
   const host = config.settings.publicHost
@@ -60,7 +60,7 @@ export function liteIdRefusal(
   clientId: string,
   audience: Audience | undefined,
   sender: Sender,
-  broker: Pick<BrokerContext, 'platform' | 'producers' | 'consumers' | 'gate'>
+  broker: Pick<ConsumeContext, 'platform' | 'producers' | 'consumers' | 'gate'>
 ): RemotingCommand | null {
   const owner = audience?.ownerOf(clientId, broker.platform.clock.monotonicMs())
   return idRefusal(clientId, sender, broker, owner)

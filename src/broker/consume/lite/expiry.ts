@@ -2,12 +2,12 @@ import { type Clock, pause, reasonOf, type Timer } from '../../../platform/index
 import { liteTopicOf } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { hasClients, type LightQueue, type Loss } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { Audiences } from './audiences.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import type { LiteSubscriptions } from './subscriptions.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store'>
+type Needs = Pick<ConsumeContext, 'platform' | 'logger' | 'store'>
 
 /** Interval at which lite topics and subscriptions are looked at (liteTtlCheckInterval), ms. */
 const CHECK_MS = 120_000

@@ -17,10 +17,10 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { LightQueue, TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Answer, Caller, Handler } from '../../core/handler.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { type Audiences, queuesOf, unreadOf } from './audiences.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
@@ -33,11 +33,11 @@ const TOP = 20
  * GET_BROKER_LITE_INFO (200074) to TRIGGER_LITE_DISPATCH (200079), what mqadmin 5.5 asks
  * (`LiteManagerProcessor`).
  */
-export function liteInfoHandlers(audiences: () => Audiences): Handler[] {
+export function liteInfoHandlers(audiences: () => Audiences): Handler<ConsumeContext>[] {
   const handler = (
     code: number,
-    answer: (request: RemotingCommand, broker: BrokerContext, caller: Caller) => Answer
-  ): Handler => ({
+    answer: (request: RemotingCommand, broker: ConsumeContext, caller: Caller) => Answer
+  ): Handler<ConsumeContext> => ({
     code,
     needsLeader: true,
     handle: (request, caller, broker) => answer(request, broker, caller)
@@ -66,7 +66,7 @@ function success(body: Buffer): RemotingCommand {
   return response(ResponseCode.SUCCESS, null, null, body)
 }
 
-function brokerInfo(broker: BrokerContext, audiences: Audiences): RemotingCommand {
+function brokerInfo(broker: ConsumeContext, audiences: Audiences): RemotingCommand {
   const { config, store } = broker
   const { tables } = store
   const topicMeta = new Map<string, number>()
@@ -105,14 +105,14 @@ function minutesOf({ attributes }: TopicSettings): number {
   return Number(attributes?.['lite.topic.expiration'] ?? -1)
 }
 
-function groupsOf(parent: string, { store }: BrokerContext): string[] {
+function groupsOf(parent: string, { store }: ConsumeContext): string[] {
   return [...store.tables.groups.values()]
     .filter(group => liteGroupOf(group)?.parent === parent)
     .map(({ groupName }) => groupName)
 }
 
 /** Returns a parent topic, or the answer to a request for another. */
-function liteParent(name: string, { topics }: BrokerContext): TopicSettings | RemotingCommand {
+function liteParent(name: string, { topics }: ConsumeContext): TopicSettings | RemotingCommand {
   const topic = topics.find(name)
   if (topic === undefined)
     return response(ResponseCode.TOPIC_NOT_EXIST, `Topic [${name}] not exist.`)
@@ -120,7 +120,7 @@ function liteParent(name: string, { topics }: BrokerContext): TopicSettings | Re
   return response(ResponseCode.INVALID_PARAMETER, `Topic [${name}] type not match.`)
 }
 
-function liteGroup(name: string, { groups }: BrokerContext): LiteGroup | RemotingCommand {
+function liteGroup(name: string, { groups }: ConsumeContext): LiteGroup | RemotingCommand {
   const group = groups.find(name)
   if (group === undefined)
     return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group [${name}] not exist.`)
@@ -130,7 +130,7 @@ function liteGroup(name: string, { groups }: BrokerContext): LiteGroup | Remotin
   )
 }
 
-function parentInfo({ extFields }: RemotingCommand, broker: BrokerContext): RemotingCommand {
+function parentInfo({ extFields }: RemotingCommand, broker: ConsumeContext): RemotingCommand {
   const parent = liteParent(requiredText(extFields, 'topic'), broker)
   if ('code' in parent) return parent
   const topic = parent.topicName
@@ -149,7 +149,7 @@ function parentInfo({ extFields }: RemotingCommand, broker: BrokerContext): Remo
 
 async function topicInfo(
   { extFields }: RemotingCommand,
-  broker: BrokerContext
+  broker: ConsumeContext
 ): Promise<RemotingCommand> {
   const parentTopic = requiredText(extFields, 'parentTopic')
   const liteTopic = requiredText(extFields, 'liteTopic')
@@ -179,7 +179,7 @@ async function topicInfo(
 
 function clientInfo(
   { extFields }: RemotingCommand,
-  broker: BrokerContext,
+  broker: ConsumeContext,
   audiences: Audiences
 ): RemotingCommand {
   const parentTopic = requiredText(extFields, 'parentTopic')
@@ -218,7 +218,7 @@ function clientInfo(
 
 async function groupInfo(
   request: RemotingCommand,
-  broker: BrokerContext,
+  broker: ConsumeContext,
   caller: Caller
 ): Promise<RemotingCommand> {
   const { extFields } = request
@@ -267,7 +267,7 @@ async function lagOf(
   queue: LightQueue,
   group: string,
   lagCount: number,
-  { store }: BrokerContext
+  { store }: ConsumeContext
 ): Promise<LiteLag> {
   const offset = Math.max(store.queues.minOffset(queue.name, 0), queue.readerOf(group)?.offset ?? 0)
   return {
@@ -280,7 +280,7 @@ async function lagOf(
 async function topicLag(
   body: ReturnType<typeof LiteGroupInfo.of>,
   liteTopic: string,
-  { store }: BrokerContext
+  { store }: ConsumeContext
 ): Promise<RemotingCommand> {
   const name = lightQueueOf(body.parentTopic, liteTopic)
   const brokerOffset = store.queues.maxOffset(name, 0)

@@ -1,8 +1,8 @@
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import { Feature } from '../../../raft/index.ts'
-import type { BrokerContext, LightUse } from '../../admin/context.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
+import type { ConsumeContext, LightUse } from '../context.ts'
 import type { PopPath } from '../pop/popPath.ts'
 import { Audiences, queuesOf } from './audiences.ts'
 import { LiteExpiry } from './expiry.ts'
@@ -12,7 +12,7 @@ import { PopLite } from './popLite.ts'
 import { LiteSubscriptions } from './subscriptions.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   | 'platform'
   | 'logger'
   | 'config'
@@ -60,7 +60,7 @@ export class LiteService implements LightUse {
     })
   }
 
-  handlers(): Handler[] {
+  handlers(): Handler<ConsumeContext>[] {
     return [
       this.#pops.handler,
       this.#subscriptions.handler,

@@ -9,10 +9,10 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { type LightQueue, orderFreeMs } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { LongPolls } from '../../core/waiting/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { notificationAnswer } from '../pop/notification.ts'
 import type { PopPath } from '../pop/popPath.ts'
 import { POLL_LOOK_MS, pollMsOf } from '../pop/popRequest.ts'
@@ -23,7 +23,7 @@ import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   | 'platform'
   | 'config'
   | 'store'
@@ -69,7 +69,7 @@ export class PopLite {
     this.#polls.wakeAll()
   }
 
-  get handler(): Handler {
+  get handler(): Handler<ConsumeContext> {
     return {
       code: RequestCode.POP_LITE_MESSAGE,
       needsLeader: true,

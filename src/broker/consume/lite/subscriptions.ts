@@ -12,15 +12,15 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { TakenOver } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { Audiences } from './audiences.ts'
 import { liteIdRefusal } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   'platform' | 'config' | 'store' | 'producers' | 'consumers' | 'groups' | 'lite' | 'gate'
 >
 
@@ -45,7 +45,7 @@ export class LiteSubscriptions {
    * has the change. Clients repeat their whole subscription every 30 s, which costs the log
    * nothing.
    */
-  get handler(): Handler {
+  get handler(): Handler<ConsumeContext> {
     return {
       code: RequestCode.LITE_SUBSCRIPTION_CTL,
       needsLeader: true,

@@ -13,14 +13,14 @@ import {
   response
 } from '../../../protocol/index.ts'
 import { POP_MESSAGES_MAX, type PopAck, type PopQueueRef } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { ConsumeContext } from '../context.ts'
 import { acknowledge, type KeyedService } from '../keyed/index.ts'
 import type { PopHolds } from './holds.ts'
 import type { InFlight } from './inFlight.ts'
 import { queueInFlight } from './queueInFlight.ts'
 
-type Needs = Pick<BrokerContext, 'store' | 'topics' | 'stats'>
+type Needs = Pick<ConsumeContext, 'store' | 'topics' | 'stats'>
 
 const NOTHING_NAMED = 'the batch names no message'
 
@@ -50,7 +50,7 @@ export class Acks {
     this.#holds = holds
   }
 
-  handlers(): Handler[] {
+  handlers(): Handler<ConsumeContext>[] {
     return [
       {
         code: RequestCode.ACK_MESSAGE,
@@ -175,7 +175,7 @@ export class Acks {
 /** Returns the answer to a request that names a missing queue; null if it exists. */
 export function checkQueue(
   { topic, queueId }: PopQueueRef,
-  broker: Pick<BrokerContext, 'topics'>,
+  broker: Pick<ConsumeContext, 'topics'>,
   remoteAddress: string
 ): RemotingCommand | null {
   const settings = broker.topics.findReadable(topic)
@@ -199,7 +199,7 @@ export function checkOffset(
   offset: number,
   extraInfo: string,
   end: number,
-  { store }: Pick<BrokerContext, 'store'>
+  { store }: Pick<ConsumeContext, 'store'>
 ): RemotingCommand | null {
   const { topic, queueId } = queue
   const minOffset = store.queues.minOffset(topic, queueId)

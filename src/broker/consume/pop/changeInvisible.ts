@@ -13,8 +13,8 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { PopQueueRef } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { ConsumeContext } from '../context.ts'
 import { type KeyedService, pause, renew } from '../keyed/index.ts'
 import { checkOffset, checkQueue } from './acks.ts'
 import { checkInvisible } from './checks.ts'
@@ -47,7 +47,7 @@ export function changeInvisibleTime(
   inFlight: InFlight,
   { holds, inFlight: limit }: Pick<PopPath, 'holds' | 'inFlight'>,
   keyed: KeyedService
-): Handler {
+): Handler<ConsumeContext> {
   return {
     code: RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
     needsLeader: true,
@@ -129,7 +129,7 @@ function notInFlight(): RemotingCommand {
 }
 
 function isHeldInOrder(
-  { store }: BrokerContext,
+  { store }: ConsumeContext,
   queue: PopQueueRef,
   offset: number,
   { popTime }: PopHandle
@@ -140,7 +140,7 @@ function isHeldInOrder(
 }
 
 async function changeInOrder(
-  broker: BrokerContext,
+  broker: ConsumeContext,
   holds: PopHolds,
   queue: PopQueueRef,
   offset: number,

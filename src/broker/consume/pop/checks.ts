@@ -6,16 +6,16 @@ import {
   TopicPerm
 } from '../../../protocol/index.ts'
 import { POP_MESSAGES_MAX, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import {
   isTagType,
   SubscriptionSyntaxError,
   tagSubscription
 } from '../../metadata/clients/index.ts'
 import { FilterSyntaxError, SQL92 } from '../../metadata/filter/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from './popRequest.ts'
 
-type Needs = Pick<BrokerContext, 'config' | 'store' | 'topics' | 'groups' | 'filters'>
+type Needs = Pick<ConsumeContext, 'config' | 'store' | 'topics' | 'groups' | 'filters'>
 
 /** A pop that arrives so long after its client stopped waiting has nobody to answer, ms. */
 const LATE_MS = 500
@@ -32,7 +32,7 @@ interface Asked {
  */
 export function checkRead(
   asked: Asked,
-  broker: Pick<BrokerContext, 'config' | 'topics' | 'groups'>,
+  broker: Pick<ConsumeContext, 'config' | 'topics' | 'groups'>,
   remoteAddress: string,
   verb = 'peeking'
 ): RemotingCommand | TopicSettings {
@@ -115,7 +115,7 @@ export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | Topi
 /** Refuses longer times than RocketMQ, whose timer message could not wait for them. */
 export function checkInvisible(
   invisibleMs: number,
-  broker: Pick<BrokerContext, 'config'>
+  broker: Pick<ConsumeContext, 'config'>
 ): RemotingCommand | null {
   const longestMs = broker.config.values.timerMaxDelaySec * 1_000
   if (invisibleMs >= 0 && invisibleMs <= longestMs) return null
@@ -127,7 +127,7 @@ export function checkInvisible(
 
 function setFilter(
   pop: PopRequest,
-  broker: Pick<BrokerContext, 'filters'>
+  broker: Pick<ConsumeContext, 'filters'>
 ): RemotingCommand | null {
   pop.tagHashes = null
   pop.filter = null

@@ -1,11 +1,11 @@
 import { getStoreTimestamp, popRetryTopics, retryMarkOf } from '../../../protocol/index.ts'
 import type { PopCheckpoint } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { ConsumeContext } from '../context.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
 import type { PopRequest } from './popRequest.ts'
 import { givenOut, Taken } from './take.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store'>
+type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 
 /** Time after an election in which clients repeat pops of the former leader, ms. */
 const REPEATED_MS = 60_000

@@ -2,9 +2,9 @@ import type { Timer } from '../../../platform/index.ts'
 import { popRetryTopics } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { ConsumeContext } from '../context.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'store'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store'>
 
 const LOOK_MS = 1_000
 /** Silence after which a gateway is dead, ms; each of its requests counts as a report. */

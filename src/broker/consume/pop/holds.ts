@@ -1,10 +1,10 @@
 import { isLightQueue, popRetryTopics } from '../../../protocol/index.ts'
 import type { Arrival } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { POLL_LOOK_MS, type PopRequest } from './popRequest.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store'>
+type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 
 /** Pops that wait for one topic, group and queue (-1: any), in order of arrival. */
 type Waiting = Set<PopRequest>

@@ -8,9 +8,9 @@ import {
   type PopQueueRef,
   type Store
 } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { ConsumeContext } from '../context.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'store'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store'>
 
 /** Acknowledgements of one command; a turn of the event loop may make several. */
 const ACKS_MAX = 2_000

@@ -6,16 +6,16 @@ import {
   response
 } from '../../../protocol/index.ts'
 import { orderFreeMs, type PopQueueRef, type TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { PollRoom } from '../../core/waiting/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { CHANGEOVER_LOOK_MS, type KeyedService, leftRetries, obstacleOf } from '../keyed/index.ts'
 import { checkRead } from './checks.ts'
 import { PopHolds } from './holds.ts'
 import { PopRequest, pollMsOf } from './popRequest.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store' | 'topics' | 'groups' | 'gate'>
+type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store' | 'topics' | 'groups' | 'gate'>
 
 /**
  * NOTIFICATION (200054): tells whether there is something to pop, with a long poll. Takes nothing.
@@ -37,7 +37,7 @@ export class Notifications {
     })
   }
 
-  get handler(): Handler {
+  get handler(): Handler<ConsumeContext> {
     return {
       code: RequestCode.NOTIFICATION,
       needsLeader: true,

@@ -6,9 +6,9 @@ import {
   response
 } from '../../../protocol/index.ts'
 import { PullStatus } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { KeyedService } from '../keyed/index.ts'
 import { checkRead } from './checks.ts'
 import type { PopHolds } from './holds.ts'
@@ -24,7 +24,7 @@ interface Peeked {
 }
 
 /** PEEK_MESSAGE (200052): answers what a pop would find, without taking it. */
-export const peekMessage: Handler = {
+export const peekMessage: Handler<ConsumeContext> = {
   code: RequestCode.PEEK_MESSAGE,
   needsLeader: true,
   repeatable: true,
@@ -61,7 +61,7 @@ export const peekMessage: Handler = {
 }
 
 async function peek(
-  broker: BrokerContext,
+  broker: ConsumeContext,
   group: string,
   topic: string,
   queueId: number,
@@ -100,7 +100,7 @@ async function peek(
 }
 
 /** POLLING_INFO (200055): counts the pops that wait for a topic, group and queue. */
-export function pollingInfo(holds: PopHolds, keyed: KeyedService): Handler {
+export function pollingInfo(holds: PopHolds, keyed: KeyedService): Handler<ConsumeContext> {
   return {
     code: RequestCode.POLLING_INFO,
     needsLeader: true,

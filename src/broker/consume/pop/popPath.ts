@@ -11,11 +11,11 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { type PopOrder, Shares, type TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { PollRoom } from '../../core/waiting/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { type KeyedService, leftRetries } from '../keyed/index.ts'
 import { checkPop } from './checks.ts'
 import { PopCommits } from './commits.ts'
@@ -28,7 +28,7 @@ import { PopPositions } from './positions.ts'
 import { type Taken, type TakenQueue, Taker } from './take.ts'
 
 export type PopNeeds = Pick<
-  BrokerContext,
+  ConsumeContext,
   | 'platform'
   | 'logger'
   | 'config'
@@ -114,7 +114,7 @@ export class PopPath {
     return this.#taker
   }
 
-  get handler(): Handler {
+  get handler(): Handler<ConsumeContext> {
     return {
       code: RequestCode.POP_MESSAGE,
       needsLeader: true,

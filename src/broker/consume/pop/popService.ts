@@ -2,6 +2,7 @@ import type { BatchAck } from '../../../protocol/index.ts'
 import type { PopAck } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { PollRoom } from '../../core/waiting/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { KeyedService, keyHandlers } from '../keyed/index.ts'
 import { Acks } from './acks.ts'
 import { changeInvisibleTime } from './changeInvisible.ts'
@@ -55,7 +56,7 @@ export class PopService {
     })
   }
 
-  handlers(): Handler[] {
+  handlers(): Handler<ConsumeContext>[] {
     return [
       this.#noting(this.#path.handler),
       ...this.#acks.handlers(),
@@ -67,7 +68,7 @@ export class PopService {
     ]
   }
 
-  #noting(handler: Handler): Handler {
+  #noting(handler: Handler<ConsumeContext>): Handler<ConsumeContext> {
     return {
       ...handler,
       handle: (request, caller, broker) => {

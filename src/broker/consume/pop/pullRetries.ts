@@ -1,13 +1,13 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { decodeStoredMessage, MessageProperty, retryTopic } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { leadershipOf, storeOnce } from '../../core/due/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { storedAgain } from '../../produce/intake/delivery.ts'
+import type { ConsumeContext } from '../context.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   | 'platform'
   | 'logger'
   | 'config'

@@ -8,8 +8,8 @@ import {
   requiredText
 } from '../../../protocol/index.ts'
 import type { PopQueueRef } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
+import type { ConsumeContext } from '../context.ts'
 
 /** Fields of a handle before the message's position in the log, which proxies add. */
 const POSITION_FIELD = 8
@@ -21,7 +21,7 @@ const POSITION_FIELD = 8
  */
 export async function queueInFlight(
   { extFields }: RemotingCommand,
-  broker: Pick<BrokerContext, 'store' | 'topics'>
+  broker: Pick<ConsumeContext, 'store' | 'topics'>
 ): Promise<PopQueueRef> {
   const group = requiredText(extFields, 'consumerGroup')
   const topic = requiredText(extFields, 'topic')

@@ -8,14 +8,14 @@ import type {
   PopAck,
   PopCheckpoint
 } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
 import { deadMessage, revivedMessage } from './retryMessage.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'groups' | 'stats' | 'gate' | 'storeHost'
 >
 

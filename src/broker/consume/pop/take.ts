@@ -20,10 +20,10 @@ import {
   StoreError,
   type TopicSettings
 } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { isYoungQueue, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from './popRequest.ts'
 import type { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
@@ -33,7 +33,7 @@ import { underOwnTopic } from './retryMessage.ts'
 const BUCKET_WAIT_MS = 2_500
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   | 'platform'
   | 'logger'
   | 'config'
@@ -457,7 +457,7 @@ export class Taker {
 
 /** Returns where a group without an offset begins in a queue. See `PopRequest` for the flags. */
 export async function firstOffset(
-  { store, config }: Pick<BrokerContext, 'config' | 'store'>,
+  { store, config }: Pick<ConsumeContext, 'config' | 'store'>,
   { group, topic, queueId }: PopQueueRef,
   fromMax: boolean,
   fromNext = false
@@ -480,7 +480,7 @@ export async function firstOffset(
  * Returns messages of one queue as a pop gives them out: retried ones under their original topic.
  */
 export function givenOut(
-  { config }: Pick<BrokerContext, 'config'>,
+  { config }: Pick<ConsumeContext, 'config'>,
   pop: PopRequest,
   { popTime, reviveQueueId }: Taken,
   { topic, queueId, startOffset }: PopQueueRef & { readonly startOffset: number },

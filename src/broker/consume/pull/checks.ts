@@ -10,7 +10,6 @@ import {
   TopicPerm
 } from '../../../protocol/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { DeletedRetriesFilter } from '../../core/deletedTopics.ts'
 import {
   type ConsumerGroup,
@@ -21,11 +20,12 @@ import {
 } from '../../metadata/clients/index.ts'
 import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { AskedSubscriptions } from './askedSubscriptions.ts'
 import type { Pull } from './pull.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   'config' | 'consumers' | 'topics' | 'groups' | 'forbidden' | 'filters' | 'store'
 >
 

@@ -20,7 +20,6 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_PATIENCE_MS } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import {
   isLogical,
@@ -28,13 +27,14 @@ import {
   type QueuePart,
   StaticPulls
 } from '../../metadata/staticTopics/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { AskedSubscriptions } from './askedSubscriptions.ts'
 import { PullChecks } from './checks.ts'
 import { Pull } from './pull.ts'
 import { PullTurns } from './turns.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ConsumeContext,
   | 'platform'
   | 'logger'
   | 'config'
@@ -153,7 +153,7 @@ export class PullPath {
   }
 
   /** Returns the general path, for static topics and headers that the scanner does not read. */
-  handlers(): Handler[] {
+  handlers(): Handler<ConsumeContext>[] {
     return [RequestCode.PULL_MESSAGE, RequestCode.LITE_PULL_MESSAGE].map(code => ({
       code,
       needsLeader: false,

@@ -27,7 +27,6 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import { PromiseWaiter } from '../../core/due/index.ts'
@@ -36,6 +35,7 @@ import { storedBytes } from '../../core/stats/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { ILLEGAL, IN_BATCH, IN_PLACE, type Intake } from '../../produce/intake/index.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { KeyedService } from '../keyed/index.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
@@ -58,7 +58,7 @@ interface SendBack {
  * dead letters. RocketMQ does not know three fields: `reason` and `stack`, which the copy keeps,
  * and `extraInfo`, the handle of a popped message.
  */
-export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler {
+export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler<ConsumeContext> {
   return {
     code: RequestCode.CONSUMER_SEND_MSG_BACK,
     needsLeader: true,
@@ -121,14 +121,14 @@ export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler {
  * Returns whether the message's RETRY_TOPIC can be believed. Consumers get the retry under that
  * topic, and any producer can set the property.
  */
-function keepsOrigin(message: StoredMessage, sender: Sender, { gate }: BrokerContext): boolean {
+function keepsOrigin(message: StoredMessage, sender: Sender, { gate }: ConsumeContext): boolean {
   const origin = message.properties.get(MessageProperty.RETRY_TOPIC)
   if (!gate.isOn || origin === undefined) return true
   return isGroupTopic(message.topic) && gate.allows(sender, topicNeed(origin, SUB))
 }
 
 async function putBack(
-  broker: BrokerContext,
+  broker: ConsumeContext,
   intake: Intake,
   back: SendBack
 ): Promise<RemotingCommand> {

@@ -14,14 +14,14 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { Shares } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Answer, Caller, Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import { shortName } from '../keyed/index.ts'
 import { Pace, SLACK_MS } from './pace.ts'
 import { teamOf } from './team.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'store' | 'groups' | 'limits' | 'gate'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'limits' | 'gate'>
 
 /** Keys that are being paced and requests that wait. One group gets a third, one team half. */
 const ENTRIES_MAX = 600_000
@@ -94,7 +94,7 @@ export class PermitService {
     this.#forget(Number.POSITIVE_INFINITY)
   }
 
-  get handler(): Handler {
+  get handler(): Handler<ConsumeContext> {
     return {
       code: TAKE_PERMITS,
       needsLeader: true,

@@ -16,13 +16,13 @@ import {
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { Shares } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { ConsumeContext } from '../context.ts'
 import { shortName } from '../keyed/index.ts'
 import { teamOf } from './team.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'store' | 'groups' | 'gate'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'gate'>
 
 /** Size of the reports of all groups, characters. */
 const CHARACTERS_MAX = 32 * 1_048_576
@@ -76,7 +76,7 @@ export class ReportService {
     this.#forget(Number.POSITIVE_INFINITY)
   }
 
-  handlers(): Handler[] {
+  handlers(): Handler<ConsumeContext>[] {
     const common = { needsLeader: true, repeatable: true } as const
     return [
       { ...common, code: PUT_REPORTS, handle: (request, caller) => this.#put(request, caller) },

@@ -1,7 +1,7 @@
 import type { RemotingCommand } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller } from '../../core/handler.ts'
+import type { ConsumeContext } from '../context.ts'
 
 /**
  * Returns the owner of a group's share of a limit: the sender's account, else the group's
@@ -11,7 +11,7 @@ export function teamOf(
   group: string,
   request: RemotingCommand,
   caller: Caller,
-  { gate }: Pick<BrokerContext, 'gate'>
+  { gate }: Pick<ConsumeContext, 'gate'>
 ): string {
   return (gate.isOn && clientOf(request, caller).user) || group.split('%', 1)[0] || group
 }

@@ -1,9 +1,9 @@
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { ConsumeContext } from '../context.ts'
 import { PermitService } from './permitService.ts'
 import { ReportService } from './reportService.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'store' | 'groups' | 'limits' | 'gate'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'limits' | 'gate'>
 
 /** Keeps rate limits and the reports of handlers, in memory, while this node leads. */
 export class WorkerService {
@@ -15,7 +15,7 @@ export class WorkerService {
     this.#permits = new PermitService(broker)
   }
 
-  handlers(): Handler[] {
+  handlers(): Handler<ConsumeContext>[] {
     return [this.#permits.handler, ...this.reports.handlers()]
   }
 

@@ -1,11 +1,8 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { DueAlarm } from './alarm.ts'
-import { type Mark, storeOnce } from './storeOnce.ts'
-
-type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store' | 'topics' | 'stats'>
+import { type DueContext, type Mark, storeOnce } from './storeOnce.ts'
 
 /** Message bytes of one entry; the first message always fits. */
 const ENTRY_BYTES_MAX = 1_048_576
@@ -66,7 +63,7 @@ interface Task {
  *                                              └─ in doubt ──▶ all wait for its mark
  */
 export class DueWork<T> {
-  readonly #broker: Needs
+  readonly #broker: DueContext
   readonly #options: DueWorkOptions
   readonly #alarm: DueAlarm
   readonly #leadership = new AbortController()
@@ -79,7 +76,7 @@ export class DueWork<T> {
   readonly #tasks: Task[] = []
   #landed: () => void = () => {}
 
-  constructor(broker: Needs, options: DueWorkOptions) {
+  constructor(broker: DueContext, options: DueWorkOptions) {
     this.#broker = broker
     this.#options = options
     const { timeMs, sleepMsMax } = options

@@ -6,12 +6,15 @@ import {
   type MessageInput,
   StoreError
 } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { CoreContext } from '../context.ts'
 import { awaitsDeletion, deletedTopicOf } from '../deletedTopics.ts'
 import { storedBytes } from '../stats/index.ts'
 import { type AppendOutcome, PromiseWaiter } from './promiseWaiter.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'store' | 'topics' | 'stats'>
+/** The parts of a broker that due work needs. */
+export interface DueContext extends Pick<CoreContext, 'platform' | 'logger' | 'store' | 'stats'> {
+  readonly topics: { isQueueOver(topic: string, queueId: number): boolean }
+}
 
 /** Interval at which an entry of unknown fate is looked for, ms. */
 const FATE_LOOK_MS = 100
@@ -43,7 +46,7 @@ export interface StoreOnceOptions {
  * promise rejects with NotLeaderError if the leadership ends first.
  */
 export function storeOnce(
-  broker: Needs,
+  broker: DueContext,
   messages: readonly MessageInput[],
   mark: Mark,
   options: StoreOnceOptions
@@ -69,7 +72,7 @@ export function storeOnce(
 }
 
 function append(
-  broker: Needs,
+  broker: DueContext,
   messages: readonly MessageInput[],
   mark: Mark,
   options: StoreOnceOptions
@@ -84,13 +87,13 @@ function append(
 }
 
 /** Returns a function that says whether the leadership of this moment still lasts. */
-export function leadershipOf({ store }: Pick<BrokerContext, 'store'>): () => boolean {
+export function leadershipOf({ store }: Pick<DueContext, 'store'>): () => boolean {
   const { term } = store.raft.status()
   return () => store.ready && store.raft.status().term === term
 }
 
 async function settled(
-  { store, platform, stats }: Needs,
+  { store, platform, stats }: DueContext,
   messages: readonly MessageInput[],
   mark: Mark,
   { leads, moves = false, inDoubt }: StoreOnceOptions,
@@ -112,7 +115,7 @@ async function settled(
 }
 
 async function execute(
-  { store }: Pick<BrokerContext, 'store'>,
+  { store }: Pick<DueContext, 'store'>,
   { commands }: Mark
 ): Promise<AppendOutcome> {
   try {

@@ -11,10 +11,10 @@ import {
   topicTypeOf
 } from '../../../protocol/index.ts'
 import { REQUEST_MODES, type RequestMode, requestModeText } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
 // From its file: the index.ts of that folder exports handlers, which need the context.
 import { consumerIds } from '../clients/consumerIds.ts'
+import type { MetadataContext } from '../context.ts'
 import { assign } from './allocate.ts'
 import { SubscribeRoutes } from './routes.ts'
 
@@ -25,7 +25,7 @@ const modesMax = 100_000
  * Handlers of 400 to 402: how the clients of a group read a topic, and which queues each of them
  * gets (RocketMQ's `QueryAssignmentProcessor`).
  */
-export function assignmentHandlers(broker: BrokerContext): Handler[] {
+export function assignmentHandlers(broker: MetadataContext): Handler<MetadataContext>[] {
   const routes = new SubscribeRoutes(broker)
   return [queryAssignment(routes), setMessageRequestMode, allRequestModes]
 }
@@ -35,7 +35,7 @@ export function assignmentHandlers(broker: BrokerContext): Handler[] {
  * `orderOnly`, which RocketMQ ignores, the answer only tells whether the topic orders by key or
  * has priorities.
  */
-function queryAssignment(routes: SubscribeRoutes): Handler {
+function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
   return {
     code: RequestCode.QUERY_ASSIGNMENT,
     needsLeader: false,
@@ -62,7 +62,7 @@ function queryAssignment(routes: SubscribeRoutes): Handler {
 }
 
 async function assignedTo(
-  broker: BrokerContext,
+  broker: MetadataContext,
   routes: SubscribeRoutes,
   body: QueryAssignmentRequestBody,
   share: number | null
@@ -76,7 +76,7 @@ async function assignedTo(
   return assign(body.strategyName, queues, body.clientId, clients, share)
 }
 
-function modeOf(broker: BrokerContext, topic: string, group: string): RequestMode {
+function modeOf(broker: MetadataContext, topic: string, group: string): RequestMode {
   const set = broker.store.tables.values(REQUEST_MODES).get(`${topic}@${group}`)
   if (set !== undefined) return JSON.parse(set) as RequestMode
   const { defaultMessageRequestMode, defaultPopShareQueueNum } = broker.config.values
@@ -89,7 +89,7 @@ function modeOf(broker: BrokerContext, topic: string, group: string): RequestMod
  * Returns whether the group reads the topic by POP. The broker then keeps its position, and clients
  * have no offsets.
  */
-export function readsByPop(broker: BrokerContext, topic: string, group: string): boolean {
+export function readsByPop(broker: MetadataContext, topic: string, group: string): boolean {
   return (
     broker.consumers.find(group)?.consumeType === 'CONSUME_POP' ||
     modeOf(broker, topic, group).mode === 'POP'
@@ -100,7 +100,7 @@ export function readsByPop(broker: BrokerContext, topic: string, group: string):
  * SET_MESSAGE_REQUEST_MODE (401), used by `mqadmin setConsumeMode`. The mode is in the log, so that
  * all members answer 400 alike.
  */
-const setMessageRequestMode: Handler = {
+const setMessageRequestMode: Handler<MetadataContext> = {
   code: RequestCode.SET_MESSAGE_REQUEST_MODE,
   needsLeader: true,
   repeatable: true,
@@ -127,7 +127,7 @@ const setMessageRequestMode: Handler = {
 }
 
 /** GET_ALL_MESSAGE_REQUEST_MODE (402): for tools that copy a broker. */
-const allRequestModes: Handler = {
+const allRequestModes: Handler<MetadataContext> = {
   code: RequestCode.GET_ALL_MESSAGE_REQUEST_MODE,
   needsLeader: false,
   handle(_request, _caller, broker) {

@@ -7,9 +7,9 @@ import {
   TopicPerm,
   TopicRouteData
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { MetadataContext } from '../context.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'config' | 'client' | 'topics'>
+type Needs = Pick<MetadataContext, 'platform' | 'config' | 'client' | 'topics'>
 
 /** Most topics in the cache. When it is full, it is cleared. */
 const topicsMax = 10_000

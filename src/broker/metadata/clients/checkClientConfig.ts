@@ -5,6 +5,7 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { FilterSyntaxError, SQL92 } from '../filter/index.ts'
 import { isTagType } from './subscription.ts'
 
@@ -13,7 +14,7 @@ import { isTagType } from './subscription.ts'
  * with the compiler's message for an invalid expression, and 1 while `enablePropertyFilter` is off,
  * in RocketMQ's words.
  */
-export const checkClientConfig: Handler = {
+export const checkClientConfig: Handler<MetadataContext> = {
   code: RequestCode.CHECK_CLIENT_CONFIG,
   needsLeader: false,
   handle(request, _caller, broker) {

@@ -7,14 +7,14 @@ import {
   requiredText,
   response
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { askOtherMembers } from './consumerIds.ts'
 
 /** Returns the user that is connected to this member with the id; undefined if none is. */
 function ownerOf(
   clientId: string,
-  { producers, consumers }: Pick<BrokerContext, 'producers' | 'consumers'>
+  { producers, consumers }: Pick<MetadataContext, 'producers' | 'consumers'>
 ): string | undefined {
   return (producers.findClient(clientId) ?? consumers.findClient(clientId))?.user
 }
@@ -26,7 +26,7 @@ function ownerOf(
 export function idRefusal(
   clientId: string,
   sender: Sender,
-  broker: Pick<BrokerContext, 'producers' | 'consumers' | 'gate'>,
+  broker: Pick<MetadataContext, 'producers' | 'consumers' | 'gate'>,
   owner: string | undefined = ownerOf(clientId, broker)
 ): RemotingCommand | null {
   const knowsUser = broker.gate.knowsUsers || sender.isDemanded === true
@@ -41,7 +41,7 @@ export function idRefusal(
  */
 export function ownerElsewhere(
   clientId: string,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<string | undefined> | null {
   if (!broker.gate.knowsUsers || ownerOf(clientId, broker) !== undefined) return null
   return askOtherMembers(broker, request(CLIENT_OWNER, { clientId })).then(answers =>
@@ -50,7 +50,7 @@ export function ownerElsewhere(
 }
 
 /** CLIENT_OWNER, from another member. */
-export const clientOwner: Handler = {
+export const clientOwner: Handler<MetadataContext> = {
   code: CLIENT_OWNER,
   needsLeader: false,
   handle({ extFields }, _caller, broker) {

@@ -5,7 +5,7 @@ import {
   ResponseCode,
   request
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { MetadataContext } from '../context.ts'
 
 /** Time for the answers of the other members, ms. */
 const ANSWERS_TIMEOUT_MS = 500
@@ -14,7 +14,7 @@ const ANSWERS_TIMEOUT_MS = 500
 export const OWN_CONSUMERS_ONLY = '__LMQ_OWN'
 
 /** Returns the client ids of a group's consumers that this member has heard. */
-export function heardConsumerIds(broker: BrokerContext, group: string): string[] {
+export function heardConsumerIds(broker: MetadataContext, group: string): string[] {
   const members = broker.consumers.find(group)?.members.values() ?? []
   return [...new Set([...members].map(({ clientId }) => clientId))]
 }
@@ -24,7 +24,7 @@ export function heardConsumerIds(broker: BrokerContext, group: string): string[]
  * heartbeats take, it asks the others too: a consumer that is missing in the list gives up its
  * queues. A restarted leader is in that position when the group hands the leadership back to it.
  */
-export async function consumerIds(broker: BrokerContext, group: string): Promise<string[]> {
+export async function consumerIds(broker: MetadataContext, group: string): Promise<string[]> {
   const ids = heardConsumerIds(broker, group)
   if (broker.knowsConsumers()) return ids
   const question = request(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
@@ -40,7 +40,7 @@ export async function consumerIds(broker: BrokerContext, group: string): Promise
 
 /** Resolves to the successful answers of the connected members. Late ones are left out. */
 export async function askOtherMembers(
-  broker: BrokerContext,
+  broker: MetadataContext,
   question: RemotingCommand
 ): Promise<RemotingCommand[]> {
   const { members, selfId } = broker.store.raft.status()

@@ -6,13 +6,14 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { consumerIds, heardConsumerIds, OWN_CONSUMERS_ONLY } from './consumerIds.ts'
 
 /**
  * GET_CONSUMER_LIST_BY_GROUP (38), as RocketMQ's `ConsumerManageProcessor`. An empty list is an
  * error, so that clients keep their queues. An incomplete one would take queues from consumers.
  */
-export const consumerList: Handler = {
+export const consumerList: Handler<MetadataContext> = {
   code: RequestCode.GET_CONSUMER_LIST_BY_GROUP,
   needsLeader: false,
   needsKnownConsumers: true,

@@ -7,9 +7,9 @@ import {
   response,
   type SubscriptionData
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
 import { awaitTopics } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
@@ -33,7 +33,7 @@ const bodyBytesMax = 2_097_152
  * reached. Each member gets heartbeats of its own. Only the leader creates groups and retry topics
  * for them; clients send heartbeats to it too.
  */
-export const heartbeat: Handler = {
+export const heartbeat: Handler<MetadataContext> = {
   code: RequestCode.HEART_BEAT,
   needsLeader: false,
   async handle(request, caller, broker) {
@@ -104,7 +104,7 @@ function takeConsumer(
   withoutSub: boolean,
   client: Registrant,
   caller: Caller,
-  broker: BrokerContext
+  broker: MetadataContext
 ): void {
   if (withoutSub && broker.consumers.touch(consumer.groupName, caller.connection)) return
   broker.consumers.register(
@@ -146,7 +146,7 @@ function subscriptionOf(data: SubscriptionData, filters: FilterCache): Subscript
   }
 }
 
-async function makeGroup(consumer: ConsumerData, broker: BrokerContext): Promise<void> {
+async function makeGroup(consumer: ConsumerData, broker: MetadataContext): Promise<void> {
   const name = consumer.groupName
   if (!broker.isLeader() || !(broker.groups.find(name) || broker.groups.mayBeMade(name))) return
   try {

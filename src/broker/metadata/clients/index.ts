@@ -1,4 +1,5 @@
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { checkClientConfig } from './checkClientConfig.ts'
 import { clientOwner } from './clientIds.ts'
 import { consumerList } from './consumerList.ts'
@@ -19,7 +20,7 @@ export {
 } from './subscription.ts'
 export { clientTables } from './tables.ts'
 
-export const clientHandlers: readonly Handler[] = [
+export const clientHandlers: readonly Handler<MetadataContext>[] = [
   heartbeat,
   unregisterClient,
   consumerList,

@@ -1,10 +1,10 @@
-import type { BrokerContext } from '../../admin/context.ts'
+import type { MetadataContext } from '../context.ts'
 import type { ChangeNotices } from './changeNotices.ts'
 import { ConsumerTable } from './consumers.ts'
 import { ClientHousekeeping } from './housekeeping.ts'
 import { ProducerTable } from './producers.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'config' | 'limits'>
+type Needs = Pick<MetadataContext, 'platform' | 'logger' | 'config' | 'limits'>
 
 /** Creates the tables of connected clients with their limits, and what removes silent ones. */
 export function clientTables(

@@ -1,12 +1,13 @@
 import { optionalText, RequestCode, ResponseCode, response } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { idRefusal } from './clientIds.ts'
 
 /**
  * UNREGISTER_CLIENT (35): answered after the client's offsets are committed (R-A2).
  */
-export const unregisterClient: Handler = {
+export const unregisterClient: Handler<MetadataContext> = {
   code: RequestCode.UNREGISTER_CLIENT,
   needsLeader: false,
   async handle(request, caller, broker) {

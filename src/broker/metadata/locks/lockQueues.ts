@@ -8,10 +8,10 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { QueueRef } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { idRefusal } from '../clients/index.ts'
+import type { MetadataContext } from '../context.ts'
 import { leaderOfNamed } from '../staticTopics/index.ts'
 import { queueCount } from '../topics/index.ts'
 
@@ -30,7 +30,7 @@ interface Wanted {
  * Returns the requested queues that this group leads. Consumers find the leader of a moved queue
  * with their next look at the route.
  */
-function wantedOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: BrokerContext): Wanted[] {
+function wantedOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataContext): Wanted[] {
   const wanted: Wanted[] = []
   for (const named of body.mqSet.slice(0, queuesMax)) {
     const { topic } = named
@@ -45,7 +45,7 @@ function wantedOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: BrokerConte
   return wanted
 }
 
-function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: BrokerContext): QueueRef[] {
+function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataContext): QueueRef[] {
   return wantedOf(body, broker).map(({ queue }) => queue)
 }
 
@@ -53,7 +53,7 @@ function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: BrokerConte
  * LOCK_BATCH_MQ (41), as RocketMQ's `RebalanceLockManager`. Locks are in the log (R-A4), so a new
  * leader knows their owners. They expire by the log's time, 60 s after the last renewal.
  */
-export const lockQueues: Handler = {
+export const lockQueues: Handler<MetadataContext> = {
   code: RequestCode.LOCK_BATCH_MQ,
   needsLeader: true,
   servedWithoutMaster: true,
@@ -92,7 +92,7 @@ function keyOf({ topic, queueId }: QueueRef): string {
 async function unlockGone(
   { consumerGroup: name, clientId, ...body }: LockBatchRequestBody,
   group: string,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<void> {
   const nowMs = broker.store.raft.timeMs()
   const queuesOfGone = new Map<string, QueueRef[]>()
@@ -110,7 +110,7 @@ async function unlockGone(
 
 async function lock(
   body: LockBatchRequestBody,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<readonly QueueRef[]> {
   const { consumerGroup: group, clientId } = body
   const queues = queuesOf(body, broker)
@@ -119,7 +119,7 @@ async function lock(
 }
 
 /** UNLOCK_BATCH_MQ (42): releases the queues that the client owns. Often one-way. */
-export const unlockQueues: Handler = {
+export const unlockQueues: Handler<MetadataContext> = {
   code: RequestCode.UNLOCK_BATCH_MQ,
   needsLeader: true,
   servedWithoutMaster: true,

@@ -1,4 +1,5 @@
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { queryConsumerOffset } from './queryConsumerOffset.ts'
 import { getEarliestStoreTime, getMaxOffset, getMinOffset, searchOffset } from './queueOffsets.ts'
 import { updateConsumerOffset } from './updateConsumerOffset.ts'
@@ -7,7 +8,7 @@ export { CommitOrder } from './commitOrder.ts'
 export { OffsetService } from './offsetService.ts'
 export { PendingResets } from './pendingResets.ts'
 
-export const offsetHandlers: readonly Handler[] = [
+export const offsetHandlers: readonly Handler<MetadataContext>[] = [
   queryConsumerOffset,
   updateConsumerOffset,
   searchOffset,

@@ -1,7 +1,6 @@
 import type { Logger, Platform } from '../../../platform/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
-import type { KeptOffsets } from '../../cluster/slaves/keptOffsets.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
 import { MovedReaders } from './movedReaders.ts'
@@ -12,6 +11,18 @@ interface Needs {
   readonly logger: Logger
 }
 
+/** Offsets that a slave keeps outside the log while its master is gone. */
+export interface SlaveOffsets {
+  /** Whether the master is gone, so that commits and queries go here. */
+  readonly isAlone: boolean
+  /** Returns false if the limit of kept offsets is reached. */
+  put(offset: ConsumerOffset, mayGoBack: boolean): boolean
+  /** Returns -1 if there is no offset. */
+  find(group: string, topic: string, queueId: number): number
+  /** Resolves when the offsets are on the disk. */
+  write(): Promise<void>
+}
+
 /**
  * Consumer offsets. All of them are in the log (R-A2), but those that a slave takes while its
  * master is gone.
@@ -20,10 +31,10 @@ export class OffsetService {
   readonly order: CommitOrder
   readonly moved: MovedReaders
   readonly #store: Store
-  readonly #kept: KeptOffsets | null
+  readonly #kept: SlaveOffsets | null
 
   /** `kept` is null if this broker is neither master nor slave. */
-  constructor({ store, platform, logger }: Needs, order: CommitOrder, kept: KeptOffsets | null) {
+  constructor({ store, platform, logger }: Needs, order: CommitOrder, kept: SlaveOffsets | null) {
     this.moved = new MovedReaders(store, platform.clock, logger)
     this.#store = store
     this.order = order

@@ -10,6 +10,7 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.ts'
 
 /**
@@ -19,7 +20,7 @@ import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.t
  * With `inFlight=true`, which RocketMQ does not know, the answer's body has what was popped and not
  * acknowledged (`OffsetsInFlight`).
  */
-export const queryConsumerOffset: Handler = {
+export const queryConsumerOffset: Handler<MetadataContext> = {
   code: RequestCode.QUERY_CONSUMER_OFFSET,
   needsLeader: true,
   servedWithoutMaster: true,

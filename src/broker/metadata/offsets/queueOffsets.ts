@@ -8,12 +8,13 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 
 /**
  * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,
  * because clients choose their first offset by it.
  */
-export const getMaxOffset: Handler = {
+export const getMaxOffset: Handler<MetadataContext> = {
   code: RequestCode.GET_MAX_OFFSET,
   needsLeader: true,
   servedWithoutMaster: true,
@@ -28,7 +29,7 @@ export const getMaxOffset: Handler = {
 }
 
 /** GET_MIN_OFFSET (31): the first offset that the queue still has. */
-export const getMinOffset: Handler = {
+export const getMinOffset: Handler<MetadataContext> = {
   code: RequestCode.GET_MIN_OFFSET,
   needsLeader: false,
   handle(request, _caller, broker) {
@@ -44,7 +45,7 @@ export const getMinOffset: Handler = {
  * SEARCH_OFFSET_BY_TIMESTAMP (29), with the answers of RocketMQ 5.3.3. Uses the read index near the
  * end, where clients choose their first offset by it.
  */
-export const searchOffset: Handler = {
+export const searchOffset: Handler<MetadataContext> = {
   code: RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
   needsLeader: true,
   servedWithoutMaster: true,
@@ -65,7 +66,7 @@ export const searchOffset: Handler = {
 }
 
 /** GET_EARLIEST_MSG_STORETIME (32): -1 for an empty queue. */
-export const getEarliestStoreTime: Handler = {
+export const getEarliestStoreTime: Handler<MetadataContext> = {
   code: RequestCode.GET_EARLIEST_MSG_STORETIME,
   needsLeader: false,
   async handle(request, _caller, broker) {

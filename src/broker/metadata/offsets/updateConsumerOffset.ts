@@ -8,13 +8,14 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { queueCount } from '../topics/index.ts'
 
 /**
  * UPDATE_CONSUMER_OFFSET (15). A one-way request joins the next coalesced command; others are
  * answered when committed.
  */
-export const updateConsumerOffset: Handler = {
+export const updateConsumerOffset: Handler<MetadataContext> = {
   code: RequestCode.UPDATE_CONSUMER_OFFSET,
   needsLeader: true,
   servedWithoutMaster: true,

@@ -9,10 +9,10 @@ import {
   response,
   type SendHeader
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Answer } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 
-type Needs = Pick<BrokerContext, 'store'>
+type Needs = Pick<MetadataContext, 'store'>
 
 /**
  * Property of a message that another group has sent on (`storedElsewhere`): that group, and the
@@ -70,7 +70,7 @@ export class LateArrivals {
 
 async function isStored(
   { topic, key, sentOn }: LateArrival,
-  { store }: Pick<BrokerContext, 'store'>
+  { store }: Pick<MetadataContext, 'store'>
 ): Promise<boolean> {
   // When this is applied, so is an earlier attempt that is under way.
   await store.execute({ type: 'commitOffsets', offsets: [] })

@@ -10,11 +10,11 @@ import {
   sendExtFields
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { MetadataContext } from '../context.ts'
 import { SENDERS, SENT_ON } from './lateArrivals.ts'
 import { ownersOf, type StaticTopic } from './mapping.ts'
 
-type Needs = Pick<BrokerContext, 'logger' | 'config' | 'topics' | 'otherGroups'>
+type Needs = Pick<MetadataContext, 'logger' | 'config' | 'topics' | 'otherGroups'>
 
 /** Answers of a group that has stored the message: RocketMQ's codes say what else is missing. */
 const STORED: readonly number[] = [

@@ -14,8 +14,8 @@ import {
   segmentAt,
   segmentOffset
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { MetadataContext } from '../context.ts'
 import { isLogical, type StaticTopic, segmentsOf } from './mapping.ts'
 import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
 
@@ -25,7 +25,7 @@ type AskedFields = Readonly<Record<string, number | boolean | string>>
 interface Asked {
   readonly request: RemotingCommand
   readonly caller: Caller
-  readonly broker: BrokerContext
+  readonly broker: MetadataContext
   readonly topic: StaticTopic
   readonly segments: readonly Segment[]
   /**
@@ -41,14 +41,19 @@ type Answers = (asked: Asked) => Promise<RemotingCommand | null>
  * Adds static topics to handlers of requests for offsets. The handlers themselves know physical
  * queues only.
  */
-export function overLogicalQueues(handlers: readonly Handler[]): Handler[] {
+export function overLogicalQueues(
+  handlers: readonly Handler<MetadataContext>[]
+): Handler<MetadataContext>[] {
   return handlers.map(handler => {
     const answers = answersByCode.get(handler.code)
     return answers === undefined ? handler : overLogicalQueue(handler, answers)
   })
 }
 
-function overLogicalQueue(handler: Handler, answers: Answers): Handler {
+function overLogicalQueue(
+  handler: Handler<MetadataContext>,
+  answers: Answers
+): Handler<MetadataContext> {
   return {
     ...handler,
     handle(request, caller, broker) {
@@ -71,12 +76,12 @@ const passingCodes: readonly number[] = [
 ]
 
 async function answerLogically(
-  handler: Handler,
+  handler: Handler<MetadataContext>,
   answers: Answers,
   topic: StaticTopic,
   request: RemotingCommand,
   caller: Caller,
-  broker: BrokerContext
+  broker: MetadataContext
 ): Promise<RemotingCommand | null> {
   const { brokerName } = broker.config.settings
   const queueId = requiredInt(request.extFields, 'queueId')

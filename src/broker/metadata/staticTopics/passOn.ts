@@ -9,7 +9,7 @@ import {
   response,
   type Segment
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { MetadataContext } from '../context.ts'
 import type { StaticTopic } from './mapping.ts'
 import type { AskOptions } from './otherGroups.ts'
 
@@ -27,7 +27,7 @@ const PASSED_ON = 'passed on for generation '
 export async function passOn(
   command: RemotingCommand,
   { bname, gen }: Segment,
-  broker: Pick<BrokerContext, 'otherGroups'>,
+  broker: Pick<MetadataContext, 'otherGroups'>,
   options: AskOptions = {}
 ): Promise<RemotingCommand | null> {
   const { remark } = command
@@ -53,7 +53,7 @@ export async function askSegment(
   command: RemotingCommand,
   { bname, queueId }: Segment,
   fields: Readonly<Record<string, number | boolean | string>>,
-  broker: Pick<BrokerContext, 'otherGroups'>
+  broker: Pick<MetadataContext, 'otherGroups'>
 ): Promise<RemotingCommand> {
   const extFields = { ...command.extFields, ...textsOf({ ...fields, queueId, lo: false }), bname }
   const flag = command.flag & ~CommandFlag.oneway
@@ -69,7 +69,7 @@ export async function askSegment(
 export async function endOf(
   segment: Segment,
   topic: string,
-  broker: Pick<BrokerContext, 'config' | 'store' | 'otherGroups'>
+  broker: Pick<MetadataContext, 'config' | 'store' | 'otherGroups'>
 ): Promise<number> {
   if (segment.bname === broker.config.settings.brokerName)
     return broker.store.queues.maxOffset(topic, segment.queueId)

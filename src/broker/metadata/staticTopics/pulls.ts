@@ -11,12 +11,12 @@ import {
   segmentOffset
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { MetadataContext } from '../context.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
 import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
 import { logicalAnswer, type QueuePart } from './queuePart.ts'
 
-type Needs = Pick<BrokerContext, 'config' | 'store' | 'topics' | 'offsets' | 'otherGroups'>
+type Needs = Pick<MetadataContext, 'config' | 'store' | 'topics' | 'offsets' | 'otherGroups'>
 
 /**
  * Longest wait for a new message at another group, ms. It is not told when the queue goes on here.

@@ -5,7 +5,7 @@ import {
   RequestCode,
   type Segment
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { MetadataContext } from '../context.ts'
 import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
 import { passOn, unknownQueue } from './passOn.ts'
 
@@ -25,7 +25,7 @@ export interface SendPlace {
  * Returns the logical queue of a stored message; null if clients of this version see physical ones.
  */
 export function logicalQueueOf(
-  broker: Pick<BrokerContext, 'config' | 'topics'>,
+  broker: Pick<MetadataContext, 'config' | 'topics'>,
   { topic, queueId, version }: { topic: string; queueId: number; version: number }
 ): SentTo | null {
   const settings = broker.topics.find(topic)
@@ -46,7 +46,7 @@ export function placeOfSend(
   topic: StaticTopic,
   queueId: number,
   request: RemotingCommand,
-  broker: Pick<BrokerContext, 'platform' | 'config' | 'otherGroups'>
+  broker: Pick<MetadataContext, 'platform' | 'config' | 'otherGroups'>
 ): SendPlace | Promise<RemotingCommand | null> | RemotingCommand {
   const { brokerName } = broker.config.settings
   const named = isLogical(topic, request)
@@ -71,7 +71,7 @@ function logicalId(topic: StaticTopic, queueId: number, brokerName: string): num
 function anyQueue(
   topic: StaticTopic,
   brokerName: string,
-  broker: Pick<BrokerContext, 'platform'>
+  broker: Pick<MetadataContext, 'platform'>
 ): number {
   const ids = Object.keys(topic.mapping.queues)
   const led = ids.filter(id => segmentsOf(topic, Number(id)).at(-1)?.bname === brokerName)

@@ -7,12 +7,12 @@ import {
   TOMBSTONE
 } from '../../../protocol/index.ts'
 import { hasTombstoneMark } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { encodePair, type PropertyScan } from './propertyScan.ts'
 import { BUSY, ILLEGAL, type SendRefusal } from './refusal.ts'
 
-type Needs = Pick<BrokerContext, 'config' | 'store'>
+type Needs = Pick<ProduceContext, 'config' | 'store'>
 
 /** Default of `maxCompactedBytes`. Messages are carried only while they are half of the log. */
 const DISK_SHARE = 1 / 3
@@ -54,7 +54,7 @@ export class CompactedIntake {
   readonly #waiting: FairLimit
   readonly #key = new ByteRange()
 
-  constructor(broker: Needs & Pick<BrokerContext, 'limits'>) {
+  constructor(broker: Needs & Pick<ProduceContext, 'limits'>) {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'maxCompactedBytes',

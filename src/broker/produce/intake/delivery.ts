@@ -18,13 +18,13 @@ import {
   SystemTopic
 } from '../../../protocol/index.ts'
 import { isWithdrawn, type MessageInput } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import { storedElsewhere } from '../../metadata/staticTopics/lateMessages.ts'
+import type { ProduceContext } from '../context.ts'
 import { encodePair } from './propertyScan.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ProduceContext,
   'logger' | 'config' | 'store' | 'topics' | 'otherGroups' | 'storeHost'
 >
 
@@ -58,7 +58,7 @@ function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
  * damaged: other members repair it.
  */
 export async function readWaiting(
-  { store, logger }: Pick<BrokerContext, 'logger' | 'store'>,
+  { store, logger }: Pick<ProduceContext, 'logger' | 'store'>,
   physicalOffset: number
 ): Promise<Buffer | null | 'unreadable'> {
   const stored = await store.lookups.messageAt(physicalOffset)

@@ -13,9 +13,9 @@ import {
   topicProblemText
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { LimitReachedError, queueCount } from '../../metadata/topics/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { CompactedIntake } from './compaction.ts'
 import { appendHalfPairs, groupOfHalf } from './half.ts'
 import { typeOf, typeProblem } from './messageType.ts'
@@ -25,7 +25,7 @@ import { steeringRefusal } from './steering.ts'
 import { timeMessage } from './timedSend.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ProduceContext,
   'platform' | 'config' | 'store' | 'topics' | 'limits' | 'gate' | 'storeHost'
 >
 
@@ -441,7 +441,7 @@ export function noTopic(name: string): SendRefusal {
  * Returns the properties that 5.3 adds to every message. Its consumers trace only messages with a
  * region.
  */
-function brokerPairs(broker: Pick<BrokerContext, 'config'>): Buffer {
+function brokerPairs(broker: Pick<ProduceContext, 'config'>): Buffer {
   const { clusterName, regionId, traceOn } = broker.config.settings
   return Buffer.concat([
     encodePair(MessageProperty.CLUSTER, clusterName),

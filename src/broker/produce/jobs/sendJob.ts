@@ -13,9 +13,9 @@ import {
   requiredText
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { leadershipOf, PromiseWaiter } from '../../core/due/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { ProduceContext } from '../context.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { type Append, type SendPath, type StoredSend, sendWith, storedSend } from '../send/index.ts'
 import { illegal, keyRefusal, topicRefusal } from './checks.ts'
@@ -29,7 +29,7 @@ const REPEATED_WITHIN_MS = 120_000
 const FATE_LOOK_MS = 100
 
 /** Creates the handler of SEND_JOB. */
-export function sendJob(path: SendPath): Handler {
+export function sendJob(path: SendPath): Handler<ProduceContext> {
   /** A send must see what those before it with the same key have stored. */
   const turns = new Turns()
   return {
@@ -55,7 +55,7 @@ export function sendJob(path: SendPath): Handler {
   }
 }
 
-function tooLong(withinMs: number, { config }: BrokerContext): ReturnType<typeof keyRefusal> {
+function tooLong(withinMs: number, { config }: ProduceContext): ReturnType<typeof keyRefusal> {
   const { deduplicationReservedTime, fileReservedTime } = config.values
   const maxMs = Math.max(deduplicationReservedTime, fileReservedTime) * MS_PER_HOUR
   if (withinMs >= 1 && withinMs <= maxMs) return null
@@ -76,7 +76,7 @@ async function sendOnce(
   path: SendPath,
   request: RemotingCommand,
   caller: Caller,
-  broker: BrokerContext,
+  broker: ProduceContext,
   { name, withinMs }: { name: string; withinMs: number }
 ): Promise<RemotingCommand | null> {
   const { store, storeHost, platform } = broker
@@ -125,7 +125,7 @@ async function sendOnce(
   return null
 }
 
-function answerOf(first: StoredSend, path: SendPath, broker: BrokerContext): RemotingCommand {
+function answerOf(first: StoredSend, path: SendPath, broker: ProduceContext): RemotingCommand {
   const { topic, key, dueMs } = first
   const { brokerName } = broker.config.settings
   return path.answers.answer(ResponseCode.SUCCESS, null, {

@@ -6,11 +6,11 @@ import {
   request,
   response
 } from '../../../protocol/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { ProduceContext } from '../context.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ProduceContext,
   'platform' | 'logger' | 'store' | 'members' | 'producers' | 'address'
 >
 
@@ -79,7 +79,7 @@ async function pushElsewhere(broker: Needs, clientId: string, push: Push): Promi
  * Handles 326 from another member: pushes to a client that is connected here. Clients only receive
  * this code.
  */
-export const relayedPush: Handler = {
+export const relayedPush: Handler<ProduceContext> = {
   code: RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
   needsLeader: false,
   async handle(command, caller, broker): Promise<RemotingCommand> {

@@ -13,17 +13,17 @@ import {
   TopicSysFlag
 } from '../../../protocol/index.ts'
 import { Shares, type TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import { PromiseWaiter } from '../../core/due/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { storedBytes } from '../../core/stats/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { AT_ONCE, ILLEGAL, noTopic } from '../intake/index.ts'
 import type { SendPath } from '../send/index.ts'
 import { pushReply } from './push.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ProduceContext,
   | 'platform'
   | 'logger'
   | 'config'
@@ -45,7 +45,7 @@ const waitingMax = 4_096
 const waitingBytesMax = 64 * 1_048_576
 
 /** SEND_REPLY_MESSAGE (324) and its short form (325), as RocketMQ's `ReplyMessageProcessor`. */
-export function replyHandlers(path: SendPath): Handler[] {
+export function replyHandlers(path: SendPath): Handler<ProduceContext>[] {
   const load = { replies: new Shares(), bytes: new Shares() }
   const codes = [RequestCode.SEND_REPLY_MESSAGE, RequestCode.SEND_REPLY_MESSAGE_V2]
   return codes.map(code => ({

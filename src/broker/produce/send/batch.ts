@@ -17,9 +17,9 @@ import type {
   MessageInput,
   TopicSettings
 } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'
+import type { ProduceContext } from '../context.ts'
 import {
   IN_BATCH,
   type Intake,
@@ -81,7 +81,7 @@ export interface BatchSender extends SendOutcome {
  */
 export function putBatch(
   path: BatchSender,
-  broker: Pick<BrokerContext, 'config' | 'store'>,
+  broker: Pick<ProduceContext, 'config' | 'store'>,
   header: SendHeader,
   body: Buffer,
   target: SendTarget

@@ -10,7 +10,6 @@ import {
   Version
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Answer, Caller, Handler } from '../../core/handler.ts'
 import {
@@ -21,13 +20,14 @@ import {
   type SentTo,
   type StaticTopic
 } from '../../metadata/staticTopics/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { noTopic, type SendRefusal } from '../intake/index.ts'
 import type { Append, SendTarget } from './batch.ts'
 import { putBatch } from './batch.ts'
 import type { SendPath } from './sendPath.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ProduceContext,
   'platform' | 'config' | 'store' | 'topics' | 'groups' | 'lite' | 'otherGroups'
 >
 
@@ -37,7 +37,7 @@ const EMPTY = Buffer.alloc(0)
  * Handlers of SEND_MESSAGE (10), SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320) for everything
  * that the hot path leaves: new topics, retry topics, static topics, forwarded sends, refusals.
  */
-export function sendHandlers(path: SendPath): Handler[] {
+export function sendHandlers(path: SendPath): Handler<ProduceContext>[] {
   const codes = [
     RequestCode.SEND_MESSAGE,
     RequestCode.SEND_MESSAGE_V2,

@@ -14,10 +14,10 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { SlaveCopies } from '../../cluster/slaves/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { AT_ONCE, Intake, isHalf, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { keptRemark, SendAnswers } from './answers.ts'
@@ -28,7 +28,7 @@ import type { StoredSend } from './storedSend.ts'
 import { SendWaiter } from './waiters.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ProduceContext,
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'limits' | 'stats' | 'gate' | 'storeHost'
 >
 

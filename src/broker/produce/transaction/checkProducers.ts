@@ -9,11 +9,11 @@ import {
   storeHostBytes
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { checkBody, type HalfMessage } from './halfMessage.ts'
 
-type Needs = Pick<BrokerContext, 'producers' | 'gate'>
+type Needs = Pick<ProduceContext, 'producers' | 'gate'>
 
 /** Unread output of a producer above which it gets no more checks, bytes. */
 const BUFFERED_BYTES_MAX = 1_048_576

@@ -12,11 +12,11 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { AppendRefusal } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handler } from '../../core/handler.ts'
 import { storedElsewhere } from '../../metadata/staticTopics/lateMessages.ts'
+import type { ProduceContext } from '../context.ts'
 import type { Endings } from './endings.ts'
 import { committedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 
@@ -38,7 +38,7 @@ interface End {
  * Clients send it one-way and never learn the result. Unlike in RocketMQ, a transaction ends once:
  * a second end finds it closed.
  */
-export function endTransaction(endings: Endings): Handler {
+export function endTransaction(endings: Endings): Handler<ProduceContext> {
   return {
     code: RequestCode.END_TRANSACTION,
     needsLeader: true,
@@ -68,7 +68,7 @@ export function endTransaction(endings: Endings): Handler {
 async function carryOut(
   end: End,
   endings: Endings,
-  broker: BrokerContext
+  broker: ProduceContext
 ): Promise<RemotingCommand> {
   const bytes = await broker.store.lookups.messageAt(end.physicalOffset)
   const half = bytes === null ? null : readHalf(bytes)
@@ -99,7 +99,7 @@ async function carryOut(
   return refused(ending.open)
 }
 
-function refusalOf(end: End, half: HalfMessage, broker: BrokerContext): RemotingCommand | null {
+function refusalOf(end: End, half: HalfMessage, broker: ProduceContext): RemotingCommand | null {
   const { stored } = half
   const immunityMs = immunityOf(half, broker.config.values.transactionTimeOut)
   const nowMs = broker.store.raft.timeMs()

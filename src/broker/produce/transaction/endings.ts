@@ -1,10 +1,10 @@
 import { pause } from '../../../platform/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { leadershipOf, storeOnce } from '../../core/due/index.ts'
+import type { ProduceContext } from '../context.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'config' | 'store' | 'topics' | 'stats'>
+type Needs = Pick<ProduceContext, 'platform' | 'config' | 'store' | 'topics' | 'stats'>
 
 /** Pause between attempts while the log is busy, ms. */
 const BUSY_PAUSE_MS = 20

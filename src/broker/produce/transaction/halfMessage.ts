@@ -14,7 +14,7 @@ import {
   writeStoredMessage
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
+import type { ProduceContext } from '../context.ts'
 import { storedAgain } from '../intake/delivery.ts'
 
 /** A half message as stored in the log, with the properties that lead on. */
@@ -44,7 +44,7 @@ export function readHalf(bytes: Buffer): HalfMessage | null {
  * properties of the half message, TRAN_MSG, REAL_TOPIC and REAL_QID included, with the commit bits.
  * If the topic has fewer queues now, the message goes to an existing one.
  */
-export function committedMessage(half: HalfMessage, broker: BrokerContext): MessageInput {
+export function committedMessage(half: HalfMessage, broker: ProduceContext): MessageInput {
   const { bytes, stored, realTopic, realQueueId } = half
   const queueId = broker.topics.presentQueue(realTopic, realQueueId)
   const message = storedAgain(bytes, realTopic, queueId, broker.storeHost)

@@ -12,6 +12,7 @@ import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import { PromiseWaiter } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { resumedMessage } from './halfMessage.ts'
 
 const FAILED = 'Put message back to RMQ_SYS_TRANS_HALF_TOPIC FAILED.'
@@ -21,7 +22,7 @@ const IMPOSSIBLE = 'Exception was thrown when putting message back to RMQ_SYS_TR
  * RESUME_CHECK_HALF_MESSAGE (323): an operator turns a message that was given up into a new half
  * message.
  */
-export const resumeCheck: Handler = {
+export const resumeCheck: Handler<ProduceContext> = {
   code: RequestCode.RESUME_CHECK_HALF_MESSAGE,
   needsLeader: true,
   async handle(request, caller, broker) {

@@ -2,10 +2,10 @@ import { reasonOf } from '../../../platform/index.ts'
 import { SystemTopic } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { TransactionInDoubt } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { AT_ONCE, DueQueue, DueWork } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { AbsentGroups } from './absentGroups.ts'
 import { CheckProducers, checkCommand } from './checkProducers.ts'
 import { Endings } from './endings.ts'
@@ -14,7 +14,7 @@ import { givenUpMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 import { resumeCheck } from './resumeCheck.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ProduceContext,
   | 'platform'
   | 'logger'
   | 'config'
@@ -91,7 +91,7 @@ export class TransactionService {
     })
   }
 
-  handlers(): Handler[] {
+  handlers(): Handler<ProduceContext>[] {
     return [endTransaction(this.#endings), resumeCheck]
   }
 

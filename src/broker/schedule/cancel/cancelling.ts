@@ -13,7 +13,6 @@ import {
   WaitingList
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { DueJob } from '../../core/due/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
@@ -21,6 +20,7 @@ import { deliveryAt } from '../../produce/intake/delivery.ts'
 import { holdLog } from '../../produce/jobs/holdLog.ts'
 import { note, noteName, unreadableError, wasCancelled } from '../../produce/jobs/notes.ts'
 import { firstOf } from '../../produce/jobs/sendJob.ts'
+import type { ScheduleContext } from '../context.ts'
 import type { DelayService } from '../delay/index.ts'
 import type { TimerService } from '../timer/index.ts'
 import {
@@ -42,12 +42,12 @@ type Ending = 'cancel' | 'deliver'
 
 /** Ends the wait of messages early. Each ending is one entry, which no delivery overlaps. */
 export class Cancelling {
-  readonly #broker: BrokerContext
+  readonly #broker: ScheduleContext
   readonly #timers: TimerService
   readonly #delay: DelayService
   readonly #withdrawals: Withdrawals
 
-  constructor(broker: BrokerContext, timers: TimerService, delay: DelayService) {
+  constructor(broker: ScheduleContext, timers: TimerService, delay: DelayService) {
     this.#broker = broker
     this.#timers = timers
     this.#delay = delay
@@ -61,9 +61,9 @@ export class Cancelling {
 
   stop(): void {}
 
-  handlers(): Handler[] {
+  handlers(): Handler<ScheduleContext>[] {
     type Handle = (request: RemotingCommand, caller: Caller) => Promise<RemotingCommand>
-    const handler = (code: number, handle: Handle): Handler => ({
+    const handler = (code: number, handle: Handle): Handler<ScheduleContext> => ({
       code,
       needsLeader: true,
       repeatable: true,

@@ -14,12 +14,12 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { isWithdrawn, type Store, WITHDRAWN, withdrawnOf } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { leadershipOf, type Mark, storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { askOtherMembers } from '../../metadata/clients/consumerIds.ts'
 import { note, noteName, wasCancelled } from '../../produce/jobs/notes.ts'
+import type { ScheduleContext } from '../context.ts'
 import type { Copy } from './copies.ts'
 
 /** Room for marks, characters. One takes about 12. */
@@ -50,14 +50,14 @@ export class TooManyMarksError extends Error {
  * counted since the message was stored and have not reached it.
  */
 export class Withdrawals {
-  readonly #broker: BrokerContext
+  readonly #broker: ScheduleContext
   readonly #limit: FairLimit
   /** End of the log when this node last began to lead. */
   #ledFrom = 0
   /** Log time of the next sweep, ms. */
   #sweepMs = 0
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: ScheduleContext) {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'withdrawnMessages',
@@ -218,7 +218,7 @@ function readOffsets({ reader, queues }: Store, topic: string): ReadOffsets {
 }
 
 /** GET_READ_OFFSETS, from the leader. */
-export const getReadOffsets: Handler = {
+export const getReadOffsets: Handler<ScheduleContext> = {
   code: JobRequestCode.GET_READ_OFFSETS,
   needsLeader: false,
   aboutThisMember: true,

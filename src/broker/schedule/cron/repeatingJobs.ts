@@ -21,7 +21,6 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { type MessageInput, Shares } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
@@ -34,12 +33,13 @@ import {
   type SendRefusal
 } from '../../produce/intake/index.ts'
 import { illegal, keyRefusal, topicRefusal } from '../../produce/jobs/checks.ts'
+import type { ScheduleContext } from '../context.ts'
 import { definitionOf, type JobDefinition, jobName, jobNames, tickMsOf } from './jobTable.ts'
 import { ScheduleError, scheduleOf } from './schedule.ts'
 import { Ticker } from './ticker.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ScheduleContext,
   | 'platform'
   | 'logger'
   | 'config'
@@ -97,7 +97,7 @@ export class RepeatingJobs {
     this.#ticker = null
   }
 
-  handlers(): Handler[] {
+  handlers(): Handler<ScheduleContext>[] {
     const common = { needsLeader: true, repeatable: true } as const
     return [
       {

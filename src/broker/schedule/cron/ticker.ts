@@ -1,9 +1,9 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { type MessageInput, Shares } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { SendRefusal } from '../../produce/intake/index.ts'
 import { note, noteName } from '../../produce/jobs/notes.ts'
+import type { ScheduleContext } from '../context.ts'
 import {
   areSet,
   definitionOf,
@@ -20,7 +20,10 @@ import {
 } from './jobTable.ts'
 import { scheduleOf } from './schedule.ts'
 
-type Needs = Pick<BrokerContext, 'platform' | 'logger' | 'store' | 'topics' | 'stats' | 'storeHost'>
+type Needs = Pick<
+  ScheduleContext,
+  'platform' | 'logger' | 'store' | 'topics' | 'stats' | 'storeHost'
+>
 
 /** Ticks of one round and entry. Other work of the leader goes on between two. */
 const TICKS_MAX = 64

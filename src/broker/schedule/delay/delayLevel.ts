@@ -1,6 +1,5 @@
 import { SystemTopic } from '../../../protocol/index.ts'
 import type { MessageInput, QueueUnit } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import {
   deliveryAt,
@@ -8,10 +7,11 @@ import {
   readWaiting,
   waitingByTime
 } from '../../produce/intake/delivery.ts'
+import type { ScheduleContext } from '../context.ts'
 import type { PostponedDelays } from './postponed.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ScheduleContext,
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 

@@ -1,12 +1,12 @@
 import { SystemTopic } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { DueJob } from '../../core/due/index.ts'
+import type { ScheduleContext } from '../context.ts'
 import { DelayLevel } from './delayLevel.ts'
 import { PostponedDelays } from './postponed.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ScheduleContext,
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 

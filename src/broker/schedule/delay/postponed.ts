@@ -1,9 +1,9 @@
-import type { BrokerContext } from '../../admin/context.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import { deliveryAt } from '../../produce/intake/delivery.ts'
+import type { ScheduleContext } from '../context.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ScheduleContext,
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 

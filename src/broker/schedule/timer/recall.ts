@@ -7,9 +7,9 @@ import {
   TopicPerm
 } from '../../../protocol/index.ts'
 import { findTimers, type TimerRef } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { parseRecallHandle, type RecallHandle } from '../../produce/intake/recallHandle.ts'
+import type { ScheduleContext } from '../context.ts'
 import type { TimerService } from './timerService.ts'
 
 const UNAVAILABLE = 'recall failed, broker service not available'
@@ -20,7 +20,7 @@ const UNTIMELY = 'recall failed, timestamp invalid'
  * tombstone that works when the time comes; here the message no longer waits when the answer is
  * given.
  */
-export function recallMessage(timers: TimerService): Handler {
+export function recallMessage(timers: TimerService): Handler<ScheduleContext> {
   return {
     code: RequestCode.RECALL_MESSAGE,
     needsLeader: true,
@@ -36,7 +36,7 @@ export function recallMessage(timers: TimerService): Handler {
 async function recall(
   timers: TimerService,
   { extFields }: RemotingCommand,
-  broker: BrokerContext
+  broker: ScheduleContext
 ): Promise<RemotingCommand> {
   const handle = checked(
     broker,
@@ -56,7 +56,7 @@ async function recall(
 }
 
 function checked(
-  broker: BrokerContext,
+  broker: ScheduleContext,
   topic: string,
   text: string
 ): RecallHandle | RemotingCommand {
@@ -89,7 +89,7 @@ function illegal(remark: string): RemotingCommand {
  * if an unreadable one may be among them.
  */
 async function findWaiting(
-  { store }: BrokerContext,
+  { store }: ScheduleContext,
   { topic, uniqueKey, dueMs }: RecallHandle
 ): Promise<TimerRef[] | null> {
   const found = await findTimers(store.lookups, topic, uniqueKey)

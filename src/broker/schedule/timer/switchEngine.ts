@@ -1,5 +1,6 @@
 import { optionalText, RequestCode, ResponseCode, response } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { ScheduleContext } from '../context.ts'
 
 const FILE_TIME_WHEEL = 'F'
 const ROCKSDB_TIMELINE = 'R'
@@ -8,7 +9,7 @@ const ROCKSDB_TIMELINE = 'R'
  * SWITCH_TIMER_ENGINE (5001, 5.5). Timed messages have one engine here, in the place of RocketMQ's
  * time wheel; the other one is refused in the words of a broker that was started without it.
  */
-export const switchTimerEngine: Handler = {
+export const switchTimerEngine: Handler<ScheduleContext> = {
   code: RequestCode.SWITCH_TIMER_ENGINE,
   needsLeader: false,
   handle(request, _caller, { config }) {

@@ -4,15 +4,15 @@ import {
   PROPERTIES_BYTES_MAX
 } from '../../../protocol/index.ts'
 import type { MessageInput, TimerRef } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import { AT_ONCE, type DueJob, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import { deliveryAt, stillWaiting, withoutLevelTime } from '../../produce/intake/delivery.ts'
 import { encodePair } from '../../produce/intake/propertyScan.ts'
+import type { ScheduleContext } from '../context.ts'
 import { MisdatedTimers } from './misdatedTimers.ts'
 import { TimerCursor } from './timerCursor.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ScheduleContext,
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 

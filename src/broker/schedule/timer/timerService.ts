@@ -1,11 +1,11 @@
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { TimerRef } from '../../../store/index.ts'
-import type { BrokerContext } from '../../admin/context.ts'
 import type { DueJob } from '../../core/due/index.ts'
+import type { ScheduleContext } from '../context.ts'
 import { TimedDeliveries } from './timedDeliveries.ts'
 
 type Needs = Pick<
-  BrokerContext,
+  ScheduleContext,
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 

@@ -1,0 +1,38 @@
+import type { SetAside } from '../../protocol/index.ts'
+import type { MetadataContext } from '../metadata/context.ts'
+import type { SecurityContext } from '../security/context.ts'
+import type { CopiedMaster } from './copiedMaster.ts'
+import type { Registration } from './registration/index.ts'
+
+/** This broker's part in takeovers between sites. */
+export interface SiteState {
+  /** Why the lease of `siteWitness` is over, so that no writes are taken; null if it is not. */
+  readonly leaseProblem: string | null
+  /** Whether this broker is empty, and has to join the other site as a slave. */
+  readonly follows: boolean
+  /** See `RestoredStore`. */
+  readonly restored: { readonly awaitsMembers: boolean }
+  /** Returns the stores that were set aside and are still on the disk. */
+  setAside(): Promise<SetAside[]>
+}
+
+/** This broker's role in its group, and towards name servers and other sites. */
+export interface ClusterContext extends MetadataContext, SecurityContext {
+  readonly registration: Registration
+  /** The RocketMQ master that the group copies; null if there is none. */
+  readonly migration: CopiedMaster | null
+  readonly sites: SiteState
+  /** Turns light queues on, for those that a copied master has. */
+  readonly lite: { begin(): Promise<void> }
+  /** Returns 0 while this node leads and accepts writes, else the number in dLegerSelfId + 1. */
+  brokerId(): number
+  /** Returns whether this is a slave whose master is gone. */
+  lacksMaster(): boolean
+  /** Returns whether this is a SYNC_MASTER without a slave. */
+  lacksSlave(): boolean
+  /**
+   * Returns the role for GET_BROKER_CONFIG (26): a group's leader is SYNC_MASTER, its followers are
+   * SLAVE.
+   */
+  role(): 'ASYNC_MASTER' | 'SYNC_MASTER' | 'SLAVE'
+}

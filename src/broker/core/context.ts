@@ -1,0 +1,34 @@
+import type { AccessGate } from '../../access/index.ts'
+import type { Logger, Platform } from '../../platform/index.ts'
+import type { RemotingClient } from '../../remoting/index.ts'
+import type { Store } from '../../store/index.ts'
+import type { LiveConfig } from '../config/index.ts'
+import type { FairLimits } from './limits/index.ts'
+import type { MemberLinks } from './members/memberLinks.ts'
+import type { BrokerStats } from './stats/index.ts'
+
+/**
+ * The parts of a broker that every layer may use. Each higher layer extends it with its own
+ * services. A service picks the parts that it needs. Brokers in one process share none of them.
+ */
+export interface CoreContext {
+  readonly platform: Platform
+  readonly logger: Logger
+  readonly config: LiveConfig
+  readonly store: Store
+  /** Connections to name servers and other groups. */
+  readonly client: RemotingClient
+  /** Connections to the other members. */
+  readonly members: MemberLinks
+  /** Limits shared by clients. */
+  readonly limits: FairLimits
+  readonly stats: BrokerStats
+  /** Decides what clients may do; everything if no access control is configured. */
+  readonly gate: AccessGate
+  /** `brokerIP1:port`, as clients and name servers know it. */
+  readonly address: string
+  /** `address` as 8 or 20 bytes: the store host of messages. */
+  readonly storeHost: Buffer
+  /** Returns whether this node leads and accepts writes. */
+  isLeader(): boolean
+}

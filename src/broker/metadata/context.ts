@@ -1,0 +1,35 @@
+import type { CoreContext } from '../core/context.ts'
+// Imported from their files: the index.ts of these folders exports handlers, which need this type.
+import type { ConsumerTable } from './clients/consumers.ts'
+import type { ProducerTable } from './clients/producers.ts'
+import type { FilterCache } from './filter/index.ts'
+import type { ForbiddenReads, GroupService } from './groups/index.ts'
+import type { ActingLocks } from './locks/actingLocks.ts'
+import type { OffsetService } from './offsets/offsetService.ts'
+import type { PendingResets } from './offsets/pendingResets.ts'
+import type { OtherGroups } from './staticTopics/otherGroups.ts'
+import type { TopicService } from './topics/index.ts'
+
+/** Topics, groups, clients and consumer offsets. */
+export interface MetadataContext extends CoreContext {
+  readonly topics: TopicService
+  readonly groups: GroupService
+  /** Topics that groups may not read. */
+  readonly forbidden: ForbiddenReads
+  readonly producers: ProducerTable
+  readonly consumers: ConsumerTable
+  readonly offsets: OffsetService
+  /** Offset resets of which consumers have not been notified. */
+  readonly resets: PendingResets
+  /** Compiled SQL92 expressions. */
+  readonly filters: FilterCache
+  /** Connections to the other broker groups of the cluster. */
+  readonly otherGroups: OtherGroups
+  /** Locks that this slave grants while it acts as master; null if it does not. */
+  readonly actingLocks: ActingLocks | null
+  /**
+   * Returns whether all consumers of the group have had time for a heartbeat since this member
+   * started. Until then, the other members know them better.
+   */
+  knowsConsumers(): boolean
+}
