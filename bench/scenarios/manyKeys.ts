@@ -16,7 +16,6 @@ import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { PromiseWaiter } from '../../src/broker/core/due/index.ts'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import {
@@ -87,7 +86,7 @@ async function createTopics(): Promise<void> {
 }
 
 /** Stores a message of 128 B for each of the first keys. */
-async function fill({ store, storeHost }: Broker, count: number): Promise<void> {
+async function fill({ term, storeHost }: Broker, count: number): Promise<void> {
   const hosts = { bornHost: storeHost, storeHost, bornTimestamp: 0, preparedTransactionOffset: 0 }
   const head = { topic: KEYED, flag: 0, sysFlag: 0, reconsumeTimes: 0, body: Buffer.alloc(128) }
   for (let from = 0; from < count; from += 1_000) {
@@ -97,10 +96,8 @@ async function fill({ store, storeHost }: Broker, count: number): Promise<void> 
       queueId: i % QUEUES,
       properties: encodeProperties([[MessageProperty.SHARDING_KEY, `device-${from + i}`]])
     }))
-    const waiter = new PromiseWaiter()
-    const refusal = store.appendAtomic(messages, [], waiter)
-    if (refusal !== null || !(await waiter.outcome).stored)
-      throw new Error(`not stored: ${refusal}`)
+    const result = await term.append(messages)
+    if (!result.stored) throw new Error(`not stored: ${result.reason}`)
   }
 }
 

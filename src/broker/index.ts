@@ -1,4 +1,3 @@
-export { collectMetrics } from './admin/metrics/index.ts'
 export { answerProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export type { ClusterContext } from './cluster/context.ts'
@@ -17,7 +16,7 @@ export {
   type Settings,
   shownValue
 } from './config/index.ts'
-export { leadershipOf } from './core/due/index.ts'
 export type { Caller, Handler } from './core/handler.ts'
+export type { LeaderTerm } from './core/leaderTerm.ts'
 export { memberKeyOf } from './core/members/keys.ts'
 export { openBroker } from './open.ts'

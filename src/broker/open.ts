@@ -107,7 +107,6 @@ export async function openBroker(
       restart: reason => options.onRestart?.(reason),
       storeHost: encodeHost(await storeAddress(config, platform, logger), port)
     })
-    broker.install()
     config.onChange(() => {
       store.configure(storeSettings(config, options))
       server.limits.idleMs = config.settings.idleMs

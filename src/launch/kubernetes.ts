@@ -66,7 +66,7 @@ export class Kubernetes {
 
   async #look(): Promise<void> {
     const { clock } = this.#broker.platform
-    if (!this.#broker.acceptsWrites()) this.#dueMs = 0
+    if (!this.#broker.member.acceptsWrites()) this.#dueMs = 0
     else if (!this.#isBusy && clock.monotonicMs() >= this.#dueMs) {
       this.#isBusy = true
       let reason: string | null = null

@@ -1,4 +1,4 @@
-import { type Broker, collectMetrics } from '../broker/index.ts'
+import type { Broker } from '../broker/index.ts'
 import { type Logger, reasonOf, serveMetrics } from '../platform/index.ts'
 
 /**
@@ -28,7 +28,7 @@ export async function startMetrics(
         node_type: 'broker',
         node_id: settings.brokerName
       },
-      collect: () => collectMetrics(broker)
+      collect: () => broker.metrics()
     })
     logger.info('Prometheus metrics enabled', { url: `http://${host}:${server.port}/metrics` })
     return server

@@ -8,14 +8,19 @@ import type { Applied } from './applied.ts'
  */
 export class Listeners<T> {
   readonly #logger: Logger
-  readonly #all: ((value: T) => void)[] = []
+  /** Replaced, never changed: a listener may be removed during an event. */
+  #all: readonly ((value: T) => void)[] = []
 
   constructor(logger: Logger) {
     this.#logger = logger
   }
 
-  add(listener: (value: T) => void): void {
-    this.#all.push(listener)
+  /** Returns a function that removes the listener. */
+  add(listener: (value: T) => void): () => void {
+    this.#all = [...this.#all, listener]
+    return () => {
+      this.#all = this.#all.filter(other => other !== listener)
+    }
   }
 
   readonly tell = (value: T): void => {

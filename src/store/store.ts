@@ -99,9 +99,12 @@ export class Store {
     return this.#stopping
   }
 
-  /** Called once for each apply that changed something. The value is valid during the call only. */
-  onApplied(listener: (applied: Applied) => void): void {
-    this.#host.events.applied.add(listener)
+  /**
+   * Called once for each apply that changed something. The value is valid during the call only.
+   * Returns a function that removes the listener.
+   */
+  onApplied(listener: (applied: Applied) => void): () => void {
+    return this.#host.events.applied.add(listener)
   }
 
   onRole(listener: (status: RaftStatus) => void): void {

@@ -2,7 +2,6 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { collectMetrics } from '../../src/broker/index.ts'
 import type { Charts, HistoryAnswer } from '../../src/dashboard/history/charts.ts'
 import { History } from '../../src/dashboard/history/history.ts'
 import { seriesOf } from '../../src/dashboard/history/series.ts'
@@ -93,7 +92,7 @@ t.test('Prometheus has the history', needs('prometheus'), async t => {
     host: '127.0.0.1',
     port: 0,
     logger: silentLogger,
-    collect: () => collectMetrics(broker)
+    collect: () => broker.metrics()
   })
   t.teardown(() => metrics.close())
   const directory = newDirectory()

@@ -1,5 +1,4 @@
 import t from 'tap'
-import { collectMetrics } from '../../src/broker/index.ts'
 import { messagesOf, pull } from '../store/helpers.ts'
 import { A_SEGMENT, byKey, names, onCluster, readAll } from './onCluster.ts'
 
@@ -103,7 +102,7 @@ t.test('a damaged object is never delivered or skipped, and statistics do withou
     t.match(await byKey(store, 'T', 'T0'), { incomplete: /is damaged/ })
     t.match(await scene.conditions(), { historyBucketFails: /is damaged/ })
     t.ok((await store.lookups.storeTimeAt('T', 0, 0)) > 0)
-    t.ok((await collectMetrics(scene.leader)).some(({ name }) => name === 'ledgermq_history_bytes'))
+    t.ok((await scene.leader.metrics()).some(({ name }) => name === 'ledgermq_history_bytes'))
     object[30_000]! ^= 1
     t.strictSame(await readAll(store, 'T'), names('T', 0, MANY))
     t.equal(await store.lookups.messageAt(gone!.physicalOffset), null, 'its topic is deleted')

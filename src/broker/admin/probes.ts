@@ -1,14 +1,10 @@
 import { pause, type TextAnswer } from '../../platform/index.ts'
 import { ELECTION_TIMEOUT_MS } from '../../raft/index.ts'
+import type { Member } from '../cluster/member.ts'
 import type { CoreContext } from '../core/context.ts'
 
 interface Probed extends Pick<CoreContext, 'platform' | 'store'> {
-  /** Why this node serves no new clients, as a sentence; null if it does. */
-  readonly refusalReason: string | null
-  /** Monotonic time at which this node last began or ceased to lead, ms. */
-  readonly roleChangedMs: number
-  isMember(): boolean
-  acceptsWrites(): boolean
+  readonly member: Member
 }
 
 /** Committed entries that a serving member may lack. An entry holds up to some MB of messages. */
@@ -50,8 +46,8 @@ export async function answerProbe(broker: Probed | null, path: string): Promise<
 function ready(broker: Probed | null): TextAnswer {
   if (broker === null) return failed('starting')
   const { leaderId, leaderless, behind } = broker.store.raft.status()
-  if (broker.refusalReason !== null) return failed(broker.refusalReason)
-  if (leaderId !== null && (!broker.isMember() || behind > BEHIND_MAX))
+  if (broker.member.refusalReason !== null) return failed(broker.member.refusalReason)
+  if (leaderId !== null && (!broker.member.hasState() || behind > BEHIND_MAX))
     return failed('copying the log of its group')
   return leaderId === null ? failed(leaderless ?? 'no leader is known') : passed('serving')
 }
@@ -60,10 +56,10 @@ function ready(broker: Probed | null): TextAnswer {
 async function change(broker: Probed): Promise<void> {
   const { clock } = broker.platform
   const beganMs = clock.monotonicMs()
-  const before = broker.acceptsWrites()
+  const before = broker.member.acceptsWrites()
   while (
-    beganMs - broker.roleChangedMs > NEWS_MS &&
-    broker.acceptsWrites() === before &&
+    beganMs - broker.member.roleChangedMs > NEWS_MS &&
+    broker.member.acceptsWrites() === before &&
     clock.monotonicMs() - beganMs < CHANGE_WAIT_MS
   )
     await pause(clock, CHANGE_POLL_MS)
@@ -71,7 +67,7 @@ async function change(broker: Probed): Promise<void> {
 
 async function leader(broker: Probed | null): Promise<TextAnswer> {
   if (broker === null) return failed('starting')
-  if (broker.acceptsWrites()) {
+  if (broker.member.acceptsWrites()) {
     // A leader that was cut off, or stood still, may not know yet that there is another one.
     const confirmed = broker.store.raft.readIndex().then(
       () => true,

@@ -1,20 +1,30 @@
 import { pause, reasonOf } from '../../platform/index.ts'
+import type { Feature } from '../core/feature.ts'
+import type { LeaderTerm } from '../core/leaderTerm.ts'
 import { ensureKeys } from '../core/members/keys.ts'
 import type { ClusterContext } from './context.ts'
+import type { Member } from './member.ts'
 
 /** Time after which a failed attempt is repeated, ms. It doubles each time up to the longest. */
 const RETRY_MIN_MS = 1_000
 const RETRY_MAX_MS = 60_000
+
+/** The system topics, built-in groups and initial users. */
+export function firstState(broker: ClusterContext, member: Member): Feature {
+  const make = (term: LeaderTerm): void =>
+    void makeFirstState(broker, () => term.isActive && !member.isStopping)
+  broker.config.onChange(changed => {
+    if (changed.includes('autoCreateTopicEnable') && member.acceptsWrites()) make(broker.term)
+  })
+  return { lead: make }
+}
 
 /**
  * Creates the topics, groups and users that a broker group has from its first leader on. Repeats it
  * until it succeeds or `isLeading` returns false: without its system topics, a group makes no
  * topics for senders. Registers after each attempt, as existing topics must not wait for it.
  */
-export async function makeFirstState(
-  broker: ClusterContext,
-  isLeading: () => boolean
-): Promise<void> {
+async function makeFirstState(broker: ClusterContext, isLeading: () => boolean): Promise<void> {
   let retryMs = RETRY_MIN_MS
   while (isLeading()) {
     const isMade = await ensureFirstState(broker).then(

@@ -4,6 +4,8 @@ import type { LightSwitch, ProduceContext } from '../produce/context.ts'
 import type { PullHolds } from './pull/holds.ts'
 
 export interface LightUse extends LightSwitch {
+  /** Number of pops that wait for a message. */
+  readonly waiting: number
   /** Removes all lite topics of a parent. Leader only. */
   clear(parent: string): Promise<void>
   /** Responds to the NOTIFICATION of a lite consumer; null if it is held. Leader only. */

@@ -3,6 +3,7 @@ import type { Logger, Platform } from '../../platform/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
+import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
 import type { BrokerStats } from './stats/index.ts'
@@ -29,6 +30,11 @@ export interface CoreContext {
   readonly address: string
   /** `address` as 8 or 20 bytes: the store host of messages. */
   readonly storeHost: Buffer
+  /**
+   * The current leadership; one that has ended while this member does not lead. Read it once, when
+   * a piece of work begins.
+   */
+  readonly term: LeaderTerm
   /** Returns whether this node leads and accepts writes. */
   isLeader(): boolean
 }

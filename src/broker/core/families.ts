@@ -6,6 +6,9 @@ export type Labels = Readonly<Record<string, string>>
 /** Values of a family, each with the labels that distinguish it. */
 export type Values<V = number> = Iterable<readonly [Labels, V]>
 
+/** Labels of 5.3's metrics about the store. */
+export const ON_DISK: Labels = { storage_type: 'local', storage_medium: 'disk' }
+
 /** Collects families of metrics by 5.3's names. Every value gets the broker's labels. */
 export class Families {
   readonly list: MetricFamily[] = []

@@ -41,3 +41,8 @@ export interface Handler<Context = CoreContext> {
   /** A property, so that the compiler rejects a handler that needs more than it is given. */
   readonly handle: (request: RemotingCommand, caller: Caller, broker: Context) => Answer
 }
+
+/** Returns the handler with its context filled in, for code in a lower layer. */
+export function withContext<Context>(handler: Handler<Context>, context: Context): Handler {
+  return { ...handler, handle: (request, caller) => handler.handle(request, caller, context) }
+}

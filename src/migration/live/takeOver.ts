@@ -1,4 +1,4 @@
-import { type ClusterContext, leadershipOf } from '../../broker/index.ts'
+import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { parseHostText, REPLACED_SUFFIX } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
@@ -10,7 +10,10 @@ import { rename } from './rename.ts'
 import { HalfMessages, readPopped } from './sourceQueues.ts'
 import { changedSettings, noteChanged, noteTaken } from './state.ts'
 
-type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
+type Needs = Pick<
+  ClusterContext,
+  'platform' | 'logger' | 'config' | 'store' | 'term' | 'client' | 'address'
+>
 
 /** Time for the master's answers to requests under way, ms. */
 const ANSWERS_MS = 1_000
@@ -52,7 +55,7 @@ export class TakeOver {
   readonly #master: RemoteBroker
   readonly #follower: Follower
   readonly #relay: MasterRelay
-  readonly #leads: () => boolean
+  readonly #term: LeaderTerm
   /** Current step, as a sentence. */
   step = 'the master is told'
 
@@ -62,7 +65,7 @@ export class TakeOver {
     this.#master = o.masters.current
     this.#follower = o.follower
     this.#relay = o.relay
-    this.#leads = leadershipOf(broker)
+    this.#term = broker.term
   }
 
   /** Rejects if something fails; the master then keeps its place after `giveBack`. */
@@ -131,7 +134,7 @@ export class TakeOver {
     const { store } = this.#broker
     // Only a leader can commit it.
     await store.execute({ type: 'commitOffsets', offsets: [] })
-    if (!this.#leads()) throw new NotLeaderError(store.raft.leaderId)
+    if (!this.#term.isActive) throw new NotLeaderError(store.raft.leaderId)
     await this.#masterMustLead()
   }
 

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { runMqadmin } from '../../../src/admin/index.ts'
 import { conditions, findings } from '../../../src/broker/admin/conditions/index.ts'
-import { type Broker, collectMetrics } from '../../../src/broker/index.ts'
+import type { Broker } from '../../../src/broker/index.ts'
 import { STORE_COMMANDS } from '../../../src/launch/storeCommands.ts'
 import { makeCertificate } from '../../../src/platform/certificate.ts'
 import { type Platform, pause, silentLogger, TLS_DEFAULTS } from '../../../src/platform/index.ts'
@@ -144,9 +144,7 @@ t.test('a wrong clock is named, and changes no lag in time', async t => {
   await until(() => !ahead().includes(null))
   hosts[at]!.aheadMs = HOUR_MS
   await until(() => ahead()[at]! > 0)
-  const lag = (await collectMetrics(leader)).find(({ name }) =>
-    name.endsWith('lag_latency_milliseconds')
-  )
+  const lag = (await leader.metrics()).find(({ name }) => name.endsWith('lag_latency_milliseconds'))
   t.ok(lag!.values[0]!.value < HOUR_MS / 2)
   t.match(await mqadmin('check', '-n', namesrvAddr), `${leader.address}: The clock differs`)
   t.match(

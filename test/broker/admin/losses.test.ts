@@ -1,7 +1,6 @@
 /** Messages that go unconsumed reach the log, the conditions and the metrics. */
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
-import { collectMetrics } from '../../../src/broker/admin/metrics/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import { lightQueueOf, RequestCode } from '../../../src/protocol/index.ts'
@@ -19,7 +18,7 @@ async function lossFindings(broker: Broker): Promise<string[]> {
 }
 
 async function unconsumed(broker: Broker, cause: string): Promise<number | undefined> {
-  const families = await collectMetrics(broker)
+  const families = await broker.metrics()
   const family = families.find(({ name }) => name === 'ledgermq_messages_deleted_unconsumed_total')
   return family?.values.find(({ labels }) => labels['cause'] === cause)?.value
 }

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { collectMetrics } from '../../../src/broker/index.ts'
 import type { MetricFamily, MetricValue } from '../../../src/platform/index.ts'
 import { MessageSysFlag, parseOffsetMessageId, RequestCode } from '../../../src/protocol/index.ts'
 import { halt, newDirectory, serving, startBroker, TestClient, until } from '../helpers.ts'
@@ -59,7 +58,7 @@ t.test('metrics have the names and labels of RocketMQ 5.3', async t => {
   // Here it is a total of all topics.
   originals.get('rocketmq_half_messages')!.delete('topic')
   let compared = 0
-  for (const { name, values } of await collectMetrics(broker)) {
+  for (const { name, values } of await broker.metrics()) {
     if (NOT_RECORDED.includes(name) || name.startsWith('ledgermq_')) continue
     if (values.length === 0) t.ok(originals.has(name), name)
     for (const { metricName = name, labels } of values) {
@@ -82,7 +81,7 @@ t.test('what comes in, goes out and waits is counted by topic and group', async 
   await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, updated)
   await client.pull('T', 0, 1, { max: 1 })
 
-  const families = await collectMetrics(broker)
+  const families = await broker.metrics()
   const put = { topic: 'T', message_type: 'normal', is_system: 'false' }
   t.equal(valueWith(families, 'rocketmq_messages_in_total', put), 3)
   const schedule = { topic: 'SCHEDULE_TOPIC_XXXX', message_type: 'delay', is_system: 'true' }
@@ -150,7 +149,7 @@ t.test(
       group: string,
       is_retry = 'false'
     ): Promise<number | undefined> =>
-      valueWith(await collectMetrics(broker), `rocketmq_consumer_${name}`, {
+      valueWith(await broker.metrics(), `rocketmq_consumer_${name}`, {
         consumer_group: group,
         topic: 'T',
         is_retry
@@ -174,7 +173,7 @@ t.test('a dead letter counts also if it was sent to the retry topic', async t =>
   const client = new TestClient(t, broker.address)
   await client.heartbeat('G', { T: {} })
   await client.send('%RETRY%G', 'given up', { reconsumeTimes: 3, maxReconsumeTimes: 2 })
-  const families = await collectMetrics(broker)
+  const families = await broker.metrics()
   t.equal(valueWith(families, 'rocketmq_send_to_dlq_messages_total', { consumer_group: 'G' }), 1)
 })
 
@@ -184,7 +183,7 @@ t.test('refused sends count, for the alert about them', async t => {
   const client = new TestClient(t, broker.address)
   await client.send('T', 'makes the topic, so that the next one takes the hot path')
   await client.send('T', Buffer.alloc(70_000))
-  const refused = valuesOf(await collectMetrics(broker), 'rocketmq_rpc_latency_milliseconds').find(
+  const refused = valuesOf(await broker.metrics(), 'rocketmq_rpc_latency_milliseconds').find(
     ({ metricName, labels }) =>
       metricName?.endsWith('_count') && labels['response_code'] !== 'success'
   )
@@ -219,7 +218,7 @@ t.test('transactions count as in doubt, committed or rolled back', async t => {
       )
       .catch(() => {})
   }
-  const families = await collectMetrics(broker)
+  const families = await broker.metrics()
   t.equal(valueWith(families, 'rocketmq_half_messages'), 1)
   t.equal(valueWith(families, 'rocketmq_commit_messages_total', { topic: 'T' }), 2)
   t.equal(valueWith(families, 'rocketmq_rollback_messages_total', { topic: 'T' }), 1)
@@ -230,7 +229,7 @@ t.test('a metric has no more values than metricsOtelCardinalityLimit', async t =
   await serving(broker)
   const client = new TestClient(t, broker.address)
   for (const topic of ['A', 'B', 'C']) await client.send(topic, 'x')
-  const families = await collectMetrics(broker)
+  const families = await broker.metrics()
   t.equal(valuesOf(families, 'rocketmq_messages_in_total').length, 2)
 })
 

@@ -2,7 +2,6 @@
 import { rm } from 'node:fs/promises'
 import t, { type Test } from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
-import { collectMetrics } from '../../../src/broker/admin/metrics/index.ts'
 import {
   ConsumeStats,
   decodeStoredMessages,
@@ -60,7 +59,7 @@ async function moved({ broker }: Forking): Promise<string | undefined> {
 }
 
 async function measuredLag({ broker }: Forking, group: string): Promise<number | undefined> {
-  const families = await collectMetrics(broker)
+  const families = await broker.metrics()
   const lags = families.find(({ name }) => name === 'rocketmq_consumer_lag_messages')?.values
   return lags?.find(({ labels }) => labels['consumer_group'] === group && labels['topic'] === 'T')
     ?.value

@@ -48,7 +48,7 @@ t.test('members with raftJoin come and go by themselves', async t => {
   await late.stop(() => Promise.resolve(false))
   t.equal(voters(founder), 'n0,n1,n2', 'one that only restarts stays a member')
   const again = await open(2)
-  await until(() => again.isMember())
+  await until(() => again.member.hasState())
   await again.stop(() => Promise.resolve(true))
   t.equal(voters(founder), 'n0,n1', 'one that leaves does not')
 
@@ -57,7 +57,7 @@ t.test('members with raftJoin come and go by themselves', async t => {
   await halt(back)
   await rm(`${directory}/2`, { recursive: true })
   const emptied = await open(2)
-  await until(() => emptied.isMember() && voters(founder) === 'n0,n1,n2')
+  await until(() => emptied.member.hasState() && voters(founder) === 'n0,n1,n2')
   t.equal((await new TestClient(t, emptied.address).read('T', 0)).length, 1)
 
   // The last but one voter is needed for its own removal.
@@ -83,7 +83,7 @@ t.test(
     await serving(leader)
     const other = brokers.find(broker => broker !== leader)!
     const { selfId } = other.store.raft.status()
-    await until(() => other.isMember() && other.store.raft.status().leaderId !== null)
+    await until(() => other.member.hasState() && other.store.raft.status().leaderId !== null)
     await new Promise(resolve => setTimeout(resolve, 1_100))
     t.match(await leader.store.raft.changeMembership({ op: 'remove', id: selfId }), {
       refusal: null

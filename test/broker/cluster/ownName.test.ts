@@ -40,7 +40,7 @@ t.test('the second broker is refused, with lines that make both one group', asyn
   await halt(first)
   await serving(await startBroker(t, { ...settings, ...own, ...lines, dLegerSelfId: 'n0' }))
   const second = await startBroker(t, { ...settings, ...other, ...lines, dLegerSelfId: 'n1' })
-  await until(() => second.isMember())
+  await until(() => second.member.hasState())
   t.equal(second.store.queues.maxOffset('Orders', 0), 1)
 })
 

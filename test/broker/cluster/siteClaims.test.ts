@@ -27,7 +27,7 @@ t.test('only a slave of the group, with a store, makes a member give way', async
     await until(() => sites.warnings.some(text => told.test(text) || /is set aside/.test(text)))
     await halt(other)
     t.notMatch(sites.warnings.join(), /is set aside/)
-    t.ok(master.acceptsWrites())
+    t.ok(master.member.acceptsWrites())
   }
   await claim('of another group', {}, /does not prove/)
   // With the slave's own id, the master could reach it and fill its store.

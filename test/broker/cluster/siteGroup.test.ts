@@ -13,7 +13,7 @@ t.test('three members and a slave in another site', async t => {
     mappedFileSizeCommitLog: '1048576',
     forwardHoldMillis: '10000'
   }))
-  const leader = (): string => FIRST.find(id => sites.brokers.get(id)?.acceptsWrites()) ?? ''
+  const leader = (): string => FIRST.find(id => sites.brokers.get(id)?.member.acceptsWrites()) ?? ''
   const takeOver = (...more: string[]): ReturnType<TwoSites['mqadmin']> =>
     sites.mqadmin('siteTakeOver', '-c', 'C', '-i', SLAVE, ...more)
   const leadBack = (): ReturnType<TwoSites['mqadmin']> =>
@@ -38,7 +38,7 @@ t.test('three members and a slave in another site', async t => {
     })()
     t.match(await takeOver(), { status: 0, text: /s10 leads\. The move has lost nothing/ })
     t.strictSame(sites.voters(SLAVE), [SLAVE])
-    t.ok(sites.of('n1').isMember(), 'the first site stays in the routes')
+    t.ok(sites.of('n1').member.hasState(), 'the first site stays in the routes')
     t.match(await takeOver(), { status: 0, text: /s10 leads already/ })
     t.match(await leadBack(), { status: 0, text: /n\d leads\. The move has lost nothing/ })
     isDone = true
@@ -57,12 +57,12 @@ t.test('three members and a slave in another site', async t => {
     const { address } = await sites.open(SLAVE)
     await eventually(async () => (await sites.mqadmin('clusterList')).text.includes(address))
     t.match(await takeOver('-y'), { status: 0, text: /no siteWitness.*s10 leads, alone/s })
-    await until(() => sites.of(SLAVE).acceptsWrites())
+    await until(() => sites.of(SLAVE).member.acceptsWrites())
     await sites.client(SLAVE).send('T', 'second site')
     const old = await Promise.all(FIRST.map(id => sites.open(id)))
     await until(() => {
       if (leader() !== '') throw new Error(`${leader()} takes writes`)
-      return old.every(broker => broker.refusalReason === 'this broker is stopping')
+      return old.every(broker => broker.member.refusalReason === 'this broker is stopping')
     })
     t.match(await leadBack(), { status: 0, text: /n\d has set aside 1 messages \(T 1\)/ })
     await copied()

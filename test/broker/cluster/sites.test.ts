@@ -17,7 +17,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
     (await sites.client(id).send('T', body)).code
   await serving(sites.of('n0'))
   await caughtUp(sites.of(SLAVE), sites.of('n0'))
-  await until(() => sites.of('n0').acceptsWrites())
+  await until(() => sites.of('n0').member.acceptsWrites())
   t.equal(await send('n0', 'both'), 0)
   const queue = { consumerGroup: 'G', topic: 'T', queueId: 0, commitOffset: 1 }
   await sites.client('n0').ask(RequestCode.UPDATE_CONSUMER_OFFSET, queue)
@@ -37,9 +37,9 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   const before = sites.of(SLAVE)
   await until(() => sites.warnings.includes('Taking over from the other site'))
   await until(() => {
-    if (before.refusalReason === null) sites.moved.advance(100)
-    const writes = sites.of(SLAVE).acceptsWrites()
-    wroteBoth ||= writes && sites.of('n0').acceptsWrites()
+    if (before.member.refusalReason === null) sites.moved.advance(100)
+    const writes = sites.of(SLAVE).member.acceptsWrites()
+    wroteBoth ||= writes && sites.of('n0').member.acceptsWrites()
     return writes
   })
   t.match(await taken, { status: 0, text: /s10 leads, alone/ })
@@ -69,7 +69,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
 t.test('a new group takes no write before its first lease', async t => {
   const broker = await startBroker(t, { siteWitness: '127.0.0.1:1' })
   await until(() => broker.isLeader())
-  t.notOk(broker.acceptsWrites())
+  t.notOk(broker.member.acceptsWrites())
 })
 
 t.test('a site without its lease stores nothing that falls due, until it has one', async t => {

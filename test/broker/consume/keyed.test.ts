@@ -1,5 +1,4 @@
 import t from 'tap'
-import { collectMetrics } from '../../../src/broker/admin/metrics/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'
 import {
   CHANGE_KEY,
@@ -140,7 +139,7 @@ class KeyClient extends PopClient {
 }
 
 async function metric(broker: Broker, name: string, labels: Record<string, string>) {
-  const family = (await collectMetrics(broker)).find(each => each.name === name)
+  const family = (await broker.metrics()).find(each => each.name === name)
   return family?.values.find(each =>
     Object.entries(labels).every(([label, value]) => each.labels[label] === value)
   )?.value

@@ -4,6 +4,7 @@ import { silentLogger } from '../../../src/platform/index.ts'
 import { RequestCode } from '../../../src/protocol/index.ts'
 import type { Command } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
+import { nextTerm } from '../fakeTerm.ts'
 import { halt, platform, serving, startBroker, until } from '../helpers.ts'
 import { LiteClient } from '../liteClient.ts'
 import { Group } from '../threeMembers.ts'
@@ -250,6 +251,7 @@ t.test('lite topics expire when nobody needs them', async t => {
     store: {
       tables: store.tables,
       queues: store.queues,
+      raft: store.raft,
       losses: store.losses,
       dates: { storeMs: () => clock.wallMs() },
       execute: (command: Command) => store.execute(command)
@@ -257,7 +259,8 @@ t.test('lite topics expire when nobody needs them', async t => {
   }
   const audiences = { find: () => ({ seenMs: clock.monotonicMs() }), forgetSilent: () => {} }
   const expiry = new LiteExpiry(stage as never, {} as never, () => audiences as never)
-  expiry.start()
+  const term = nextTerm(stage)
+  expiry.lead(term)
   const left = async (minutes: number): Promise<string> => {
     clock.advance(minutes * 60_000)
     // The expiry runs in later turns and writes to the log.
@@ -283,7 +286,7 @@ t.test('lite topics expire when nobody needs them', async t => {
   const { light, trim, topics, groups } = store.tables
   stage.store.tables = { light, trim, topics, groups, history: { segments } } as never
   t.equal(await left(2), 'unread', 'a history does not keep those that were read')
-  expiry.stop()
+  term.end()
 })
 
 t.test('subscriptions and progress are at the next leader', async t => {

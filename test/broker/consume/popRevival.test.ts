@@ -3,6 +3,7 @@ import t from 'tap'
 import { Gateways } from '../../../src/broker/consume/pop/gateways.ts'
 import { InFlight } from '../../../src/broker/consume/pop/inFlight.ts'
 import { Revival } from '../../../src/broker/consume/pop/revival.ts'
+import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import {
   encodeProperties,
@@ -22,6 +23,7 @@ import type {
 import { PopTable } from '../../../src/store/state/pop.ts'
 import type { PopTake } from '../../../src/store/state/popTypes.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
+import { nextTerm } from '../fakeTerm.ts'
 
 const host = Buffer.from([127, 0, 0, 1, 0, 0, 0x2a, 0x9f])
 const queue = { group: 'G', topic: 'T', queueId: 0 }
@@ -66,10 +68,13 @@ class Stage {
   unreadable: number | null = null
   gone: number | null = null
   deliveries = 0
+  /** Topics of the messages that the statistics count as stored. */
+  readonly counted: string[] = []
   noTopics = false
   added: (pops: readonly PopCheckpoint[]) => void = () => {}
   readonly inFlight: InFlight
-  readonly service: Revival
+  readonly term: LeaderTerm
+  readonly #broker: never
   readonly gateways: Gateways
 
   constructor() {
@@ -82,9 +87,12 @@ class Stage {
         compacted: new Set(),
         consumerOffset: () => -1
       },
-      raft: { timeMs: () => this.clock.wallMs(), status: () => ({ leaderId: 'n1' }) },
+      raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },
       onApplied: (listener: (applied: { pops: readonly PopCheckpoint[] }) => void) => {
         this.added = pops => listener({ pops })
+        return () => {
+          this.added = () => {}
+        }
       },
       runtime: () => ({ logStartPosition: 0 }),
       lookups: {
@@ -114,7 +122,7 @@ class Stage {
       platform: { clock: this.clock },
       storeHost: host,
       logger: silentLogger,
-      stats: { put: () => {}, deadLetter: () => {} },
+      stats: { put: (topic: string) => this.counted.push(topic), deadLetter: () => {} },
       gate: { isOn: false },
       config: { values: { enableRetryTopicV2: false } },
       groups: { find: () => ({ groupName: 'G', retryMaxTimes: 2 }) },
@@ -128,8 +136,11 @@ class Stage {
       }
     }
     this.inFlight = new InFlight(broker as never)
-    this.service = new Revival(broker as never, this.inFlight)
-    this.gateways = new Gateways(broker as never, gateway => this.service.release(gateway))
+    this.#broker = broker as never
+    this.term = nextTerm(broker)
+    this.gateways = new Gateways(broker as never, gateway =>
+      this.term.get(Revival).release(gateway)
+    )
   }
 
   /** Messages that come back after `invisibleMs`; told as the store tells. */
@@ -176,7 +187,7 @@ class Stage {
   }
 
   async start(): Promise<void> {
-    this.service.start()
+    this.term.hold(new Revival(this.#broker, this.term, this.inFlight))
     await settled()
   }
 
@@ -214,11 +225,11 @@ t.test(
     ])
     await stage.commit()
     t.equal(stage.pops.count, 1)
-    t.equal(stage.service.revived, 2)
+    t.equal(stage.counted.length, 2)
     await stage.pass(4_000)
     t.strictSame(stage.appends[1]?.bodies, ['m7'])
     await stage.commit()
-    stage.service.stop()
+    stage.term.end()
     t.equal(stage.clock.timers, 0)
   }
 )
@@ -245,7 +256,7 @@ t.test('an acknowledgement before the time counts, one after it comes too late',
   t.strictSame(stage.appends[0]?.bodies, ['m1', 'm2'])
   await stage.commit()
   t.equal(stage.pops.count, 0)
-  stage.service.stop()
+  stage.term.end()
 })
 
 t.test('messages that come back unseen have not failed', async t => {
@@ -266,7 +277,7 @@ t.test('messages that come back unseen have not failed', async t => {
   t.strictSame(stage.appends[0]?.topics, ['%RETRY%G_T', '%DLQ%G'])
   t.strictSame(stage.appends[0]?.reconsumeTimes, [2, 3])
   await stage.commit()
-  stage.service.stop()
+  stage.term.end()
 })
 
 t.test('an entry whose fate is open is not sent again', async t => {
@@ -279,14 +290,14 @@ t.test('an entry whose fate is open is not sent again', async t => {
   t.equal(stage.appends.length, 1)
   stage.apply(stage.appends[0]!.commands)
   await stage.pass(100)
-  t.equal(stage.service.revived, 1)
+  t.equal(stage.counted.length, 1)
   stage.take([1], 10)
   await stage.pass(10)
   stage.appends[1]!.waiter.failed('notStarted')
   await settled()
   for (let i = 0; i < 20; i++) await stage.pass(100)
   t.equal(stage.appends.length, 3, 'what never reached the log is sent again')
-  stage.service.stop()
+  stage.term.end()
 })
 
 t.test('one that cannot be given out now does not hold up the others', async t => {
@@ -311,7 +322,7 @@ t.test('one that cannot be given out now does not hold up the others', async t =
   stage.noTopics = false
   await stage.pass(1_000)
   t.strictSame(stage.appends[1]?.bodies, ['m0'])
-  stage.service.stop()
+  stage.term.end()
 })
 
 t.test(
@@ -326,7 +337,7 @@ t.test(
     await stage.applyCommands()
     t.equal(stage.pops.count, 0)
     t.equal(stage.appends.length, 0)
-    stage.service.stop()
+    stage.term.end()
   }
 )
 
@@ -338,8 +349,8 @@ t.test('the last delivery ends in the dead letters', async t => {
   await stage.pass(1_000)
   t.strictSame(stage.appends[0]?.topics, ['%DLQ%G'])
   await stage.commit()
-  t.equal(stage.service.dead, 1)
-  stage.service.stop()
+  t.strictSame(stage.counted, ['%DLQ%G'])
+  stage.term.end()
 })
 
 t.test('a leader that comes takes over what is in flight, one that goes leaves it', async t => {
@@ -350,7 +361,7 @@ t.test('a leader that comes takes over what is in flight, one that goes leaves i
   t.equal(stage.appends.length, 0, 'a follower does nothing')
   await stage.start()
   t.strictSame(stage.appends[0]?.bodies, ['m0'], 'what was due before it led')
-  stage.service.stop()
+  stage.term.end()
   stage.appends[0]!.waiter.failed('notLeader')
   await stage.pass(5_000)
   t.equal(stage.appends.length, 1)
@@ -364,7 +375,7 @@ t.test('what a dead gateway has popped is given out again at once', async t => {
   for (const [i, name] of ['alive', 'killed', 'cut off'].entries())
     stage.take([i + 1], 60_000, name)
   await stage.start()
-  stage.gateways.start()
+  stage.gateways.lead(stage.term)
   stage.gateways.reported(crc32('killed'), { closed: true } as Connection)
   const pass = async (seconds: number): Promise<void> => {
     for (let i = 0; i < seconds; i++) {
@@ -393,7 +404,6 @@ t.test('what a dead gateway has popped is given out again at once', async t => {
   await stage.commit()
   t.equal(stage.gateways.holdsBack('G', topic), false)
   t.equal(stage.appends.length, 2, 'a leader that stood still has heard of nobody')
-  stage.gateways.stop()
-  stage.service.stop()
+  stage.term.end()
   t.equal(stage.clock.timers, 0)
 })

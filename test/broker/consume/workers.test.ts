@@ -14,6 +14,7 @@ import {
   ResponseCode,
   request
 } from '../../../src/protocol/index.ts'
+import { nextTerm } from '../fakeTerm.ts'
 
 /** The parts of a leader that the services use, on a clock that stands still until `pass`. */
 function leader(mayReadGroups = true) {
@@ -86,11 +87,11 @@ t.test('permits', async t => {
   const ask = async (fields: Record<string, string | number>, keys?: string[]) => {
     const texts = Object.entries(fields).map(([name, value]) => [name, String(value)])
     const command = request(0, Object.fromEntries(texts), keys ? PermitKeys.encode({ keys }) : null)
-    return (await service.handler.handle(command, caller, broker)) as RemotingCommand
+    return (await service.handlers()[0]!.handle(command, caller, broker)) as RemotingCommand
   }
   const take = async (consumerGroup: string, more: Record<string, number> = {}) =>
     Number((await ask({ consumerGroup, rate: 10, count: 5, ...more })).extFields?.['permits'])
-  service.start()
+  service.lead(nextTerm(broker))
 
   t.equal(await take('g'), 0, 'a new leader waits for one interval')
   pass(100)
@@ -102,11 +103,11 @@ t.test('permits', async t => {
   const waiting = [wait('new', 0), wait('old', 5_000), wait('newest', 0)]
   pass(100)
   pass(500)
-  service.stop()
+  broker.term.end()
   await Promise.all(waiting)
   t.strictSame(order, ['old 1', 'new 1', 'newest 0'], 'in turn, without a burst after a stall')
 
-  service.start()
+  service.lead(nextTerm(broker))
   pass(1_000)
   const { extFields } = await ask({ consumerGroup: 'g', rate: 1, inLine: 'true' }, [...'aaba'])
   t.strictSame(extFields, { waits: '0,1000,0,2000' })
@@ -126,7 +127,7 @@ t.test('groups that fill the table of keys stop no other one', async t => {
   const service = new PermitService(broker, 30_000)
   const ask = (consumerGroup: string, keys: string[]) => {
     const command = request(0, { consumerGroup, rate: '0.0001' }, PermitKeys.encode({ keys }))
-    return service.handler.handle(command, caller, broker) as RemotingCommand
+    return service.handlers()[0]!.handle(command, caller, broker) as RemotingCommand
   }
   let next = 0
   const waitsOfNew = (group: string, length: number): string | undefined =>
@@ -134,7 +135,7 @@ t.test('groups that fill the table of keys stop no other one', async t => {
       group,
       Array.from({ length }, () => `${next++}`)
     ).extFields?.['waits']
-  service.start()
+  service.lead(nextTerm(broker))
   pass(1_000)
   const { shares } = limits.all[0]!
   for (let i = 0; i < 20; i++) while (waitsOfNew(`big${i}`, 256)!.endsWith(',0'));
@@ -161,10 +162,12 @@ t.test('a team with hundreds of groups leaves keys for the other teams', async t
     const permitsOfNew = (team: string, group: string): number => {
       const body = PermitKeys.encode({ keys: Array.from({ length: 256 }, () => `${next++}`) })
       const command = request(0, { ...fieldsOf(team, group), rate: '0.0001' }, body)
-      const { extFields } = service.handler.handle(command, caller, broker) as RemotingCommand
+      const { extFields } = service
+        .handlers()[0]!
+        .handle(command, caller, broker) as RemotingCommand
       return extFields!['waits']!.split(',').filter(wait => wait === '0').length
     }
-    service.start()
+    service.lead(nextTerm(broker))
     pass(1_000)
     for (let i = 0; i < 100; i++) while (permitsOfNew('shop', `g${i}`) > 0);
     const permits = [1, 2, 3].map(() => permitsOfNew('bank', 'payments'))
@@ -201,7 +204,7 @@ t.test('reports', async t => {
     return putting!.handle(request(0, fields, body), caller, broker)
   }
   const has = (messageId: string): boolean => service.find('T', messageId).length > 0
-  service.start()
+  service.lead(nextTerm(broker))
 
   await put('calm', 'kept', { state: 'FAILED', reason: 'secret', stack: 'secret' })
   for (let i = 0; i < 100; i++) await put('busy', `m${i}`)

@@ -1,5 +1,4 @@
 import t from 'tap'
-import { collectMetrics } from '../../../src/broker/index.ts'
 import { RequestCode } from '../../../src/protocol/index.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { serving, startBroker, TestClient, until } from '../helpers.ts'
@@ -26,7 +25,7 @@ t.test('a group that acknowledges nothing leaves room for the pops of others', a
       largestOwner: 'Greedy',
       largestShare: 10
     })
-    const families = await collectMetrics(broker)
+    const families = await broker.metrics()
     const limitValue = (name: string) =>
       families
         .find(family => family.name === name)

@@ -1,8 +1,10 @@
 import t from 'tap'
-import { DelayService } from '../../../src/broker/schedule/delay/index.ts'
+import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
+import { DelayLevels } from '../../../src/broker/schedule/delay/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import type { BatchAppendWaiter, Command, MessageInput } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
+import { nextTerm } from '../fakeTerm.ts'
 import { HOST, waitingMessage } from '../waitingMessage.ts'
 
 /** A leader with one level; messages lie at 1000, 1001, … */
@@ -19,9 +21,9 @@ class Stage {
   count = 0
   progress = 0
 
-  lead(): DelayService {
+  lead(): { service: DelayLevels; term: LeaderTerm } {
     const store = {
-      onApplied: () => {},
+      onApplied: () => () => {},
       queues: { minOffset: () => 0, queueIds: () => [0] },
       tables: {
         delayProgress: () => this.progress,
@@ -58,7 +60,7 @@ class Stage {
         return null
       }
     }
-    const service = new DelayService({
+    const broker = {
       store,
       platform: { clock: this.clock },
       config: { settings: { delayLevelsMs: [1] } },
@@ -69,9 +71,9 @@ class Stage {
         presentQueue: (_topic: string, queueId: number) => queueId,
         isQueueOver: () => false
       }
-    } as never)
-    service.start()
-    return service
+    }
+    const term = nextTerm(broker)
+    return { service: new DelayLevels(broker as never, term), term }
   }
 
   #apply(command: Command): void {
@@ -98,7 +100,7 @@ t.test('a delayed message that cannot be read holds up its level for a second on
   t.strictSame(stage.delivered, [], 'it may be repaired at once')
   await stage.pass(1_000)
   t.strictSame(stage.delivered, ['m1', 'm2'])
-  first.stop()
+  first.term.end()
 
   const next = stage.lead()
   await stage.pass(3_000)
@@ -107,14 +109,14 @@ t.test('a delayed message that cannot be read holds up its level for a second on
   await stage.pass(3_000)
   t.strictSame(stage.delivered, ['m1', 'm2', 'm0'], 'the next leader delivers it when it can, once')
   t.equal(stage.postponed.size, 0)
-  next.stop()
+  next.term.end()
 })
 
 t.test('and comes once, although its level goes back to it', async t => {
   const stage = new Stage()
   stage.count = 2
   stage.damaged.add(1_000)
-  const service = stage.lead()
+  const { term } = stage.lead()
   stage.failing = true
   await stage.pass(2_000)
   t.equal(stage.postponed.size, 1)
@@ -123,14 +125,14 @@ t.test('and comes once, although its level goes back to it', async t => {
   stage.failing = false
   await stage.pass(4_000)
   t.strictSame(stage.delivered, ['m1', 'm0'])
-  service.stop()
+  term.end()
 })
 
 t.test('on a full disk due messages leave old segments, too', async t => {
   const stage = new Stage()
   stage.count = 2
   stage.diskFull = true
-  const service = stage.lead()
+  const { service, term } = stage.lead()
   await stage.pass(500)
   t.strictSame(stage.delivered, [])
   service.carry(1_001)
@@ -140,5 +142,5 @@ t.test('on a full disk due messages leave old segments, too', async t => {
   stage.diskFull = false
   await stage.pass(500)
   t.strictSame(stage.delivered, ['m0', 'm1'])
-  service.stop()
+  term.end()
 })

@@ -1,6 +1,8 @@
 import t from 'tap'
+import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { recallHandle } from '../../../src/broker/produce/intake/recallHandle.ts'
-import { recallMessage, TimerService } from '../../../src/broker/schedule/timer/index.ts'
+import { TimerService } from '../../../src/broker/schedule/timer/index.ts'
+import { recallMessage } from '../../../src/broker/schedule/timer/recall.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import {
   type RemotingCommand,
@@ -16,6 +18,7 @@ import type {
   TimerRef
 } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
+import { nextTerm } from '../fakeTerm.ts'
 import { HOST, waitingMessage } from '../waitingMessage.ts'
 
 interface Append {
@@ -38,6 +41,8 @@ class Stage {
   #added = 0
   arrived: (earliestMs: number) => void = () => {}
   readonly service: TimerService
+  readonly #broker: object
+  term!: LeaderTerm
 
   constructor() {
     const store = {
@@ -45,6 +50,9 @@ class Stage {
       tables: { values: () => new Map() },
       onApplied: (listener: (applied: { earliestTimerMs: number }) => void) => {
         this.arrived = earliestTimerMs => listener({ earliestTimerMs })
+        return () => {
+          this.arrived = () => {}
+        }
       },
       lookups: {
         timers: async (from: TimerRef, untilMs: number, max: number) => {
@@ -63,7 +71,7 @@ class Stage {
             : waitingMessage('rmq_sys_wheel_timer', `m${position}`)
       },
       runtime: () => ({ logStartPosition: this.logStartPosition }),
-      raft: { timeMs: () => this.clock.wallMs(), status: () => ({ leaderId: 'n1' }) },
+      raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },
       dates: { wallMs: () => this.clock.wallMs() },
       appendAtomic: (
         messages: readonly MessageInput[],
@@ -94,7 +102,13 @@ class Stage {
       logger: silentLogger,
       stats: { put: () => {} }
     }
+    this.#broker = broker
     this.service = new TimerService(broker as never)
+  }
+
+  lead(): void {
+    this.term = nextTerm(this.#broker)
+    this.service.lead(this.term)
   }
 
   /** A message that waits; told as the store tells. */
@@ -132,7 +146,7 @@ async function settled(): Promise<void> {
 
 async function leading(): Promise<Stage> {
   const stage = new Stage()
-  stage.service.start()
+  stage.lead()
   await settled()
   return stage
 }
@@ -253,11 +267,11 @@ t.test('a leadership that ends takes no step more, and the next begins anew', as
   const stage = await leading()
   stage.add(10)
   await stage.pass(10)
-  stage.service.stop()
+  stage.term.end()
   stage.appends[0]!.waiter.failed('notLeader')
   for (let i = 0; i < 5; i++) await stage.pass(1_000)
   t.equal(stage.appends.length, 1)
-  stage.service.start()
+  stage.lead()
   await settled()
   t.strictSame(stage.appends[1]?.bodies, ['m1000'])
   await stage.commit()
@@ -284,7 +298,7 @@ t.test('a recall waits for the delivery under way', async t => {
   stage.add(10)
   await stage.pass(10)
   const lost = stage.service.recall([later])
-  stage.service.stop()
+  stage.term.end()
   await t.rejects(lost, { name: 'NotLeaderError' })
   await t.rejects(stage.service.recall([later]), { name: 'NotLeaderError' })
 })

@@ -136,7 +136,8 @@ export class World {
 
   /** Returns the machine that accepts writes, once exactly one does. */
   async leader(): Promise<Machine> {
-    const leaders = (): Machine[] => this.brokers.filter(m => this.running.get(m)?.acceptsWrites())
+    const leaders = (): Machine[] =>
+      this.brokers.filter(m => this.running.get(m)?.member.acceptsWrites())
     let found: Machine[] = []
     await this.until('one leader', () => {
       found = leaders()

@@ -3,14 +3,13 @@ import { SystemTopic } from '../../../protocol/index.ts'
 import { carriedCopy, type MessageInput, type PopCheckpoint } from '../../../store/index.ts'
 import { placeOf } from '../../consume/pop/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import { PromiseWaiter } from '../../core/due/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { compactedBytesSpare } from '../../produce/intake/index.ts'
-import type { DelayService } from '../../schedule/delay/index.ts'
+import { DelayLevels } from '../../schedule/delay/index.ts'
 import type { TimerService } from '../../schedule/timer/index.ts'
 import { lastCopies } from './lastValues.ts'
 
-type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'storeHost'>
+type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'term' | 'storeHost'>
 
 /** Pause between two entries, ms, so that sends and deliveries go on. */
 const PAUSE_MS = 20
@@ -45,18 +44,19 @@ type Needed =
 export class CarryService {
   readonly #broker: Needs
   readonly #timers: TimerService
-  readonly #delay: DelayService
   /** Position up to which messages were requested. Requests during a run are served next. */
   #wanted = 0
   #running: boolean = false
   /** Whether the log was told that too many messages wait. */
   #isCrowded: boolean = false
 
-  constructor(broker: Needs, timers: TimerService, delay: DelayService) {
+  constructor(broker: Needs, timers: TimerService) {
     this.#broker = broker
     this.#timers = timers
-    this.#delay = delay
-    broker.store.onPinned(position => {
+  }
+
+  start(): void {
+    this.#broker.store.onPinned(position => {
       this.#wanted = position
       if (!this.#running) void this.#run()
     })
@@ -111,7 +111,7 @@ export class CarryService {
       timed += timers.length
       if (timers.length < TIMERS_MAX) break
     }
-    this.#delay.carry(before)
+    this.#broker.term.get(DelayLevels).carry(before)
     for (let ms = 0; ms < LEVELS_MS && (await this.#isDelayedBefore(before)); ms += PAUSE_MS)
       await pause(this.#broker.platform.clock, PAUSE_MS)
     logger.info('Old messages that are still needed were carried on', { before, copies, timed })
@@ -170,10 +170,7 @@ export class CarryService {
 
   /** Appends copies. They may be stored twice, so an entry with an open fate needs no care. */
   async #append(messages: readonly MessageInput[]): Promise<void> {
-    const waiter = new PromiseWaiter()
-    const refused = this.#broker.store.appendAtomic(messages, [], waiter, true)
-    if (refused !== null) throw new Error(`the log does not take them: ${refused}`)
-    const outcome = await waiter.outcome
+    const outcome = await this.#broker.term.append(messages, { makesRoom: true })
     if (!outcome.stored) throw new Error(`the log did not take them: ${outcome.reason}`)
     await pause(this.#broker.platform.clock, PAUSE_MS)
   }

@@ -1,8 +1,6 @@
 import type { CoreContext } from '../../core/context.ts'
-import type { Families, Values } from '../../core/families.ts'
-import { StatName } from '../../core/stats/index.ts'
-
-const disk = { storage_type: 'local', storage_medium: 'disk' }
+import type { Families } from '../../core/families.ts'
+import { ON_DISK } from '../../core/families.ts'
 
 /** Adds the state of the broker and of its disk. */
 export async function stateMetrics(broker: CoreContext, families: Families): Promise<void> {
@@ -11,18 +9,13 @@ export async function stateMetrics(broker: CoreContext, families: Families): Pro
   families.gauge('rocketmq_topic_number', 'Topics', tables.topics.size)
   families.gauge('rocketmq_consumer_group_number', 'Consumer groups', tables.groups.size)
   families.gauge(
-    'rocketmq_lmq_number',
-    'Light queues, with those of lite topics',
-    tables.light.count
-  )
-  families.gauge(
     'rocketmq_broker_permission',
     'Bits of brokerPermission: 4 read, 2 write',
     config.settings.permission
   )
   const { totalBytes, freeBytes } = await platform.disk.space(config.settings.rootDirectory)
   const ofDisk = (name: string, help: string, value: number): void =>
-    families.gauge(`rocketmq_storage_${name}`, help, [[disk, value]])
+    families.gauge(`rocketmq_storage_${name}`, help, [[ON_DISK, value]])
   ofDisk('size_bytes', 'Used space of the disk that the store lies on', totalBytes - freeBytes)
   families.gauge('ledgermq_disk_bytes', 'Size of that disk', totalBytes)
   const { pendingBytes } = store.runtime()
@@ -35,23 +28,4 @@ export async function stateMetrics(broker: CoreContext, families: Families): Pro
       'Age of the oldest message',
       store.dates.wallMs() - earliestMs
     )
-  families.gauge('rocketmq_timing_messages', 'Messages that wait for a time', [
-    [disk, tables.timers.count]
-  ])
-}
-
-export function transactionMetrics({ store, stats }: CoreContext, families: Families): void {
-  const byTopic = (name: StatName): Values =>
-    Array.from(stats.items(name), ([topic, { value }]) => [{ topic }, value])
-  families.gauge('rocketmq_half_messages', 'Transactions in doubt', store.tables.transactions.size)
-  families.counter(
-    'rocketmq_commit_messages_total',
-    'Transactions committed by producers',
-    byTopic(StatName.TRANSACTION_COMMIT_NUMS)
-  )
-  families.counter(
-    'rocketmq_rollback_messages_total',
-    'Transactions rolled back by producers',
-    byTopic(StatName.TRANSACTION_ROLLBACK_NUMS)
-  )
 }

@@ -7,7 +7,10 @@ import {
 } from '../../../platform/index.ts'
 import { RequestCode, ResponseCode, request } from '../../../protocol/index.ts'
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { MemberLinks } from '../../core/members/memberLinks.ts'
+
+type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'members'>
 
 /** Delay from a commit to its write to the disk, ms. */
 const WRITE_MS = 1_000
@@ -34,20 +37,18 @@ export class KeptOffsets {
   #writing: Promise<void> = Promise.resolve()
   #isHandingBack: boolean = false
 
-  constructor(o: {
-    platform: Platform
-    logger: Logger
-    store: Store
-    members: MemberLinks
-    /** File of the offsets. */
-    path: string
-  }) {
+  /** Returns null for a member of a group by its dLegerPeers, which has no master to lose. */
+  static of(broker: Needs): KeptOffsets | null {
+    return broker.config.settings.part === 'member' ? null : new KeptOffsets(broker)
+  }
+
+  private constructor(o: Needs) {
     this.#platform = o.platform
     this.#disk = o.platform.disk
     this.#logger = o.logger
     this.#store = o.store
     this.#members = o.members
-    this.#path = o.path
+    this.#path = `${o.config.settings.rootDirectory}/slaveOffsets.json`
   }
 
   /** Whether this node is a slave without a master. A member with a vote waits for an election. */

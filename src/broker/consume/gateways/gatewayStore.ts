@@ -29,7 +29,7 @@ import {
   type StoreTables,
   type TopicSettings
 } from '../../../store/index.ts'
-import { leadershipOf, storeOnce } from '../../core/due/index.ts'
+import { storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import {
   forbidden,
@@ -44,7 +44,7 @@ import type { PopService } from '../pop/index.ts'
 import { type Rooms, roomForSessions } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'topics' | 'stats'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats'>
 
 /**
  * Namespace with the last stored request of each gateway: its number, and the positions of refused
@@ -222,7 +222,7 @@ class GatewayRequest {
     messages: readonly GatewayMessage[]
   ): Promise<RemotingCommand> {
     const broker = this.#broker
-    const leads = leadershipOf(broker)
+    const { term } = broker
     const topics = await this.#topics(messages)
     const isStored = (): boolean => storedRequest(broker.store.tables, gateway).sequence >= sequence
     const stored = await this.#stored(isStored() ? [] : repeated, messages)
@@ -271,7 +271,7 @@ class GatewayRequest {
       }
       const value = [sequence, ...answer.refused.map(({ at }) => at)].join(' ')
       commands.push({ type: 'putValue', room: SEQUENCES, key: gateway, value })
-      const outcome = storeOnce(broker, inputs, { commands, isSet: isStored }, { leads })
+      const outcome = storeOnce(broker, term, inputs, { commands, isSet: isStored })
       if (outcome === 'tooLarge' || outcome === 'illegal') {
         if (isTransaction) return rolledBack('the transaction is too large')
         // Repeating the request would not help, and hold up all messages after it.

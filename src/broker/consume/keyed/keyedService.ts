@@ -1,4 +1,4 @@
-import { reasonOf, type Timer } from '../../../platform/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
 import {
   boundedFailure,
   type Failure,
@@ -19,7 +19,7 @@ import {
   Shares,
   StoreError
 } from '../../../store/index.ts'
-import { PromiseWaiter } from '../../core/due/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
@@ -42,6 +42,7 @@ type Needs = Pick<
   | 'logger'
   | 'config'
   | 'store'
+  | 'term'
   | 'topics'
   | 'groups'
   | 'limits'
@@ -79,8 +80,6 @@ export class KeyedService {
   readonly #topics = new Map<string, Map<string, Entry>>()
   /** Size of the failures that are on their way into the log, bytes by group. */
   readonly #coming = new Shares()
-  /** null while another node leads. */
-  #timer: Timer | null = null
   /** Called when keys of a topic may have become free for a group. */
   freed: (topic: string, group: string) => void = () => {}
 
@@ -107,23 +106,18 @@ export class KeyedService {
     })
   }
 
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
-    this.stop()
-    this.#timer = this.#broker.platform.clock.every(UNUSED_MS, () =>
+  lead(term: LeaderTerm): void {
+    term.every(UNUSED_MS, () =>
       this.#drop(entry => {
         const isUnused = !entry.isUsed && entry.dispatcher.isIdle
         entry.isUsed = false
         return isUnused
       })
     )
-  }
-
-  stop(): void {
-    this.#timer?.cancel()
-    this.#timer = null
-    this.#drop(() => true)
-    this.#polls.wakeAll()
+    term.onEnd(() => {
+      this.#drop(() => true)
+      this.#polls.wakeAll()
+    })
   }
 
   /** Counts the pops that wait. */
@@ -301,8 +295,7 @@ export class KeyedService {
 
   /** Throws NotLeaderError. */
   #obtain(topic: string, group: string): Entry {
-    const { store } = this.#broker
-    if (this.#timer === null || !store.ready) throw new NotLeaderError(store.raft.leaderId)
+    this.#broker.term.throwIfEnded()
     const groups = this.#topics.get(topic) ?? new Map<string, Entry>()
     const entry = groups.get(group) ?? {
       dispatcher: new Dispatcher(this.#hostOf(topic, group)),
@@ -315,15 +308,13 @@ export class KeyedService {
   }
 
   #drop(goes: (entry: Entry, topic: string) => boolean): void {
-    const { store } = this.#broker
+    const { term } = this.#broker
     for (const [topic, groups] of this.#topics) {
       for (const [group, entry] of groups) {
         if (!goes(entry, topic)) continue
         groups.delete(group)
         entry.dispatcher.stop(
-          this.#timer === null
-            ? new NotLeaderError(store.raft.leaderId)
-            : new Error(`topic ${topic} is no longer ordered by key`)
+          term.isActive ? new Error(`topic ${topic} is no longer ordered by key`) : term.notLeader()
         )
       }
       if (groups.size === 0) this.#topics.delete(topic)
@@ -375,13 +366,11 @@ export class KeyedService {
     from: { group: string; topic: string; failures: number },
     failure: Failure | null
   ): Promise<void> {
-    const { store, topics, stats, storeHost } = this.#broker
+    const { term, topics, stats, storeHost } = this.#broker
     await topics.ensureDeadLetter(from.group)
     const message = deadMessage(stored, from, storeHost, failure)
-    const waiter = new PromiseWaiter()
-    const refusal = store.append(message, waiter)
-    const outcome = refusal === null ? await waiter.outcome : { stored: false, reason: refusal }
-    if ('reason' in outcome) throw new Error(`the dead letter was not stored: ${outcome.reason}`)
+    const outcome = await term.append([message])
+    if (!outcome.stored) throw new Error(`the dead letter was not stored: ${outcome.reason}`)
     stats.put(message.topic, message.queueId, 1, storedBytes(message))
     stats.sentToDeadLetters(from.topic, from.group, undefined)
   }

@@ -1,7 +1,8 @@
-import { type Clock, pause, reasonOf, type Timer } from '../../../platform/index.ts'
+import { type Clock, pause, reasonOf } from '../../../platform/index.ts'
 import { liteTopicOf } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { hasClients, type LightQueue, type Loss } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { Audiences } from './audiences.ts'
 import { liteGroupOf } from './liteGroup.ts'
@@ -38,7 +39,6 @@ export class LiteExpiry {
   readonly #clock: Clock
   readonly #subscriptions: LiteSubscriptions
   readonly #audiences: () => Audiences
-  #timer: Timer | null = null
   #startedMs = 0
   #isRunning = false
 
@@ -49,20 +49,15 @@ export class LiteExpiry {
     this.#audiences = audiences
   }
 
-  start(): void {
+  lead(term: LeaderTerm): void {
     this.#startedMs = this.#clock.monotonicMs()
-    this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
+    term.every(CHECK_MS, () => this.#check(term))
   }
 
-  stop(): void {
-    this.#timer?.cancel()
-    this.#timer = null
-  }
-
-  #check(): void {
+  #check(term: LeaderTerm): void {
     if (this.#isRunning || !this.#broker.store.tables.light.isOn) return
     this.#isRunning = true
-    this.#run()
+    this.#run(term)
       .catch((error: unknown) => {
         if (!(error instanceof NotLeaderError))
           this.#broker.logger.warn('Lite topics could not be cleaned; trying again', {
@@ -74,7 +69,7 @@ export class LiteExpiry {
       })
   }
 
-  async #run(): Promise<void> {
+  async #run(term: LeaderTerm): Promise<void> {
     await this.#endSilent()
     const { store } = this.#broker
     const lives = this.#lives()
@@ -100,7 +95,7 @@ export class LiteExpiry {
       }
       if (drops.length >= DROPS_MAX) await flush()
       if (++looked % SLICE === 0) await pause(this.#clock, PAUSE_MS)
-      if (this.#timer === null) return
+      if (!term.isActive) return
     }
     await flush()
   }

@@ -1,6 +1,8 @@
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import { Feature } from '../../../raft/index.ts'
+import type { Families } from '../../core/families.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ConsumeContext, LightUse } from '../context.ts'
 import type { PopPath } from '../pop/popPath.ts'
@@ -17,6 +19,7 @@ type Needs = Pick<
   | 'logger'
   | 'config'
   | 'store'
+  | 'term'
   | 'producers'
   | 'consumers'
   | 'topics'
@@ -53,11 +56,6 @@ export class LiteService implements LightUse {
       const queue = store.tables.light.find(name)
       if (queue !== undefined) this.#audiences.freed(queue, group)
     }
-    store.onApplied(({ lightArrivals, takenOver }) => {
-      if (!store.ready) return
-      for (const { queue } of lightArrivals) this.#audiences.arrived(queue)
-      for (const taken of takenOver) this.#subscriptions.notify(taken)
-    })
   }
 
   handlers(): Handler<ConsumeContext>[] {
@@ -72,22 +70,28 @@ export class LiteService implements LightUse {
     return this.#pops.handle(request, caller)
   }
 
-  /** Counts the pops that wait for a message. */
   get waiting(): number {
     return this.#pops.waiting
   }
 
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
+  lead(term: LeaderTerm): void {
+    const audiences = this.#newAudiences()
     this.#audiences.stop()
-    this.#audiences = this.#newAudiences()
-    this.#expiry.start()
+    this.#audiences = audiences
+    this.#expiry.lead(term)
+    term.onApplied(({ lightArrivals, takenOver }) => {
+      for (const { queue } of lightArrivals) audiences.arrived(queue)
+      for (const taken of takenOver) this.#subscriptions.notify(taken)
+    })
+    term.onEnd(() => {
+      audiences.stop()
+      this.#pops.stop()
+    })
   }
 
-  stop(): void {
-    this.#expiry.stop()
-    this.#audiences.stop()
-    this.#pops.stop()
+  metrics(families: Families): void {
+    const { count } = this.#broker.store.tables.light
+    families.gauge('rocketmq_lmq_number', 'Light queues, with those of lite topics', count)
   }
 
   begin(): Promise<void> {

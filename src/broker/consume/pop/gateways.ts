@@ -1,10 +1,10 @@
-import type { Timer } from '../../../platform/index.ts'
 import { popRetryTopics } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term'>
 
 const LOOK_MS = 1_000
 /** Silence after which a gateway is dead, ms; each of its requests counts as a report. */
@@ -31,7 +31,6 @@ export class Gateways {
   readonly #release: (gateway: number) => void
   /** Last reports by gateway, as in `PopTake`. */
   readonly #reports = new Map<number, Report>()
-  #timer: Timer | null = null
   #lookedMs = 0
   /** Monotonic time since which this leader listens for reports, ms. */
   #startedMs = 0
@@ -42,9 +41,7 @@ export class Gateways {
     this.#release = release
   }
 
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
-    this.stop()
+  lead(term: LeaderTerm): void {
     const { platform, store } = this.#broker
     const atMs = platform.clock.monotonicMs()
     this.#lookedMs = atMs
@@ -54,18 +51,13 @@ export class Gateways {
     for (const { keys } of store.tables.keyed.all())
       for (const { out } of keys.values())
         if (out?.gateway !== undefined) this.#reports.set(out.gateway, { atMs, connection: null })
-    this.#timer = platform.clock.every(LOOK_MS, () => this.#look())
-  }
-
-  stop(): void {
-    this.#timer?.cancel()
-    this.#timer = null
-    this.#reports.clear()
+    term.every(LOOK_MS, () => this.#look())
+    term.onEnd(() => this.#reports.clear())
   }
 
   /** The gateway lives. */
   reported(gateway: number, connection: Connection, stops = false): void {
-    if (this.#timer === null) return
+    if (!this.#broker.term.isActive) return
     const atMs = this.#broker.platform.clock.monotonicMs()
     const isStopping = stops || this.#reports.get(gateway)?.isStopping === true
     this.#reports.set(gateway, { atMs, connection, isStopping })
@@ -78,7 +70,7 @@ export class Gateways {
   isDead(gateway: number): boolean {
     const atMs = this.#reports.get(gateway)?.atMs ?? this.#startedMs
     // The time of the last look leaves out a pause of this node that has just ended.
-    return this.#timer !== null && this.#lookedMs - atMs >= SILENT_MS
+    return this.#broker.term.isActive && this.#lookedMs - atMs >= SILENT_MS
   }
 
   /**

@@ -1,5 +1,6 @@
 import { isLightQueue, popRetryTopics } from '../../../protocol/index.ts'
 import type { Arrival } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { POLL_LOOK_MS, type PopRequest } from './popRequest.ts'
@@ -50,14 +51,13 @@ export class PopHolds {
     return this.#polls.size
   }
 
-  start(): void {
+  /** Holds pops during the term, and runs those that wait when it ends. */
+  lead(term: LeaderTerm): void {
     this.#accepts = true
-  }
-
-  /** Carries out all that wait: this node no longer leads. */
-  stop(): void {
-    this.#accepts = false
-    this.#polls.wakeAll()
+    term.onEnd(() => {
+      this.#accepts = false
+      this.#polls.wakeAll()
+    })
   }
 
   /**

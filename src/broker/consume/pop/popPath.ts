@@ -13,6 +13,7 @@ import { NotLeaderError } from '../../../raft/index.ts'
 import { type PopOrder, Shares, type TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { PollRoom } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -33,6 +34,7 @@ export type PopNeeds = Pick<
   | 'logger'
   | 'config'
   | 'store'
+  | 'term'
   | 'consumers'
   | 'topics'
   | 'groups'
@@ -94,19 +96,14 @@ export class PopPath {
     this.#taker = new Taker(broker, this.#positions, this.inFlight)
   }
 
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
+  lead(term: LeaderTerm): void {
     const { store, platform } = this.#broker
-    this.#positions.end()
-    this.#positions = new PopPositions(store, platform.clock)
+    const positions = new PopPositions(store, platform.clock)
+    this.#positions = positions
     this.#taker = new Taker(this.#broker, this.#positions, this.inFlight)
     this.#former.start()
-    this.holds.start()
-  }
-
-  stop(): void {
-    this.#positions.end()
-    this.holds.stop()
+    this.holds.lead(term)
+    term.onEnd(() => positions.end())
   }
 
   /** Takes messages for pops of this leadership. */

@@ -1,6 +1,8 @@
 import type { BatchAck } from '../../../protocol/index.ts'
 import type { PopAck } from '../../../store/index.ts'
+import type { Feature } from '../../core/feature.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { PollRoom } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { KeyedService, keyHandlers } from '../keyed/index.ts'
@@ -21,7 +23,7 @@ const POPPING_MS = 10_000
  * POP (5.x): gives out messages one by one to any member of a group, and again if they are not
  * acknowledged in time.
  */
-export class PopService {
+export class PopService implements Feature<ConsumeContext> {
   readonly #broker: PopNeeds
   /** Monotonic end of each group's polls, ms. Keyed by its settings, so it goes with the group. */
   readonly #polledUntil = new WeakMap<object, number>()
@@ -29,7 +31,6 @@ export class PopService {
   readonly #notifications: Notifications
   readonly #inFlight: InFlight
   readonly #acks: Acks
-  readonly #revival: Revival
   /** Gateways that have messages in flight. */
   readonly gateways: Gateways
   readonly keyed: KeyedService
@@ -39,10 +40,9 @@ export class PopService {
     this.#broker = broker
     const room = new PollRoom(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
     this.#inFlight = new InFlight(broker)
-    this.#revival = new Revival(broker, this.#inFlight)
     this.keyed = new KeyedService(broker, room)
     this.gateways = new Gateways(broker, gateway => {
-      this.#revival.release(gateway)
+      broker.term.find(Revival)?.release(gateway)
       this.keyed.release(gateway)
     })
     this.#path = new PopPath(broker, room, this.#inFlight, this.gateways, this.keyed)
@@ -104,36 +104,17 @@ export class PopService {
     return this.#acks.together(acks)
   }
 
-  /** Counts the requests that wait for a message. */
-  get waiting(): number {
-    return this.#path.holds.size + this.#notifications.holds.size + this.keyed.waiting
-  }
-
   /** Returns whether a pop of the group is running: it may be taking messages. */
   isServing(group: string): boolean {
     return this.#path.running.of(group) > 0
   }
 
-  /** Messages given out again since this node started. */
-  get revived(): number {
-    return this.#revival.revived
-  }
-
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
+  lead(term: LeaderTerm): void {
     this.#inFlight.reset()
-    this.keyed.start()
-    this.#path.start()
-    this.#notifications.holds.start()
-    this.#revival.start()
-    this.gateways.start()
-  }
-
-  stop(): void {
-    this.gateways.stop()
-    this.#revival.stop()
-    this.#path.stop()
-    this.keyed.stop()
-    this.#notifications.holds.stop()
+    this.#notifications.holds.lead(term)
+    this.keyed.lead(term)
+    this.#path.lead(term)
+    term.hold(new Revival(this.#broker, term, this.#inFlight))
+    this.gateways.lead(term)
   }
 }

@@ -1,7 +1,7 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { decodeStoredMessage, MessageProperty, retryTopic } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
-import { leadershipOf, storeOnce } from '../../core/due/index.ts'
+import { storeOnce } from '../../core/due/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { storedAgain } from '../../produce/intake/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -12,6 +12,7 @@ type Needs = Pick<
   | 'logger'
   | 'config'
   | 'store'
+  | 'term'
   | 'consumers'
   | 'topics'
   | 'stats'
@@ -71,22 +72,16 @@ export class PullRetries {
   }
 
   async #move(group: string, topic: string, queueId: number): Promise<void> {
-    const { logger } = this.#broker
-    const leads = leadershipOf(this.#broker)
+    const { logger, term } = this.#broker
     let moved = 0
     while (this.#isLeft(group, topic, queueId)) {
       const offset = this.#next(group, topic, queueId)
       const message = await this.#messageAt(group, topic, queueId, offset)
       const offsets = [{ group, topic, queueId, offset: offset + 1 }]
-      const stored = storeOnce(
-        this.#broker,
-        message === null ? [] : [message],
-        {
-          commands: [{ type: 'commitOffsets', offsets }],
-          isSet: () => this.#next(group, topic, queueId) > offset
-        },
-        { leads }
-      )
+      const stored = storeOnce(this.#broker, term, message === null ? [] : [message], {
+        commands: [{ type: 'commitOffsets', offsets }],
+        isSet: () => this.#next(group, topic, queueId) > offset
+      })
       if (typeof stored === 'string') throw new Error(`the log does not take one: ${stored}`)
       if (!(await stored)) throw new Error('an entry did not reach the log')
       if (message !== null) moved += 1

@@ -9,6 +9,7 @@ import type {
   PopCheckpoint
 } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
@@ -37,49 +38,34 @@ interface Popped {
 }
 
 /**
- * Gives out again what was not acknowledged in time (RocketMQ's `PopReviveService`), on the leader
- * and to the millisecond of the log's time. The message goes into the retry topic of its group and
- * topic, or to the dead letters after as many deliveries as the group allows. Acknowledgements that
- * came before the time are waited for, later ones are late.
+ * Gives out again what was not acknowledged in time (RocketMQ's `PopReviveService`) during one
+ * leader term, to the millisecond of the log's time. The message goes into the retry topic of its
+ * group and topic, or to the dead letters after as many deliveries as the group allows.
+ * Acknowledgements that came before the time are waited for, later ones are late.
  */
 export class Revival {
   readonly #broker: Needs
   readonly #inFlight: InFlight
-  #due = new DueQueue<PopCheckpoint>()
+  readonly #due = new DueQueue<PopCheckpoint>()
   /** Batches of dead gateways. */
   readonly #released = new WeakSet<PopCheckpoint>()
-  /** null while another node leads. */
-  #work: DueWork<Popped> | null = null
-  /** Messages given out again since the start, and those of them that went to the dead letters. */
-  revived = 0
-  dead = 0
+  readonly #work: DueWork<Popped>
 
-  constructor(broker: Needs, inFlight: InFlight) {
+  constructor(broker: Needs, term: LeaderTerm, inFlight: InFlight) {
     this.#broker = broker
     this.#inFlight = inFlight
-    broker.store.onApplied(({ pops }) => {
+    term.onApplied(({ pops }) => {
       if (pops.length > 0) this.#added(pops)
     })
-  }
-
-  start(): void {
-    if (this.#work !== null) return
     this.#fill()
-    const work: DueWork<Popped> = new DueWork(this.#broker, {
+    this.#work = new DueWork(broker, term, {
       name: 'messages in flight',
       timeMs: () => this.#broker.store.raft.timeMs(),
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: 1,
-      round: () => this.#round(work, this.#due)
+      round: () => this.#round()
     })
-    this.#work = work
-    work.wake()
-  }
-
-  stop(): void {
-    this.#work?.stop()
-    this.#work = null
-    this.#due = new DueQueue()
+    this.#work.wake()
   }
 
   /** Gives out again at once what a gateway has popped. */
@@ -93,7 +79,7 @@ export class Revival {
       // Times in the past keep their order in the queue.
       this.#due.add(nowMs - held.length + at, checkpoint)
     }
-    this.#work?.wake()
+    this.#work.wake()
   }
 
   #fill(): void {
@@ -103,14 +89,15 @@ export class Revival {
   }
 
   #added(added: readonly PopCheckpoint[]): void {
-    if (this.#work === null) return
     for (const checkpoint of added) this.#due.add(checkpoint.dueMs, checkpoint)
     const { count } = this.#broker.store.tables.pops
     if (this.#due.size > STALE_FACTOR * count + STALE_ROOM) this.#fill()
     this.#work.wakeAt(this.#due.nextDueMs)
   }
 
-  async #round(work: DueWork<Popped>, queue: DueQueue<PopCheckpoint>): Promise<number> {
+  async #round(): Promise<number> {
+    const work = this.#work
+    const queue = this.#due
     const nowMs = this.#broker.store.raft.timeMs()
     const due: PopCheckpoint[] = []
     for (let messages = 0; messages < MESSAGES_MAX && queue.nextDueMs <= nowMs; ) {
@@ -159,11 +146,7 @@ export class Revival {
           return 'skip'
         }
       },
-      markOf: (popped, messages) => this.#markOf(popped, messages),
-      stored: messages => {
-        this.revived += messages.length
-        this.dead += messages.filter(({ topic }) => !topic.startsWith(RETRY_PREFIX)).length
-      }
+      markOf: (popped, messages) => this.#markOf(popped, messages)
     }
   }
 

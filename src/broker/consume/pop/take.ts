@@ -38,6 +38,7 @@ type Needs = Pick<
   | 'logger'
   | 'config'
   | 'store'
+  | 'term'
   | 'consumers'
   | 'topics'
   | 'groups'
@@ -243,8 +244,7 @@ export class Taker {
       return
     }
     await this.#positions.alone(queue, async () => {
-      if (this.#positions.ended || !this.#broker.store.ready)
-        throw new NotLeaderError(this.#broker.store.raft.status().leaderId)
+      if (this.#positions.ended || !this.#broker.store.ready) throw this.#broker.term.notLeader()
       if (this.#isBlocked(pop, taken, queue)) return
       if (this.#isLimited(queue)) {
         taken.limited = true
@@ -445,8 +445,7 @@ export class Taker {
     command: Command
   ): Promise<boolean> | null {
     const { store } = this.#broker
-    if (this.#positions.ended || !store.ready)
-      throw new NotLeaderError(store.raft.status().leaderId)
+    if (this.#positions.ended || !store.ready) throw this.#broker.term.notLeader()
     if (store.isFullOfCommands) {
       taken.busy = true
       return null

@@ -1,2 +1,32 @@
+import type { Feature } from '../../core/feature.ts'
+import type { ConsumeContext } from '../context.ts'
+import { PullPath } from './pullPath.ts'
+
 export { PullHolds } from './holds.ts'
-export { PullPath } from './pullPath.ts'
+export { PullPath }
+
+/** Pulls, and the long polling of those that find nothing. */
+export function pulling(
+  { store, holds, stats }: ConsumeContext,
+  path: PullPath
+): Feature<ConsumeContext> {
+  return {
+    handlers: () => path.handlers(),
+    start() {
+      holds.start(path.again)
+      store.onApplied(({ tables, offsetsBack }) => {
+        // Pulls that wait past the deleted queue's end would miss the start of a new topic of this
+        // name.
+        for (const topic of tables.deletedTopics) holds.wake(topic)
+        // Their queues may go on elsewhere.
+        for (const topic of tables.staticTopics) holds.wake(topic)
+        for (const { group, topic, queueId } of offsetsBack)
+          stats.forgetPulled(group, topic, queueId)
+      })
+    },
+    stop() {
+      holds.stop()
+      path.end()
+    }
+  }
+}

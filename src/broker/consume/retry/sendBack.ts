@@ -25,11 +25,9 @@ import {
   TopicPerm,
   Version
 } from '../../../protocol/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
-import { PromiseWaiter } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -170,11 +168,10 @@ async function putBack(
   const { address, port } = message.bornHost
   const head = { ...message, reconsumeTimes: message.reconsumeTimes + 1 }
   const input = intake.keptInput(target, head, encodeHost(address, port), message.body)
-  const waiter = new PromiseWaiter()
-  const refused = broker.store.append(input, waiter)
-  if (refused === 'notLeader') throw new NotLeaderError(broker.store.raft.status().leaderId)
-  if (refused !== null) return response(ResponseCode.SYSTEM_ERROR, refused)
-  const outcome = await waiter.outcome
+  const result = broker.term.tryAppend([input])
+  if (result === 'notLeader') throw broker.term.notLeader()
+  if (typeof result === 'string') return response(ResponseCode.SYSTEM_ERROR, result)
+  const outcome = await result
   if (!outcome.stored)
     // Clients send the message themselves then.
     return response(ResponseCode.SYSTEM_ERROR, `message not stored: ${outcome.reason}`)

@@ -1,1 +1,2 @@
-export { WorkerService } from './workerService.ts'
+export { PermitService } from './permitService.ts'
+export { ReportService } from './reportService.ts'

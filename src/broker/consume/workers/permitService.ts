@@ -12,16 +12,16 @@ import {
   TAKE_PERMITS,
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import { Shares } from '../../../store/index.ts'
 import type { Answer, Caller, Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { shortName } from '../keyed/index.ts'
 import { Pace, SLACK_MS } from './pace.ts'
 import { teamOf } from './team.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'limits' | 'gate'>
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
 
 /** Keys that are being paced and requests that wait. One group gets a third, one team half. */
 const ENTRIES_MAX = 600_000
@@ -67,8 +67,6 @@ export class PermitService {
   readonly #limit: FairLimit
   /** Log time at which this node began to lead, ms. */
   #ledMs = 0
-  /** null while another node leads. */
-  #sweep: Timer | null = null
 
   constructor(broker: Needs, entriesMax = ENTRIES_MAX) {
     this.#broker = broker
@@ -80,34 +78,29 @@ export class PermitService {
     })
   }
 
-  start(): void {
-    this.stop()
-    this.#ledMs = this.#broker.store.raft.timeMs()
-    this.#sweep = this.#broker.platform.clock.every(SWEEP_MS, () =>
-      this.#forget(this.#broker.store.raft.timeMs())
-    )
+  lead(term: LeaderTerm): void {
+    const { store } = this.#broker
+    this.#ledMs = store.raft.timeMs()
+    term.every(SWEEP_MS, () => this.#forget(store.raft.timeMs()))
+    term.onEnd(() => this.#forget(Number.POSITIVE_INFINITY))
   }
 
-  stop(): void {
-    this.#sweep?.cancel()
-    this.#sweep = null
-    this.#forget(Number.POSITIVE_INFINITY)
-  }
-
-  get handler(): Handler<ConsumeContext> {
-    return {
-      code: TAKE_PERMITS,
-      needsLeader: true,
-      repeatable: true,
-      heldMs: () => SWEEP_MS,
-      handle: (request, caller) => this.#handle(request, caller)
-    }
+  handlers(): Handler<ConsumeContext>[] {
+    return [
+      {
+        code: TAKE_PERMITS,
+        needsLeader: true,
+        repeatable: true,
+        heldMs: () => SWEEP_MS,
+        handle: (request, caller) => this.#handle(request, caller)
+      }
+    ]
   }
 
   #handle(request: RemotingCommand, caller: Caller): Answer {
     const { extFields: fields, body } = request
-    const { store, groups } = this.#broker
-    if (this.#sweep === null) throw new NotLeaderError(store.raft.leaderId)
+    const { term, groups } = this.#broker
+    term.throwIfEnded()
     const group = requiredText(fields, 'consumerGroup')
     const rate = Number(requiredText(fields, 'rate'))
     if (!(rate >= RATE_MIN && rate <= RATE_MAX))
@@ -181,7 +174,7 @@ export class PermitService {
       // A leader that stood still must not make up for it with a burst.
       const serve = (): void =>
         this.#serve(limited, clock.monotonicMs() > lateMs ? store.raft.timeMs() : nowMs)
-      limited.timer = clock.after(delayMs, serve, delayMs)
+      limited.timer = this.#broker.term.after(delayMs, serve, delayMs)
       return
     }
   }

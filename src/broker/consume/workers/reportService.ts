@@ -1,5 +1,4 @@
 import { groupNeed, READ } from '../../../access/index.ts'
-import type { Timer } from '../../../platform/index.ts'
 import {
   boundedFailure,
   type CallReport,
@@ -18,6 +17,7 @@ import {
 import { Shares } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 import { shortName } from '../keyed/index.ts'
 import { teamOf } from './team.ts'
@@ -58,22 +58,16 @@ export class ReportService {
   /** Characters by group. */
   readonly #shares = new Shares()
   readonly #charactersMax: number
-  #sweep: Timer | null = null
 
   constructor(broker: Needs, charactersMax = CHARACTERS_MAX) {
     this.#broker = broker
     this.#charactersMax = charactersMax
   }
 
-  start(): void {
+  lead(term: LeaderTerm): void {
     const { clock } = this.#broker.platform
-    this.stop()
-    this.#sweep = clock.every(SWEEP_MS, () => this.#forget(clock.monotonicMs()))
-  }
-
-  stop(): void {
-    this.#sweep?.cancel()
-    this.#forget(Number.POSITIVE_INFINITY)
+    term.every(SWEEP_MS, () => this.#forget(clock.monotonicMs()))
+    term.onEnd(() => this.#forget(Number.POSITIVE_INFINITY))
   }
 
   handlers(): Handler<ConsumeContext>[] {

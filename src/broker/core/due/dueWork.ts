@@ -1,6 +1,6 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
+import type { LeaderTerm } from '../leaderTerm.ts'
 import { DueAlarm } from './alarm.ts'
 import { type DueContext, type Mark, storeOnce } from './storeOnce.ts'
 
@@ -28,8 +28,6 @@ export interface DueJob<T> {
   markOf(items: readonly T[], messages: readonly (MessageInput | null)[]): Mark
   /** The messages only change their place in the log. */
   readonly moves?: boolean
-  /** Called when messages of an entry are committed. */
-  readonly stored?: (messages: readonly MessageInput[]) => void
   /** Items that are read together; 1 if left out. */
   readonly readsMax?: number
 }
@@ -55,8 +53,8 @@ interface Task {
 }
 
 /**
- * Does what falls due during one leadership: create it when this node leads, and stop it when it no
- * longer does. Rounds never overlap. After each `await` its owner calls `signal.throwIfAborted()`.
+ * Does what falls due during one leader term. Rounds never overlap. After each `await` its owner
+ * calls `signal.throwIfAborted()`.
  *
  *   due ── one entry: messages and mark ──▶ in flight ── committed ──▶ done
  *                                              ├─ never reached the log ──▶ due again
@@ -66,7 +64,7 @@ export class DueWork<T> {
   readonly #broker: DueContext
   readonly #options: DueWorkOptions
   readonly #alarm: DueAlarm
-  readonly #leadership = new AbortController()
+  readonly #term: LeaderTerm
   /** Items of each entry under way. */
   readonly flights = new Set<readonly T[]>()
   #fate: 'known' | 'inDoubt' | 'failed' = 'known'
@@ -76,24 +74,21 @@ export class DueWork<T> {
   readonly #tasks: Task[] = []
   #landed: () => void = () => {}
 
-  constructor(broker: DueContext, options: DueWorkOptions) {
+  constructor(broker: DueContext, term: LeaderTerm, options: DueWorkOptions) {
+    this.#term = term
     this.#broker = broker
     this.#options = options
     const { timeMs, sleepMsMax } = options
-    this.#alarm = new DueAlarm(broker.platform.clock, timeMs, sleepMsMax, () => this.wake())
+    this.#alarm = new DueAlarm(term, timeMs, sleepMsMax, () => this.wake())
+    term.onEnd(() => {
+      for (const task of this.#tasks.splice(0)) task.reject(term.notLeader())
+      this.#landed()
+    })
   }
 
   /** Aborted with NotLeaderError when the leadership ends. */
   get signal(): AbortSignal {
-    return this.#leadership.signal
-  }
-
-  stop(): void {
-    this.#alarm.cancel()
-    const error = new NotLeaderError(this.#broker.store.raft.status().leaderId)
-    this.#leadership.abort(error)
-    for (const task of this.#tasks.splice(0)) task.reject(error)
-    this.#landed()
+    return this.#term.signal
   }
 
   /** Begins a round now, or after the one under way. */
@@ -209,8 +204,7 @@ export class DueWork<T> {
     mark: Mark,
     items: readonly T[]
   ): AppendRefusal | null {
-    const stored = storeOnce(this.#broker, messages, mark, {
-      leads: () => !this.signal.aborted,
+    const stored = storeOnce(this.#broker, this.#term, messages, mark, {
       moves: job.moves,
       inDoubt: () => {
         if (this.#fate === 'known') this.#fate = 'inDoubt'
@@ -219,10 +213,7 @@ export class DueWork<T> {
     if (typeof stored === 'string') return stored
     this.flights.add(items)
     stored.then(
-      reachedLog => {
-        if (reachedLog) job.stored?.(messages)
-        this.#land(items, reachedLog)
-      },
+      reachedLog => this.#land(items, reachedLog),
       (error: unknown) => {
         if (!this.signal.aborted) this.#warn(error)
         this.#land(items, false)

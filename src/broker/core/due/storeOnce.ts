@@ -8,8 +8,8 @@ import {
 } from '../../../store/index.ts'
 import type { CoreContext } from '../context.ts'
 import { awaitsDeletion, deletedTopicOf } from '../deletedTopics.ts'
+import type { AppendResult, LeaderTerm } from '../leaderTerm.ts'
 import { storedBytes } from '../stats/index.ts'
-import { type AppendOutcome, PromiseWaiter } from './promiseWaiter.ts'
 
 /** The parts of a broker that due work needs. */
 export interface DueContext extends Pick<CoreContext, 'platform' | 'logger' | 'store' | 'stats'> {
@@ -27,8 +27,6 @@ export interface Mark {
 }
 
 export interface StoreOnceOptions {
-  /** Returns false from the moment at which the leadership that began the work has ended. */
-  readonly leads: () => boolean
   /** The messages only change their place: no statistics, and accepted while the disk is full. */
   readonly moves?: boolean | undefined
   /** Called if the entry may or may not be committed. */
@@ -47,9 +45,10 @@ export interface StoreOnceOptions {
  */
 export function storeOnce(
   broker: DueContext,
+  term: LeaderTerm,
   messages: readonly MessageInput[],
   mark: Mark,
-  options: StoreOnceOptions
+  options: StoreOnceOptions = {}
 ): AppendRefusal | Promise<boolean> {
   const { store } = broker
   const kept: MessageInput[] = []
@@ -61,7 +60,7 @@ export function storeOnce(
     if (topic === null) kept.push(message)
     else deleted.push(topic)
   }
-  const stored = append(broker, kept, mark, options)
+  const stored = append(broker, term, kept, mark, options)
   if (deleted.length === 0 || typeof stored === 'string') return stored
   return stored.then(isStored => {
     if (isStored)
@@ -73,38 +72,38 @@ export function storeOnce(
 
 function append(
   broker: DueContext,
+  term: LeaderTerm,
   messages: readonly MessageInput[],
   mark: Mark,
   options: StoreOnceOptions
 ): AppendRefusal | Promise<boolean> {
-  if (messages.length === 0) return settled(broker, messages, mark, options, execute(broker, mark))
+  if (messages.length === 0)
+    return settled(broker, term, messages, mark, options, execute(term, mark))
   // Since the message was made, its logical queue has moved. A later attempt sends it there.
   if (messages.some(({ topic, queueId }) => broker.topics.isQueueOver(topic, queueId)))
     return 'busy'
-  const waiter = new PromiseWaiter()
-  const refused = broker.store.appendAtomic(messages, mark.commands, waiter, options.moves)
-  return refused ?? settled(broker, messages, mark, options, waiter.outcome)
+  const result = term.tryAppend(messages, { commands: mark.commands, makesRoom: options.moves })
+  return typeof result === 'string'
+    ? result
+    : settled(broker, term, messages, mark, options, result)
 }
 
-/** Returns a function that says whether the leadership of this moment still lasts. */
-export function leadershipOf({ store }: Pick<DueContext, 'store'>): () => boolean {
-  const { term } = store.raft.status()
-  return () => store.ready && store.raft.status().term === term
-}
+type Outcome = { readonly stored: true } | (AppendResult & { readonly stored: false })
 
 async function settled(
-  { store, platform, stats }: DueContext,
+  { platform, stats }: DueContext,
+  term: LeaderTerm,
   messages: readonly MessageInput[],
   mark: Mark,
-  { leads, moves = false, inDoubt }: StoreOnceOptions,
-  pending: Promise<AppendOutcome>
+  { moves = false, inDoubt }: StoreOnceOptions,
+  pending: Promise<Outcome>
 ): Promise<boolean> {
   const outcome = await pending
   if (!outcome.stored) {
     if (outcome.reason === 'notStarted') return false
     inDoubt?.()
     while (!(await mark.isSet())) {
-      if (!leads()) throw new NotLeaderError(store.raft.status().leaderId)
+      term.throwIfEnded()
       await pause(platform.clock, FATE_LOOK_MS)
     }
   }
@@ -114,12 +113,9 @@ async function settled(
   return true
 }
 
-async function execute(
-  { store }: Pick<DueContext, 'store'>,
-  { commands }: Mark
-): Promise<AppendOutcome> {
+async function execute(term: LeaderTerm, { commands }: Mark): Promise<Outcome> {
   try {
-    for (const command of commands) await store.execute(command)
+    for (const command of commands) await term.execute(command)
     return { stored: true }
   } catch (error) {
     if (error instanceof NotLeaderError) return { stored: false, reason: 'notLeader' }

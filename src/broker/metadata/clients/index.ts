@@ -6,7 +6,6 @@ import { consumerList } from './consumerList.ts'
 import { heartbeat } from './heartbeat.ts'
 import { unregisterClient } from './unregisterClient.ts'
 
-export { ChangeNotices } from './changeNotices.ts'
 export { idRefusal } from './clientIds.ts'
 export type { ClientInfo } from './clientInfo.ts'
 export { type ConsumerGroup, ConsumerTable } from './consumers.ts'

@@ -1,16 +1,21 @@
+import type { Feature } from '../../core/feature.ts'
 import type { MetadataContext } from '../context.ts'
-import type { ChangeNotices } from './changeNotices.ts'
+import { ChangeNotices } from './changeNotices.ts'
 import { ConsumerTable } from './consumers.ts'
 import { ClientHousekeeping } from './housekeeping.ts'
 import { ProducerTable } from './producers.ts'
 
-type Needs = Pick<MetadataContext, 'platform' | 'logger' | 'config' | 'limits'>
+type Needs = Pick<MetadataContext, 'platform' | 'logger' | 'config' | 'limits' | 'groups'>
 
-/** Creates the tables of connected clients with their limits, and what removes silent ones. */
-export function clientTables(
-  { platform: { clock }, logger, config, limits: fair }: Needs,
-  notices: ChangeNotices
-): { producers: ProducerTable; consumers: ConsumerTable; housekeeping: ClientHousekeeping } {
+/** Creates the tables of connected clients, and the feature that updates them. */
+export function clientTables({
+  platform: { clock },
+  logger,
+  config,
+  limits: fair,
+  groups
+}: Needs): { producers: ProducerTable; consumers: ConsumerTable; feature: Feature } {
+  const notices = new ChangeNotices(clock, config, groups)
   const groupsMax = (): number => config.values.maxGroups
   const membersMax = (): number => config.values.maxClientsPerGroup
   const subscriptionsMax = (): number => config.values.maxSubscriptionsPerGroup
@@ -22,5 +27,17 @@ export function clientTables(
   )
   const expiredMs = (): number => config.values.channelExpiredTimeout
   const housekeeping = new ClientHousekeeping(clock, logger, producers, consumers, expiredMs)
-  return { producers, consumers, housekeeping }
+  const feature: Feature = {
+    start: () => housekeeping.start(),
+    stop() {
+      housekeeping.stop()
+      notices.stop()
+    },
+    roleChanged: ({ leaderId }) => notices.leads(leaderId, consumers),
+    closed(connection) {
+      producers.closed(connection)
+      consumers.closed(connection)
+    }
+  }
+  return { producers, consumers, feature }
 }

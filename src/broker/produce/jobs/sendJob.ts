@@ -13,8 +13,8 @@ import {
   requiredText
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
-import { leadershipOf, PromiseWaiter } from '../../core/due/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { AppendResult } from '../../core/leaderTerm.ts'
 import type { ProduceContext } from '../context.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { type Append, type SendPath, type StoredSend, sendWith, storedSend } from '../send/index.ts'
@@ -79,9 +79,8 @@ async function sendOnce(
   broker: ProduceContext,
   { name, withinMs }: { name: string; withinMs: number }
 ): Promise<RemotingCommand | null> {
-  const { store, storeHost, platform } = broker
-  if (!store.ready) throw path.notLeader()
-  const leads = leadershipOf(broker)
+  const { store, term, storeHost, platform } = broker
+  term.throwIfEnded()
   const properties = decodeProperties(Buffer.from(optionalText(request.extFields, 'i') ?? ''))
   const ownId = properties.get(MessageProperty.UNIQ_KEY)
   if (ownId === undefined)
@@ -97,19 +96,19 @@ async function sendOnce(
       return answerOf(first, path, broker)
   }
   await holdLog(store, store.lookups.endPosition, Math.max(withinMs, REPEATED_WITHIN_MS))
-  const both = new PromiseWaiter()
-  const accepted: Parameters<Append>[1][] = []
+  const accepted: [Parameters<Append>[1], Promise<AppendResult>][] = []
   const answer = await sendWith(path, request, caller, broker, (message, waiter) => {
-    // Another leader may have stored the key since the search.
-    if (!leads()) return 'notLeader'
-    const refused = store.appendAtomic([note(name, storeHost), message], [], both)
-    if (refused === null) accepted.push(waiter)
-    return refused
+    // Only in the term of the search: another leader may have stored the key since.
+    const result = term.tryAppend([note(name, storeHost), message], { commands: [] })
+    if (typeof result === 'string') return result
+    accepted.push([waiter, result])
+    return null
   })
-  const [waiter] = accepted
-  if (waiter === undefined) return answer
-  const outcome = await both.outcome
+  if (accepted[0] === undefined) return answer
+  const [waiter, result] = accepted[0]
+  const outcome = await result
   if (outcome.stored) {
+    const both = outcome.positions
     waiter.queueOffset = both.queueOffsets[1]!
     waiter.physicalOffset = both.physicalOffsets[1]!
     waiter.storeTimestamp = both.storeTimestamp
@@ -120,7 +119,7 @@ async function sendOnce(
   // The entry will be committed if this node goes on leading: the next send must wait for it.
   const isStored = async (): Promise<boolean> =>
     (await firstOf(store, name, sinceMs).catch(() => null))?.key === ownId
-  while (outcome.reason === 'timeout' && leads() && !(await isStored()))
+  while (outcome.reason === 'timeout' && term.isActive && !(await isStored()))
     await pause(platform.clock, FATE_LOOK_MS)
   return null
 }

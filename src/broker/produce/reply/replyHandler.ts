@@ -14,7 +14,6 @@ import {
 } from '../../../protocol/index.ts'
 import { Shares, type TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import { PromiseWaiter } from '../../core/due/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -28,6 +27,7 @@ type Needs = Pick<
   | 'logger'
   | 'config'
   | 'store'
+  | 'term'
   | 'members'
   | 'producers'
   | 'topics'
@@ -162,7 +162,7 @@ class Reply {
    * logged.
    */
   async #store(queueId: number, answer: RemotingCommand): Promise<void> {
-    const { store, stats, storeHost, logger, topics } = this.#broker
+    const { term, stats, storeHost, logger, topics } = this.#broker
     const { intake } = this.#path
     const header = this.#header
     const { propertiesSource: source, propertiesAt: at, propertiesBytes } = header
@@ -179,21 +179,21 @@ class Reply {
       logger.warn('Reply not stored', { topic, reason: refusal.remark, bytes: this.#body.length })
       return
     }
-    const waiter = new PromiseWaiter()
     const message = intake.input(settings!, header, this.#caller.hostBytes, this.#body)
     const { topic } = message
     const bytes = storedBytes(message)
-    const refused = store.append(message, waiter)
-    const outcome = refused === null ? await waiter.outcome : { stored: false, reason: refused }
+    const result = term.tryAppend([message])
+    const outcome =
+      typeof result === 'string' ? ({ stored: false, reason: result } as const) : await result
     if (!outcome.stored) {
       logger.warn('Reply not stored', { topic, ...outcome })
       return
     }
     stats.put(topic, queueId, 1, bytes)
     Object.assign(answer.extFields!, {
-      msgId: offsetMessageId(storeHost, waiter.physicalOffset),
+      msgId: offsetMessageId(storeHost, outcome.positions.physicalOffset),
       queueId: String(queueId),
-      queueOffset: String(waiter.queueOffset)
+      queueOffset: String(outcome.positions.queueOffset)
     })
   }
 }

@@ -28,7 +28,7 @@ import type { SendPath } from './sendPath.ts'
 
 type Needs = Pick<
   ProduceContext,
-  'platform' | 'config' | 'store' | 'topics' | 'groups' | 'lite' | 'otherGroups'
+  'platform' | 'config' | 'store' | 'term' | 'topics' | 'groups' | 'lite' | 'otherGroups'
 >
 
 const EMPTY = Buffer.alloc(0)
@@ -199,7 +199,7 @@ class GeneralSend {
     const refused = header.batch
       ? putBatch(this.#path, this.#broker, header, body, target)
       : this.#path.put(header, body, target)
-    if (refused === 'notLeader') throw this.#path.notLeader()
+    if (refused === 'notLeader') throw this.#broker.term.notLeader()
     if (refused !== 'lightOff') return refused
     return this.#broker.lite.begin().then(() => this.#finish(topic, queueId, atOnce))
   }

@@ -11,7 +11,6 @@ import {
   scanSendHeader,
   Version
 } from '../../../protocol/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
 import { SlaveCopies } from '../../cluster/slaves/index.ts'
@@ -177,11 +176,6 @@ export class SendPath implements BatchSender {
         ? RequestCode.SEND_MESSAGE_V2
         : RequestCode.SEND_BATCH_MESSAGE
     stats.latencies.add(code, responseCode, platform.clock.monotonicMs() - send.arrivedMs)
-  }
-
-  /** Returns the error for a leadership lost between check and append, for the general path. */
-  notLeader(): NotLeaderError {
-    return new NotLeaderError(this.#broker.store.raft.status().leaderId)
   }
 
   stored(send: SendWaiter): void {

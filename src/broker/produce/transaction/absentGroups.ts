@@ -11,7 +11,7 @@ const LOOK_MS = 500
  * when a producer is there, or when its time is over.
  */
 export class AbsentGroups {
-  readonly #clock: Clock
+  readonly #clock: Pick<Clock, 'every'>
   readonly #timeMs: () => number
   readonly #isThere: (asked: Asked) => boolean
   readonly #release: (physicalOffset: number) => void
@@ -20,7 +20,7 @@ export class AbsentGroups {
   #timer: Timer | null = null
 
   constructor(
-    clock: Clock,
+    clock: Pick<Clock, 'every'>,
     told: {
       /** Returns the log's time, ms. */
       timeMs: () => number

@@ -1,10 +1,12 @@
 import { pause } from '../../../platform/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
-import { leadershipOf, storeOnce } from '../../core/due/index.ts'
+import { storeOnce } from '../../core/due/index.ts'
 import type { ProduceContext } from '../context.ts'
 
-type Needs = Pick<ProduceContext, 'platform' | 'config' | 'store' | 'topics' | 'stats'>
+type Needs = Pick<
+  ProduceContext,
+  'platform' | 'logger' | 'config' | 'store' | 'term' | 'topics' | 'stats'
+>
 
 /** Pause between attempts while the log is busy, ms. */
 const BUSY_PAUSE_MS = 20
@@ -59,7 +61,7 @@ export class Endings {
    * it was done.
    */
   async close(physicalOffset: number, message: MessageInput | null): Promise<Ending> {
-    const { store, platform, config } = this.#broker
+    const { store, term, platform, config } = this.#broker
     const { clock } = platform
     const untilMs = clock.monotonicMs() + config.values.waitTimeMillsInTransactionQueue
     const mark = {
@@ -67,19 +69,14 @@ export class Endings {
       isSet: () => !store.tables.transactions.has(physicalOffset)
     }
     for (;;) {
-      if (!store.ready) throw this.#notLeader()
+      term.throwIfEnded()
       if (mark.isSet()) return 'notInDoubt'
-      const leads = leadershipOf(this.#broker)
-      const stored = storeOnce(this.#broker, message === null ? [] : [message], mark, { leads })
-      if (stored === 'notLeader' || stored === 'stopped') throw this.#notLeader()
+      const stored = storeOnce(this.#broker, term, message === null ? [] : [message], mark)
+      if (stored === 'notLeader' || stored === 'stopped') throw term.notLeader()
       if (typeof stored === 'string' && stored !== 'busy') return { open: stored }
       if (typeof stored !== 'string' && (await stored)) return 'ended'
       if (clock.monotonicMs() >= untilMs) return { open: 'busy' }
       await pause(clock, BUSY_PAUSE_MS)
     }
-  }
-
-  #notLeader(): NotLeaderError {
-    return new NotLeaderError(this.#broker.store.raft.status().leaderId)
   }
 }

@@ -1,1 +1,21 @@
-export { TransactionService } from './transactionService.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { ProduceContext } from '../context.ts'
+import { Endings } from './endings.ts'
+import { endTransaction } from './endTransaction.ts'
+import { transactionMetrics } from './metrics.ts'
+import { resumeCheck } from './resumeCheck.ts'
+import { TransactionChecks } from './transactionChecks.ts'
+
+/** Transactional messages: commit, rollback, and checks of those in doubt. */
+export function transactions(broker: ProduceContext): Feature<ProduceContext> {
+  const endings = new Endings(broker)
+  broker.config.onChange(changed => {
+    if (changed.some(name => name.startsWith('transaction')))
+      broker.term.find(TransactionChecks)?.refill()
+  })
+  return {
+    handlers: () => [endTransaction(endings), resumeCheck],
+    lead: term => term.hold(new TransactionChecks(broker, term, endings)),
+    metrics: families => transactionMetrics(broker, families)
+  }
+}

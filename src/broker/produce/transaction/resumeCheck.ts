@@ -6,10 +6,8 @@ import {
   requiredText,
   response
 } from '../../../protocol/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import { PromiseWaiter } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -40,11 +38,7 @@ export const resumeCheck: Handler<ProduceContext> = {
       return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${deleted}] of this message was deleted`)
     const message = resumedMessage(bytes, broker.storeHost)
     if (message === null) return response(ResponseCode.SYSTEM_ERROR, IMPOSSIBLE)
-    const waiter = new PromiseWaiter()
-    const refused = store.append(message, waiter)
-    if (refused === 'notLeader') throw new NotLeaderError(store.raft.status().leaderId)
-    if (refused !== null) return response(ResponseCode.SYSTEM_ERROR, FAILED)
-    const outcome = await waiter.outcome
+    const outcome = await broker.term.append([message])
     return outcome.stored
       ? response(ResponseCode.SUCCESS)
       : response(ResponseCode.SYSTEM_ERROR, FAILED)

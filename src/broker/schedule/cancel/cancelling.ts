@@ -15,13 +15,14 @@ import {
 import type { MessageInput } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { DueJob } from '../../core/due/index.ts'
+import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { deliveryAt } from '../../produce/intake/delivery.ts'
 import { holdLog } from '../../produce/jobs/holdLog.ts'
 import { note, noteName, unreadableError, wasCancelled } from '../../produce/jobs/notes.ts'
 import { firstOf } from '../../produce/jobs/sendJob.ts'
 import type { ScheduleContext } from '../context.ts'
-import type { DelayService } from '../delay/index.ts'
+import { DelayLevels } from '../delay/index.ts'
 import type { TimerService } from '../timer/index.ts'
 import {
   type Copy,
@@ -41,25 +42,20 @@ const OUTCOMES: readonly Outcome[] = ['cancelled', 'uncertain', 'tooLate']
 type Ending = 'cancel' | 'deliver'
 
 /** Ends the wait of messages early. Each ending is one entry, which no delivery overlaps. */
-export class Cancelling {
+export class Cancelling implements Feature<ScheduleContext> {
   readonly #broker: ScheduleContext
   readonly #timers: TimerService
-  readonly #delay: DelayService
   readonly #withdrawals: Withdrawals
 
-  constructor(broker: ScheduleContext, timers: TimerService, delay: DelayService) {
+  constructor(broker: ScheduleContext, timers: TimerService) {
     this.#broker = broker
     this.#timers = timers
-    this.#delay = delay
     this.#withdrawals = new Withdrawals(broker)
   }
 
-  /** Call it when this node leads and has applied all earlier entries. */
-  start(): void {
+  lead(): void {
     this.#withdrawals.led()
   }
-
-  stop(): void {}
 
   handlers(): Handler<ScheduleContext>[] {
     type Handle = (request: RemotingCommand, caller: Caller) => Promise<RemotingCommand>
@@ -221,7 +217,7 @@ export class Cancelling {
     for (const queueId of new Set(inLevels.map(({ stored }) => stored.queueId))) {
       const some = inLevels.filter(({ stored }) => stored.queueId === queueId)
       const job = jobOf(copies => this.#withdrawals.markOf(copies))
-      await this.#delay.end(queueId + 1, job, some)
+      await this.#broker.term.get(DelayLevels).end(queueId + 1, job, some)
     }
     const timedJob = jobOf(copies => ({
       commands: [{ type: 'timersDone', timers: copies.map(timerOf) }],

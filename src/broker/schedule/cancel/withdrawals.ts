@@ -12,10 +12,10 @@ import {
   SystemTopic,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import { isWithdrawn, type Store, WITHDRAWN, withdrawnOf } from '../../../store/index.ts'
-import { leadershipOf, type Mark, storeOnce } from '../../core/due/index.ts'
+import { type Mark, storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { askOtherMembers } from '../../metadata/clients/consumerIds.ts'
 import { note, noteName, wasCancelled } from '../../produce/jobs/notes.ts'
@@ -67,7 +67,7 @@ export class Withdrawals {
     })
   }
 
-  /** Call it when this node leads and has applied all earlier entries. */
+  /** Notes the end of the log at the beginning of a term. */
   led(): void {
     this.#ledFrom = this.#broker.store.lookups.endPosition
   }
@@ -104,7 +104,7 @@ export class Withdrawals {
   /** Takes messages of one topic back from their queues. Resolves to the outcome of each. */
   async withdraw(topic: string, copies: readonly Copy[]): Promise<Outcome[]> {
     const { store } = this.#broker
-    const leads = leadershipOf(this.#broker)
+    const { term } = this.#broker
     const isMarked = (copy: Copy): boolean => isWithdrawn(store.tables, topic, copy.physicalOffset)
     const groups = store.tables.groupsOf(topic).filter(group => group !== TOOLS_GROUP)
     const cancelled = new Set<Copy>()
@@ -115,18 +115,14 @@ export class Withdrawals {
     const fresh = possible.filter(copy => !isMarked(copy) && this.#mayWithdraw(copy, groups))
     if (fresh.length > 0) {
       await this.admit(fresh)
-      await this.#store([noteName('change', topic, '')], this.markOf(fresh), leads)
+      await this.#store([noteName('change', topic, '')], this.markOf(fresh), term)
     }
     const open = copies.filter(copy => isMarked(copy) && !cancelled.has(copy))
-    const unread = open.length === 0 ? [] : await this.#unread(topic, open, leads)
+    const unread = open.length === 0 ? [] : await this.#unread(topic, open, term)
     if (unread.length > 0) {
       // Consumers will read past them, and the members' counts with them.
       const names = unread.map(({ messageId }) => noteName('cancelled', topic, messageId))
-      await this.#store(
-        names,
-        { commands: [], isSet: () => wasCancelled(store, unread[0]!) },
-        leads
-      )
+      await this.#store(names, { commands: [], isSet: () => wasCancelled(store, unread[0]!) }, term)
       for (const copy of unread) cancelled.add(copy)
     }
     return copies.map(copy => {
@@ -136,17 +132,17 @@ export class Withdrawals {
   }
 
   /** Stores notes and a mark as one entry. */
-  async #store(names: readonly string[], mark: Mark, leads: () => boolean): Promise<void> {
+  async #store(names: readonly string[], mark: Mark, term: LeaderTerm): Promise<void> {
     const broker = this.#broker
     const notes = names.map(name => note(name, broker.storeHost))
-    const stored = storeOnce(broker, notes, mark, { leads, moves: true })
-    if (stored === 'notLeader') throw new NotLeaderError(broker.store.raft.status().leaderId)
+    const stored = storeOnce(broker, term, notes, mark, { moves: true })
+    if (stored === 'notLeader') throw term.notLeader()
     if (typeof stored === 'string' || !(await stored))
       throw new Error('the log does not take the cancellation: try again')
   }
 
   /** Resolves to those marked copies that certainly no member has given out. */
-  async #unread(topic: string, copies: readonly Copy[], leads: () => boolean): Promise<Copy[]> {
+  async #unread(topic: string, copies: readonly Copy[], term: LeaderTerm): Promise<Copy[]> {
     const { store } = this.#broker
     const positions = copies.map(({ physicalOffset }) => physicalOffset).join(' ')
     const question = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
@@ -154,7 +150,8 @@ export class Withdrawals {
     const answers = await askOtherMembers(this.#broker, question)
     const others = answers.map(({ body }) => ReadOffsets.decode(body))
     const { members, selfId } = store.raft.status()
-    if (!leads() || others.length < members.filter(({ id }) => id !== selfId).length) return []
+    if (!term.isActive || others.length < members.filter(({ id }) => id !== selfId).length)
+      return []
     const nowMs = store.dates.storeMs()
     return copies.filter(copy => {
       const ageMs = nowMs - copy.storeTimestamp

@@ -19,10 +19,11 @@ import {
   topicTypeOf,
   UniqueKeyGenerator
 } from '../../../protocol/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import { type MessageInput, Shares } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
+import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import {
   forbidden,
@@ -44,6 +45,7 @@ type Needs = Pick<
   | 'logger'
   | 'config'
   | 'store'
+  | 'term'
   | 'topics'
   | 'limits'
   | 'stats'
@@ -62,13 +64,11 @@ const ANY_USE = [...PUB, ...SUB, ...GET]
 const NO_SHARES = new Shares()
 
 /** Repeating jobs: clients define them, and the leader sends their ticks. */
-export class RepeatingJobs {
+export class RepeatingJobs implements Feature<ScheduleContext> {
   readonly #broker: Needs
   readonly #intake: Intake
   readonly #limit: FairLimit
   readonly #ids: UniqueKeyGenerator
-  /** null while another node leads. */
-  #ticker: Ticker | null = null
 
   constructor(broker: Needs, intake: Intake) {
     const { random } = broker.platform
@@ -77,24 +77,15 @@ export class RepeatingJobs {
     this.#limit = broker.limits.add({
       name: 'maxRepeatingJobs',
       ownedBy: broker.gate.isOn ? 'account' : 'topic',
-      shares: () => this.#ticker?.shares ?? NO_SHARES,
+      shares: () => broker.term.find(Ticker)?.shares ?? NO_SHARES,
       max: () => broker.config.values.maxRepeatingJobs
     })
     const seed = { processId: random.below(0x10000), random: random.bytes(4) }
     this.#ids = new UniqueKeyGenerator({ address: '127.0.0.1', ...seed })
-    broker.store.onApplied(({ tables }) => {
-      for (const topic of tables.deletedTopics) this.#ticker?.topicDeleted(topic)
-    })
   }
 
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
-    this.#ticker ??= new Ticker(this.#broker, (job, atMs) => this.#tickOf(job, atMs))
-  }
-
-  stop(): void {
-    this.#ticker?.stop()
-    this.#ticker = null
+  lead(term: LeaderTerm): void {
+    term.hold(new Ticker(this.#broker, term, (job, atMs) => this.#tickOf(job, atMs)))
   }
 
   handlers(): Handler<ScheduleContext>[] {
@@ -129,17 +120,13 @@ export class RepeatingJobs {
           const key = requiredText(fields, 'key')
           // A topic's name with a space would lead to the job of another one.
           const changed =
-            !topic.includes(' ') && (await this.#leading().remove(jobName(topic, key)))
+            !topic.includes(' ') &&
+            (await this.#broker.term.get(Ticker).remove(jobName(topic, key)))
           if (changed) logger.info('Repeating job removed', { topic, key, by: address })
           return response(ResponseCode.SUCCESS, null, { changed: String(changed) })
         }
       }
     ]
-  }
-
-  #leading(): Ticker {
-    if (this.#ticker === null) throw new NotLeaderError(this.#broker.store.raft.status().leaderId)
-    return this.#ticker
   }
 
   /** Resolves to the time of the next tick. Rejects as `Ticker.put`. */
@@ -183,7 +170,7 @@ export class RepeatingJobs {
     // As if its parts came one by one: the last one has to fit beside the others.
     const admits = (weight: number): boolean => this.#limit.admits(job.owner, 2 * weight - 1)
     const epoch = store.tables.topicEpochs.startOf(topic)
-    const nextMs = await this.#leading().put({ ...job, epoch }, admits)
+    const nextMs = await this.#broker.term.get(Ticker).put({ ...job, epoch }, admits)
     return (
       nextMs ??
       illegal(`${job.owner} has too many repeating jobs: remove some, or raise maxRepeatingJobs`)

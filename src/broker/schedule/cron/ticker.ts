@@ -1,6 +1,7 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { type MessageInput, Shares } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendRefusal } from '../../produce/intake/index.ts'
 import { note, noteName } from '../../produce/jobs/notes.ts'
 import type { ScheduleContext } from '../context.ts'
@@ -67,6 +68,7 @@ export class Ticker {
 
   constructor(
     broker: Needs,
+    term: LeaderTerm,
     tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRefusal
   ) {
     const { store } = broker
@@ -74,7 +76,7 @@ export class Ticker {
     this.#tickOf = tickOf
     // Earlier leaders planned at times up to the last store time.
     this.#latestMs = store.dates.storeMs()
-    this.#work = new DueWork(broker, {
+    this.#work = new DueWork(broker, term, {
       name: 'repeating jobs',
       timeMs: () => store.dates.wallMs(),
       sleepMsMax: SLEEP_MS_MAX,
@@ -88,13 +90,12 @@ export class Ticker {
       if (isOrphan(store.tables, job))
         orphans.set(job.topic, [...(orphans.get(job.topic) ?? []), name])
     }
-    for (const [topic, jobs] of orphans) this.topicDeleted(topic, jobs)
+    for (const [topic, jobs] of orphans) this.#topicDeleted(topic, jobs)
+    term.onApplied(({ tables }) => {
+      for (const topic of tables.deletedTopics) this.#topicDeleted(topic)
+    })
     this.#fill()
     this.#work.wake()
-  }
-
-  stop(): void {
-    this.#work.stop()
   }
 
   /**
@@ -127,7 +128,7 @@ export class Ticker {
   }
 
   /** Removes the jobs of a topic. */
-  topicDeleted(topic: string, jobs = jobNames(this.#broker.store.tables, topic)): void {
+  #topicDeleted(topic: string, jobs = jobNames(this.#broker.store.tables, topic)): void {
     const { logger } = this.#broker
     if (jobs.length === 0) return
     const removed = this.#work.alone(async () => {

@@ -1,6 +1,7 @@
 import { SystemTopic } from '../../../protocol/index.ts'
 import type { MessageInput, QueueUnit } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../../core/due/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import {
   deliveryAt,
   hasEndedEarly,
@@ -50,12 +51,18 @@ export class DelayLevel {
   /** A message that cannot be read, and since when by the log's time, ms. */
   #unreadable = { physicalOffset: -1, sinceMs: 0 }
 
-  constructor(broker: Needs, level: number, delayMs: number, postponed: PostponedDelays) {
+  constructor(
+    broker: Needs,
+    term: LeaderTerm,
+    level: number,
+    delayMs: number,
+    postponed: PostponedDelays
+  ) {
     this.#broker = broker
     this.#level = level
     this.#delayMs = delayMs
     this.#postponed = postponed
-    this.#work = new DueWork(broker, {
+    this.#work = new DueWork(broker, term, {
       name: `delay level ${level}`,
       timeMs: () => broker.store.dates.storeMs(),
       sleepMsMax: SLEEP_MS_MAX,
@@ -67,10 +74,6 @@ export class DelayLevel {
     this.#work.wake()
   }
 
-  stop(): void {
-    this.#work.stop()
-  }
-
   arrived(): void {
     this.#work.wakeAt(this.#broker.store.dates.storeMs() + this.#delayMs)
   }
@@ -80,7 +83,7 @@ export class DelayLevel {
     this.#work.wake()
   }
 
-  /** See `DelayService.end`. */
+  /** See `DelayLevels.end`. */
   end<T>(job: DueJob<T>, items: readonly T[]): Promise<void> {
     return this.#work.alone(() => this.#work.deliverOthers(job, items))
   }

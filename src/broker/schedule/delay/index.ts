@@ -1,1 +1,10 @@
-export { DelayService } from './delayService.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { ScheduleContext } from '../context.ts'
+import { DelayLevels } from './delayLevels.ts'
+
+export { DelayLevels }
+
+/** Messages that wait in RocketMQ's delay levels. */
+export function delayedMessages(broker: ScheduleContext): Feature {
+  return { lead: term => term.hold(new DelayLevels(broker, term)) }
+}

@@ -1,4 +1,5 @@
 import { AT_ONCE, type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { deliveryAt } from '../../produce/intake/delivery.ts'
 import type { ScheduleContext } from '../context.ts'
 
@@ -20,9 +21,9 @@ export class PostponedDelays {
   readonly #broker: Needs
   readonly #work: DueWork<{ readonly physicalOffset: number }>
 
-  constructor(broker: Needs) {
+  constructor(broker: Needs, term: LeaderTerm) {
     this.#broker = broker
-    this.#work = new DueWork(broker, {
+    this.#work = new DueWork(broker, term, {
       name: 'postponed delayed messages',
       timeMs: () => broker.store.raft.timeMs(),
       sleepMsMax: LOOK_MS,
@@ -30,10 +31,6 @@ export class PostponedDelays {
       round: () => this.#round()
     })
     this.#work.wake()
-  }
-
-  stop(): void {
-    this.#work.stop()
   }
 
   /** Position in the log, with the level and the offset in its queue. */

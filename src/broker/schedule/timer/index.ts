@@ -1,3 +1,23 @@
-export { recallMessage } from './recall.ts'
-export { switchTimerEngine } from './switchEngine.ts'
-export { TimerService } from './timerService.ts'
+import { ON_DISK } from '../../core/families.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { ScheduleContext } from '../context.ts'
+import { recallMessage } from './recall.ts'
+import { switchTimerEngine } from './switchEngine.ts'
+import { TimerService } from './timerService.ts'
+
+export { TimerService }
+
+/** Messages that wait for a time of their own. */
+export function timedMessages(
+  { store }: ScheduleContext,
+  timers: TimerService
+): Feature<ScheduleContext> {
+  return {
+    handlers: () => [recallMessage(timers), switchTimerEngine],
+    lead: term => timers.lead(term),
+    metrics: families =>
+      families.gauge('rocketmq_timing_messages', 'Messages that wait for a time', [
+        [ON_DISK, store.tables.timers.count]
+      ])
+  }
+}

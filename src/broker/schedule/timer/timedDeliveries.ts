@@ -5,6 +5,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput, TimerRef } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, RETRY_MS } from '../../core/due/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { deliveryAt, stillWaiting, withoutLevelTime } from '../../produce/intake/delivery.ts'
 import { encodePair } from '../../produce/intake/propertyScan.ts'
 import type { ScheduleContext } from '../context.ts'
@@ -33,11 +34,11 @@ export class TimedDeliveries {
   readonly #cursor: TimerCursor
   readonly #misdated: MisdatedTimers
 
-  constructor(broker: Needs) {
+  constructor(broker: Needs, term: LeaderTerm) {
     const { store } = broker
     this.#broker = broker
     this.#misdated = new MisdatedTimers(store)
-    this.#work = new DueWork(broker, {
+    this.#work = new DueWork(broker, term, {
       name: 'timed messages',
       timeMs: () => store.dates.wallMs(),
       sleepMsMax: SLEEP_MS_MAX,
@@ -46,16 +47,12 @@ export class TimedDeliveries {
       goBack: () => this.#cursor.goBack()
     })
     this.#cursor = new TimerCursor(store, this.#work.signal, this.#work.flights)
+    term.onApplied(({ earliestTimerMs }) => {
+      if (earliestTimerMs === Number.POSITIVE_INFINITY) return
+      this.#cursor.arrived(earliestTimerMs)
+      this.#work.wakeAt(earliestTimerMs)
+    })
     this.#work.wake()
-  }
-
-  stop(): void {
-    this.#work.stop()
-  }
-
-  arrived(earliestDueMs: number): void {
-    this.#cursor.arrived(earliestDueMs)
-    this.#work.wakeAt(earliestDueMs)
   }
 
   /** Runs `change` while no delivery is under way. Rejects with NotLeaderError. */

@@ -1,12 +1,20 @@
-import { NotLeaderError } from '../../../raft/index.ts'
 import type { TimerRef } from '../../../store/index.ts'
 import type { DueJob } from '../../core/due/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ScheduleContext } from '../context.ts'
 import { TimedDeliveries } from './timedDeliveries.ts'
 
 type Needs = Pick<
   ScheduleContext,
-  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'term'
+  | 'topics'
+  | 'stats'
+  | 'otherGroups'
+  | 'storeHost'
 >
 
 /**
@@ -15,26 +23,15 @@ type Needs = Pick<
  */
 export class TimerService {
   readonly #broker: Needs
-  /** null while another node leads. */
-  #deliveries: TimedDeliveries | null = null
   /** How often waiting messages changed their places. */
   moves = 0
 
   constructor(broker: Needs) {
     this.#broker = broker
-    broker.store.onApplied(({ earliestTimerMs }) => {
-      if (earliestTimerMs < Number.POSITIVE_INFINITY) this.#deliveries?.arrived(earliestTimerMs)
-    })
   }
 
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
-    this.#deliveries ??= new TimedDeliveries(this.#broker)
-  }
-
-  stop(): void {
-    this.#deliveries?.stop()
-    this.#deliveries = null
+  lead(term: LeaderTerm): void {
+    term.hold(new TimedDeliveries(this.#broker, term))
   }
 
   /**
@@ -76,8 +73,7 @@ export class TimerService {
     })
   }
 
-  #alone<T>(change: (deliveries: TimedDeliveries) => Promise<T>): Promise<T> {
-    if (this.#deliveries !== null) return this.#deliveries.alone(change)
-    return Promise.reject(new NotLeaderError(this.#broker.store.raft.status().leaderId))
+  async #alone<T>(change: (deliveries: TimedDeliveries) => Promise<T>): Promise<T> {
+    return await this.#broker.term.get(TimedDeliveries).alone(change)
   }
 }

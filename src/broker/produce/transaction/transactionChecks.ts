@@ -3,15 +3,13 @@ import { SystemTopic } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { TransactionInDoubt } from '../../../store/index.ts'
 import { AT_ONCE, DueQueue, DueWork } from '../../core/due/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { AbsentGroups } from './absentGroups.ts'
 import { CheckProducers, checkCommand } from './checkProducers.ts'
-import { Endings } from './endings.ts'
-import { endTransaction } from './endTransaction.ts'
+import type { Endings } from './endings.ts'
 import { givenUpMessage, type HalfMessage, readHalf } from './halfMessage.ts'
-import { resumeCheck } from './resumeCheck.ts'
 
 type Needs = Pick<
   ProduceContext,
@@ -47,9 +45,9 @@ interface DueCheck {
 }
 
 /**
- * Ends transactions on the leader, and asks producers about those in doubt (RocketMQ's
+ * Asks producers about transactions in doubt during one leader term (RocketMQ's
  * `TransactionalMessageServiceImpl`). The log's tables know which are in doubt; this is only the
- * order in which they fall due, rebuilt for each leadership.
+ * order in which they fall due.
  *
  *   in doubt ── transactionTimeOut ──▶ check counted ──▶ asked ── transactionCheckInterval ──▶ …
  *      ├── end ──▶ message and mark in one entry
@@ -59,73 +57,50 @@ interface DueCheck {
  * sent for a transaction that has ended. While its group has no producer here, a transaction waits
  * for as long as its remaining checks would take.
  */
-export class TransactionService {
+export class TransactionChecks {
   readonly #broker: Needs
   readonly #endings: Endings
   readonly #producers: CheckProducers
   readonly #due = new DueQueue()
   readonly #absent: AbsentGroups
-  /** null while another node leads. */
-  #work: DueWork<never> | null = null
+  readonly #work: DueWork<never>
   /** Time of the log since which producers can connect to this leader. */
-  #leadsSinceMs = 0
+  readonly #leadsSinceMs: number
   /** Checks begin at this time of the log: ends that the change of leaders held up come first. */
-  #notBeforeMs = 0
+  readonly #notBeforeMs: number
 
-  constructor(broker: Needs) {
+  constructor(broker: Needs, term: LeaderTerm, endings: Endings) {
     this.#broker = broker
-    this.#endings = new Endings(broker)
+    this.#endings = endings
     this.#producers = new CheckProducers(broker)
-    const { store } = broker
-    this.#absent = new AbsentGroups(broker.platform.clock, {
+    const { store, config } = broker
+    this.#absent = new AbsentGroups(term, {
       timeMs: () => store.raft.timeMs(),
       isThere: asked => this.#producers.isThere(asked),
       release: physicalOffset => this.#due.add(store.raft.timeMs(), physicalOffset),
       released: () => this.#arm()
     })
-    broker.store.onApplied(({ transactions }) => {
+    term.onApplied(({ transactions }) => {
       if (transactions.length > 0) this.#opened(transactions)
     })
-    broker.config.onChange(changed => {
-      if (changed.some(name => name.startsWith('transaction'))) this.#refill()
-    })
-  }
-
-  handlers(): Handler<ProduceContext>[] {
-    return [endTransaction(this.#endings), resumeCheck]
-  }
-
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
-    if (this.#work !== null) return
-    const { store, config } = this.#broker
     const { transactionTimeOut, forwardHoldMillis, forwardTimeoutMillis } = config.values
     this.#leadsSinceMs = store.raft.timeMs()
     this.#notBeforeMs =
       this.#leadsSinceMs + Math.min(transactionTimeOut, forwardHoldMillis + forwardTimeoutMillis)
-    const work: DueWork<never> = new DueWork(this.#broker, {
+    this.#work = new DueWork(broker, term, {
       name: 'transaction checks',
       timeMs: () => store.raft.timeMs(),
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: 1,
-      round: () => this.#round(work.signal)
+      round: () => this.#round(term.signal)
     })
-    this.#work = work
-    this.#refill()
-  }
-
-  stop(): void {
-    this.#work?.stop()
-    this.#work = null
-    this.#due.clear()
-    this.#absent.clear()
+    this.refill()
   }
 
   #opened(opened: readonly TransactionInDoubt[]): void {
-    if (this.#work === null) return
     for (const transaction of opened)
       this.#due.add(this.#dueMs(transaction), transaction.physicalOffset)
-    if (this.#due.size > 2 * this.#broker.store.tables.transactions.size + STALE_MAX) this.#refill()
+    if (this.#due.size > 2 * this.#broker.store.tables.transactions.size + STALE_MAX) this.refill()
     else this.#arm()
     this.#ensureTopic(SystemTopic.TRANS_HALF).catch((error: unknown) =>
       this.#broker.logger.warn(
@@ -142,8 +117,8 @@ export class TransactionService {
       await this.#broker.topics.ensure(newTopic(topic, 1))
   }
 
-  #refill(): void {
-    if (this.#work === null) return
+  /** Computes all due times anew. */
+  refill(): void {
     this.#due.clear()
     this.#absent.clear()
     for (const transaction of this.#broker.store.tables.transactions.values())
@@ -178,7 +153,7 @@ export class TransactionService {
   }
 
   #arm(): void {
-    this.#work?.wakeAt(this.#due.nextDueMs)
+    this.#work.wakeAt(this.#due.nextDueMs)
   }
 
   async #round(signal: AbortSignal): Promise<number> {
@@ -191,7 +166,7 @@ export class TransactionService {
       return more ? AT_ONCE : this.#due.nextDueMs
     } catch (error) {
       // Transactions that were taken from the queue are still due.
-      if (!signal.aborted) this.#refill()
+      if (!signal.aborted) this.refill()
       throw error
     }
   }

@@ -1,6 +1,6 @@
 import { SystemTopic } from '../../../protocol/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import type { DueJob } from '../../core/due/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevel } from './delayLevel.ts'
 import { PostponedDelays } from './postponed.ts'
@@ -10,43 +10,28 @@ type Needs = Pick<
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 
-/** Delivers messages of RocketMQ's delay levels (`ScheduleMessageService`) on the leader. */
-export class DelayService {
-  readonly #broker: Needs
-  /** Empty while another node leads. */
-  #levels: DelayLevel[] = []
-  #postponed: PostponedDelays | null = null
+/** Delivers messages of RocketMQ's delay levels (`ScheduleMessageService`) during one term. */
+export class DelayLevels {
+  readonly #term: LeaderTerm
+  readonly #levels: readonly DelayLevel[]
 
-  constructor(broker: Needs) {
-    this.#broker = broker
-    broker.store.onApplied(({ arrivals }) => {
-      for (const { topic, queueId } of arrivals)
-        if (topic === SystemTopic.SCHEDULE) this.#levels[queueId]?.arrived()
-    })
-  }
-
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
-    if (this.#postponed !== null) return
-    const { store, config } = this.#broker
+  constructor(broker: Needs, term: LeaderTerm) {
+    const { store, config } = broker
+    this.#term = term
     const delaysMs = config.settings.delayLevelsMs
     // Messages wait on in levels that messageDelayLevel no longer has, until the time they were
     // given.
     const highest = Math.max(-1, ...store.queues.queueIds(SystemTopic.SCHEDULE))
     const count = Math.max(delaysMs.length, highest + 1)
-    const postponed = new PostponedDelays(this.#broker)
-    this.#postponed = postponed
+    const postponed = new PostponedDelays(broker, term)
     this.#levels = Array.from({ length: count }, (_, i) => {
       const delayMs = delaysMs[i] ?? Number.POSITIVE_INFINITY
-      return new DelayLevel(this.#broker, i + 1, delayMs, postponed)
+      return new DelayLevel(broker, term, i + 1, delayMs, postponed)
     })
-  }
-
-  stop(): void {
-    this.#postponed?.stop()
-    this.#postponed = null
-    for (const level of this.#levels) level.stop()
-    this.#levels = []
+    term.onApplied(({ arrivals }) => {
+      for (const { topic, queueId } of arrivals)
+        if (topic === SystemTopic.SCHEDULE) this.#levels[queueId]?.arrived()
+    })
   }
 
   /**
@@ -55,7 +40,7 @@ export class DelayService {
    */
   async end<T>(level: number, job: DueJob<T>, items: readonly T[]): Promise<void> {
     const found = this.#levels[level - 1]
-    if (found === undefined) throw new NotLeaderError(this.#broker.store.raft.status().leaderId)
+    if (found === undefined) throw this.#term.notLeader()
     await found.end(job, items)
   }
 

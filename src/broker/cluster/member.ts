@@ -1,0 +1,307 @@
+import { endOfTurn, Stalls } from '../../platform/index.ts'
+import { isSlave, RequestCode } from '../../protocol/index.ts'
+import type { Membership, RaftStatus } from '../../raft/index.ts'
+import type { FrameHandler } from '../../remoting/index.ts'
+import { freeBrokerId } from '../config/index.ts'
+import type { Feature } from '../core/feature.ts'
+import type { Handler } from '../core/handler.ts'
+import { LeaderTerm } from '../core/leaderTerm.ts'
+import { ActingLocks } from '../metadata/locks/actingLocks.ts'
+import type { ClusterContext } from './context.ts'
+import { Dispatcher } from './dispatch/index.ts'
+import { Forwarder } from './forward/index.ts'
+import { Handover, type HandoverOutcome } from './handover.ts'
+import { isCopying, type Migration, type OpenMigration } from './migration.ts'
+import { refusalReasonOf } from './refusalReason.ts'
+import type { Sites } from './sites/index.ts'
+import { type KeptOffsets, MasterLink } from './slaves/index.ts'
+
+/** Sends and pulls that are read in place, without the dispatcher. */
+export interface FastPaths {
+  readonly send: FrameHandler
+  readonly pull: FrameHandler
+}
+
+const notTaken = (): boolean => false
+const NO_FAST_PATHS: FastPaths = { send: notTaken, pull: notTaken }
+
+/**
+ * This broker as a member of its group. It follows the Raft node's role, begins and ends the leader
+ * terms, and decides whether requests are served here, forwarded or rejected.
+ */
+export class Member {
+  /** The current leadership; one that has ended while this member does not lead. */
+  term: LeaderTerm
+  /**
+   * Monotonic time at which this node last began or ceased to lead, ms. Clients may come here for a
+   * while after it.
+   */
+  roleChangedMs: number = Number.NEGATIVE_INFINITY
+  migration: Migration | null = null
+  /** Times in which this process stood still. */
+  readonly stalls: Stalls
+  readonly #broker: ClusterContext
+  readonly #sites: Sites
+  /** null if this is a member of a group by its dLegerPeers. */
+  readonly #keptOffsets: KeptOffsets | null
+  readonly #dispatcher: Dispatcher
+  readonly #forwarder: Forwarder
+  readonly #masterLink: MasterLink
+  readonly #actingLocks: ActingLocks
+  #features: readonly Feature<never>[] = []
+  #fastPaths = NO_FAST_PATHS
+  /** Whether the group is still a slave of a RocketMQ master, which serves the clients. */
+  #isCopying: boolean = false
+  #membership: Membership | null = null
+  #handover: Handover | null = null
+  /** Whether the last term is over. The Raft node may still win an election while it stops. */
+  #isClosed: boolean = false
+
+  constructor(broker: ClusterContext, sites: Sites, keptOffsets: KeptOffsets | null) {
+    const { platform, logger, config, store, members, limits } = broker
+    this.#broker = broker
+    this.#sites = sites
+    this.#keptOffsets = keptOffsets
+    this.term = LeaderTerm.ended(store, platform.clock)
+    this.stalls = new Stalls(platform.clock)
+    store.guardWrites(() => sites.mayWrite)
+    this.#dispatcher = new Dispatcher(broker, this.acceptsNewWrites)
+    this.#forwarder = new Forwarder({
+      platform,
+      logger,
+      config,
+      store,
+      members,
+      limits,
+      stalls: this.stalls,
+      acceptsWrites: () => this.#acceptsHeldWrites(),
+      runHere: (handler, request, caller) => this.#dispatcher.run(handler, request, caller)
+    })
+    this.#actingLocks = new ActingLocks(store)
+    this.#masterLink = new MasterLink(broker, () => void keptOffsets?.handBack())
+  }
+
+  /** Makes the group copy a RocketMQ master, until it replaces that one. */
+  migrateWith(open: OpenMigration): void {
+    this.migration = open(this.#broker, (...request) => this.#forwarder.submit(...request))
+  }
+
+  /** Installs the handlers. Before that, the server responds to no broker requests. */
+  install(
+    features: readonly Feature<never>[],
+    handlers: readonly Handler[],
+    fastPaths: FastPaths
+  ): void {
+    const { server, gate } = this.#broker
+    this.#features = features
+    this.#fastPaths = fastPaths
+    gate.onDemands(() => this.#routeFrames())
+    this.#routeFrames()
+    this.#dispatcher.install(handlers, this.#forwarder)
+    server.onClose(connection => {
+      for (const feature of features) feature.closed?.(connection)
+      this.migration?.closed(connection)
+    })
+  }
+
+  brokerId(): number {
+    const { store, config } = this.#broker
+    if (store.ready || this.#masterLink.isActing) return 0
+    const { part, followerBrokerId } = config.settings
+    return part === 'master' ? freeBrokerId(store.raft.status()) : followerBrokerId
+  }
+
+  role(): 'ASYNC_MASTER' | 'SYNC_MASTER' | 'SLAVE' {
+    const { store, config } = this.#broker
+    const isMaster = config.settings.part === 'master'
+    if (isMaster && (store.ready || store.raft.status().leaderId === null))
+      return config.values.brokerRole
+    return store.ready ? 'SYNC_MASTER' : 'SLAVE'
+  }
+
+  /** Returns whether this is a voter or slave that has the state of its group. */
+  hasState(): boolean {
+    const { membership, lacksState, members, selfId } = this.#broker.store.raft.status()
+    if (lacksState) return false
+    if (membership !== 'learner') return membership === 'voter'
+    // The members of a site are slaves while another one leads.
+    return this.#isSlave || members.some(member => member.id === selfId && isSlave(member))
+  }
+
+  /** Returns whether name servers should list this broker. */
+  isRoutable(): boolean {
+    return !this.#isCopying && this.hasState()
+  }
+
+  get actingLocks(): ActingLocks | null {
+    return this.#masterLink.isActing ? this.#actingLocks : null
+  }
+
+  get isStopping(): boolean {
+    return this.#handover !== null
+  }
+
+  /** Why this node serves no new clients, as a sentence; null if it does. */
+  get refusalReason(): string | null {
+    return this.isStopping ? 'this broker is stopping' : this.#dispatcher.refusalReason
+  }
+
+  get #isSlave(): boolean {
+    return this.#broker.config.settings.part === 'slave' || this.#sites.follows
+  }
+
+  /** Returns whether this node leads, accepts writes, and is not about to hand over. */
+  acceptsWrites(): boolean {
+    // During the handover requests wait for the next leader.
+    return (
+      this.#handover === null &&
+      this.#broker.store.ready &&
+      !this.#isCopying &&
+      this.#sites.mayWrite
+    )
+  }
+
+  /** During a transfer, writes are held for the next leader. */
+  #acceptsHeldWrites(): boolean {
+    return this.acceptsWrites() && !this.#broker.store.raft.isHandingOver
+  }
+
+  /** If a transfer fails, no new write may overtake those that were held. */
+  readonly acceptsNewWrites = (): boolean =>
+    this.#acceptsHeldWrites() && this.#forwarder.heldRequests === 0
+
+  /** Routes sends and pulls past the dispatcher, unless it rejects or forwards all requests. */
+  #routeFrames(): void {
+    const { server, gate } = this.#broker
+    const { refusalReason, forwardToMaster } = this.#dispatcher
+    // Only the dispatcher reads the fields by which a proxy demands checks.
+    const isFast = refusalReason === null && forwardToMaster === null && !gate.hasDemands
+    const { send, pull } = isFast ? this.#fastPaths : NO_FAST_PATHS
+    server.handleFrame(RequestCode.SEND_MESSAGE, send)
+    server.handleFrame(RequestCode.SEND_MESSAGE_V2, send)
+    server.handleFrame(RequestCode.SEND_BATCH_MESSAGE, send)
+    server.handleFrame(RequestCode.PULL_MESSAGE, pull)
+    server.handleFrame(RequestCode.LITE_PULL_MESSAGE, pull)
+  }
+
+  /** Starts the Raft node. Resolves when it runs; the election may take longer. */
+  async join(): Promise<void> {
+    const { store } = this.#broker
+    this.#checkMigration()
+    store.onRole(status => this.#roleChanged(status))
+    store.onApplied(({ tables }) => {
+      if (tables.values && this.#isCopying) this.#checkMigration()
+    })
+    await this.#keptOffsets?.open()
+    this.#sites.start()
+    await store.start()
+  }
+
+  /** Announces this broker to the name servers and to its master, when its server listens. */
+  announce(): void {
+    this.stalls.start()
+    this.#broker.registration.start()
+    this.#masterLink.start()
+  }
+
+  #roleChanged(status: RaftStatus): void {
+    const { platform, logger, store, registration } = this.#broker
+    const leads = status.role === 'leader' && status.ready
+    this.#forwarder.roleChanged()
+    for (const feature of this.#features) feature.roleChanged?.(status)
+    this.#membershipChanged(status)
+    void this.#keptOffsets?.handBack()
+    if (leads === this.term.isActive || this.#isClosed) return
+    this.roleChangedMs = platform.clock.monotonicMs()
+    const fields = { group: status.group, term: status.term, leader: status.leaderId }
+    logger.info(leads ? 'Became leader' : 'Lost leadership', fields)
+    if (leads) {
+      this.term = new LeaderTerm(store, platform.clock)
+      this.#lead()
+      return
+    }
+    this.migration?.stop()
+    this.term.end()
+    registration.registerNow()
+  }
+
+  #lead(): void {
+    this.migration?.lead()
+    if (this.#isCopying) return
+    for (const feature of this.#features) feature.lead?.(this.term)
+  }
+
+  /**
+   * Updates the routes, which contain voters and slaves: a new node when it has caught up, but no
+   * removed one.
+   */
+  #membershipChanged(status: RaftStatus): void {
+    const dispatcher = this.#dispatcher
+    const { migration } = this
+    const forwarded = dispatcher.forwardToMaster !== null
+    const forwards = this.#isCopying && migration !== null
+    dispatcher.forwardToMaster = forwards ? migration.take.bind(migration) : null
+    const copies = this.#isCopying && !forwards
+    const reason = refusalReasonOf(status, { isSlave: this.#isSlave, copies })
+    const isNewReason = reason !== dispatcher.refusalReason
+    dispatcher.refusalReason = reason
+    if (isNewReason || forwards !== forwarded) this.#routeFrames()
+    if (!isNewReason && status.membership === this.#membership) return
+    this.#membership = status.membership
+    this.#broker.registration.registerNow()
+  }
+
+  /** Begins to serve clients when the group has replaced a RocketMQ master. */
+  #checkMigration(): void {
+    const { store, registration } = this.#broker
+    const before = this.#isCopying
+    this.#isCopying = isCopying(store, this.migration !== null)
+    if (!before || this.#isCopying) return
+    this.#membershipChanged(store.raft.status())
+    this.migration?.close()
+    if (this.term.isActive) this.#lead()
+    registration.registerNow()
+    this.#forwarder.roleChanged()
+  }
+
+  /**
+   * Hands the leadership over, forwards until the clients have moved, and ends the last term.
+   * `leaves` is asked whether this broker leaves its group for good.
+   */
+  async handOver(leaves?: () => Promise<boolean>): Promise<HandoverOutcome> {
+    const { registration, server } = this.#broker
+    this.#masterLink.stop()
+    this.#sites.stop()
+    this.migration?.stop()
+    const handover = new Handover(this.#broker, this.#forwarder)
+    this.#handover = handover
+    const outcome = await handover.run()
+    await registration.stop()
+    if (outcome === 'moved') await handover.forwardForAWhile(this.roleChangedMs)
+    server.quiesce()
+    await handover.settle()
+    if ((await leaves?.()) === true) await this.#masterLink.leave()
+    this.#isClosed = true
+    this.term.end()
+    return outcome
+  }
+
+  /** Ends the waits of `handOver`. */
+  hurry(): void {
+    this.#handover?.hurry()
+  }
+
+  /** Stops the server and the store, after `handOver`. */
+  async close(outcome: HandoverOutcome): Promise<void> {
+    const { platform, server, store } = this.#broker
+    this.#forwarder.stop()
+    this.stalls.stop()
+    // The last responses are written then.
+    await endOfTurn(platform.clock)
+    await server.stop()
+    this.migration?.close()
+    await this.#keptOffsets?.write()
+    // Even after a second stop() the leadership is offered, but pending requests are not awaited.
+    await store.stop({ transfer: outcome === 'hurried' })
+  }
+}

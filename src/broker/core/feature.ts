@@ -1,0 +1,30 @@
+import type { RaftStatus } from '../../raft/index.ts'
+import type { Connection } from '../../remoting/index.ts'
+import type { CoreContext } from './context.ts'
+import type { Families } from './families.ts'
+import type { Handler } from './handler.ts'
+import type { LeaderTerm } from './leaderTerm.ts'
+
+/**
+ * What a feature gives the broker. All parts are optional. `Context` is the context of the
+ * feature's layer, which its handlers receive. features.ts lists all features.
+ */
+export interface Feature<Context = CoreContext> {
+  /** Returns the handlers of its request codes. Called once, before the start. */
+  handlers?(): readonly Handler<Context>[]
+  /** Begins work that every member does. Called once, before the server accepts clients. */
+  start?(): void
+  /** Ends what `start` began. Called after the last term has ended. */
+  stop?(): void
+  /**
+   * Begins the leader's work. All entries of earlier leaders are applied. Timers, listeners and
+   * state are registered with the term, which ends them.
+   */
+  lead?(term: LeaderTerm): void
+  /** Called on every member when its role or its group's leader changes, before `lead`. */
+  roleChanged?(status: RaftStatus): void
+  /** Forgets a client's connection. */
+  closed?(connection: Connection): void
+  /** Adds its metrics to a scrape. */
+  metrics?(families: Families): void | Promise<void>
+}

@@ -1,0 +1,206 @@
+import type { Clock, Timer } from '../../platform/index.ts'
+import { NotLeaderError } from '../../raft/index.ts'
+import type {
+  AppendFailure,
+  AppendRefusal,
+  Applied,
+  BatchAppendWaiter,
+  Command,
+  CommandResult,
+  MessageInput,
+  Store
+} from '../../store/index.ts'
+
+/** Where the messages of an append were stored. The single values are those of the first one. */
+export type Appended = Omit<BatchAppendWaiter, 'stored' | 'failed'>
+
+/** After `timeout` and `notLeader`, the entry may still be committed. */
+export type AppendResult<Reason = AppendFailure> =
+  | { readonly stored: true; readonly positions: Appended }
+  | { readonly stored: false; readonly reason: Reason }
+
+export interface AppendOptions {
+  /** Applied together with the messages, or not at all (R-A3). */
+  readonly commands?: readonly Command[]
+  /** The append lets old segments go, so it is accepted while the disk is full. */
+  readonly makesRoom?: boolean | undefined
+}
+
+type ClassOf<T> = abstract new (...parameters: never) => T
+
+/**
+ * One leadership of this member: from when it has applied all entries of earlier leaders until it
+ * steps down or stops. Everything that a feature starts as leader belongs to the term and ends with
+ * it. Work that holds on to its term cannot write in a later one, where another leader may have
+ * done the same work meanwhile.
+ *
+ * Apart from clients' sends, which go to the store without a promise, this is the broker's only way
+ * to append messages.
+ */
+export class LeaderTerm {
+  readonly #store: Store
+  readonly #clock: Clock
+  readonly #controller = new AbortController()
+  readonly #timers = new Set<Timer>()
+  readonly #cleanups: (() => void)[] = []
+  readonly #held = new Map<unknown, object>()
+
+  constructor(store: Store, clock: Clock) {
+    this.#store = store
+    this.#clock = clock
+  }
+
+  /** Returns a term that is over: that of a member which has not led yet. */
+  static ended(store: Store, clock: Clock): LeaderTerm {
+    const term = new LeaderTerm(store, clock)
+    term.end()
+    return term
+  }
+
+  /** Aborted with NotLeaderError when the term ends. */
+  get signal(): AbortSignal {
+    return this.#controller.signal
+  }
+
+  get isActive(): boolean {
+    return !this.#controller.signal.aborted
+  }
+
+  /** Returns the error that makes the dispatcher pass a request on to the next leader. */
+  notLeader(): NotLeaderError {
+    return new NotLeaderError(this.#store.raft.leaderId)
+  }
+
+  /** @throws NotLeaderError if the term has ended. */
+  throwIfEnded(): void {
+    if (!this.isActive) throw this.notLeader()
+  }
+
+  /** Keeps state of a feature until the term ends, one object of each class. Returns it. */
+  hold<T extends object>(state: T): T {
+    if (this.isActive) this.#held.set(state.constructor, state)
+    return state
+  }
+
+  /** Returns the held object of this class; undefined if the term has ended. */
+  find<T extends object>(type: ClassOf<T>): T | undefined {
+    return this.#held.get(type) as T | undefined
+  }
+
+  /**
+   * Returns the held object of this class.
+   * @throws NotLeaderError if the term has ended.
+   */
+  get<T extends object>(type: ClassOf<T>): T {
+    const state = this.find(type)
+    if (state === undefined) throw this.notLeader()
+    return state
+  }
+
+  /** As `Clock.every`, until the timer is cancelled or the term ends. */
+  every(periodMs: number, callback: () => void): Timer {
+    return this.#own(this.#clock.every(periodMs, callback))
+  }
+
+  /** As `Clock.after`, unless the timer is cancelled or the term ends first. */
+  after(delayMs: number, callback: () => void, dueInMs?: number): Timer {
+    const ring = (): void => {
+      this.#timers.delete(timer)
+      callback()
+    }
+    const timer = this.#clock.after(delayMs, ring, dueInMs)
+    return this.#own(timer)
+  }
+
+  #own(timer: Timer): Timer {
+    if (this.isActive) this.#timers.add(timer)
+    else timer.cancel()
+    return {
+      cancel: () => {
+        this.#timers.delete(timer)
+        timer.cancel()
+      }
+    }
+  }
+
+  /** As `Store.onApplied`, until the term ends. */
+  onApplied(listener: (applied: Applied) => void): void {
+    if (this.isActive) this.onEnd(this.#store.onApplied(listener))
+  }
+
+  /** Calls back when the term ends, or at once if it has. Later callbacks run first. */
+  onEnd(cleanup: () => void): void {
+    if (this.isActive) this.#cleanups.push(cleanup)
+    else cleanup()
+  }
+
+  /**
+   * Appends messages, at least one, as one entry. Returns the reason if the log rejects them:
+   * nothing is stored then. Else the promise resolves when the entry is applied or has failed.
+   */
+  tryAppend(
+    messages: readonly MessageInput[],
+    { commands, makesRoom }: AppendOptions = {}
+  ): AppendRefusal | Promise<AppendResult> {
+    if (!this.isActive) return 'notLeader'
+    const waiter = new PromiseWaiter()
+    // Unlike an atomic append, a batch is rejected if the deletion of its topic is pending.
+    const rejection =
+      commands === undefined && makesRoom !== true
+        ? this.#store.appendBatch(messages, waiter)
+        : this.#store.appendAtomic(messages, commands ?? [], waiter, makesRoom)
+    return rejection ?? waiter.result
+  }
+
+  /**
+   * As `tryAppend`, with a rejection by the log as one more result.
+   * @throws NotLeaderError if nothing was appended because the term has ended.
+   */
+  async append(
+    messages: readonly MessageInput[],
+    options?: AppendOptions
+  ): Promise<AppendResult<AppendFailure | AppendRefusal>> {
+    const result = this.tryAppend(messages, options)
+    if (result === 'notLeader') throw this.notLeader()
+    return typeof result === 'string' ? { stored: false, reason: result } : await result
+  }
+
+  /** As `Store.execute`, but only in this term. */
+  execute(command: Command): Promise<CommandResult> {
+    return this.isActive ? this.#store.execute(command) : Promise.reject(this.notLeader())
+  }
+
+  /** Ends the term. Only its creator calls this. */
+  end(): void {
+    if (!this.isActive) return
+    this.#controller.abort(this.notLeader())
+    for (const timer of this.#timers) timer.cancel()
+    this.#timers.clear()
+    this.#held.clear()
+    for (const cleanup of this.#cleanups.splice(0).reverse()) cleanup()
+  }
+}
+
+class PromiseWaiter implements BatchAppendWaiter {
+  queueOffset = 0
+  physicalOffset = 0
+  storeTimestamp = 0
+  physicalOffsets: number[] = []
+  queueOffsets: number[] = []
+  readonly result: Promise<AppendResult>
+  #resolve: (result: AppendResult) => void = () => {}
+
+  constructor() {
+    this.result = new Promise(resolve => {
+      this.#resolve = resolve
+    })
+  }
+
+  stored(): void {
+    this.#resolve({ stored: true, positions: this })
+  }
+
+  failed(reason: AppendFailure): void {
+    this.#resolve({ stored: false, reason })
+  }
+}

@@ -1,0 +1,111 @@
+import { CarryService } from './admin/carry/index.ts'
+import { ConditionLog } from './admin/conditions/index.ts'
+import type { AdminContext } from './admin/context.ts'
+import { brokerMetrics } from './admin/metrics/index.ts'
+import { adminHandlers } from './admin/requests/index.ts'
+import { trackingHandlers } from './admin/tracking/index.ts'
+import { firstState } from './cluster/firstState.ts'
+import type { FastPaths, Member } from './cluster/member.ts'
+import { routeUpdates } from './cluster/registration/routeUpdates.ts'
+import type { Sites } from './cluster/sites/index.ts'
+import type { LightUse } from './consume/context.ts'
+import { gatewayHandlers } from './consume/gateways/index.ts'
+import { LiteService } from './consume/lite/index.ts'
+import { PopService } from './consume/pop/index.ts'
+import { PullPath, pulling } from './consume/pull/index.ts'
+import { consumerSendBack } from './consume/retry/index.ts'
+import { PermitService, ReportService } from './consume/workers/index.ts'
+import type { Feature } from './core/feature.ts'
+import type { Handler } from './core/handler.ts'
+import { assignmentHandlers } from './metadata/assignment/index.ts'
+import { clientHandlers } from './metadata/clients/index.ts'
+import { lockHandlers } from './metadata/locks/index.ts'
+import { offsetHandlers } from './metadata/offsets/index.ts'
+import { overLogicalQueues } from './metadata/staticTopics/index.ts'
+import { sendJob } from './produce/jobs/sendJob.ts'
+import { requestReplyHandlers } from './produce/reply/index.ts'
+import { SendPath, sending } from './produce/send/index.ts'
+import { transactions } from './produce/transaction/index.ts'
+import { Cancelling } from './schedule/cancel/index.ts'
+import { RepeatingJobs } from './schedule/cron/index.ts'
+import { delayedMessages } from './schedule/delay/index.ts'
+import { TimerService, timedMessages } from './schedule/timer/index.ts'
+
+/** The features of one broker, and what its shared services need of them. */
+export interface Features {
+  /** In the order in which they start, lead and stop. */
+  readonly all: readonly Feature<AdminContext>[]
+  readonly fastPaths: FastPaths
+  readonly lite: LightUse
+  /** Returns whether a pop of the group is running. */
+  isPopping(group: string): boolean
+  /** Returns whether sends wait for a slave, and there is none. */
+  lacksSlave(): boolean
+}
+
+/** Returns a feature that consists of request handlers. */
+function requests<Context>(...handlers: Handler<Context>[]): Feature<Context> {
+  return { handlers: () => handlers }
+}
+
+/** Creates all features. A new one takes one line in `all`. */
+export function createFeatures(
+  broker: AdminContext & { readonly sites: Sites },
+  member: Member,
+  clientTracking: Feature
+): Features {
+  const { store, access, offsets } = broker
+  const sends = new SendPath(broker, member.acceptsNewWrites, member.stalls)
+  const pulls = new PullPath(broker)
+  const timers = new TimerService(broker)
+  const pops = new PopService(broker)
+  const lite = new LiteService(broker, pops.path)
+  const all: Feature<AdminContext>[] = [
+    // core
+    broker.stats,
+    broker.rates,
+    // metadata
+    { ...clientTracking, ...requests(...clientHandlers) },
+    { ...requests(...overLogicalQueues(offsetHandlers)), lead: () => offsets.order.led() },
+    requests(...lockHandlers),
+    requests(...assignmentHandlers(broker)),
+    // security
+    { start: () => access?.start(store), stop: () => access?.stop() },
+    // cluster
+    routeUpdates(broker),
+    requests(...broker.sites.handlers()),
+    // produce
+    sending(sends),
+    requests(sendJob(sends)),
+    requests(...requestReplyHandlers(sends)),
+    transactions(broker),
+    // schedule
+    delayedMessages(broker),
+    timedMessages(broker, timers),
+    new RepeatingJobs(broker, sends.intake),
+    new Cancelling(broker, timers),
+    // consume
+    pulling(broker, pulls),
+    pops,
+    lite,
+    requests(consumerSendBack(sends.intake, pops.keyed)),
+    new PermitService(broker),
+    new ReportService(broker),
+    requests(...gatewayHandlers(broker, sends, pops)),
+    // admin
+    requests(...adminHandlers),
+    requests(...trackingHandlers(pops)),
+    new CarryService(broker, timers),
+    new ConditionLog(broker),
+    brokerMetrics(broker),
+    // Last: it registers this broker as leader, and clients come then.
+    firstState(broker, member)
+  ]
+  return {
+    all,
+    fastPaths: { send: sends.takeFrame, pull: pulls.takeFrame },
+    lite,
+    isPopping: group => pops.isServing(group),
+    lacksSlave: () => sends.copies?.isAlone === true
+  }
+}

@@ -1,0 +1,1 @@
+export { Cancelling } from './cancelling.ts'
