@@ -102,7 +102,7 @@ t.test('a restored store waits for its members, and gives way if they have a log
   const restored = await start(0)
   await Promise.all([start(1), start(2)])
   await until(() => brokers[0] !== restored && brokers[0]!.member.hasState())
-  await until(() => brokers[0]!.store.queues.maxOffset('T', 0) === 2)
+  await until(() => brokers[0]!.store.queues.count('T', 0, 0) === 2)
   await until(() => brokers.filter(broker => broker.member.acceptsWrites()).length === 1)
   await eventually(async () => !(await conditionsOf(brokers[0]!)).includes('twoLogs'))
 })
