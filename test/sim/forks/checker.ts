@@ -83,15 +83,20 @@ export class Checker {
     this.forked('restore')
   }
 
+  /** Returns the messages that were sent and acknowledged since the last fork. */
+  kept(): string[] {
+    return [...this.#sends]
+      .filter(([, send]) => send.acknowledgedMs !== null && send.calledMs > this.#keptFromMs)
+      .map(([body]) => body)
+  }
+
   /** Waits until the rules hold; rejects if they never do. Producers must have paused. */
   async verify(readTopic: () => Promise<string[]>): Promise<void> {
     const world = this.#world
     let stored: string[] = []
     const lost = (): string[] => {
       const found = new Set(stored)
-      return [...this.#sends]
-        .filter(([, send]) => send.acknowledgedMs !== null && send.calledMs > this.#keptFromMs)
-        .flatMap(([body]) => (found.has(body) ? [] : [body]))
+      return this.kept().filter(body => !found.has(body))
     }
     await world.until(
       () => `kept: after ${this.#lastFork}, the topic lacks ${listed(lost())}`,

@@ -189,7 +189,7 @@ export class Scenario {
       await world.scheduler.delay(this.#dice.skewed(1, 6_000))
       await this.#createTopic()
       this.#clients.resumeProducer()
-    }
+    } else await world.until('a send creates the topic', () => this.#checker.kept().length > 0)
     await this.#workAfterFork()
   }
 }
