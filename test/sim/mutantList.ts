@@ -1,6 +1,7 @@
 /**
  * Bugs planted on purpose (docs/durability.md): each changes one or two places of the compiled program, in a copy of it, and has to
- * be found. `with` are faults that every run of the hunt has, where a seed of the usual mix would meet them seldom.
+ * be found. `with` are faults that every run of the hunt has, where a seed of the usual mix would meet them seldom; for the
+ * fork simulation, the kinds of forks.
  */
 export interface Edit {
   /** Below build/src. */
@@ -14,7 +15,7 @@ export interface Mutant {
   readonly id: string
   readonly bug: string
   readonly edits: readonly Edit[]
-  readonly by: 'core' | 'cluster' | 'golden' | 'test'
+  readonly by: 'core' | 'cluster' | 'forks' | 'golden' | 'test'
   /** File of `test` below build/test. */
   readonly test?: string
   readonly with?: readonly string[]
@@ -858,5 +859,50 @@ export const MUTANTS: readonly Mutant[] = [
     'broker/consume/keyed/dispatcher.js',
     'Math.min(graceMs, book.nextDueMs, reading.readMs)',
     'Math.min(graceMs, reading.readMs)'
+  ),
+  one(
+    'F1',
+    'a forced takeover begins no epoch',
+    'forks',
+    'store/offline/restoreGroup.js',
+    'return await makeNewGroup({',
+    'return await makeNewGroup({ isComplete: true,',
+    { with: ['takeover'] }
+  ),
+  one(
+    'F2',
+    'a restore begins no epoch',
+    'forks',
+    'store/backup/restoreBackup.js',
+    'await makeNewGroup({',
+    'await makeNewGroup({ isComplete: true,',
+    { with: ['restore'] }
+  ),
+  one(
+    'F3',
+    'an epoch takes its offsets from the log, so two restores of a backup use the same',
+    'forks',
+    'store/state/epochs.js',
+    'export function nextEpoch(timeMs, highest) {',
+    'export function nextEpoch(timeMs, highest) { return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + BLIND_LEAP_MIN, timeMs };',
+    { with: ['restore'] }
+  ),
+  one(
+    'F4',
+    'a recreated topic starts at offset 0',
+    'forks',
+    'store/append/topicChanges.js',
+    'endOffset = cursor.endOffset(host.queues)',
+    'endOffset = 0',
+    { with: ['recreate'] }
+  ),
+  one(
+    'F5',
+    'waiting messages of a deleted topic go to its successor',
+    'forks',
+    'store/state/topicEpochs.js',
+    'if (position < this.#epochOf(topic).position)',
+    'if (false)',
+    { with: ['recreate'] }
   )
 ]

@@ -1,6 +1,6 @@
 /**
  * Plants the bugs of mutantList.ts, one at a time, in a copy of the build, and hunts each with the simulation that it is
- * meant for: the cores' schedules or the whole cluster's, or the golden scripts where a schedule cannot tell. One that is not
+ * meant for: the cores' schedules, the whole cluster's, the forks', or the golden scripts where a schedule cannot tell. One that is not
  * found is a hole in the simulation.
  *
  * A bug counts as found only if a checker reports it and the same seed or test passes without the bug. A crash, a
@@ -72,6 +72,10 @@ function testOf({ by, test }: Mutant): string | undefined {
 async function hunt(build: string, mutant: Mutant, seeds: string): Promise<Verdict> {
   const test = testOf(mutant)
   if (test !== undefined) return testVerdict(await play([`${build}/test/${test}`]))
+  if (mutant.by === 'forks') {
+    const main = `${build}/test/sim/forks/main.js`
+    return campaignVerdict(await play([main, seeds, mutant.with!.join(), '--first']))
+  }
   const command = [`${build}/test/sim/main.js`, '--seeds', seeds, '--workers', values.workers]
   if (mutant.by === 'core') command.push('--depth', 'core')
   if (mutant.with !== undefined) command.push('--with', mutant.with.join())

@@ -10,6 +10,8 @@ export interface Verdict {
 
 /** What an edit causes that no longer fits the code around it. */
 const BAD_EDIT = /\b(?:Type|Reference|Syntax)Error\b|is not (?:defined|a function)|Cannot read prop/
+/** The summaries of main.ts and forks/main.ts. */
+const HAS_ENDED = /^(?:faults|\d+ seeds, 0 failed): /m
 const OUTPUT_SHOWN = 200
 
 function broken(output: string): Verdict {
@@ -26,7 +28,7 @@ export function campaignVerdict(output: string): Verdict {
     .sort((a, b) => a.seed - b.seed)
   if (first !== undefined)
     return { ...first, kind: BAD_EDIT.test(first.report) ? 'broken' : 'found' }
-  return /^faults: /m.test(output) ? { kind: 'missed', report: '', seed: null } : broken(output)
+  return HAS_ENDED.test(output) ? { kind: 'missed', report: '', seed: null } : broken(output)
 }
 
 /** Judges the TAP of a test file. */
