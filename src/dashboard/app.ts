@@ -6,7 +6,7 @@ import { HTTPException } from 'hono/http-exception'
 import { languageDetector } from 'hono/language'
 import { matchedRoutes } from 'hono/route'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
-import { type Logger, reasonOf, Turns } from '../platform/index.ts'
+import { KeyedMutex, type Logger, reasonOf } from '../platform/index.ts'
 import { apiPathOf, roleFor } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
 import { ActionPages } from './actionPages.ts'
@@ -229,7 +229,7 @@ export function appOf(options: AppOptions): Hono<Env> {
 
   const api = openApiOf([...PAGES, ...MORE_DATA], ACTIONS, `${basePath}/api`)
   app.get('/api/openapi.json', context => context.json(api))
-  const searches = new Turns()
+  const searches = new KeyedMutex()
   for (const data of [...PAGES, ...MORE_DATA])
     app.get(apiPathOf(data.path), async context =>
       context.json(await loaded(data, context, searches))
@@ -315,11 +315,15 @@ interface Sending {
  * Loads a page's data, and runs each viewer's searches in turn: brokers take all viewers for one
  * user. Throws BusyError if too many wait.
  */
-function loaded({ load, isSearch }: Data, context: Context<Env>, searches: Turns): Promise<object> {
+function loaded(
+  { load, isSearch }: Data,
+  context: Context<Env>,
+  searches: KeyedMutex
+): Promise<object> {
   const run = (): Promise<object> => load(context.get('source'), questionOf(context))
   if (isSearch !== true) return run()
   const { name } = context.get('viewer')
-  if (searches.count(name) >= SEARCHES_MAX)
+  if (searches.pending(name) >= SEARCHES_MAX)
     throw new BusyError('Too many of your searches are waiting. Try again in a minute.')
   return searches.run(name, run)
 }

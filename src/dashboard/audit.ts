@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { type Disk, type DiskFile, Turns } from '../platform/index.ts'
+import { type Disk, type DiskFile, Mutex } from '../platform/index.ts'
 
 /** Size at which the file is set aside, bytes; one older file is kept. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
@@ -27,7 +27,7 @@ export class Audit {
   readonly #recent: AuditEntry[] = []
   #file: DiskFile | null = null
   #position = 0
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
 
   private constructor(disk: Disk, path: string) {
     this.#disk = disk
@@ -48,11 +48,11 @@ export class Audit {
 
   /** Resolves when the entry is on the disk. Rejects with the system error. */
   write(entry: AuditEntry): Promise<void> {
-    return this.#turns.run('write', () => this.#append(entry))
+    return this.#mutex.run(() => this.#append(entry))
   }
 
   async close(): Promise<void> {
-    await this.#turns.settled()
+    await this.#mutex.settled()
     await this.#file?.close()
     this.#file = null
   }

@@ -1,7 +1,7 @@
 import type { IConnectPacket } from 'mqtt-packet'
 import { atMost, type ClientInstance, pause } from '../client/parts.ts'
 import { type GatewayStorages, Peers, type Positions } from '../gateway/index.ts'
-import { type Timer, Turns } from '../platform/index.ts'
+import { KeyedMutex, type Timer } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 import type { Access } from './access.ts'
 import type { Account } from './account.ts'
@@ -79,7 +79,7 @@ export class Sessions implements SessionHost {
   /** Sessions that wait for queues, see `Parked`. */
   readonly #parked = new Set<MqttSession>()
   /** Changes of sessions that are being opened, ended or given up, by client id. */
-  readonly #turns = new Turns()
+  readonly #mutex = new KeyedMutex()
   readonly #sweeping: Timer
   #isClosed: boolean = false
   readonly #log: SessionLog
@@ -116,7 +116,7 @@ export class Sessions implements SessionHost {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#sweeping.cancel()
-    await this.#turns.settled()
+    await this.#mutex.settled()
     // Sessions that have ended meanwhile leave wills and marks.
     await this.#wills.sent()
     await this.#host.storages.flushed()
@@ -161,7 +161,7 @@ export class Sessions implements SessionHost {
     wish: SessionWish,
     connect: (session: MqttSession, isPresent: boolean) => SessionLink
   ): Promise<boolean> {
-    return this.#turns.run(wish.clientId, async () => {
+    return this.#mutex.run(wish.clientId, async () => {
       if (this.#isClosed) throw new Error('the gateway is stopping')
       const { access } = this.#host
       const present = this.#sessions.get(wish.clientId)
@@ -283,7 +283,7 @@ export class Sessions implements SessionHost {
   /** Gives up a session, because its client has connected to another gateway than `owner`. */
   release(clientId: string, owner: string): void {
     if (owner !== this.gateways.id) return
-    void this.#turns.run(clientId, async () => {
+    void this.#mutex.run(clientId, async () => {
       const session = this.#sessions.get(clientId)
       if (session === undefined) return
       const { link } = session
@@ -390,7 +390,7 @@ export class Sessions implements SessionHost {
   #end(session: MqttSession): void {
     this.#wills.leave(session, true, false)
     this.#forget(session)
-    void this.#turns.run(session.clientId, () => this.#log.remove(session))
+    void this.#mutex.run(session.clientId, () => this.#log.remove(session))
   }
 
   /** Another gateway has the session. */
@@ -453,7 +453,7 @@ export class Sessions implements SessionHost {
   }
 
   #adoptOne(clientId: string, gateway: string): Promise<void> {
-    return this.#turns.run(clientId, async () => {
+    return this.#mutex.run(clientId, async () => {
       const stored = await this.#log.read(clientId)
       if (stored?.record.owner !== gateway || this.#sessions.has(clientId)) return
       const { record, version } = stored

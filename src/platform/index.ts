@@ -1,6 +1,7 @@
 export { afterAwake, atMostAwake } from './awake.ts'
 export { type Blocks, collectedBlocks, ReusedBlocks } from './blocks.ts'
 export { BoundedLogger } from './boundedLogger.ts'
+export { BoundedMap } from './boundedMap.ts'
 export type { Clock, Timer } from './clock.ts'
 export { addressList, limitConnectionsByAddress } from './connectionsByAddress.ts'
 export {
@@ -23,8 +24,10 @@ export { type HttpAnswer, HttpClient, type HttpRequest, streamOf } from './httpC
 export { serveHttp } from './httpServer.ts'
 export { type LogFields, type Logger, silentLogger } from './logger.ts'
 export { LOG_FORMATS, LOG_LEVELS, type LogFormat, Logging, type LogLevel } from './logging.ts'
+export { LogOnce, LogThrottle } from './logOnce.ts'
 export { expiryOf, writeMemberCertificates } from './memberCertificates.ts'
 export { type MetricFamily, type MetricValue, serveMetrics } from './metricsServer.ts'
+export { KeyedMutex, Mutex } from './mutex.ts'
 export {
   type ConnectOptions,
   type Listener,
@@ -36,6 +39,7 @@ export {
 export { OwnPorts } from './ownPorts.ts'
 export { ownVersion } from './ownVersion.ts'
 export { endOfTurn, pause } from './pause.ts'
+export { PeriodicTask, type PeriodicWork } from './periodicTask.ts'
 export {
   createBackgroundPlatform,
   createRealPlatform,
@@ -61,6 +65,5 @@ export {
   type TlsSettings
 } from './tls.ts'
 export { isTlsError } from './tlsError.ts'
-export { Turns } from './turns.ts'
 export { listenForWebSockets } from './webSockets.ts'
 export { TooMuchWorkError, within } from './within.ts'

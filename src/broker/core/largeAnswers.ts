@@ -1,4 +1,4 @@
-import { type Clock, endOfTurn, Turns } from '../../platform/index.ts'
+import { type Clock, endOfTurn, Mutex } from '../../platform/index.ts'
 import { type RemotingCommand, ResponseCode, response } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 
@@ -17,7 +17,7 @@ export class LargeAnswers {
   readonly #clock: Clock
   /** Bodies with whole tables by request code. */
   readonly #tables = new Map<number, { readonly version: string; readonly body: Buffer }>()
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -49,9 +49,9 @@ export class LargeAnswers {
     if (queues <= QUEUES_AT_ONCE) return make(pace)
     if (queues > QUEUES_MAX)
       return refuse(`${queues} queues do not fit an answer, the limit is ${QUEUES_MAX}`)
-    if (this.#turns.count('answer') >= WAITING_MAX)
+    if (this.#mutex.pending >= WAITING_MAX)
       return refuse(`${WAITING_MAX} questions with large answers wait already, try again later`)
-    return this.#turns.run('answer', async () => (connection.closed ? null : make(pace)))
+    return this.#mutex.run(async () => (connection.closed ? null : make(pace)))
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../platform/index.ts'
+import { type Clock, PeriodicTask, type PeriodicWork, type Timer } from '../../platform/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 import type {
   AppendFailure,
@@ -100,6 +100,13 @@ export class LeaderTerm {
   /** As `Clock.every`, until the timer is cancelled or the term ends. */
   every(periodMs: number, callback: () => void): Timer {
     return this.#own(this.#clock.every(periodMs, callback))
+  }
+
+  /** Runs asynchronous work every `periodMs` without overlap, until the term ends. */
+  periodic(periodMs: number, work: PeriodicWork): PeriodicTask {
+    const task = new PeriodicTask(this.#clock, work).every(periodMs)
+    this.#own(task)
+    return task
   }
 
   /** As `Clock.after`, unless the timer is cancelled or the term ends first. */

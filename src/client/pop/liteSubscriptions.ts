@@ -1,4 +1,4 @@
-import { type Timer, Turns } from '../../platform/index.ts'
+import { Mutex, type Timer } from '../../platform/index.ts'
 import { type LiteSubscription, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import type { ConsumeFrom } from '../consume/consumerOptions.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
@@ -24,7 +24,7 @@ export class LiteSubscriptions {
   readonly #service: KeyService
   readonly #parent: string
   /** A repetition must not overtake a change. */
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #timer: Timer | null = null
   #isClosed: boolean = false
 
@@ -73,7 +73,7 @@ export class LiteSubscriptions {
 
   /** Tells the brokers the whole subscription: a new broker group does not know it. */
   repeat(): void {
-    if (this.#turns.count('') > 1) return
+    if (this.#mutex.pending > 1) return
     const { instance, options } = this.#group
     this.#inTurn(() => this.#tell('COMPLETE_ADD', [...this.names])).then(
       () => instance.outages.ended(this),
@@ -93,7 +93,7 @@ export class LiteSubscriptions {
   }
 
   #inTurn(change: () => Promise<void>): Promise<void> {
-    return this.#turns.run('', async () => {
+    return this.#mutex.run(async () => {
       if (this.#isClosed) throw new ClientError('CLOSED', 'the consumer was closed')
       await change()
     })

@@ -1,4 +1,4 @@
-import { Turns } from '../../platform/index.ts'
+import { Mutex } from '../../platform/index.ts'
 import {
   isLogicalBrokerName,
   OffsetsInFlight,
@@ -110,7 +110,7 @@ export class LocalOffsetStore implements OffsetStore {
   readonly #offsets = new Map<string, { queue: MessageQueue; offset: number }>()
   #loading: Promise<void> | null = null
   #changed: boolean = false
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
 
   constructor(instance: ClientInstance, group: string, directory: string) {
     this.#instance = instance
@@ -145,7 +145,7 @@ export class LocalOffsetStore implements OffsetStore {
   async persist(): Promise<void> {
     // Writes run one after the other; each stores the offsets known when it begins.
     try {
-      await this.#turns.run('write', () => this.#writeChanged())
+      await this.#mutex.run(() => this.#writeChanged())
     } catch (error) {
       this.#instance.logger.warn('The offsets file could not be written', {
         path: this.#path,

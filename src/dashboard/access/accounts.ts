@@ -1,7 +1,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { compare } from 'bcryptjs'
 import { Recent } from '../../client/parts.ts'
-import { type Clock, type Disk, pause, Turns } from '../../platform/index.ts'
+import { type Clock, type Disk, KeyedMutex, Mutex, pause } from '../../platform/index.ts'
 import { parsePropertiesFile } from '../../protocol/index.ts'
 import { BusyError } from '../errors.ts'
 
@@ -38,9 +38,9 @@ export class ConsoleAccounts {
   readonly #path: string
   readonly #file: Recent<ReadonlyMap<string, Account>>
   /** Logins by network. Guesses from one do not hold up the others. */
-  readonly #logins = new Turns()
+  readonly #logins = new KeyedMutex()
   /** Checks of hashes: each keeps the processor busy for some 50 ms. */
-  readonly #checks = new Turns()
+  readonly #checks = new Mutex()
 
   constructor(clock: Clock, disk: Disk, path: string) {
     this.#clock = clock
@@ -72,12 +72,12 @@ export class ConsoleAccounts {
    */
   async login(name: string, password: string, address: string): Promise<Account | null> {
     const network = networkOf(address)
-    if (this.#logins.count(network) >= LOGINS_MAX)
+    if (this.#logins.pending(network) >= LOGINS_MAX)
       throw new BusyError('Too many logins from your address. Try again in a minute.')
     return this.#logins.run(network, async () => {
       const account = await this.find(name)
       const secret = account?.secret ?? NOBODY
-      if (await this.#checks.run('', () => isRight(password, secret))) return account
+      if (await this.#checks.run(() => isRight(password, secret))) return account
       await pause(this.#clock, WRONG_MS)
       return null
     })

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { type ClientOptions, parseNameServers } from '../../client/index.ts'
-import { type Logger, type Platform, Turns } from '../../platform/index.ts'
+import { type Logger, Mutex, type Platform } from '../../platform/index.ts'
 import type { Audit } from '../audit.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import { History } from '../history/history.ts'
@@ -45,7 +45,7 @@ export class KnownSources implements Sources {
   readonly #file: KeptFile<string[]>
   readonly #entries = new Map<string, Entry>()
   readonly #added = new Set<string>()
-  readonly #changes = new Turns()
+  readonly #changes = new Mutex()
   #first = ''
 
   private constructor(options: SourcesOptions) {
@@ -84,11 +84,11 @@ export class KnownSources implements Sources {
   }
 
   add(nameServers: string): Promise<void> {
-    return this.#changes.run('', () => this.#add(nameOf(nameServers)))
+    return this.#changes.run(() => this.#add(nameOf(nameServers)))
   }
 
   remove(name: string): Promise<void> {
-    return this.#changes.run('', () => this.#remove(name))
+    return this.#changes.run(() => this.#remove(name))
   }
 
   async #add(name: string): Promise<void> {

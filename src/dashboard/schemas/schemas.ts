@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { type Clock, type Disk, reasonOf, Turns, within } from '../../platform/index.ts'
+import { type Clock, type Disk, Mutex, reasonOf, within } from '../../platform/index.ts'
 import { TextError } from '../errors.ts'
 import { KeptFile } from '../keptFile.ts'
 import { BodyReader, REQUEST_STEPS } from './bodyReader.ts'
@@ -39,7 +39,7 @@ export class Schemas {
   readonly #clock: Clock
   readonly #file: KeptFile<Record<string, Schema>>
   readonly #entries = new Map<string, Entry>()
-  readonly #changes = new Turns()
+  readonly #changes = new Mutex()
   readonly #compilers = new Map<Schema['format'], Compile>()
 
   private constructor(clock: Clock, disk: Disk, directory: string) {
@@ -64,7 +64,7 @@ export class Schemas {
   /** Keeps a topic's schema; null removes it. Rejects with TextError if it cannot be used. */
   set(topic: string, schema: Schema | null): Promise<void> {
     // Each change writes the whole file.
-    return this.#changes.run('', () => this.#set(topic, schema))
+    return this.#changes.run(() => this.#set(topic, schema))
   }
 
   async #set(topic: string, schema: Schema | null): Promise<void> {

@@ -3,7 +3,7 @@
  * their time. It writes the WARN lines, and keeps the numbers in the log, so that every member
  * knows them after a restart or a failover. Conditions and metrics read them from here.
  */
-import { type Logger, reasonOf, Turns } from '../../platform/index.ts'
+import { type Logger, Mutex, reasonOf } from '../../platform/index.ts'
 import type { Command, CommandResult } from '../state/commands.ts'
 import type { Tables } from '../state/tables.ts'
 
@@ -65,7 +65,7 @@ export interface LossesHost {
 export class Losses {
   readonly #host: LossesHost
   /** Accounts are read, changed and written, so one change waits for the one before it. */
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   #waiting: Loss[] = []
 
   constructor(host: LossesHost) {
@@ -87,7 +87,7 @@ export class Losses {
     if (losses.length === 0) return await execute(command)
     // Proposed in one turn, and so usually in one entry.
     const propose = () => Promise.all([...this.#commands(losses), command].map(execute))
-    const results = await this.#turns.run('record', propose)
+    const results = await this.#mutex.run(propose)
     this.#warn(losses)
     return results.at(-1)!
   }
@@ -95,8 +95,7 @@ export class Losses {
   /** Records a loss that has happened already. Many in a row become one line. Leader only. */
   report(loss: Loss): void {
     if (this.#waiting.length >= WAITING_MAX) this.#warn([loss])
-    else if (this.#waiting.push(loss) === 1)
-      void this.#turns.run('record', () => this.#recordWaiting())
+    else if (this.#waiting.push(loss) === 1) void this.#mutex.run(() => this.#recordWaiting())
   }
 
   async #recordWaiting(): Promise<void> {

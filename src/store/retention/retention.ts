@@ -6,7 +6,7 @@
  * goes through losses.ts, which tells the operator what it costs. A group with a history deletes
  * by the rules of historyRetention.ts.
  */
-import { type Timer, Turns } from '../../platform/index.ts'
+import { Mutex, type Timer } from '../../platform/index.ts'
 import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import type { CompactedLookups } from '../compacted/compactedLookups.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
@@ -60,7 +60,7 @@ export class Retention {
   #timer: Timer | null = null
   #busy = false
   #looking: Promise<unknown> = Promise.resolve()
-  readonly #cleanings = new Turns()
+  readonly #cleanings = new Mutex()
   #cleanDueMs: number
   /** Time of day minus log time, and the monotonic time since when it has been the same, ms. */
   #distance = { ms: 0, sinceMs: 0 }
@@ -163,7 +163,7 @@ export class Retention {
 
   /** Runs one deletion at a time, so that no message is counted twice. */
   #clean(manual: boolean): Promise<boolean> {
-    return this.#cleanings.run('log', async () => {
+    return this.#cleanings.run(async () => {
       const { node, tables } = this.#host
       try {
         const isTrimmed = await this.#deleteSegments(manual)

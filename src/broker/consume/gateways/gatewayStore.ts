@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { Turns } from '../../../platform/index.ts'
+import { KeyedMutex } from '../../../platform/index.ts'
 import {
   ByteRange,
   decodeGatewayStore,
@@ -103,12 +103,12 @@ export function gatewayStore(
   rooms: Rooms
 ): Handler<ConsumeContext> {
   /** Requests with messages, by gateway: a repeated one waits for the first. */
-  const sending = new Turns()
+  const sending = new KeyedMutex()
   /**
    * Two gateways may have the same message, so that the second one must see what the first one
    * stored.
    */
-  const turns = new Turns()
+  const mutex = new KeyedMutex()
   return {
     code: GATEWAY_STORE,
     needsLeader: true,
@@ -120,7 +120,7 @@ export function gatewayStore(
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
       let answer: RemotingCommand | null = null
       if (messages.length === 0 && head.acks.length === 0) {
-        await turns.run('changes', async () => {
+        await mutex.run('changes', async () => {
           answer = await change(broker, head.changes)
         })
         return answer
@@ -129,7 +129,7 @@ export function gatewayStore(
         answer = await new GatewayRequest(path, pops, rooms, broker, address).run(head, messages)
       }
       await sending.run(head.gateway, () =>
-        head.repeated.length === 0 ? run() : turns.run('repetitions', run)
+        head.repeated.length === 0 ? run() : mutex.run('repetitions', run)
       )
       return answer
     }

@@ -1,4 +1,4 @@
-import { Turns } from '../../../platform/index.ts'
+import { KeyedMutex } from '../../../platform/index.ts'
 import {
   ByteRange,
   decodeStoredMessage,
@@ -52,7 +52,7 @@ export function lateArrivalOf(header: SendHeader): LateArrival | null {
  * mark.
  */
 export class LateArrivals {
-  readonly #turns = new Turns()
+  readonly #mutex = new KeyedMutex()
 
   /** Calls `put` unless the log has the message. Resolves to the answer. */
   async once(
@@ -61,7 +61,7 @@ export class LateArrivals {
     put: () => Answer
   ): Promise<RemotingCommand | null> {
     let answer: RemotingCommand | null = response(ResponseCode.SUCCESS)
-    await this.#turns.run(arrival.sentOn, async () => {
+    await this.#mutex.run(arrival.sentOn, async () => {
       if (!(await isStored(arrival, broker))) answer = await put()
     })
     return answer

@@ -1,4 +1,4 @@
-import { pause, Turns } from '../../../platform/index.ts'
+import { KeyedMutex, pause } from '../../../platform/index.ts'
 import {
   decodeProperties,
   getPhysicalOffset,
@@ -31,7 +31,7 @@ const FATE_LOOK_MS = 100
 /** Creates the handler of SEND_JOB. */
 export function sendJob(path: SendPath): Handler<ProduceContext> {
   /** A send must see what those before it with the same key have stored. */
-  const turns = new Turns()
+  const mutex = new KeyedMutex()
   return {
     code: JobRequestCode.SEND_JOB,
     needsLeader: true,
@@ -50,7 +50,7 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
       const request = { ...given, extFields: { ...fields, ...queue, m: 'false' } }
       if (key === null) return sendWith(path, request, caller, broker, null)
       const name = noteName('sent', topic, key)
-      return turns.run(name, () => sendOnce(path, request, caller, broker, { name, withinMs }))
+      return mutex.run(name, () => sendOnce(path, request, caller, broker, { name, withinMs }))
     }
   }
 }

@@ -1,5 +1,5 @@
 import type { Account, Accounts } from '../../../access/index.ts'
-import { type Logger, type Platform, reasonOf, type Timer, Turns } from '../../../platform/index.ts'
+import { type Logger, Mutex, type Platform, reasonOf, type Timer } from '../../../platform/index.ts'
 import { compareText, type DataVersion } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
@@ -26,7 +26,7 @@ export class AccessControl implements Accounts {
   readonly #listeners: (() => void)[] = []
   #timer: Timer | null = null
   #looking: Promise<void> | null = null
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
   /** The account deleted last: tools send its deletion to each member. */
   #lastDeleted: string | null = null
 
@@ -98,7 +98,7 @@ export class AccessControl implements Accounts {
    * with AclError if the change is invalid, else as `Store.execute`.
    */
   change(change: AclChange): Promise<void> {
-    return this.#turns.run('change', () => this.#change(change))
+    return this.#mutex.run(() => this.#change(change))
   }
 
   async #change(change: AclChange): Promise<void> {

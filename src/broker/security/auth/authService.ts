@@ -10,7 +10,7 @@ import {
   userInfo,
   usernameOf
 } from '../../../access/index.ts'
-import { type Logger, Turns } from '../../../platform/index.ts'
+import { type Logger, Mutex } from '../../../platform/index.ts'
 import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
@@ -39,7 +39,7 @@ export class AuthService implements Accounts {
   readonly #known = new Map<string, Known>()
   /** Counts changes of the log's values. */
   #change = 0
-  readonly #turns = new Turns()
+  readonly #mutex = new Mutex()
 
   constructor(store: Store, config: LiveConfig, logger: Logger) {
     this.#store = store
@@ -113,7 +113,7 @@ export class AuthService implements Accounts {
    * Rejects with what `change` throws, else as `Store.execute`.
    */
   putUser(username: string, change: (old: User | undefined) => UserInfo): Promise<void> {
-    return this.#turns.run('change', async () => {
+    return this.#mutex.run(async () => {
       const user = parseUser(change(this.user(username)))
       await this.#put(USERS, username, String(UserInfo.write(userInfo(user))))
     })
@@ -121,7 +121,7 @@ export class AuthService implements Accounts {
 
   /** Deletes a user and its policies. An unknown one is no error. */
   deleteUser(username: string): Promise<void> {
-    return this.#turns.run('change', async () => {
+    return this.#mutex.run(async () => {
       await this.#put(USERS, username, null)
       await this.#put(ACLS, subjectOf(username), null)
     })
@@ -129,7 +129,7 @@ export class AuthService implements Accounts {
 
   /** Adds policies to a subject. They replace its present ones for the same resources. */
   putAcl(subject: string, given: AclInfo): Promise<void> {
-    return this.#turns.run('change', async () => {
+    return this.#mutex.run(async () => {
       const key = this.#subjectKey(subject)
       const { policies } = checkedAcl(given)
       const merged = (this.acl(key)?.policies ?? []).concat(policies).reduce(mergePolicy, [])
@@ -142,7 +142,7 @@ export class AuthService implements Accounts {
    * are no error.
    */
   deleteAcl(subject: string, policyType: string, resource: string): Promise<void> {
-    return this.#turns.run('change', async () => {
+    return this.#mutex.run(async () => {
       const key = this.#subjectKey(subject)
       const acl = this.acl(key)
       if (acl === undefined) return
