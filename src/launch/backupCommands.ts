@@ -278,14 +278,18 @@ async function whyNeedless(
 /** Rejects if the broker's name servers list a leader of its name that responds. */
 async function mustNotRun(
   { platform }: CommandContext,
-  { nameServers, brokerName }: Settings
+  { nameServers, brokerName, publicHost, listenPort }: Settings
 ): Promise<void> {
   if (nameServers.length === 0) return
+  const own = hostText({ address: publicHost, port: listenPort })
   const admin = new Admin({ nameServers: [...nameServers], platform })
   const runningLeader = async (nameServer: string): Promise<string> => {
     const { brokers } = await admin.nameServers.clusters(nameServer)
-    const leader = brokers.get(brokerName)?.addresses.get(0)
+    const addresses = brokers.get(brokerName)?.addresses
+    const leader = addresses?.get(0)
     if (leader === undefined) throw new Error('no leader is listed')
+    // The restored broker cannot start before this one has stopped and freed the address.
+    if (leader === own && addresses!.size === 1) throw new Error('it is the broker to be replaced')
     // A dead machine stays listed for two minutes. A rejection shows life as well.
     await admin.brokers.raftStatus(leader).catch((error: unknown) => {
       if (!isRefusal(error, ResponseCode.NO_PERMISSION)) throw error
