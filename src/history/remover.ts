@@ -3,8 +3,14 @@
  * which never falls, so even a deposed leader removes nothing that is needed (R-H4).
  */
 import { decodeManifest } from '../raft/index.ts'
-import { type HistoryHost, numbersOf, readIfThere } from '../store/parts.ts'
-import type { Bucket } from './bucket.ts'
+import {
+  type BackupPoint,
+  type HistoryHost,
+  numbersOf,
+  readIfIntact,
+  readIfThere
+} from '../store/parts.ts'
+import { type Bucket, inFolder } from './bucket.ts'
 
 /** Objects of one folder that a step looks at. The oldest ones are listed first. */
 const PAGE = 200
@@ -47,11 +53,25 @@ export class Remover {
       const bytes = await readIfThere(this.#bucket, `${folder}/points/${name}`)
       const manifest = bytes === null ? null : decodeManifest(bytes)
       if (manifest === null) continue
-      if (manifest.start.position >= start) return manifest.index
+      if (manifest.start.position >= start) return await this.#oldestFrom(folder, name, start)
       await this.#bucket.remove(`${folder}/points/${name}`)
       removed += 1
     }
     return removed > 0 ? null : 0
+  }
+
+  /** Returns the index of the oldest point that stays. The listing may have left it out (R-H10). */
+  async #oldestFrom(folder: string, name: string, start: number): Promise<number> {
+    const [index = 0, timeMs = 0] = numbersOf(name)
+    const target = inFolder(this.#bucket, folder)
+    let oldest = index
+    for (let point: BackupPoint | undefined = { index, timeMs }; point !== undefined; ) {
+      const manifest: Awaited<ReturnType<typeof readIfIntact>> = await readIfIntact(target, point)
+      if (manifest === null || manifest.start.position < start) break
+      oldest = point.index
+      point = (manifest.previous?.index ?? oldest) < oldest ? manifest.previous : undefined
+    }
+    return oldest
   }
 
   /** Removes objects whose names begin with a lower number. Resolves to whether more are left. */

@@ -69,7 +69,7 @@ export class FakeAws {
         .filter(
           key => key.startsWith(query.get('prefix')!) && key > (query.get('start-after') ?? '')
         )
-        .sort()
+        .sort((a, b) => (a < b ? -1 : 1))
         .slice(0, Number(query.get('max-keys') ?? 2))
       const contents = keys.map(key => `<Contents><Key>${key}</Key></Contents>`)
       return response.end(`<ListBucketResult>${contents.join('')}</ListBucketResult>`)

@@ -1,6 +1,9 @@
 /** A broker, its clients and `mqadmin restore` against real object stores. */
+import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
+import process from 'node:process'
+import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { decodeStoredMessages, RequestCode } from '../../src/protocol/index.ts'
@@ -136,6 +139,20 @@ for (const [program, name] of Object.entries(STORES)) {
     t.strictSame(earlier.slice(0, 24), all.slice(0, 24), 'or what was stored until a moment')
     t.ok(earlier.length < COUNT)
     t.strictSame(await bucket.list(`${folder}/sums`), parts, 'they write to folders of their own')
+
+    const variables = {
+      AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
+      AWS_ENDPOINT_URL: objects.url
+    }
+    const run = (...args: string[]): Promise<{ stdout: string }> =>
+      promisify(execFile)('bin/mqadmin', [...args, '-d', 's3://history/backups'], {
+        env: { ...process.env, ...variables }
+      })
+    await run('backup', '-b', broker.address)
+    t.match((await run('backup', '-b', broker.address, '-l', '1')).stdout, 'removed old backups: 1')
+    const fresh = await fileOf({ storePathRootDir: newDirectory() })
+    t.match((await run('restore', '-c', fresh, '-y')).stdout, 'Restored into')
 
     const wrong = objects.bucket({ keys: () => ({ ...KEYS, secretAccessKey: 'wrong' }) })
     const refusal = String(await wrong.write('x', BODY.subarray(0, 9)).catch(error => error))

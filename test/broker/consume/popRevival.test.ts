@@ -80,11 +80,13 @@ class Stage {
   constructor() {
     const store = {
       ready: true,
+      isBeingDeleted: () => false,
       losses: { report: () => {} },
       tables: {
         pops: this.pops,
         keyed: { all: () => [] },
         compacted: new Set(),
+        topicEpochs: { isUsed: false },
         consumerOffset: () => -1
       },
       raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },
