@@ -17,7 +17,7 @@ export interface Bucket {
   write(name: string, bytes: Buffer): Promise<void>
   /** Succeeds for a missing object too. */
   remove(name: string): Promise<void>
-  /** Returns whether a write has shown that the bucket keeps versions. */
+  /** Returns whether a removal has shown that the bucket keeps versions. */
   isVersioned?(): boolean
   /** Rejects the calls that are under way, and all later ones. */
   close(): void

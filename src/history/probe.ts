@@ -39,7 +39,9 @@ const CHECKS: readonly Check[] = [
   },
   {
     title: 'An object is written, with the configured encryption, and read back',
-    run: ({ bucket, names, bytes }) => writeVerified(bucket, names[1], bytes)
+    // The bucket repeats no write that has timed out, and one lost request makes no store unfit.
+    run: ({ bucket, names, bytes }) =>
+      writeVerified(bucket, names[1], bytes).catch(() => writeVerified(bucket, names[1], bytes))
   },
   {
     title: 'A range of an object is read',

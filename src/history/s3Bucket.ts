@@ -108,12 +108,10 @@ export class S3Bucket implements Bucket {
       ServerSideEncryption: (encryption || undefined) as ServerSideEncryption | undefined,
       SSEKMSKeyId: kmsKeyId || undefined
     }
-    const send: Send<{
-      ServerSideEncryption?: string | undefined
-      VersionId?: string | undefined
-    }> = (client, sdk, via) => client.send(new sdk.PutObjectCommand(input), via)
-    const { output } = await this.#ask(send, { isWrite: true })
-    this.#isVersioned = (output.VersionId ?? 'null') !== 'null'
+    const { output } = await this.#ask(
+      (client, sdk, via) => client.send(new sdk.PutObjectCommand(input), via),
+      { isWrite: true }
+    )
     if (!encryption || output.ServerSideEncryption === encryption) return
     await this.remove(name).catch(() => {})
     const reason = `the store has not confirmed the encryption ${encryption}: enable it there, or remove historyEncryption`
@@ -121,11 +119,15 @@ export class S3Bucket implements Bucket {
   }
 
   async remove(name: string): Promise<void> {
-    await this.#ask((client, sdk, via) =>
-      client.send(new sdk.DeleteObjectCommand(this.#object(name)), via)
-    ).catch((error: BucketError) => {
-      if (error.status !== 404) throw error
-    })
+    try {
+      const { output } = await this.#ask((client, sdk, via) =>
+        client.send(new sdk.DeleteObjectCommand(this.#object(name)), via)
+      )
+      // A version id proves nothing: Garage returns one, and keeps no versions.
+      this.#isVersioned ||= output.DeleteMarker === true
+    } catch (error) {
+      if ((error as BucketError).status !== 404) throw error
+    }
   }
 
   isVersioned(): boolean {

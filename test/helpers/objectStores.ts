@@ -72,7 +72,8 @@ export class ObjectStore {
     const bucket = this.bucket()
     const endMs = performance.now() + START_MS
     for (;;) {
-      const failure = await bucket.write('probe', Buffer.from('x')).then(() => null, String)
+      // SeaweedFS takes a tiny object before it has volumes.
+      const failure = await bucket.write('probe', Buffer.alloc(65_536)).then(() => null, String)
       if (failure === null) return bucket.close()
       if (child.exitCode !== null || performance.now() > endMs)
         throw new Error(`${this.name} does not start, see ${this.#directory}/out: ${failure}`)

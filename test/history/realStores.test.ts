@@ -73,7 +73,7 @@ for (const [program, name] of Object.entries(STORES)) {
     }
     const fit = await probe('')
     t.match(fit, { status: 0, text: /is fit/ }, fit.text)
-    if (name !== 'rclone') t.notMatch(fit.text, 'WARNING')
+    if (name !== 'rclone') t.notMatch(fit.text, /WARNING|NOTE/)
     t.equal((await probe('AES256')).status, name === 'seaweedfs' ? 0 : 1, 'only one encrypts')
     const platform = movedPlatform()
     const broker = await startBroker(t, settings, { logger, platform })
@@ -95,8 +95,11 @@ for (const [program, name] of Object.entries(STORES)) {
     t.teardown(() => bucket.close())
     const parts = await bucket.list(`${folder}/sums`)
     t.equal(parts.length, 2)
-    t.strictSame(await bucket.list(`${folder}/sums`, { max: 1 }), [parts[0]])
-    t.strictSame(await bucket.list(`${folder}/sums`, { after: parts[0]!, max: 9 }), [parts[1]])
+    // rclone lists by time of change, and the two parts are uploaded at once.
+    if (name !== 'rclone') {
+      t.strictSame(await bucket.list(`${folder}/sums`, { max: 1 }), [parts[0]])
+      t.strictSame(await bucket.list(`${folder}/sums`, { after: parts[0]!, max: 9 }), [parts[1]])
+    }
 
     platform.advance(3_600_000)
     await until(
