@@ -144,11 +144,11 @@ async function shared(brokerNames: string[]) {
     if (brokerName === 'silent') await never()
     if (brokerName === 'empty') return []
     const handle = `0 1 1 0 0 b 0 ${popped.push(brokerName)}`
-    return [{ handle, properties: new Map(), storeSizeBytes: 1 }]
+    return [{ handle, queue: { brokerName }, properties: new Map(), storeSizeBytes: 1 }]
   }
   const pops = {
     clock,
-    leases: { hold() {} },
+    leases: { hold: () => ({}), end() {} },
     holds() {},
     pop,
     notified: never,

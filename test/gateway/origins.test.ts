@@ -261,13 +261,14 @@ t.test('a search doubles its pops while they are full, and needs few round trips
     left -= count
     return Array.from({ length: count }, (_, n) => ({
       handle: `0 1 1 0 0 b 0 ${left + n}`,
+      queue: { brokerName: 'b' },
       storeSizeBytes: 500
     }))
   }
   const no = async (): Promise<boolean> => false
   const pops = {
     clock: new FakeClock(),
-    leases: { hold() {} },
+    leases: { hold: () => ({}), end() {} },
     holds() {},
     pop,
     notified: no,
