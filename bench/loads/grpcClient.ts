@@ -4,11 +4,17 @@
  */
 import { connect, type Socket } from 'node:net'
 import { framed } from '../../src/proxy/grpc/messageReader.ts'
-import { Flag, FrameType, frame, numberFrame, settingsFrame } from '../../src/proxy/http2/frames.ts'
-import { headerBlock } from '../../src/proxy/http2/hpack.ts'
 import { SERVICE } from '../../src/proxy/service.ts'
+import {
+  Flag,
+  FrameType,
+  frame,
+  headerBlock,
+  numberFrame,
+  PREFACE,
+  settingsFrame
+} from '../../test/helpers/http2Frames.ts'
 
-const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
 const WINDOW_SETTING = 4
 /** Room for all answers: the client reads everything. */
 const WINDOW_BYTES = 2 ** 30

@@ -61,8 +61,6 @@ export interface ListenOptions {
    * over TLS, unless the settings forbid it. Other ports bring settings of their own.
    */
   tls?: boolean | TlsSettings
-  /** Protocol offered to TLS clients by ALPN; only with settings of its own. */
-  protocol?: string
 }
 
 export interface ConnectOptions {

@@ -98,11 +98,7 @@ export function createRealNetwork(
   const plainOnes = new Set<string>()
   return {
     async listen(options: ListenOptions, onConnection): Promise<Listener> {
-      const { tls, protocol } = options
-      const offered =
-        typeof tls === 'object' && protocol !== undefined
-          ? new Encryption(tls, [protocol], logger)
-          : encryptionOf(tls)
+      const offered = encryptionOf(options.tls)
       const deadlineMs = realClock.monotonicMs() + (options.patienceMs ?? 0)
       for (;;) {
         try {

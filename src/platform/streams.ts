@@ -1,11 +1,11 @@
 import net from 'node:net'
 import { Encryption } from './encryption.ts'
+import type { Logger } from './logger.ts'
 import type { Listener } from './network.ts'
 import { openPort } from './openPort.ts'
 import { HANDSHAKE } from './realSocket.ts'
 import type { TlsSettings } from './tls.ts'
 
-/** Time after which a connection that sent nothing is closed, ms. */
 const SILENCE_MS = 30_000
 
 /** Options of a port for streams. */
@@ -19,6 +19,10 @@ export interface StreamListenOptions {
   readonly connectionsMax: number
   /** Protocol offered to TLS clients by ALPN. */
   readonly protocol: string
+  /** Time after which a connection that sent nothing is closed, ms. Default 30 000. */
+  readonly silenceMs?: number
+  /** Reports TLS files that cannot be used. */
+  readonly logger?: Logger
 }
 
 /**
@@ -26,29 +30,44 @@ export interface StreamListenOptions {
  * whether to use TLS, unless the settings forbid one of both. Rejects with the system error
  * (EADDRINUSE, EACCES …).
  */
-export function listenForStreams(
+export async function listenForStreams(
   options: StreamListenOptions,
   onStream: (stream: net.Socket) => void
 ): Promise<Listener> {
-  const encryption = new Encryption(options.tls, [options.protocol])
+  const encryption = new Encryption(options.tls, [options.protocol], options.logger)
   const { mode } = options.tls
+  /** Connections that `onStream` did not get yet, and that nobody else could close. */
+  const opening = new Set<net.Socket>()
   const server = net.createServer({ noDelay: true }, socket => {
     // Without a listener an error would end the process. The stream's owner is notified of its end.
     socket.on('error', () => {})
-    socket.setTimeout(SILENCE_MS, () => socket.destroy())
+    opening.add(socket)
+    socket.once('close', () => opening.delete(socket))
+    const opened = (stream: net.Socket): void => {
+      opening.delete(socket)
+      onStream(stream)
+    }
+    socket.setTimeout(options.silenceMs ?? SILENCE_MS, () => socket.destroy())
     socket.once('readable', () => {
       socket.setTimeout(0)
       const first: Buffer | null = socket.read()
       if (first === null) return
       const isTls = first[0] === HANDSHAKE
       if (mode === (isTls ? 'disabled' : 'enforcing')) socket.destroy()
-      else if (isTls) encryption.accept(socket, () => first).then(onStream, () => socket.destroy())
+      else if (isTls) encryption.accept(socket, () => first).then(opened, () => socket.destroy())
       else {
         socket.unshift(first)
-        onStream(socket)
+        opened(socket)
       }
     })
   })
   server.maxConnections = options.connectionsMax
-  return openPort(server, options, mode === 'disabled' ? null : encryption)
+  const listener = await openPort(server, options, mode === 'disabled' ? null : encryption)
+  return {
+    port: listener.port,
+    close() {
+      for (const socket of opening) socket.destroy()
+      return listener.close()
+    }
+  }
 }

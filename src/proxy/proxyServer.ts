@@ -137,7 +137,7 @@ export class ProxyServer {
   /** Rejects with the system error if it cannot listen (EADDRINUSE, EACCES …). */
   async start(): Promise<void> {
     await this.#server.start({
-      network: this.#options.platform.network,
+      logger: this.#options.logger,
       host: undefined,
       port: this.#options.settings.grpcServerPort,
       tls: this.#options.tls,

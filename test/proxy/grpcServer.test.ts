@@ -75,8 +75,7 @@ async function serve(t: Test, idleMs = 60_000, heldBytesMax = 64_000_000): Promi
     ]),
     heldBytesMax
   )
-  const { network } = platform
-  const options = { network, host: '127.0.0.1', port: 0, tls: TLS_DEFAULTS, connectionsMax: 100 }
+  const options = { host: '127.0.0.1', port: 0, tls: TLS_DEFAULTS, connectionsMax: 100 }
   await server.start({ ...options, streamsMax: 100, idleMs })
   const client = new TestClient(`127.0.0.1:${server.port}`, credentials.createInsecure()) as never
   t.teardown(async () => {

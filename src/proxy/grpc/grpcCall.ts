@@ -1,17 +1,13 @@
-import type { Http2Connection } from '../http2/connection.ts'
-import { ErrorCode } from '../http2/frames.ts'
-import { headerBlock, headerOf } from '../http2/hpack.ts'
-import type { Http2Stream, StreamListener } from '../http2/stream.ts'
+import type { Http2Connection, Http2Stream, Http2StreamListener } from '../../platform/index.ts'
 import { GrpcStatus } from './grpcStatus.ts'
 import { ENCODINGS, framed, MessageReader } from './messageReader.ts'
 
-const ANSWER_HEADERS = {
-  ':status': '200',
+const HEADERS = {
+  ':status': 200,
   'content-type': 'application/grpc+proto',
   'grpc-accept-encoding': ENCODINGS
 }
-const HEADERS = headerBlock(ANSWER_HEADERS)
-const OK_TRAILERS = headerBlock(trailersOf(GrpcStatus.OK, ''))
+const OK_TRAILERS = trailersOf(GrpcStatus.OK, '')
 /** Longest text of a status, encoded. */
 const TEXT_BYTES_MAX = 4 * 1024
 
@@ -37,7 +33,7 @@ export interface CallOwner {
 }
 
 /** One gRPC call, as a stream of messages in both directions. */
-export class GrpcCall implements StreamListener {
+export class GrpcCall implements Http2StreamListener {
   readonly peer: Http2Connection
   /** ms since 1970; Infinity if there is no deadline. */
   readonly deadlineMs: number
@@ -47,7 +43,6 @@ export class GrpcCall implements StreamListener {
   #closeListeners: ((isComplete: boolean) => void)[] = []
   /** Bytes of an unfinished message, or of an answer that the client has not read. */
   #heldBytes = 0
-  #hasBegun = false
 
   /** `nowMs`: since 1970. */
   constructor(stream: Http2Stream, peer: Http2Connection, nowMs: number, owner: CallOwner) {
@@ -60,7 +55,7 @@ export class GrpcCall implements StreamListener {
 
   /** Whether the client has gone, or the answer has ended. */
   get isOver(): boolean {
-    return this.#stream.isClosed || this.#stream.isAnswered
+    return this.#stream.isOver
   }
 
   /** Calls back when the call is over; `isComplete` if the whole answer was sent. */
@@ -80,7 +75,7 @@ export class GrpcCall implements StreamListener {
 
   /** Returns a header's first value; empty if it is missing. */
   header(name: string): string {
-    return headerOf(this.#stream.fields, name)
+    return this.#stream.header(name)
   }
 
   received(bytes: Buffer): void {
@@ -102,16 +97,14 @@ export class GrpcCall implements StreamListener {
   /** Sends a message. Does nothing if the call is over. Ends it if the client reads nothing. */
   write(message: Uint8Array): void {
     if (this.isOver) return
-    if (!this.#hasBegun) this.#stream.headers(HEADERS)
-    this.#hasBegun = true
-    if (this.#stream.unsentBytes > UNREAD_BYTES_MAX) this.#stream.reset(ErrorCode.calmDown)
-    else this.#stream.data(framed([message]))
+    if (this.#stream.unsentBytes > UNREAD_BYTES_MAX) this.#stream.abort()
+    else this.#stream.write(HEADERS, framed([message]))
   }
 
   /** Sends the only messages. Does nothing if the call is over. */
   answer(messages: readonly Uint8Array[]): void {
     if (this.isOver) return
-    this.#stream.answer(HEADERS, framed(messages), OK_TRAILERS)
+    this.#stream.end(HEADERS, framed(messages), OK_TRAILERS)
     this.#hold(this.#stream.unsentBytes)
     this.#owner.ended(this)
   }
@@ -119,9 +112,7 @@ export class GrpcCall implements StreamListener {
   /** Ends the answer. Does nothing if the call is over. */
   end(status: GrpcStatus = GrpcStatus.OK, text = ''): void {
     if (this.isOver) return
-    const trailers = trailersOf(status, text)
-    const all = this.#hasBegun ? trailers : { ...ANSWER_HEADERS, ...trailers }
-    this.#stream.headers(headerBlock(all), true)
+    this.#stream.end(HEADERS, null, trailersOf(status, text))
     this.#hold(0)
     this.#owner.ended(this)
   }

@@ -1,12 +1,16 @@
-import type { Clock, Timer } from '../../platform/index.ts'
-import type { Http2Connection } from '../http2/connection.ts'
-import { headerBlock } from '../http2/hpack.ts'
-import { type Http2Listener, type Http2ListenOptions, listenForHttp2 } from '../http2/listener.ts'
-import type { Http2Stream } from '../http2/stream.ts'
+import {
+  type Clock,
+  type Http2Connection,
+  type Http2Listener,
+  type Http2ListenOptions,
+  type Http2Stream,
+  listenForHttp2,
+  type Timer
+} from '../../platform/index.ts'
 import { type CallOwner, GrpcCall } from './grpcCall.ts'
 import { GrpcStatus } from './grpcStatus.ts'
 
-const UNSUPPORTED_MEDIA_TYPE = headerBlock({ ':status': '415' })
+const UNSUPPORTED_MEDIA_TYPE = { ':status': 415 }
 /** Longest part of an unknown path that the answer repeats. */
 const PATH_CHARACTERS_MAX = 200
 /** Interval of checks for calls whose deadline has passed, ms. Clients end them by themselves. */
@@ -44,8 +48,8 @@ export class GrpcServer implements CallOwner {
   }
 
   /** Rejects with the system error if it cannot listen (EADDRINUSE, EACCES …). */
-  async start(options: Omit<Http2ListenOptions, 'clock' | 'fieldBytesMax'>): Promise<void> {
-    const common = { clock: this.#clock, fieldBytesMax: this.#heldBytesMax }
+  async start(options: Omit<Http2ListenOptions, 'clock' | 'streamBytesMax'>): Promise<void> {
+    const common = { clock: this.#clock, streamBytesMax: this.#heldBytesMax }
     this.#listener = await listenForHttp2({ ...options, ...common }, (stream, peer) =>
       this.#accept(stream, peer)
     )
@@ -75,7 +79,7 @@ export class GrpcServer implements CallOwner {
   #accept(stream: Http2Stream, peer: Http2Connection): void {
     const call = new GrpcCall(stream, peer, this.#clock.wallMs(), this)
     if (!call.header('content-type').startsWith('application/grpc')) {
-      stream.headers(UNSUPPORTED_MEDIA_TYPE, true)
+      stream.end(UNSUPPORTED_MEDIA_TYPE, null, {})
       return
     }
     const path = call.header(':path')

@@ -1,0 +1,113 @@
+import type { OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
+
+/** HTTP/2's error code for a peer that causes too much load (RFC 9113, section 7). */
+export const ENHANCE_YOUR_CALM = 0xb
+const WITH_TRAILERS = { waitForTrailers: true, sendDate: false }
+const ONLY_HEADERS = { endStream: true, sendDate: false }
+
+/** Receives a request's body, and the end of its stream. */
+export interface Http2StreamListener {
+  received(bytes: Buffer): void
+  /** The client has sent all. */
+  ended(): void
+  /** Called once; `isComplete` if the whole response was sent. */
+  closed(isComplete: boolean): void
+}
+
+/** One request and its response. Methods that send do nothing once it `isOver`. */
+export class Http2Stream {
+  listener: Http2StreamListener | null = null
+  readonly #stream: ServerHttp2Stream
+  /** Names and values in turn. */
+  readonly #headers: readonly string[]
+  #trailers: OutgoingHttpHeaders | null = null
+  #isComplete = false
+
+  /** `onData` gets the length of each part of the body, also of those that nobody reads. */
+  constructor(
+    stream: ServerHttp2Stream,
+    headers: readonly string[],
+    onData: (bytes: number) => void,
+    onClose: () => void
+  ) {
+    this.#stream = stream
+    this.#headers = headers
+    // Without a listener an error would end the process. "close" follows it.
+    stream.on('error', ignore)
+    stream.on('data', (chunk: Buffer) => {
+      onData(chunk.length)
+      // The copy frees the chunk's buffer, which holds everything that was read with it.
+      if (!this.isOver) this.listener?.received(Buffer.from(chunk))
+    })
+    stream.on('end', () => {
+      if (!this.isOver) this.listener?.ended()
+    })
+    stream.on('close', () => {
+      onClose()
+      this.listener?.closed(this.#isComplete)
+    })
+  }
+
+  /** Whether the response has ended, or the stream was closed before. */
+  get isOver(): boolean {
+    return this.#trailers !== null || this.#stream.closed || this.#stream.destroyed
+  }
+
+  /** Bytes of the response that wait for the client. */
+  get unsentBytes(): number {
+    return this.#stream.writableLength
+  }
+
+  /** Returns a request header's first value; empty if it is missing. */
+  header(name: string): string {
+    const headers = this.#headers
+    for (let at = 0; at < headers.length; at += 2) if (headers[at] === name) return headers[at + 1]!
+    return ''
+  }
+
+  /** Sends part of the response, and `headers` before the first one. */
+  write(headers: OutgoingHttpHeaders, data: Uint8Array): void {
+    if (this.isOver) return
+    this.#begin(headers)
+    this.#stream.write(data)
+  }
+
+  /** Ends the response. One without any data is a single frame of `headers` and `trailers`. */
+  end(headers: OutgoingHttpHeaders, data: Uint8Array | null, trailers: OutgoingHttpHeaders): void {
+    if (this.isOver) return
+    this.#trailers = trailers
+    if (data === null && !this.#stream.headersSent) {
+      this.#stream.respond({ ...headers, ...trailers }, ONLY_HEADERS)
+      this.#completed()
+      return
+    }
+    this.#begin(headers)
+    if (data === null) this.#stream.end()
+    else this.#stream.end(data)
+  }
+
+  /** Resets the stream of a client that does not read. */
+  abort(): void {
+    this.#stream.close(ENHANCE_YOUR_CALM)
+  }
+
+  #begin(headers: OutgoingHttpHeaders): void {
+    const stream = this.#stream
+    if (stream.headersSent) return
+    stream.respond(headers, WITH_TRAILERS)
+    stream.on('wantTrailers', () => {
+      if (this.#trailers === null) return
+      stream.sendTrailers(this.#trailers)
+      this.#completed()
+    })
+  }
+
+  #completed(): void {
+    this.#isComplete = true
+    // A client that never ends its request would keep the stream open. Node.js submits trailers in
+    // an immediate, so this one runs after them.
+    if (!this.#stream.readableEnded) setImmediate(() => this.#stream.close())
+  }
+}
+
+function ignore(): void {}
