@@ -1,10 +1,10 @@
 /**
  * Load for any AMQP 1.0 server: one producer and one consumer on a new queue.
  *
- *   node build/bench/loads/amqpLoad.js PORT PID [MESSAGES] [BYTES]
+ *   node build/bench/loads/amqpLoad.js PORT PID [MESSAGES] [BYTES] [both|send]
  *
  * Prints messages a second, and the CPU time of process PID for a message that is sent, received
- * and accepted.
+ * and accepted; with `send` there is no consumer.
  */
 import process from 'node:process'
 import rhea from 'rhea'
@@ -13,12 +13,11 @@ import { cpuSeconds } from '../harness/processes.ts'
 /** Messages between the producer and the consumer. */
 const WINDOW = 1_000
 
-const [, , port = '5672', pid = '', count = '50000', size = '256'] = process.argv
+const [, , port = '5672', pid = '', count = '50000', size = '256', mode = 'both'] = process.argv
 const messages = Number(count)
 const address = `load-${process.pid}`
 const open = () => rhea.connect({ host: '127.0.0.1', port: Number(port), username: 'anonymous' })
 const sender = open().open_sender(address)
-const receiver = open().open_receiver({ source: address, credit_window: WINDOW })
 const body = rhea.message.data_section(Buffer.alloc(Number(size)))
 let sent = 0
 let received = 0
@@ -35,12 +34,16 @@ sender.on('sendable', send)
 sender.on('rejected', () => {
   throw new Error('the server rejected a message')
 })
-receiver.on('message', () => {
+if (mode === 'send') sender.on('accepted', arrived)
+else open().open_receiver({ source: address, credit_window: WINDOW }).on('message', arrived)
+
+function arrived(): void {
   if (++received === 1) before = { ms: performance.now(), cpu: cpuSeconds(pid) }
-  if (received <= messages) return send()
+  send()
+  if (received !== messages + 1) return
   const perSecond = Math.round((messages * 1_000) / (performance.now() - before.ms))
   const cpuUs = (((cpuSeconds(pid) - before.cpu) / messages) * 1e6).toFixed(1)
   console.log(`${perSecond} messages a second, ${cpuUs} µs of the server's CPU for each`)
   // The last outcomes leave first.
   setTimeout(() => process.exit(0), 100)
-})
+}
