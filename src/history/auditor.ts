@@ -18,7 +18,7 @@ import {
   type TrimVerdict,
   type TrimVerifier
 } from '../store/parts.ts'
-import { type Bucket, inFolder } from './bucket.ts'
+import { type Bucket, type BucketError, inFolder } from './bucket.ts'
 import {
   attemptAt,
   BLOCK_BYTES,
@@ -39,6 +39,7 @@ const STALLED_MS = 60_000
 /** An older verification no longer counts, ms. */
 const STALE_MS = 3_600_000
 const PROBLEM_MS = 60_000
+const UNREADABLE_TRIES = 3
 /** Lost parts that are remembered, besides those that can be repaired. */
 const LOST_MAX = 1_000
 
@@ -267,7 +268,18 @@ export class Auditor implements TrimVerifier {
       return true
     }
     const object = partName(segment.folder, part, attempt)
-    return await damageOf(this.#bucket, object, part.end - first, isDeep ? isRight : undefined)
+    const size = part.end - first
+    try {
+      return await damageOf(this.#bucket, object, size, isDeep ? isRight : undefined)
+    } catch (error) {
+      if ([429, 503].includes((error as BucketError).status)) throw error
+      // A store that keeps serving the checksums, and never a byte of the part, has lost it.
+      for (let tries = 0; tries < UNREADABLE_TRIES; tries++) {
+        await this.#bucket.read(name)
+        if ((await damageOf(this.#bucket, object, size).catch(reasonOf)) === null) throw error
+      }
+      return `${object} cannot be read: ${reasonOf(error)}`
+    }
   }
 
   /** Forgets parts whose segments have expired or were stored again, and returns the others. */

@@ -121,7 +121,9 @@ async function uploadPart(
   }
   const last = attempts.last(part)
   const lastName = partName(folder, part, last)
-  if ((await hasSums(last)) && (await differenceFrom(bucket, lastName, part.bytes)) === null) return
+  // An object that cannot be read is replaced too.
+  const compare = () => differenceFrom(bucket, lastName, part.bytes).catch(String)
+  if ((await hasSums(last)) && (await compare()) === null) return
   if (attempts.isDisposable(part))
     for (const name of [sumsName(folder, part.first, last), lastName])
       await bucket.remove(name).catch(() => {})

@@ -105,6 +105,13 @@ t.test('an object that is damaged after its upload is replaced before the trim',
   })
 )
 
+t.test('so is an object whose downloads always break off', t =>
+  onCluster(t, {}, async scene => {
+    scene.bucket.unreadable.add(await stored(scene))
+    await mustReadFromBucket(scene, MANY + 2)
+  })
+)
+
 t.test('full disks keep a segment that the bucket has lost and does not take again', t =>
   onCluster(t, {}, async scene => {
     scene.bucket.objects.delete(await stored(scene))

@@ -25,6 +25,8 @@ const TIMEOUT_MS = 15_000
 export class SimBucket {
   readonly objects = new Map<string, Buffer>()
   readonly faults = new Set<BucketFault>()
+  /** Objects whose downloads break off. */
+  readonly unreadable = new Set<string>()
   /** Requests that were sent, such as `PUT name`. */
   readonly requests: string[] = []
   /** Called before a change is sent. */
@@ -128,6 +130,7 @@ export class SimBucket {
   }
 
   #read(name: string, at?: number, end?: number): Buffer {
+    if (this.unreadable.has(name)) throw new BucketError('aborted', 0)
     const object = this.objects.get(name)
     if (object === undefined) throw new BucketError(`${name}: 404 NoSuchKey`, 404)
     const bytes = Buffer.from(object.subarray(at, end))
