@@ -1,7 +1,7 @@
 import t from 'tap'
 import { RequestCode } from '../../../src/protocol/index.ts'
 import { NotLeaderError } from '../../../src/raft/index.ts'
-import { platform, serving, startBroker, TestClient } from '../helpers.ts'
+import { platform, serving, startBroker, TestClient, until } from '../helpers.ts'
 
 t.test('consumer offsets in trouble', async t => {
   const broker = await startBroker(t)
@@ -31,9 +31,9 @@ t.test('consumer offsets in trouble', async t => {
     store.offsets.commitAndWait = async (offset, options) => {
       agesMs.push(options?.ageMs ?? 0)
       if (agesMs.length > 1) return await commitAndWait.call(store.offsets, offset, options)
-      await new Promise<void>(resolve => {
-        platform.clock.after(200, resolve)
-      })
+      // Timers count from the start of the turn, which may be long ago on a busy machine.
+      const untilMs = platform.clock.monotonicMs() + 200
+      await until(() => platform.clock.monotonicMs() >= untilMs)
       throw new NotLeaderError(null)
     }
     const update = { ...queue, commitOffset: 1 }
