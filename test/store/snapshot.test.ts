@@ -462,7 +462,7 @@ t.test('a snapshot says by its version that it names copies of messages', async 
   await dumpState(disk, state, statePath)
   t.equal((await readFile(statePath)).readUInt32BE(4), 3, 'they would lose light queues')
 
-  dump.writeUInt32BE(5, 4)
+  dump.writeUInt32BE(1_000, 4)
   await writeFile(statePath, dump)
   await t.rejects(loadState(disk, new MemoryState(), install, 'boot'), /written by a newer version/)
 })

@@ -46,14 +46,14 @@ t.test('a topic gets more or fewer queues', async t => {
     t.equal(await begin('new', 'More', 2), -1)
   })
 
-  t.test('a queue that comes back does not bring what was there before', async t => {
+  t.test('a queue that comes back brings what a group has not read', async t => {
     await resize('Back', 2, 2)
     await client.send('Back', 'old', { queueId: 1 })
     await commit('stays', 'Back', 1, 0)
     await resize('Back', 1, 1)
     await commit('later', 'Back', 0, 0)
     await resize('Back', 2, 2)
-    t.equal(await begin('later', 'Back', 1), 1)
+    t.equal(await begin('later', 'Back', 1), 0, 'it joined while the queue was gone')
     t.equal(await begin('stays', 'Back', 1), 0, 'what it had not read waits for it')
   })
 

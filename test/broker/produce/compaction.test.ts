@@ -27,7 +27,8 @@ t.test('compacted topics', async t => {
     enablePropertyFilter: 'true',
     enableLmq: 'true',
     enableMultiDispatch: 'true',
-    cleanFileForciblyEnable: 'false'
+    cleanFileForciblyEnable: 'false',
+    cancelReservedTime: '0'
   }
   const broker = await startBroker(t, settings, { platform })
   await serving(broker)

@@ -25,7 +25,9 @@ class Stage {
     const store = {
       onApplied: () => () => {},
       queues: { minOffset: () => 0, queueIds: () => [0] },
+      isBeingDeleted: () => false,
       tables: {
+        topicEpochs: { isUsed: false },
         delayProgress: () => this.progress,
         values: (room: string) => (room === 'postponedDelays' ? this.postponed : new Map())
       },

@@ -47,7 +47,8 @@ class Stage {
   constructor() {
     const store = {
       losses: { report: () => {} },
-      tables: { values: () => new Map() },
+      isBeingDeleted: () => false,
+      tables: { values: () => new Map(), topicEpochs: { isUsed: false } },
       onApplied: (listener: (applied: { earliestTimerMs: number }) => void) => {
         this.arrived = earliestTimerMs => listener({ earliestTimerMs })
         return () => {
@@ -72,7 +73,7 @@ class Stage {
       },
       runtime: () => ({ logStartPosition: this.logStartPosition }),
       raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },
-      dates: { wallMs: () => this.clock.wallMs() },
+      dates: { wallMs: () => this.clock.wallMs(), correction: () => null },
       appendAtomic: (
         messages: readonly MessageInput[],
         [command]: readonly Command[],
