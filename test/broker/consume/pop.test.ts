@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
-import { PopHolds } from '../../../src/broker/consume/pop/holds.ts'
-import type { PopRequest } from '../../../src/broker/consume/pop/popRequest.ts'
+import { PopHolds } from '../../../src/broker/consume/delivery/holds.ts'
+import type { PopRequest } from '../../../src/broker/consume/delivery/popRequest.ts'
 import type { Broker } from '../../../src/broker/index.ts'
 import {
   MessageProperty,

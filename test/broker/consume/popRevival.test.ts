@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 import t from 'tap'
-import { Gateways } from '../../../src/broker/consume/pop/gateways.ts'
+import { Gateways } from '../../../src/broker/consume/delivery/gateways.ts'
 import { InFlight } from '../../../src/broker/consume/pop/inFlight.ts'
 import { Revival } from '../../../src/broker/consume/pop/revival.ts'
 import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'

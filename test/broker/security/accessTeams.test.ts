@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'
-import { Gateways } from '../../../src/broker/consume/pop/gateways.ts'
+import { Gateways } from '../../../src/broker/consume/delivery/gateways.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
   Demand,

@@ -17,8 +17,8 @@ import type { Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 import { acknowledge, type KeyedService } from '../keyed/index.ts'
 import type { PopHolds } from './holds.ts'
-import type { InFlight } from './inFlight.ts'
-import { queueInFlight } from './queueInFlight.ts'
+import type { InFlight } from '../pop/inFlight.ts'
+import { queueInFlight } from '../lite/queueInFlight.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'topics' | 'stats'>
 

@@ -19,10 +19,10 @@ import { type KeyedService, pause, renew } from '../keyed/index.ts'
 import { checkOffset, checkQueue } from './acks.ts'
 import { checkInvisible } from './checks.ts'
 import type { PopHolds } from './holds.ts'
-import type { InFlight } from './inFlight.ts'
-import type { PopPath } from './popPath.ts'
+import type { InFlight } from '../pop/inFlight.ts'
+import type { PopPath } from '../pop/popMode.ts'
 import { gatewayOf } from './popRequest.ts'
-import { queueInFlight } from './queueInFlight.ts'
+import { queueInFlight } from '../lite/queueInFlight.ts'
 
 /** A changed message is a batch of its own. Groups may have this many times the batches of pops. */
 const CHANGES_FACTOR = 2

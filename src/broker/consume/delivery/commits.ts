@@ -1,5 +1,5 @@
 import { StoreError } from '../../../store/index.ts'
-import type { Taken, TakenQueue } from './take.ts'
+import type { Taken, TakenQueue } from '../pop/take.ts'
 
 /** Bytes of messages that wait for a commit before they are given out. */
 const PENDING_BYTES_MAX = 67_108_864

@@ -9,12 +9,12 @@ import { KeyedService, keyHandlers } from '../keyed/index.ts'
 import { Acks } from './acks.ts'
 import { changeInvisibleTime } from './changeInvisible.ts'
 import { Gateways } from './gateways.ts'
-import { InFlight } from './inFlight.ts'
-import { Notifications } from './notification.ts'
+import { InFlight } from '../pop/inFlight.ts'
+import { Notifications } from '../pop/readiness.ts'
 import { peekMessage, pollingInfo } from './peek.ts'
-import { type PopNeeds, PopPath } from './popPath.ts'
+import { type PopNeeds, PopPath } from '../pop/popMode.ts'
 import { pollMsOf } from './popRequest.ts'
-import { Revival } from './revival.ts'
+import { Revival } from '../pop/revival.ts'
 
 /** Time after the end of its last poll for which a group counts as popping, ms. */
 const POPPING_MS = 10_000

@@ -14,7 +14,7 @@ import {
 import type { Store } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { KeyedService } from './keyedService.ts'
+import type { KeyedService } from './keyedMode.ts'
 import { type Operation, retry, rewind, skip } from './operations.ts'
 import { keyProgress } from './progress.ts'
 import { shortName } from './topicLog.ts'

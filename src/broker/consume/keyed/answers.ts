@@ -7,8 +7,8 @@ import {
   response,
   startOffsetInfo
 } from '../../../protocol/index.ts'
-import type { PopRequest } from '../pop/popRequest.ts'
-import { underOwnTopic } from '../pop/retryMessage.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
+import { underOwnTopic } from '../delivery/retryMessage.ts'
 import type { Given } from './serving.ts'
 
 /**

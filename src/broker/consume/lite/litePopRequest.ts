@@ -6,7 +6,7 @@ import {
   requiredText
 } from '../../../protocol/index.ts'
 import type { Caller } from '../../core/handler.ts'
-import { PopRequest } from '../pop/popRequest.ts'
+import { PopRequest } from '../delivery/popRequest.ts'
 
 /** One POP_LITE_MESSAGE, or NOTIFICATION of a lite consumer: ordered, of no particular queue. */
 export class LitePopRequest extends PopRequest {

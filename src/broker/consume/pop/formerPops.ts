@@ -2,7 +2,7 @@ import { getStoreTimestamp, popRetryTopics, retryMarkOf } from '../../../protoco
 import type { PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
-import type { PopRequest } from './popRequest.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
 import { givenOut, Taken } from './take.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>

@@ -1,2 +1,2 @@
 export { placeOf } from './inFlight.ts'
-export { PopService } from './popService.ts'
+export { PopService } from '../delivery/popService.ts'

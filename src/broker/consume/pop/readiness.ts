@@ -11,9 +11,9 @@ import type { PollRoom } from '../../core/waiting/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { CHANGEOVER_LOOK_MS, type KeyedService, leftRetries, obstacleOf } from '../keyed/index.ts'
-import { checkRead } from './checks.ts'
-import { PopHolds } from './holds.ts'
-import { PopRequest, pollMsOf } from './popRequest.ts'
+import { checkRead } from '../delivery/checks.ts'
+import { PopHolds } from '../delivery/holds.ts'
+import { PopRequest, pollMsOf } from '../delivery/popRequest.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store' | 'topics' | 'groups' | 'gate'>
 

@@ -13,7 +13,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
-import { deadMessage, revivedMessage } from './retryMessage.ts'
+import { deadMessage, revivedMessage } from '../delivery/retryMessage.ts'
 
 type Needs = Pick<
   ConsumeContext,

@@ -24,10 +24,10 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import { isYoungQueue, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { PopRequest } from './popRequest.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
 import type { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
-import { underOwnTopic } from './retryMessage.ts'
+import { underOwnTopic } from '../delivery/retryMessage.ts'
 
 /** Time for which a pop waits for the bucket, over all of its queues, ms. */
 const BUCKET_WAIT_MS = 2_500
