@@ -10,7 +10,6 @@ import { Registration } from './cluster/registration/index.ts'
 import { Sites } from './cluster/sites/index.ts'
 import { KeptOffsets } from './cluster/slaves/index.ts'
 import type { LiveConfig } from './config/index.ts'
-import type { LightUse } from './consume/context.ts'
 import { PullHolds } from './consume/pull/index.ts'
 import { Families } from './core/families.ts'
 import { withContext } from './core/handler.ts'
@@ -157,8 +156,12 @@ export class Broker implements AdminContext {
     return this.member.term
   }
 
-  get lite(): LightUse {
+  get lite(): Features['lite'] {
     return this.#features.lite
+  }
+
+  get modes(): Features['modes'] {
+    return this.#features.modes
   }
 
   get migration(): Migration | null {

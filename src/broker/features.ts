@@ -9,10 +9,12 @@ import type { FastPaths, Member } from './cluster/member.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import type { Sites } from './cluster/sites/index.ts'
 import type { LightUse } from './consume/context.ts'
+import { DeliveryModes, PopService } from './consume/delivery/index.ts'
 import { gatewayHandlers } from './consume/gateways/index.ts'
+import { KeyedMode } from './consume/keyed/index.ts'
 import { LiteService } from './consume/lite/index.ts'
-import { PopService } from './consume/pop/index.ts'
-import { PullPath, pulling } from './consume/pull/index.ts'
+import { ConcurrentMode, OrderedMode } from './consume/pop/index.ts'
+import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
 import { consumerSendBack } from './consume/retry/index.ts'
 import { PermitService, ReportService } from './consume/workers/index.ts'
 import type { Feature } from './core/feature.ts'
@@ -37,6 +39,7 @@ export interface Features {
   readonly all: readonly Feature<AdminContext>[]
   readonly fastPaths: FastPaths
   readonly lite: LightUse
+  readonly modes: DeliveryModes
   /** Returns whether a pop of the group is running. */
   isPopping(group: string): boolean
   /** Returns whether sends wait for a slave, and there is none. */
@@ -59,7 +62,15 @@ export function createFeatures(
   const pulls = new PullPath(broker)
   const timers = new TimerService(broker)
   const pops = new PopService(broker)
-  const lite = new LiteService(broker, pops.path)
+  const { polls, gateways } = pops
+  const concurrent = new ConcurrentMode(broker, polls)
+  const keyed = new KeyedMode(broker, polls, concurrent.takeRetries)
+  const lite = new LiteService(broker, polls)
+  // The first that claims a request gets it.
+  const modes = new DeliveryModes(
+    [lite.mode, keyed, new OrderedMode(broker, polls), concurrent],
+    new PullMode(broker)
+  )
   const all: Feature<AdminContext>[] = [
     // core
     broker.stats,
@@ -87,11 +98,15 @@ export function createFeatures(
     // consume
     pulling(broker, pulls),
     pops,
+    concurrent,
+    keyed,
     lite,
-    requests(consumerSendBack(sends.intake, pops.keyed)),
+    requests(consumerSendBack(sends.intake)),
     new PermitService(broker),
     new ReportService(broker),
-    requests(...gatewayHandlers(broker, sends, pops)),
+    requests(
+      ...gatewayHandlers(broker, sends, { gateways, acknowledgements: concurrent.acknowledgements })
+    ),
     // admin
     requests(...adminHandlers),
     requests(...trackingHandlers(pops)),
@@ -105,6 +120,7 @@ export function createFeatures(
     all,
     fastPaths: { send: sends.takeFrame, pull: pulls.takeFrame },
     lite,
+    modes,
     isPopping: group => pops.isServing(group),
     lacksSlave: () => sends.copies?.isAlone === true
   }

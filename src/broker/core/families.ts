@@ -1,4 +1,5 @@
 import type { MetricFamily, MetricValue } from '../../platform/index.ts'
+import { isSystemGroup, isSystemTopic } from '../../protocol/index.ts'
 import type { LiveConfig } from '../config/index.ts'
 import type { Histogram } from './stats/index.ts'
 
@@ -8,6 +9,14 @@ export type Values<V = number> = Iterable<readonly [Labels, V]>
 
 /** Labels of 5.3's metrics about the store. */
 export const ON_DISK: Labels = { storage_type: 'local', storage_medium: 'disk' }
+
+export function groupLabels(topic: string, group: string): Labels {
+  return {
+    topic,
+    consumer_group: group,
+    is_system: String(isSystemTopic(topic) || isSystemGroup(group))
+  }
+}
 
 /** Collects families of metrics by 5.3's names. Every value gets the broker's labels. */
 export class Families {

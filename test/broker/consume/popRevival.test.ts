@@ -84,7 +84,6 @@ class Stage {
       losses: { report: () => {} },
       tables: {
         pops: this.pops,
-        keyed: { all: () => [] },
         compacted: new Set(),
         topicEpochs: { isUsed: false },
         consumerOffset: () => -1
@@ -377,7 +376,10 @@ t.test('what a dead gateway has popped is given out again at once', async t => {
   for (const [i, name] of ['alive', 'killed', 'cut off'].entries())
     stage.take([i + 1], 60_000, name)
   await stage.start()
-  stage.gateways.lead(stage.term)
+  stage.gateways.lead(
+    stage.term,
+    ['alive', 'killed', 'cut off'].map(name => crc32(name))
+  )
   stage.gateways.reported(crc32('killed'), { closed: true } as Connection)
   const pass = async (seconds: number): Promise<void> => {
     for (let i = 0; i < seconds; i++) {

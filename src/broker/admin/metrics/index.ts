@@ -1,4 +1,5 @@
 import type { ClusterContext } from '../../cluster/context.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
 import type { Feature } from '../../core/feature.ts'
 import { clientMetrics } from './clients.ts'
 import { conditionMetrics, lossMetrics } from './conditions.ts'
@@ -15,7 +16,7 @@ import { stateMetrics } from './state.ts'
  * docs/compatibility.md lists those that are missing. Own ones begin with `ledgermq_`.
  * Features add further ones.
  */
-export function brokerMetrics(broker: ClusterContext): Feature {
+export function brokerMetrics(broker: ClusterContext & ConsumeContext): Feature {
   return {
     async metrics(families) {
       messageMetrics(broker, families)

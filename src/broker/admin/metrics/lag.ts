@@ -1,31 +1,20 @@
 import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../../protocol/index.ts'
-import { keyProgress, STUCK_STATES } from '../../consume/keyed/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import { type Lag, noLag } from '../../consume/delivery/index.ts'
 import type { Families, Labels } from '../../core/families.ts'
+import { groupLabels } from '../../core/families.ts'
 import { Pace } from '../../core/largeAnswers.ts'
-import type { MetadataContext } from '../../metadata/context.ts'
-import { awaitedTopics, isAwaited } from '../../metadata/groups/index.ts'
-import { groupLabels } from './messages.ts'
+import { awaitedTopics } from '../../metadata/groups/index.ts'
 
-/** Lag of a group on a topic. Times are wall clock in ms, infinite if no message waits. */
-interface Lag {
+interface LabelledLag extends Lag {
   readonly labels: Labels
-  /** Messages not consumed. */
-  messages: number
-  /** Messages delivered and not consumed. */
-  inFlight: number
-  /** Store time of the oldest of `messages`. */
-  sinceMs: number
-  /** Store time of the oldest message that was not delivered. */
-  unreadSinceMs: number
-  /** For order by key: keys with open messages, and the stuck ones by state. */
-  keys?: { open: number; stuck: Readonly<Record<string, number>> }
 }
 
 /**
  * Adds the lag of all groups, connected or not. Leader only: it knows what was committed, and a sum
  * over all members would count it several times.
  */
-export async function lagMetrics(broker: MetadataContext, families: Families): Promise<void> {
+export async function lagMetrics(broker: ConsumeContext, families: Families): Promise<void> {
   const lags = broker.isLeader() ? await collect(broker) : []
   const nowMs = broker.store.dates.wallMs()
   const gauge = (name: string, help: string, value: (lag: Lag) => number): void =>
@@ -44,25 +33,12 @@ export async function lagMetrics(broker: MetadataContext, families: Families): P
   gauge('queueing_latency_milliseconds', 'Age of the oldest one that was not given out', lag =>
     age(lag.unreadSinceMs)
   )
-  const keyed = lags.flatMap(({ labels, keys }) => (keys === undefined ? [] : { labels, ...keys }))
-  families.gauge(
-    'ledgermq_consumer_keys',
-    'Keys with open messages',
-    keyed.map(({ labels, open }) => [labels, open])
-  )
-  families.gauge(
-    'ledgermq_consumer_stuck_keys',
-    'Keys that are held, retried or slow',
-    keyed.flatMap(({ labels, stuck }) =>
-      STUCK_STATES.map(state => [{ ...labels, state }, stuck[state] ?? 0] as const)
-    )
-  )
 }
 
-async function collect(broker: MetadataContext): Promise<Lag[]> {
+async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
   await broker.store.offsets.settle()
   const pace = new Pace(broker.platform.clock)
-  const lags: Lag[] = []
+  const lags: LabelledLag[] = []
   for (const key of consumed(broker)) {
     const [topic, group] = key.split('@') as [string, string]
     if (broker.topics.find(topic) === undefined) continue
@@ -70,9 +46,9 @@ async function collect(broker: MetadataContext): Promise<Lag[]> {
     if (topic.startsWith(RETRY_PREFIX) && !isRetry) continue
     const lagOn = async (sources: readonly string[], is_retry: boolean): Promise<void> => {
       const labels = { ...groupLabels(topic, group), is_retry: String(is_retry) }
-      const nothing = Number.POSITIVE_INFINITY
-      const lag = { labels, messages: 0, inFlight: 0, sinceMs: nothing, unreadSinceMs: nothing }
-      for (const source of sources) await addTopic(lag, group, source, broker, pace)
+      const lag = { labels, ...noLag() }
+      for (const source of sources)
+        add(lag, await broker.modes.forGroup(source, group).lag(source, group, pace))
       if (lag.messages > 0 || !is_retry) lags.push(lag)
     }
     await lagOn([topic], isRetry)
@@ -86,7 +62,7 @@ async function collect(broker: MetadataContext): Promise<Lag[]> {
  * Returns `topic@group` for the subscriptions of connected groups. For the others, it is what the
  * log says that they read, which outlives their last consumer and the leader.
  */
-function consumed({ consumers, groups, store }: MetadataContext): Set<string> {
+function consumed({ consumers, groups, store }: ConsumeContext): Set<string> {
   const keys = new Set<string>()
   for (const { name, subscriptions } of consumers.groups())
     for (const topic of subscriptions.keys()) keys.add(`${topic}@${name}`)
@@ -100,50 +76,9 @@ function consumed({ consumers, groups, store }: MetadataContext): Set<string> {
   return keys
 }
 
-async function addTopic(
-  lag: Lag,
-  group: string,
-  topic: string,
-  { store, stats, topics }: MetadataContext,
-  pace: Pace
-): Promise<void> {
-  const { tables, queues, lookups } = store
-  const settings = topics.find(topic)
-  if (settings === undefined) return
-  if (tables.keyed.find(topic, group) !== undefined) {
-    const progress = await keyProgress(store, topic, group, 0)
-    lag.messages += progress.lag
-    lag.inFlight += progress.inFlight
-    lag.sinceMs = progress.oldestTimestamp || lag.sinceMs
-    lag.unreadSinceMs = progress.unreadTimestamp || lag.unreadSinceMs
-    lag.keys = { open: progress.keys, stuck: progress.stuck }
-    return
-  }
-  const readsAll = topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic)
-  // As in 5.3, a group that has consumed nothing yet is not behind: it may start at the end.
-  if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return
-  for (let queueId = 0; queueId < settings.readQueueNums; queueId++) {
-    await pace.step()
-    const first = Math.max(0, queues.minOffset(topic, queueId))
-    const end = queues.maxOffset(topic, queueId)
-    const stored = tables.consumerOffset(group, topic, queueId)
-    if (stored < 0 && !readsAll && !queues.isUntrimmed(topic, queueId)) continue
-    // Deleted messages have no time, and no longer wait.
-    const consumed = Math.min(end, Math.max(first, stored))
-    const givenOut = stats.pulledOffset(group, topic, queueId, { consumed, end })
-    // A pop moves the offset before its messages are acknowledged.
-    const queue = { group, topic, queueId }
-    const popped = tables.pops.inFlight(queue)
-    const oldest = Math.min(consumed, Math.max(first, tables.pops.ranges(queue)[0]?.[0] ?? end))
-    lag.messages += queues.count(topic, queueId, consumed, end) + popped
-    lag.inFlight += queues.count(topic, queueId, consumed, givenOut) + popped
-    const storedMs = async (offset: number): Promise<number> => {
-      const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, true) : -1
-      return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
-    }
-    const sinceMs = await storedMs(oldest)
-    lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
-    const unreadMs = givenOut === oldest ? sinceMs : await storedMs(givenOut)
-    lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
-  }
+function add(sum: Lag, lag: Lag): void {
+  sum.messages += lag.messages
+  sum.inFlight += lag.inFlight
+  sum.sinceMs = Math.min(sum.sinceMs, lag.sinceMs)
+  sum.unreadSinceMs = Math.min(sum.unreadSinceMs, lag.unreadSinceMs)
 }

@@ -1,6 +1,5 @@
 import {
   DLQ_PREFIX,
-  isSystemGroup,
   isSystemTopic,
   RETRY_PREFIX,
   retryTopic,
@@ -8,6 +7,7 @@ import {
   topicTypeOf
 } from '../../../protocol/index.ts'
 import type { Families, Labels, Values } from '../../core/families.ts'
+import { groupLabels } from '../../core/families.ts'
 import { type Histogram, StatName } from '../../core/stats/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 
@@ -67,14 +67,6 @@ function typeLabel(topic: string, broker: MetadataContext): string {
 function outgoing(key: string): Labels {
   const at = key.indexOf('@')
   return groupLabels(key.slice(0, at), key.slice(at + 1))
-}
-
-export function groupLabels(topic: string, group: string): Labels {
-  return {
-    topic,
-    consumer_group: group,
-    is_system: String(isSystemTopic(topic) || isSystemGroup(group))
-  }
 }
 
 /** Returns the dead letters of a group and topic, summed over all owners. */

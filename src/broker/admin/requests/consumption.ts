@@ -12,7 +12,6 @@ import {
   TopicList
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import { keyLag } from '../../consume/keyed/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { Pace } from '../../core/largeAnswers.ts'
 import { StatName } from '../../core/stats/index.ts'
@@ -172,8 +171,7 @@ async function addSum(
   pace: Pace
 ): Promise<void> {
   const { store, config } = broker
-  const keys = store.tables.keyed.find(topic, group)?.keys
-  await pace.step(writeQueueNums + (keys?.size ?? 0))
+  await pace.step(writeQueueNums)
   const offsets = store.tables.offsets.get(`${topic}@${group}`)
   let [brokerOffset, consumerOffset] = [0, 0]
   for (let queueId = 0; queueId < writeQueueNums; queueId++) {
@@ -184,8 +182,8 @@ async function addSum(
     brokerOffset += all
     consumerOffset += Math.min(all, store.queues.count(topic, queueId, first, consumed))
   }
-  // Offsets stay at the oldest open message, while other keys have gone on.
-  if (keys !== undefined) consumerOffset = brokerOffset - (await keyLag(store, topic, group))
+  const backlog = await broker.modes.forGroup(topic, group).backlog?.(topic, group, pace)
+  if (backlog !== undefined) consumerOffset = brokerOffset - backlog
   const sum = { brokerOffset, consumerOffset, pullOffset: consumerOffset, lastTimestamp: 0 }
   const { brokerName } = config.settings
   stats.offsetTable.push([{ brokerName, queueId: ALL_QUEUES, topic }, sum])

@@ -1,9 +1,7 @@
 import { topicNeed, UPDATE } from '../../../access/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
-  request as clientRequest,
   DelayOffsetSerializeWrapper,
-  LanguageCode,
   optionalBoolean,
   optionalInt,
   optionalLong,
@@ -13,20 +11,18 @@ import {
   type RemotingCommand,
   RequestCode,
   ResetOffsetBody,
-  ResetOffsetBodyForC,
   ResponseCode,
   requiredLong,
   requiredText,
   response,
   retryTopic,
-  Version,
-  versionName
+  Version
 } from '../../../protocol/index.ts'
-import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
+import type { ConsumerOffset } from '../../../store/index.ts'
+import type { Reset } from '../../consume/delivery/index.ts'
+import { tellMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
-import { readsByPop } from '../../metadata/assignment/index.ts'
-import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -36,21 +32,14 @@ import { logicalOffsetsByTime, storeLogicalOffsets } from './staticReset.ts'
 /** An offset takes some 15 bytes of an answer, where a queue's statistics take 150 or more. */
 const OFFSETS_PER_QUEUE_OF_STATS = 10
 
-interface Reset {
-  topic: TopicSettings
-  group: string
-  /** Time in ms; -1 for the queue's end. */
-  timestamp: number
-  /** Whether offsets may also move forward. */
-  force: boolean
-}
+type Target = Pick<Reset, 'topic' | 'group' | 'timestamp' | 'force'>
 
 /**
  * INVOKE_BROKER_TO_RESET_OFFSET (222): resets a group by time, or one queue to an offset with
- * `queueId` and `offset` (5.3). Connected members are told (220), stop, and commit the new offsets.
- * If the group is not connected, tools of 4.9 set the offsets themselves after code 206; for tools
- * of 5.x the broker does it. With useServerSideResetOffset the broker always does it, and the next
- * pull is told.
+ * `queueId` and `offset` (5.3). The group's delivery mode carries it out. Members that pull are
+ * told (220). If none is connected, tools of 4.9 set the offsets themselves after code 206; for
+ * tools of 5.x the broker does it. With useServerSideResetOffset the broker always does it, offsets
+ * may move forward, and the next pull is told.
  */
 const resetOffset: Handler<AdminContext> = {
   code: RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
@@ -60,7 +49,7 @@ const resetOffset: Handler<AdminContext> = {
     const name = requiredText(fields, 'topic')
     const topic = broker.topics.find(name)
     if (topic === undefined) return noTopic(request, name)
-    const reset: Reset = {
+    const reset: Target = {
       topic,
       group: requiredText(fields, 'group'),
       timestamp: requiredLong(fields, 'timestamp'),
@@ -68,45 +57,39 @@ const resetOffset: Handler<AdminContext> = {
     }
     await broker.store.offsets.settle()
     if (isStatic(topic)) return await resetStatic(topic, reset, caller, broker)
-    if (broker.config.values.useServerSideResetOffset)
-      return await atBroker(request, reset, caller, broker)
+    const { group, timestamp } = reset
+    const isAtBroker = broker.config.values.useServerSideResetOffset
+    if (isAtBroker && broker.groups.find(group) === undefined)
+      return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
     const queueId = optionalInt(fields, 'queueId') ?? -1
     const offset = optionalLong(fields, 'offset') ?? -1
-    const table =
-      queueId >= 0 && offset >= 0
-        ? oneQueue(reset, queueId, offset, broker)
-        : await byTime(reset, queueId, request.version, broker)
-    if (!Array.isArray(table)) return table
-    const isPop = readsByPop(broker, name, reset.group)
-    const members = isPop ? [] : [...(broker.consumers.find(reset.group)?.members.values() ?? [])]
-    const old = members.find(member => member.version < Version.V3_0_7_SNAPSHOT)
-    if (old !== undefined)
-      return systemError(
-        `the client does not support this feature. version=${versionName(old.version)}`
-      )
-    if (members.length > 0) tellMembers(reset, table, members, broker)
-    else if (isPop || queueId >= 0 || request.version >= Version.V5_0_0)
-      await storeOffsets(reset, table, broker)
-    else
-      return response(
-        ResponseCode.CONSUMER_NOT_ONLINE,
-        `Consumer not online, so can not reset offset, Group: ${reset.group} Topic: ${name} Timestamp: ${reset.timestamp}`
-      )
-    broker.logger.info('Consumer offsets reset', {
-      group: reset.group,
-      topic: name,
-      timestamp: reset.timestamp,
-      members: members.length,
-      by: caller.address
+    let offsets: QueueTable<number> | RemotingCommand
+    if (queueId >= 0 && offset >= 0) offsets = oneQueue(reset, queueId, offset, broker)
+    else if (isAtBroker) offsets = await byTimeAtBroker(reset, queueId, broker)
+    else offsets = await byTime(reset, queueId, request.version, broker)
+    if (!Array.isArray(offsets)) return offsets
+    const rejection = await broker.modes.reset({
+      ...reset,
+      force: reset.force || isAtBroker,
+      offsets,
+      isOfOneQueue: queueId >= 0,
+      isAtBroker,
+      toolSetsOffsets: queueId < 0 && request.version < Version.V5_0_0
     })
-    return success(ResetOffsetBody.encode({ offsetTable: table }))
+    if (rejection !== null) return rejection
+    const reach = isAtBroker
+      ? { queues: offsets.length }
+      : { members: broker.consumers.find(group)?.members.size ?? 0 }
+    const text = isAtBroker ? 'Consumer offsets reset at the broker' : 'Consumer offsets reset'
+    broker.logger.info(text, { group, topic: name, timestamp, ...reach, by: caller.address })
+    return success(ResetOffsetBody.encode({ offsetTable: offsets }))
   }
 }
 
 /** Resets a group in the logical queues of a static topic, at its members or in the log. */
 async function resetStatic(
   topic: StaticTopic,
-  reset: Reset,
+  reset: Target,
   caller: Caller,
   broker: AdminContext
 ): Promise<RemotingCommand> {
@@ -115,59 +98,28 @@ async function resetStatic(
     return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
   const table = await logicalOffsetsByTime(topic, timestamp, caller, broker)
   const members = [...(broker.consumers.find(group)?.members.values() ?? [])]
-  if (members.length > 0) tellMembers(reset, table, members, broker)
+  if (members.length > 0) tellMembers({ ...reset, offsets: table }, members, broker)
   else await storeLogicalOffsets(group, table, caller, broker)
   return success(ResetOffsetBody.encode({ offsetTable: table }))
 }
 
-/**
- * Resets the offsets at the broker. As in 5.3, connected members do not matter, and offsets may
- * move forward.
- */
-async function atBroker(
-  request: RemotingCommand,
-  reset: Reset,
-  caller: Caller,
-  broker: AdminContext
-): Promise<RemotingCommand> {
-  const { topic, group, timestamp } = reset
-  const { store } = broker
-  const name = topic.topicName
-  if (broker.groups.find(group) === undefined)
-    return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-  const queueId = optionalInt(request.extFields, 'queueId') ?? -1
-  const offset = optionalLong(request.extFields, 'offset') ?? -1
-  let table: QueueTable<number> = []
-  if (queueId >= 0 && offset >= 0) {
-    const one = oneQueue(reset, queueId, offset, broker)
-    if (!Array.isArray(one)) return one
-    table = one
-  } else {
-    const { brokerName } = broker.config.settings
-    for (let id = 0; id < topic.readQueueNums; id++) {
-      if (queueId >= 0 && id !== queueId) continue
-      const target =
-        timestamp < 0
-          ? store.queues.maxOffset(name, id)
-          : await store.lookups.offsetByTime(name, id, timestamp)
-      table.push([{ brokerName, queueId: id, topic: name }, Math.max(0, target)])
-    }
+/** Returns offsets by time as 5.3 does at the broker, whatever the group's offsets are. */
+async function byTimeAtBroker(
+  { topic: { topicName: topic, readQueueNums }, timestamp }: Target,
+  only: number,
+  { store, config }: AdminContext
+): Promise<QueueTable<number> | RemotingCommand> {
+  const { brokerName } = config.settings
+  const table: QueueTable<number> = []
+  for (let queueId = 0; queueId < readQueueNums; queueId++) {
+    if (only >= 0 && queueId !== only) continue
+    const target =
+      timestamp < 0
+        ? store.queues.maxOffset(topic, queueId)
+        : await store.lookups.offsetByTime(topic, queueId, timestamp)
+    table.push([{ brokerName, queueId, topic }, Math.max(0, target)])
   }
-  if (table.length === 0) return systemError('No queues to reset.')
-  await broker.resets.put(
-    group,
-    name,
-    table.map(([queue, target]) => ({ queueId: queue.queueId, offset: target }))
-  )
-  broker.holds.wake(name)
-  broker.logger.info('Consumer offsets reset at the broker', {
-    group,
-    topic: name,
-    timestamp,
-    queues: table.length,
-    by: caller.address
-  })
-  return success(ResetOffsetBody.encode({ offsetTable: table }))
+  return table.length === 0 ? systemError('No queues to reset.') : table
 }
 
 function noTopic(request: RemotingCommand, topic: string): RemotingCommand {
@@ -177,7 +129,7 @@ function noTopic(request: RemotingCommand, topic: string): RemotingCommand {
 }
 
 function oneQueue(
-  { topic, group }: Reset,
+  { topic, group }: Target,
   queueId: number,
   offset: number,
   broker: AdminContext
@@ -196,7 +148,7 @@ function oneQueue(
 
 /** Returns offsets by time. `only` is a queue id; -1 for all queues with messages. */
 async function byTime(
-  reset: Reset,
+  reset: Target,
   only: number,
   version: number,
   broker: AdminContext
@@ -222,48 +174,6 @@ async function byTime(
     ])
   }
   return table
-}
-
-function tellMembers(
-  reset: Reset,
-  table: QueueTable<number>,
-  members: readonly ClientInfo[],
-  broker: AdminContext
-): void {
-  for (const [{ topic, queueId }, offset] of table)
-    broker.offsets.order.told(`${topic}@${reset.group}@${queueId}`, offset)
-  const fields = {
-    topic: reset.topic.topicName,
-    group: reset.group,
-    timestamp: String(reset.timestamp),
-    isForce: String(reset.force)
-  }
-  const body = ResetOffsetBody.encode({ offsetTable: table })
-  const bodyForC = ResetOffsetBodyForC.encode({
-    offsetTable: table.map(([queue, offset]) => ({ ...queue, offset }))
-  })
-  for (const member of members)
-    member.connection.oneway(
-      clientRequest(
-        RequestCode.RESET_CONSUMER_CLIENT_OFFSET,
-        fields,
-        member.language === LanguageCode.CPP ? bodyForC : body
-      )
-    )
-}
-
-async function storeOffsets(
-  reset: Reset,
-  table: QueueTable<number>,
-  broker: AdminContext
-): Promise<void> {
-  const offsets: ConsumerOffset[] = table.map(([queue, offset]) => ({
-    group: reset.group,
-    topic: queue.topic,
-    queueId: queue.queueId,
-    offset
-  }))
-  await broker.store.execute({ type: 'setOffsets', offsets })
 }
 
 /**

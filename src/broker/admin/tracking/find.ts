@@ -10,10 +10,8 @@ import {
   requiredText,
   response
 } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
-import { keyNamed } from '../../consume/keyed/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { CoreContext } from '../../core/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 
@@ -27,7 +25,7 @@ const OF_WAITING_MAX = 256
 const FOUND_MAX = 32
 
 /** FIND_MESSAGES: one search of the key index for each topic that has messages. */
-export const findMessages: Handler = {
+export const findMessages: Handler<ConsumeContext> = {
   code: FIND_MESSAGES,
   needsLeader: false,
   async handle(request, caller, broker) {
@@ -58,7 +56,7 @@ function rankOf(topic: string): string {
 }
 
 async function search(
-  { store, gate, platform }: CoreContext,
+  { store, gate, platform, modes }: ConsumeContext,
   { sender, key, ranks }: { sender: Sender; key: string; ranks: readonly string[] }
 ): Promise<FoundMessages> {
   const { clock } = platform
@@ -71,7 +69,8 @@ async function search(
     const known = found.get(name)
     if (known === undefined || (isOriginal(copy) && !isOriginal(known))) found.set(name, copy)
   }
-  for (const position of blockingPositions(store, key)) add(await reader.at(position))
+  for (const position of modes.all.flatMap(mode => mode.blockersOf?.(key) ?? []))
+    add(await reader.at(position))
   let searched = 0
   for (const rank of ranks.slice(0, TOPICS_MAX)) {
     const topic = rank.slice(1)
@@ -93,14 +92,6 @@ async function search(
     problem: reader.problem ?? '',
     next: searched < ranks.length ? ranks[searched - 1]! : ''
   }
-}
-
-/** Returns the messages at which a key of order by key stands. The index doesn't have such keys. */
-function blockingPositions({ tables }: Store, key: string): number[] {
-  const name = keyNamed(() => key, 0)
-  return [...tables.keyed.all()].flatMap(
-    ({ keys }) => keys.get(name)?.out?.messages[0]?.position ?? []
-  )
 }
 
 function isOriginal({ topic, origin }: Copy): boolean {

@@ -1,11 +1,11 @@
+import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handler } from '../../core/handler.ts'
-import type { MetadataContext } from '../../metadata/context.ts'
 import { findMessages } from './find.ts'
 import { inTurns } from './inTurns.ts'
 import { openMessages } from './openMessages.ts'
 import { type Pops, trackMessage } from './track.ts'
 
 /** Creates the handlers that find a message, and tell what each group has done with it. */
-export function trackingHandlers(pops: Pops): Handler<MetadataContext>[] {
+export function trackingHandlers(pops: Pops): Handler<ConsumeContext>[] {
   return [findMessages, trackMessage(pops), openMessages(pops)].map(inTurns)
 }

@@ -20,11 +20,11 @@ import {
   TRACK_MESSAGE,
   TrackedMessage
 } from '../../../protocol/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import type { PopService } from '../../consume/delivery/index.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
-import type { PopService } from '../../consume/pop/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
-import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
 import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 import { stateOf } from './states.ts'
@@ -48,7 +48,7 @@ interface Wanted {
 }
 
 /** TRACK_MESSAGE: all copies of a message in this log, with their states. */
-export const trackMessage = (pops: Pops): Handler<MetadataContext> => ({
+export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
   code: TRACK_MESSAGE,
   needsLeader: true,
   repeatable: true,
@@ -98,7 +98,7 @@ async function wantedOf(
   { extFields: fields }: RemotingCommand,
   sender: Sender,
   reader: CopyReader,
-  broker: MetadataContext
+  broker: ConsumeContext
 ): Promise<Wanted | RemotingCommand> {
   const needsOf = (topic: string) => [topicNeed(topic, READ)]
   const offset = optionalLong(fields, 'offset')
@@ -118,7 +118,7 @@ async function wantedOf(
   return refusal ?? { topic: named.origin, uniqueKey: named.uniqueKey, named }
 }
 
-function groupsOf(topic: string, { consumers, store }: MetadataContext): string[] {
+function groupsOf(topic: string, { consumers, store }: ConsumeContext): string[] {
   const lite = [...store.tables.groups.values()].filter(each => liteGroupOf(each)?.parent === topic)
   return [
     ...consumers.groupsOfTopic(topic),
@@ -134,7 +134,7 @@ async function copiesOf(
   { topic, uniqueKey, named }: Wanted,
   groups: readonly string[],
   reader: CopyReader,
-  { store }: MetadataContext
+  { store }: ConsumeContext
 ): Promise<Copy[]> {
   const ofGroups = groups.flatMap(group => [
     retryTopic(group),
@@ -159,7 +159,7 @@ async function copiesOf(
 async function entriesOf(
   copies: readonly Copy[],
   groups: readonly string[],
-  broker: MetadataContext
+  broker: ConsumeContext
 ): Promise<MessageCopy[]> {
   const original = copies.findLast(({ topic, origin }) => topic === origin)
   const entries: MessageCopy[] = []

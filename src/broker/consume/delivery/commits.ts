@@ -1,5 +1,4 @@
 import { StoreError } from '../../../store/index.ts'
-import type { Taken, TakenQueue } from '../pop/take.ts'
 
 /** Bytes of messages that wait for a commit before they are given out. */
 const PENDING_BYTES_MAX = 67_108_864
@@ -16,7 +15,10 @@ export class PopCommits {
    * Waits for the commit of each queue's command, and leaves out queues whose command did not
    * apply.
    */
-  async wait(taken: Taken): Promise<TakenQueue[]> {
+  async wait<Queue extends { readonly done: Promise<boolean> }>(taken: {
+    readonly bytes: number
+    readonly queues: readonly Queue[]
+  }): Promise<Queue[]> {
     this.#pendingBytes += taken.bytes
     try {
       const done = await Promise.all(taken.queues.map(queue => queue.done))

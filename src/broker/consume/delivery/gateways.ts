@@ -41,16 +41,13 @@ export class Gateways {
     this.#release = release
   }
 
-  lead(term: LeaderTerm): void {
-    const { platform, store } = this.#broker
+  /** `known` are the gateways that have messages in flight. */
+  lead(term: LeaderTerm, known: Iterable<number>): void {
+    const { platform } = this.#broker
     const atMs = platform.clock.monotonicMs()
     this.#lookedMs = atMs
     this.#startedMs = atMs
-    for (const { gateway } of store.tables.pops.all())
-      if (gateway !== undefined) this.#reports.set(gateway, { atMs, connection: null })
-    for (const { keys } of store.tables.keyed.all())
-      for (const { out } of keys.values())
-        if (out?.gateway !== undefined) this.#reports.set(out.gateway, { atMs, connection: null })
+    for (const gateway of known) this.#reports.set(gateway, { atMs, connection: null })
     term.every(LOOK_MS, () => this.#look())
     term.onEnd(() => this.#reports.clear())
   }

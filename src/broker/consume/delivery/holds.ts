@@ -1,4 +1,4 @@
-import { isLightQueue, popRetryTopics } from '../../../protocol/index.ts'
+import { popRetryTopics } from '../../../protocol/index.ts'
 import type { Arrival } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
@@ -111,12 +111,8 @@ export class PopHolds {
       for (const pop of waiting) this.#polls.wake(pop)
   }
 
-  /** Called when a light queue became free for a group. */
-  lightFreed: (name: string, group: string) => void = () => {}
-
   /** Wakes pops that wait for a queue, or for any: it became free, or less blocked. */
   wakeQueue(topic: string, group: string, queueId: number): void {
-    if (isLightQueue(topic)) this.lightFreed(topic, group)
     this.wakeOne(topic, group, -1)
     this.wakeOne(topic, group, queueId)
   }

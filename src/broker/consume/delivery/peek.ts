@@ -9,7 +9,6 @@ import { PullStatus } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { KeyedService } from '../keyed/index.ts'
 import { checkRead } from './checks.ts'
 import type { PopHolds } from './holds.ts'
 
@@ -100,7 +99,7 @@ async function peek(
 }
 
 /** POLLING_INFO (200055): counts the pops that wait for a topic, group and queue. */
-export function pollingInfo(holds: PopHolds, keyed: KeyedService): Handler<ConsumeContext> {
+export function pollingInfo(holds: PopHolds): Handler<ConsumeContext> {
   return {
     code: RequestCode.POLLING_INFO,
     needsLeader: true,
@@ -112,7 +111,8 @@ export function pollingInfo(holds: PopHolds, keyed: KeyedService): Handler<Consu
       const queueId = requiredInt(fields, 'queueId')
       const checked = checkRead({ group, topic, queueId }, broker, caller.connection.remoteAddress)
       if ('code' in checked) return checked
-      const waiting = holds.waitingOf(topic, group, queueId) + keyed.waitingOf(topic, group)
+      let waiting = holds.waitingOf(topic, group, queueId)
+      for (const mode of broker.modes.all) waiting += mode.waitingOf?.(topic, group) ?? 0
       return response(ResponseCode.SUCCESS, null, { pollingNum: String(waiting) })
     }
   }

@@ -1,120 +1,144 @@
-import type { BatchAck } from '../../../protocol/index.ts'
-import type { PopAck } from '../../../store/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
+import {
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  response
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import { Shares } from '../../../store/index.ts'
+import { type Caller, clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { PollRoom } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { KeyedService, keyHandlers } from '../keyed/index.ts'
-import { Acks } from './acks.ts'
+import { ackHandlers } from './acks.ts'
 import { changeInvisibleTime } from './changeInvisible.ts'
 import { Gateways } from './gateways.ts'
-import { InFlight } from '../pop/inFlight.ts'
-import { Notifications } from '../pop/readiness.ts'
 import { peekMessage, pollingInfo } from './peek.ts'
-import { type PopNeeds, PopPath } from '../pop/popMode.ts'
-import { pollMsOf } from './popRequest.ts'
-import { Revival } from '../pop/revival.ts'
+import { PopPolls } from './polls.ts'
+import { PopRequest, pollMsOf, requirePopFields } from './popRequest.ts'
+import { emptyResponse } from './responses.ts'
 
 /** Time after the end of its last poll for which a group counts as popping, ms. */
 const POPPING_MS = 10_000
 
 /**
- * POP (5.x): gives out messages one by one to any member of a group, and again if they are not
- * acknowledged in time.
+ * The requests of POP (5.x), which delivers messages one by one to any member of a group, and again
+ * if they are not acknowledged in time. Each request goes to its `DeliveryMode`.
  */
 export class PopService implements Feature<ConsumeContext> {
-  readonly #broker: PopNeeds
-  /** Monotonic end of each group's polls, ms. Keyed by its settings, so it goes with the group. */
-  readonly #polledUntil = new WeakMap<object, number>()
-  readonly #path: PopPath
-  readonly #notifications: Notifications
-  readonly #inFlight: InFlight
-  readonly #acks: Acks
+  readonly #broker: ConsumeContext
+  /** Running pops by group. */
+  readonly #running = new Shares()
+  readonly polls: PopPolls
   /** Gateways that have messages in flight. */
   readonly gateways: Gateways
-  readonly keyed: KeyedService
 
-  constructor(broker: PopNeeds) {
-    const { limits, config } = broker
+  constructor(broker: ConsumeContext) {
     this.#broker = broker
-    const room = new PollRoom(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
-    this.#inFlight = new InFlight(broker)
-    this.keyed = new KeyedService(broker, room)
+    this.polls = new PopPolls(broker, pop => this.#resume(pop))
     this.gateways = new Gateways(broker, gateway => {
-      broker.term.find(Revival)?.release(gateway)
-      this.keyed.release(gateway)
-    })
-    this.#path = new PopPath(broker, room, this.#inFlight, this.gateways, this.keyed)
-    this.#notifications = new Notifications(broker, room, this.keyed)
-    this.#acks = new Acks(broker, this.#inFlight, this.#path.holds, this.keyed)
-    broker.store.onApplied(({ offsetsBack }) => {
-      for (const { topic, group, queueId } of offsetsBack) {
-        this.#path.holds.offsetSet(topic, group, queueId)
-        this.#notifications.holds.offsetSet(topic, group, queueId)
-      }
+      for (const mode of broker.modes.all) mode.release?.(gateway)
     })
   }
 
   handlers(): Handler<ConsumeContext>[] {
+    const poll = { needsLeader: true, heldMs: pollMsOf } as const
+    const pop = (request: RemotingCommand, caller: Caller) =>
+      this.#take(this.#parse(request, caller))
     return [
-      this.#noting(this.#path.handler),
-      ...this.#acks.handlers(),
-      changeInvisibleTime(this.#inFlight, this.#path, this.keyed),
-      this.#noting(this.#notifications.handler),
+      { ...poll, code: RequestCode.POP_MESSAGE, handle: pop },
+      { ...poll, code: RequestCode.POP_LITE_MESSAGE, handle: pop },
+      {
+        ...poll,
+        code: RequestCode.NOTIFICATION,
+        repeatable: true,
+        handle: (request, caller) => this.#notify(this.#parse(request, caller))
+      },
+      ...ackHandlers,
+      changeInvisibleTime,
       peekMessage,
-      pollingInfo(this.#path.holds, this.keyed),
-      ...keyHandlers(this.keyed)
+      pollingInfo(this.polls.pops)
     ]
   }
 
-  #noting(handler: Handler<ConsumeContext>): Handler<ConsumeContext> {
-    return {
-      ...handler,
-      handle: (request, caller, broker) => {
-        const group = broker.store.tables.groups.get(request.extFields?.['consumerGroup'] ?? '')
-        if (group !== undefined) {
-          const untilMs = broker.platform.clock.monotonicMs() + pollMsOf(request)
-          this.#polledUntil.set(group, Math.max(untilMs, this.#polledUntil.get(group) ?? 0))
-        }
-        return handler.handle(request, caller, broker)
-      }
-    }
+  lead(term: LeaderTerm): void {
+    this.polls.lead(term)
+    const known = this.#broker.modes.all.flatMap(mode => [...(mode.gateways?.() ?? [])])
+    this.gateways.lead(term, known)
   }
 
   /**
    * Returns whether the group has asked for messages lately, or has some in flight: a gateway whose
    * clients are busy does not ask.
    */
-  isPopping(name: string): boolean {
+  isPopping(group: string): boolean {
     const { store, platform } = this.#broker
-    const group = store.tables.groups.get(name)
-    const untilMs = group === undefined ? undefined : this.#polledUntil.get(group)
+    const untilMs = this.polls.polledUntil(group)
     if (untilMs !== undefined && platform.clock.monotonicMs() < untilMs + POPPING_MS) return true
-    return store.tables.pops.shares.of(name) > 0
-  }
-
-  /** Takes messages also for lite topics. */
-  get path(): PopPath {
-    return this.#path
-  }
-
-  /** See `Acks.together`. */
-  acknowledgements(acks: readonly BatchAck[]): readonly PopAck[] | null {
-    return this.#acks.together(acks)
+    return store.tables.pops.shares.of(group) > 0
   }
 
   /** Returns whether a pop of the group is running: it may be taking messages. */
   isServing(group: string): boolean {
-    return this.#path.running.of(group) > 0
+    return this.#running.of(group) > 0
   }
 
-  lead(term: LeaderTerm): void {
-    this.#inFlight.reset()
-    this.#notifications.holds.lead(term)
-    this.keyed.lead(term)
-    this.#path.lead(term)
-    term.hold(new Revival(this.#broker, term, this.#inFlight))
-    this.gateways.lead(term)
+  #parse(request: RemotingCommand, caller: Caller): PopRequest {
+    const { platform, store, gate, modes } = this.#broker
+    this.polls.record(request)
+    for (const mode of modes.all) {
+      const own = mode.parse?.(request, caller) ?? null
+      if (own !== null) return own
+    }
+    const takes = request.code === RequestCode.POP_MESSAGE
+    if (takes) requirePopFields(request)
+    const pop = new PopRequest(request, caller, platform.clock.monotonicMs(), store.dates.wallMs())
+    if (!takes || pop.gateway === undefined) return pop
+    // A report decides when the gateway's messages are redelivered.
+    if (gate.allows(clientOf(request, caller), gate.operating[0]!))
+      this.gateways.reported(pop.gateway, pop.connection)
+    return pop
+  }
+
+  /** NOTIFICATION (200054): tells whether there is something to pop, with a long poll. */
+  #notify(asked: PopRequest): RemotingCommand | null {
+    return this.#broker.modes.forPop(asked).notify(asked)
+  }
+
+  /** POP_MESSAGE (200050) and POP_LITE_MESSAGE (200070). Resolves to null if the pop is held. */
+  async #take(pop: PopRequest): Promise<RemotingCommand | null> {
+    const mode = this.#broker.modes.forPop(pop)
+    const topic = mode.check(pop)
+    if ('code' in topic) return topic
+    if (this.polls.commits.isFull)
+      return response(ResponseCode.SYSTEM_BUSY, 'too many pops wait for the log, try again')
+    if (pop.gateway !== undefined && this.gateways.holdsBack(pop.group, topic))
+      return response(ResponseCode.SYSTEM_BUSY, 'another gateway has earlier messages, try again')
+    this.#running.add(pop.group)
+    try {
+      // Commands of a pop count only for groups in the table.
+      await this.#broker.groups.ensure(pop.group)
+      return await mode.take(pop, topic)
+    } finally {
+      this.#running.remove(pop.group)
+    }
+  }
+
+  #resume(pop: PopRequest): void {
+    const { store } = this.#broker
+    const respond = (command: RemotingCommand | null): void => {
+      if (command !== null) pop.connection.respond(pop, command)
+    }
+    const empty = (): RemotingCommand =>
+      emptyResponse(pop, { popTime: store.dates.wallMs(), reviveQueueId: 0, restNum: 0 })
+    if (pop.code === RequestCode.NOTIFICATION) respond(this.#notify(pop))
+    else if (!store.ready) respond(empty())
+    else
+      this.#take(pop).then(respond, (error: unknown) => {
+        if (error instanceof NotLeaderError) respond(empty())
+        else respond(response(ResponseCode.SYSTEM_ERROR, reasonOf(error)))
+      })
   }
 }

@@ -9,14 +9,14 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { PopService } from '../pop/index.ts'
+import type { GatewayPops } from './pops.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
 /** Size of an answer above which the rest is left for the next one, characters. */
 const ANSWER_LENGTH = 2 * 1024 * 1024
 
 /** GATEWAY_READ: returns values that gateways have stored, and which gateways are dead. */
-export const gatewayRead = (pops: PopService): Handler<ConsumeContext> => ({
+export const gatewayRead = (pops: GatewayPops): Handler<ConsumeContext> => ({
   code: GATEWAY_READ,
   needsLeader: true,
   repeatable: true,

@@ -40,7 +40,7 @@ import {
 } from '../../produce/intake/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { PopService } from '../pop/index.ts'
+import type { GatewayPops } from './pops.ts'
 import { type Rooms, roomForSessions } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
@@ -99,7 +99,7 @@ function told(
  */
 export function gatewayStore(
   path: SendPath,
-  pops: PopService,
+  pops: GatewayPops,
   rooms: Rooms
 ): Handler<ConsumeContext> {
   /** Requests with messages, by gateway: a repeated one waits for the first. */
@@ -204,12 +204,12 @@ function commandOf({ space: room, key, value }: GatewayChange): Command {
 /** Stores the messages of one request. */
 class GatewayRequest {
   readonly #path: SendPath
-  readonly #pops: PopService
+  readonly #pops: GatewayPops
   readonly #rooms: Rooms
   readonly #broker: Needs
   readonly #address: string
 
-  constructor(path: SendPath, pops: PopService, rooms: Rooms, broker: Needs, address: string) {
+  constructor(path: SendPath, pops: GatewayPops, rooms: Rooms, broker: Needs, address: string) {
     this.#rooms = rooms
     this.#path = path
     this.#pops = pops

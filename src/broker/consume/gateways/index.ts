@@ -1,9 +1,9 @@
 import type { Handler } from '../../core/handler.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { PopService } from '../pop/index.ts'
 import { gatewayRead } from './gatewayRead.ts'
 import { gatewayStore } from './gatewayStore.ts'
+import type { GatewayPops } from './pops.ts'
 import { Rooms } from './rooms.ts'
 
 export { retainedFiller, sessionsFiller } from './rooms.ts'
@@ -12,7 +12,7 @@ export { retainedFiller, sessionsFiller } from './rooms.ts'
 export function gatewayHandlers(
   broker: ConsumeContext,
   path: SendPath,
-  pops: PopService
+  pops: GatewayPops
 ): readonly Handler<ConsumeContext>[] {
   return [gatewayStore(path, pops, new Rooms(broker)), gatewayRead(pops)]
 }

@@ -1,6 +1,1 @@
-export { keyHandlers } from './admin.ts'
-export { CHANGEOVER_LOOK_MS, leftRetries, obstacleOf } from './changeover.ts'
-export { KeyedService } from './keyedMode.ts'
-export { acknowledge, pause, renew } from './operations.ts'
-export { keyLag, keyProgress, STUCK_STATES } from './progress.ts'
-export { keyNamed, shortName } from './topicLog.ts'
+export { KeyedMode } from './keyedMode.ts'

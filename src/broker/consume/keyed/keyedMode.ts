@@ -1,377 +1,248 @@
-import { reasonOf } from '../../../platform/index.ts'
 import {
-  boundedFailure,
-  type Failure,
-  getStoreTimestamp,
+  decodePopHandle,
   isOrderedByKey,
   POP_ORDER_REVIVE_QUEUE,
-  type PopHandle,
   type RemotingCommand,
+  RequestCode,
   ResponseCode,
-  response,
-  type StoredMessage
+  response
 } from '../../../protocol/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
-import {
-  failureBytes,
-  passesFilter,
-  SHORT_REASON,
-  Shares,
-  StoreError
-} from '../../../store/index.ts'
+import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import type { Families } from '../../core/families.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { Handler } from '../../core/handler.ts'
+import { Pace } from '../../core/largeAnswers.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { storedBytes } from '../../core/stats/index.ts'
-import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { checkRead } from '../delivery/checks.ts'
-import { POLL_LOOK_MS, type PopRequest } from '../delivery/popRequest.ts'
-import { deadMessage } from '../delivery/retryMessage.ts'
-import { firstOffset } from '../pop/take.ts'
-import { emptyAnswer, foundAnswer } from './answers.ts'
-import { leftRetries, obstacleOf } from './changeover.ts'
-import { Dispatcher } from './dispatcher.ts'
-import { KEYED_LIMITS, type KeyedHost, policyOf } from './host.ts'
-import { hold, type Operation, release } from './operations.ts'
-import type { Given, Want } from './serving.ts'
-import { shortName, topicLog } from './topicLog.ts'
-
-type Needs = Pick<
-  ConsumeContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'term'
-  | 'topics'
-  | 'groups'
-  | 'limits'
-  | 'stats'
-  | 'gate'
-  | 'storeHost'
->
+import { checkPop } from '../delivery/checks.ts'
+import type {
+  DeadLetter,
+  DeliveryMode,
+  InvisibleChange,
+  Lag,
+  MessageState,
+  QueuePosition,
+  Reset,
+  Tracked
+} from '../delivery/mode.ts'
+import type { PopPolls } from '../delivery/polls.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
+import { storeOffsets } from '../delivery/queueProgress.ts'
+import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
+import { keyHandlers } from './admin.ts'
+import { CHANGEOVER_LOOK_MS, leftRetries, obstacleOf } from './changeover.ts'
+import { Dispatchers } from './dispatchers.ts'
+import { policyOf } from './host.ts'
+import { messageState } from './messageState.ts'
+import { acknowledge, hold, pause, renew } from './operations.ts'
+import { keyLag, keyMetrics, keyProgress } from './progress.ts'
+import { keyNamed } from './topicLog.ts'
 
 /** Keys with open messages, of all groups. A new leader takes up a group's keys in one turn. */
 const KEYS_MAX = 500_000
-/** Failures in the records of all groups, bytes. Those of one group must fit into a command. */
-const FAILURE_BYTES_MAX = 4 * 1_048_576
-/** A group with less may exceed that limit fourfold: nine groups could fill it. */
-const FEW_FAILURE_BYTES = 32_768
-/** A dispatcher without requests for so long frees its memory, ms. */
-const UNUSED_MS = 300_000
-/** Shortest time between two log lines about one group and topic, ms. */
-const SAY_AGAIN_MS = 10_000
 
-interface Entry {
-  readonly dispatcher: Dispatcher
-  isUsed: boolean
-  /** Number of its held pops. */
-  held: number
-}
+/** Delivers from a retry topic, in no order. Resolves to null if it has nothing. */
+type TakeRetries = (pop: PopRequest, retry: TopicSettings) => Promise<RemotingCommand | null>
 
-/** Order by key on the leader (docs/order-by-key.md): one dispatcher for each topic and group. */
-export class KeyedService {
-  readonly #broker: Needs
+/** Order by key (docs/order-by-key.md): a message blocks its key, not its queue. */
+export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
+  readonly #broker: ConsumeContext
+  readonly #polls: PopPolls
+  readonly #takeRetries: TakeRetries
   readonly #limit: FairLimit
-  readonly #polls: LongPolls<PopRequest>
-  /** Ends a held pop. */
-  readonly #cancels = new Map<PopRequest, () => void>()
-  /** By topic, then by group. */
-  readonly #topics = new Map<string, Map<string, Entry>>()
-  /** Size of the failures that are on their way into the log, bytes by group. */
-  readonly #coming = new Shares()
-  /** Called when keys of a topic may have become free for a group. */
-  freed: (topic: string, group: string) => void = () => {}
+  readonly needsRetryQueues = false
+  /** A key's next message may lie in a queue that was closed. */
+  readonly readsClosedQueues = true
 
-  constructor(broker: Needs, room: PollRoom) {
-    const { store, platform } = broker
+  constructor(broker: ConsumeContext, polls: PopPolls, takeRetries: TakeRetries) {
     this.#broker = broker
+    this.#polls = polls
+    this.#takeRetries = takeRetries
     this.#limit = broker.limits.add({
       name: 'keys with open messages',
       ownedBy: 'group',
-      shares: () => store.tables.keyed.shares,
+      shares: () => this.#table.shares,
       max: () => KEYS_MAX
     })
-    this.#polls = new LongPolls(platform.clock, store, room, {
-      lookMs: POLL_LOOK_MS,
-      isOver: (pop, nowMs) => pop.isOver(nowMs),
-      left: pop => this.#cancels.get(pop)?.(),
-      again: () => {}
-    })
-    store.onApplied(({ arrivals, offsetsBack, tables }) => {
-      if (this.#topics.size === 0) return
-      for (const { topic } of arrivals) this.#wake(topic)
-      for (const { topic } of offsetsBack) this.#wake(topic)
-      if (tables.topics) this.#drop((_, topic) => !this.#isKeyed(topic))
-    })
+  }
+
+  get #table() {
+    return this.#broker.store.tables.keyed
+  }
+
+  /** @throws NotLeaderError */
+  get #dispatchers(): Dispatchers {
+    return this.#broker.term.get(Dispatchers)
+  }
+
+  handlers(): readonly Handler<ConsumeContext>[] {
+    return keyHandlers
   }
 
   lead(term: LeaderTerm): void {
-    term.every(UNUSED_MS, () =>
-      this.#drop(entry => {
-        const isUnused = !entry.isUsed && entry.dispatcher.isIdle
-        entry.isUsed = false
-        return isUnused
-      })
+    term.hold(new Dispatchers(this.#broker, term, this.#polls, this.#limit))
+  }
+
+  /** Leader only, as the lag: a sum over all members would count keys several times. */
+  metrics(families: Families): Promise<void> {
+    const { store, platform, term } = this.#broker
+    const groups = term.isActive ? [...this.#table.all()] : []
+    return keyMetrics(families, groups, store, new Pace(platform.clock))
+  }
+
+  serves(topic: string, group: string): boolean {
+    return this.#table.find(topic, group) !== undefined
+  }
+
+  accepts(pop: PopRequest): boolean {
+    const { topic, group } = pop
+    const broker = this.#broker
+    if (!isOrderedByKey(broker.topics.find(topic)?.attributes)) return false
+    // Until a group begins by key, its queues tell whether there is something to pop.
+    if (pop.code === RequestCode.NOTIFICATION)
+      return pop.order && (this.serves(topic, group) || obstacleOf(broker, topic, group) !== null)
+    // Gateways and proxies that do not know the topic's order yet would take held keys.
+    if (pop.order || pop.gateway !== undefined) return true
+    return (
+      broker.groups.find(group)?.['consumeMessageOrderly'] === true && this.serves(topic, group)
     )
-    term.onEnd(() => {
-      this.#drop(() => true)
-      this.#polls.wakeAll()
+  }
+
+  check(pop: PopRequest): TopicSettings | RemotingCommand {
+    return checkPop(pop, this.#broker)
+  }
+
+  /** Delivers first what unordered pops have left in a retry topic. */
+  async take(pop: PopRequest): Promise<RemotingCommand | null> {
+    if (!pop.order && pop.gateway !== undefined)
+      return response(ResponseCode.INVALID_PARAMETER, `${pop.topic} orders by key: pop it in order`)
+    const retry = leftRetries(this.#broker, pop.topic, pop.group)
+    const retried = retry === undefined ? null : await this.#takeRetries(pop, retry)
+    return retried ?? (await this.#dispatchers.pop(pop))
+  }
+
+  notify(asked: PopRequest): RemotingCommand | null {
+    const { topic, group } = asked
+    const { store, term } = this.#broker
+    return this.#polls.notify(asked, () => {
+      if (leftRetries(this.#broker, topic, group) !== undefined) return 0
+      if (!this.serves(topic, group)) return store.raft.timeMs() + CHANGEOVER_LOOK_MS
+      return term.find(Dispatchers)?.readyMs(topic, group) ?? 0
     })
   }
 
-  /** Counts the pops that wait. */
-  get waiting(): number {
-    return this.#polls.size
-  }
-
   waitingOf(topic: string, group: string): number {
-    return this.#topics.get(topic)?.get(group)?.held ?? 0
+    return this.#broker.term.find(Dispatchers)?.waitingOf(topic, group) ?? 0
   }
 
-  /** Returns whether ordered messages of the group were given out by key. */
-  serves(topic: string, group: string): boolean {
-    return this.#broker.store.tables.keyed.find(topic, group) !== undefined
+  owns({ topic, group }: PopQueueRef, isOrdered: boolean): boolean {
+    return isOrdered && this.serves(topic, group)
   }
 
-  /** Returns the log time from which a pop may find something; infinite if none would. */
-  readyMs(topic: string, group: string): number {
-    return this.#topics.get(topic)?.get(group)?.dispatcher.readyMs ?? 0
+  /** Its key waits for the acknowledgement all the same. */
+  outlivesLog(): boolean {
+    return true
   }
 
-  /** Resolves to whether it changed anything. Rejects as the operation, or as `Store.execute`. */
-  async run(topic: string, group: string, operation: Operation): Promise<boolean> {
-    return await this.#obtain(topic, group).dispatcher.run(operation)
+  /** Only a round of the dispatcher can tell. */
+  inFlight({ offsets }: PopAck): readonly number[] {
+    return offsets
   }
 
-  /** Runs an operation that stores a failure. Beyond the group's share, a short reason only. */
-  async runWith(
-    topic: string,
-    group: string,
-    failure: Failure | null,
-    operationOf: (kept: Failure | undefined) => Operation
-  ): Promise<boolean> {
-    if (failure === null) return await this.run(topic, group, operationOf(undefined))
-    const shares = this.#broker.store.tables.keyed.failureShares
-    const coming = this.#coming
-    const bytes = failureBytes(failure)
-    const own = shares.of(group) + coming.of(group) + bytes
-    const total = shares.total + coming.total + bytes
-    if (own + total > (own <= FEW_FAILURE_BYTES ? 4 : 1) * FAILURE_BYTES_MAX) {
-      const short = boundedFailure(failure.reason.slice(0, SHORT_REASON))
-      return await this.run(topic, group, operationOf(short))
-    }
-    coming.add(group, bytes)
-    try {
-      return await this.run(topic, group, operationOf(failure))
-    } finally {
-      coming.remove(group, bytes)
-    }
+  async ack({ topic, group, queueId, popTime, offsets }: PopAck): Promise<null> {
+    const messages = offsets.map(offset => ({ queueId, offset, popTime }))
+    await this.#dispatchers.run(topic, group, acknowledge(messages))
+    return null
+  }
+
+  async extend(change: InvisibleChange): Promise<RemotingCommand> {
+    const { queue, offset, handle, invisibleMs, keepsHandle, gateway } = change
+    const { popTime } = handle
+    const message = { queueId: queue.queueId, offset, popTime }
+    const failures = change.suspends ? 0 : (change.failures ?? 1)
+    const isFound = await this.#dispatchers.runWith(
+      queue.topic,
+      queue.group,
+      change.failure,
+      kept =>
+        keepsHandle
+          ? renew(message, invisibleMs)
+          : pause(message, invisibleMs, failures, gateway, kept)
+    )
+    if (!isFound && keepsHandle) return notInFlightResponse()
+    return changedResponse(handle, popTime, this.#broker.store.dates.wallMs() + invisibleMs)
+  }
+
+  async deadLetter(
+    letter: DeadLetter,
+    store: () => Promise<RemotingCommand>
+  ): Promise<RemotingCommand> {
+    if (await this.#holdsInstead(letter))
+      return response(ResponseCode.SUCCESS, null, { held: 'true' })
+    return await store()
   }
 
   /**
    * Holds a message's key if its group wants that instead of a dead letter. False if not. The
-   * `handle` of an earlier delivery has neither effect.
+   * handle of an earlier delivery has neither effect.
    */
-  async holdsInstead(
-    group: string,
-    message: StoredMessage,
-    handle: PopHandle | null,
-    failure: Failure | null
-  ): Promise<boolean> {
+  async #holdsInstead({ group, message, handle, failure }: DeadLetter): Promise<boolean> {
     const { topic, queueId, queueOffset: offset } = message
     const settings = this.#broker.groups.find(group)
-    if (settings === undefined || !this.serves(topic, group)) return false
-    if (!policyOf(settings).holds) return false
-    const place = { queueId, offset }
-    if (handle === null) return await this.runWith(topic, group, failure, kept => hold(place, kept))
-    if (handle.reviveQueueId !== POP_ORDER_REVIVE_QUEUE) return false
-    const delivered = { ...place, popTime: handle.popTime }
-    await this.runWith(topic, group, failure, kept => hold(delivered, kept))
+    if (settings === undefined || !policyOf(settings).holds) return false
+    if (handle === null)
+      return await this.#dispatchers.runWith(topic, group, failure, kept =>
+        hold({ queueId, offset }, kept)
+      )
+    const { reviveQueueId, popTime } = decodePopHandle(handle)
+    if (reviveQueueId !== POP_ORDER_REVIVE_QUEUE) return false
+    const delivered = { queueId, offset, popTime }
+    await this.#dispatchers.runWith(topic, group, failure, kept => hold(delivered, kept))
     return true
   }
 
-  /** Frees the keys that a dead gateway has. If that fails, they are free when their time ends. */
-  release(gateway: number): void {
-    for (const { topic, group, keys } of this.#broker.store.tables.keyed.all())
-      for (const { out } of keys.values()) {
-        if (out?.gateway !== gateway) continue
-        void this.#release(topic, group, gateway)
-        break
-      }
+  /** The log forgets the group's keys with it, and the dispatcher begins at the new offsets. */
+  reset(reset: Reset): Promise<null> {
+    return storeOffsets(reset, this.#broker)
   }
 
-  async #release(topic: string, group: string, gateway: number): Promise<void> {
-    try {
-      while (await this.run(topic, group, release(gateway)));
-    } catch (error) {
-      const fields = { topic, group, reason: reasonOf(error) }
-      this.#broker.logger.warn('Keys of a dead gateway wait for the end of their time', fields)
-    }
-  }
-
-  /** Serves a checked POP_MESSAGE. Resolves to null if it is held. */
-  pop(pop: PopRequest): Promise<RemotingCommand | null> {
-    const { store, platform } = this.#broker
-    const { connection } = pop
-    const entry = this.#obtain(pop.topic, pop.group)
-    let isHeld = false
-    let isFull = false
-    return new Promise((resolve, reject) => {
-      const respond = (answer: RemotingCommand): void => {
-        if (!isHeld) {
-          resolve(answer)
-          return
-        }
-        entry.held -= 1
-        this.#cancels.delete(pop)
-        this.#polls.wake(pop)
-        if (!connection.closed) connection.respond(pop, answer)
-      }
-      const want: Want = {
-        worker: shortName(pop.worker ?? connection.remoteAddress),
-        maxMessages: pop.maxMessages,
-        maxKeys: pop.maxKeys,
-        invisibleMs: pop.invisibleMs,
-        attempt: pop.attemptId ? shortName(pop.attemptId) : undefined,
-        gateway: pop.gateway,
-        fromMax: pop.fromMax,
-        mayWait: !pop.isOver(platform.clock.monotonicMs()),
-        accepts: stored => passesFilter(stored, pop),
-        // A pop without room would keep the others from their turn.
-        isGone: () =>
-          connection.closed || pop.maxMessages < 1 || 'code' in checkRead(pop, this.#broker, ''),
-        hold: () => {
-          isHeld = this.#polls.add(pop)
-          isFull = !isHeld
-          if (isFull) return false
-          entry.held += 1
-          this.#cancels.set(pop, () => entry.dispatcher.cancel(want))
-          resolve(null)
-          return true
-        },
-        answer: given =>
-          respond(
-            given === null
-              ? emptyAnswer(pop, store.dates.wallMs(), isFull)
-              : this.#found(pop, given)
-          ),
-        fail: error => {
-          if (!(error instanceof NotLeaderError)) {
-            const isBusy = error instanceof StoreError && error.reason === 'busy'
-            const code = isBusy ? ResponseCode.SYSTEM_BUSY : ResponseCode.SYSTEM_ERROR
-            respond(response(code, `the pop failed, try again: ${reasonOf(error)}`))
-          } else if (isHeld) want.answer(null)
-          else reject(error)
-        }
-      }
-      entry.dispatcher.pop(want)
-    })
-  }
-
-  #found(pop: PopRequest, given: Given): RemotingCommand {
-    const { stats, platform, config, store } = this.#broker
-    const tookMs = platform.clock.monotonicMs() - pop.arrivedMs
-    for (const { queueId, position, stored } of given.messages)
-      stats.got(pop.group, pop.topic, queueId, {
-        messages: 1,
-        bytes: stored.length,
-        tookMs,
-        behindBytes: store.lookups.endPosition - position - stored.length,
-        lastStoreMs: getStoreTimestamp(stored, 0)
-      })
-    return foundAnswer(pop, given, config.settings.brokerName)
-  }
-
-  #isKeyed(topic: string): boolean {
-    return isOrderedByKey(this.#broker.store.tables.topics.get(topic)?.attributes)
-  }
-
-  #wake(topic: string): void {
-    const groups = this.#topics.get(topic)
-    if (groups === undefined) return
-    for (const { dispatcher } of groups.values()) if (dispatcher.hasPops) dispatcher.wake()
-  }
-
-  /** Throws NotLeaderError. */
-  #obtain(topic: string, group: string): Entry {
-    this.#broker.term.throwIfEnded()
-    const groups = this.#topics.get(topic) ?? new Map<string, Entry>()
-    const entry = groups.get(group) ?? {
-      dispatcher: new Dispatcher(this.#hostOf(topic, group)),
-      isUsed: true,
-      held: 0
-    }
-    this.#topics.set(topic, groups.set(group, entry))
-    entry.isUsed = true
-    return entry
-  }
-
-  #drop(goes: (entry: Entry, topic: string) => boolean): void {
-    const { term } = this.#broker
-    for (const [topic, groups] of this.#topics) {
-      for (const [group, entry] of groups) {
-        if (!goes(entry, topic)) continue
-        groups.delete(group)
-        entry.dispatcher.stop(
-          term.isActive ? new Error(`topic ${topic} is no longer ordered by key`) : term.notLeader()
-        )
-      }
-      if (groups.size === 0) this.#topics.delete(topic)
-    }
-  }
-
-  #hostOf(topic: string, group: string): KeyedHost {
-    const { store, platform, logger } = this.#broker
-    let saidMs = Number.NEGATIVE_INFINITY
-    const warn = (text: string, error: unknown): void => {
-      if (platform.clock.monotonicMs() - saidMs < SAY_AGAIN_MS) return
-      saidMs = platform.clock.monotonicMs()
-      logger.warn(text, { topic, group, reason: reasonOf(error) })
-    }
+  async lag(topic: string, group: string): Promise<Lag> {
+    const progress = await keyProgress(this.#broker.store, topic, group, 0)
     return {
-      topic,
-      group,
-      clock: platform.clock,
-      log: topicLog(store, topic),
-      limits: KEYED_LIMITS,
-      tables: () => store.tables,
-      timeMs: () => store.raft.timeMs(),
-      wallMs: () => store.dates.wallMs(),
-      // RocketMQ's POP would begin with each queue's last message, without those before it.
-      firstOffset: (queueId, fromMax) =>
-        firstOffset(this.#broker, { group, topic, queueId }, fromMax, true),
-      isChangingOver: () => {
-        const obstacle = obstacleOf(this.#broker, topic, group)
-        if (obstacle === null) return false
-        warn('A group gets no keys until it has finished what it read otherwise', obstacle)
-        // Only a new pop looks into the retry topics.
-        if (leftRetries(this.#broker, topic, group) !== undefined)
-          for (const [pop, cancel] of this.#cancels)
-            if (pop.topic === topic && pop.group === group) cancel()
-        return true
-      },
-      // A dozen groups that each take half of what is free would leave nothing.
-      admitsKeys: () =>
-        store.tables.keyed.shares.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
-      commit: async change => (await store.execute({ type: 'keyedChange', change })).changed,
-      bury: (stored, failures, failure) => this.#bury(stored, { group, topic, failures }, failure),
-      changed: () => this.freed(topic, group),
-      warn
+      messages: progress.lag,
+      inFlight: progress.inFlight,
+      sinceMs: progress.oldestTimestamp || Number.POSITIVE_INFINITY,
+      unreadSinceMs: progress.unreadTimestamp || Number.POSITIVE_INFINITY
     }
   }
 
-  async #bury(
-    stored: Buffer,
-    from: { group: string; topic: string; failures: number },
-    failure: Failure | null
-  ): Promise<void> {
-    const { term, topics, stats, storeHost } = this.#broker
-    await topics.ensureDeadLetter(from.group)
-    const message = deadMessage(stored, from, storeHost, failure)
-    const outcome = await term.append([message])
-    if (!outcome.stored) throw new Error(`the dead letter was not stored: ${outcome.reason}`)
-    stats.put(message.topic, message.queueId, 1, storedBytes(message))
-    stats.sentToDeadLetters(from.topic, from.group, undefined)
+  /** Offsets stay at the oldest open message, while other keys have gone on. */
+  async backlog(topic: string, group: string, pace: Pace): Promise<number> {
+    await pace.step(this.#table.find(topic, group)?.keys.size ?? 0)
+    return await keyLag(this.#broker.store, topic, group)
+  }
+
+  async stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
+    const progress = this.#table.find(at.topic, at.group)
+    return progress === undefined
+      ? { state: 'UNKNOWN' }
+      : messageState(message, at, progress, this.#broker)
+  }
+
+  *gateways(): Iterable<number> {
+    for (const { keys } of this.#table.all())
+      for (const { out } of keys.values()) if (out?.gateway !== undefined) yield out.gateway
+  }
+
+  release(gateway: number): void {
+    this.#broker.term.find(Dispatchers)?.release(gateway)
+  }
+
+  blockersOf(key: string): number[] {
+    const name = keyNamed(() => key, 0)
+    return [...this.#table.all()].flatMap(
+      ({ keys }) => keys.get(name)?.out?.messages[0]?.position ?? []
+    )
   }
 }

@@ -1,15 +1,22 @@
 /** Lag and stuck keys of a group, from the log's records alone. */
+
 import { getStoreTimestamp, type KeyInfo, type KeyProgress } from '../../../protocol/index.ts'
-import { firstOpen, type KeyState, openMessages, type Store } from '../../../store/index.ts'
+import {
+  firstOpen,
+  type KeyedProgress,
+  type KeyState,
+  openMessages,
+  type Store
+} from '../../../store/index.ts'
+import { type Families, groupLabels, type Labels } from '../../core/families.ts'
+import type { Pace } from '../../core/largeAnswers.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */
 const SLOW_MS = 30_000
-export const STUCK_STATES = ['HELD', 'RETRYING', 'SLOW'] as const
+const STUCK_STATES = ['HELD', 'RETRYING', 'SLOW'] as const
 
 export interface KeySummary extends KeyProgress {
-  /** Stuck keys by state. */
-  readonly stuck: Readonly<Record<string, number>>
   /** Store time of the oldest message that was never given out; 0 if there is none. */
   readonly unreadTimestamp: number
 }
@@ -53,7 +60,6 @@ export async function keyProgress(
     store.tables.keyed.find(topic, group) ?? {}
   const nowMs = store.raft.timeMs()
   const sums = { inFlight: 0, keys: keys.size, stuckKeys: 0 }
-  const stuck: Record<string, number> = {}
   let open = 0
   let floor = cursor
   let unread = cursor
@@ -65,7 +71,6 @@ export async function keyProgress(
     const { out } = record
     if (out?.state === 'given' && out.visibleMs > nowMs && out.isVoid !== true)
       sums.inFlight += out.given
-    if (isStuck) stuck[state] = (stuck[state] ?? 0) + 1
     sums.stuckKeys += Number(isStuck)
     open += openMessages(record)
     floor = Math.min(floor, firstOpen(record))
@@ -102,7 +107,33 @@ export async function keyProgress(
     })
   }
   const oldestTimestamp = await timeFrom(floor)
-  return { lag, ...sums, oldestTimestamp, list, stuck, unreadTimestamp: await timeFrom(unread) }
+  return { lag, ...sums, oldestTimestamp, list, unreadTimestamp: await timeFrom(unread) }
+}
+
+/** Adds the open and the stuck keys of these groups to a scrape. */
+export async function keyMetrics(
+  families: Families,
+  groups: readonly KeyedProgress[],
+  store: Store,
+  pace: Pace
+): Promise<void> {
+  const open: [Labels, number][] = []
+  const stuck: [Labels, number][] = []
+  // The limit of values drops the last ones.
+  for (const { topic, group, keys } of groups.toSorted((a, b) => b.keys.size - a.keys.size)) {
+    await pace.step(1 + keys.size)
+    const nowMs = store.raft.timeMs()
+    const counts: Partial<Record<KeyInfo['state'], number>> = {}
+    for (const record of keys.values()) {
+      const state = stateOf(record, nowMs)
+      counts[state] = (counts[state] ?? 0) + 1
+    }
+    const labels = { ...groupLabels(topic, group), is_retry: 'false' }
+    open.push([labels, keys.size])
+    for (const state of STUCK_STATES) stuck.push([{ ...labels, state }, counts[state] ?? 0])
+  }
+  families.gauge('ledgermq_consumer_keys', 'Keys with open messages', open)
+  families.gauge('ledgermq_consumer_stuck_keys', 'Keys that are held, retried or slow', stuck)
 }
 
 function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {

@@ -1,12 +1,9 @@
-import { createHash } from 'node:crypto'
 import { ByteRange, findProperty, getPropertiesRange, orderKeyOf } from '../../../protocol/index.ts'
 import type { QueueUnit, Store } from '../../../store/index.ts'
+import { shortName } from '../../core/shortName.ts'
 
 /** A slice ends after so many bytes of messages. */
 const SLICE_BYTES = 4_194_304
-/** Longer names are replaced by their beginning and a hash, characters. */
-const NAME_LENGTH_MAX = 128
-const NAME_START_LENGTH = 96
 
 /** The queues of one topic. */
 export interface TopicLog {
@@ -166,12 +163,4 @@ function keyOf(stored: Buffer, position: number): string {
 export function keyNamed(property: (name: string) => string | undefined, position: number): string {
   const key = orderKeyOf(property)
   return key === undefined ? `@${position}` : shortName(key)
-}
-
-/** Returns a name of bounded length for a text that a client chose. */
-export function shortName(text: string): string {
-  if (text.length <= NAME_LENGTH_MAX) return text
-  const hash = createHash('sha256').update(text).digest('base64url').slice(0, 22)
-  // The copy mends a split surrogate pair, and lets the long text go.
-  return Buffer.from(`${text.slice(0, NAME_START_LENGTH)}~${hash}`).toString()
 }

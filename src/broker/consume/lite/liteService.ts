@@ -1,33 +1,16 @@
-import type { RemotingCommand } from '../../../protocol/index.ts'
 import { Feature } from '../../../raft/index.ts'
 import type { Families } from '../../core/families.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ConsumeContext, LightUse } from '../context.ts'
-import type { PopPath } from '../pop/popMode.ts'
+import type { PopPolls } from '../delivery/polls.ts'
 import { Audiences, queuesOf } from './audiences.ts'
 import { LiteExpiry } from './expiry.ts'
 import { liteInfoHandlers } from './info.ts'
 import { liteGroupOf } from './liteGroup.ts'
-import { PopLite } from './liteMode.ts'
+import { LiteMode } from './liteMode.ts'
 import { LiteSubscriptions } from './subscriptions.ts'
-
-type Needs = Pick<
-  ConsumeContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'term'
-  | 'producers'
-  | 'consumers'
-  | 'topics'
-  | 'groups'
-  | 'lite'
-  | 'stats'
-  | 'gate'
->
 
 const CLEARED_AT_ONCE = 5_000
 
@@ -36,42 +19,28 @@ const CLEARED_AT_ONCE = 5_000
  * clients rely on is in the log; which client has news is derived from it by the leader.
  */
 export class LiteService implements LightUse {
-  readonly #broker: Needs
+  readonly #broker: ConsumeContext
   readonly #subscriptions: LiteSubscriptions
   readonly #expiry: LiteExpiry
-  readonly #pops: PopLite
+  readonly mode: LiteMode
   #audiences: Audiences
   #beginning: Promise<void> | null = null
 
-  /** Takes messages by way of `path`. */
-  constructor(broker: Needs, path: PopPath) {
-    const { store } = broker
+  constructor(broker: ConsumeContext, polls: PopPolls) {
     const audiences = (): Audiences => this.#audiences
     this.#broker = broker
     this.#subscriptions = new LiteSubscriptions(broker, audiences)
     this.#expiry = new LiteExpiry(broker, this.#subscriptions, audiences)
-    this.#pops = new PopLite(broker, path, audiences)
+    this.mode = new LiteMode(broker, polls, audiences)
     this.#audiences = this.#newAudiences()
-    path.holds.lightFreed = (name, group) => {
-      const queue = store.tables.light.find(name)
-      if (queue !== undefined) this.#audiences.freed(queue, group)
-    }
   }
 
   handlers(): Handler<ConsumeContext>[] {
-    return [
-      this.#pops.handler,
-      this.#subscriptions.handler,
-      ...liteInfoHandlers(() => this.#audiences)
-    ]
-  }
-
-  notify(request: RemotingCommand, caller: Caller): Promise<RemotingCommand | null> {
-    return this.#pops.handle(request, caller)
+    return [this.#subscriptions.handler, ...liteInfoHandlers(() => this.#audiences)]
   }
 
   get waiting(): number {
-    return this.#pops.waiting
+    return this.mode.waiting
   }
 
   lead(term: LeaderTerm): void {
@@ -79,13 +48,14 @@ export class LiteService implements LightUse {
     this.#audiences.stop()
     this.#audiences = audiences
     this.#expiry.lead(term)
-    term.onApplied(({ lightArrivals, takenOver }) => {
+    term.onApplied(({ lightArrivals, offsetsBack, takenOver }) => {
+      for (const queue of offsetsBack) this.mode.announce(queue)
       for (const { queue } of lightArrivals) audiences.arrived(queue)
       for (const taken of takenOver) this.#subscriptions.notify(taken)
     })
     term.onEnd(() => {
       audiences.stop()
-      this.#pops.stop()
+      this.mode.stop()
     })
   }
 
@@ -134,6 +104,6 @@ export class LiteService implements LightUse {
       const lite = liteGroupOf(groups.find(group))
       return lite?.isWildcard === true ? lite.parent : null
     }
-    return new Audiences(platform.clock, store, parentOfWildcard, this.#pops.wake)
+    return new Audiences(platform.clock, store, parentOfWildcard, this.mode.wake)
   }
 }

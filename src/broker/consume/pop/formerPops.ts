@@ -1,8 +1,8 @@
 import { getStoreTimestamp, popRetryTopics, retryMarkOf } from '../../../protocol/index.ts'
 import type { PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type InFlight, placeOf } from './inFlight.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
+import { type InFlight, placeOf } from './inFlight.ts'
 import { givenOut, Taken } from './take.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
@@ -24,17 +24,13 @@ export class FormerPops {
   readonly #broker: Needs
   readonly #inFlight: InFlight
   readonly #attempts = new Map<number, PopCheckpoint[]>()
-  #untilMs = 0
+  readonly #untilMs: number
 
+  /** Create it when this node leads and has applied all earlier entries. */
   constructor(broker: Needs, inFlight: InFlight) {
     this.#broker = broker
     this.#inFlight = inFlight
-  }
-
-  /** Begins its work. Call it when this node leads and has applied all earlier entries. */
-  start(): void {
-    const { platform, store } = this.#broker
-    this.#attempts.clear()
+    const { platform, store } = broker
     this.#untilMs = platform.clock.monotonicMs() + REPEATED_MS
     for (const checkpoint of store.tables.pops.all()) {
       const { attempt } = checkpoint
@@ -53,7 +49,7 @@ export class FormerPops {
     if (this.#attempts.size === 0) return null
     if (this.#broker.platform.clock.monotonicMs() > this.#untilMs) this.#attempts.clear()
     const { attempt } = pop
-    const batches = attempt === undefined || pop.order ? undefined : this.#attempts.get(attempt)
+    const batches = attempt === undefined ? undefined : this.#attempts.get(attempt)
     const own = batches?.filter(batch => isOf(batch, pop)) ?? []
     const popTime = Math.max(...own.map(batch => batch.popTime))
     const last = own.filter(batch => batch.popTime === popTime)

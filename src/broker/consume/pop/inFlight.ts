@@ -1,12 +1,10 @@
 import { endOfTurn } from '../../../platform/index.ts'
-import {
-  orderFreeMs,
-  type PopAck,
-  type PopChange,
-  type PopCheckpoint,
-  type PopCheckpointRef,
-  type PopQueueRef,
-  type Store
+import type {
+  PopAck,
+  PopChange,
+  PopCheckpoint,
+  PopCheckpointRef,
+  Store
 } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
@@ -30,11 +28,6 @@ export class InFlight {
 
   constructor(broker: Needs) {
     this.#broker = broker
-  }
-
-  /** Forgets which batches are being given out again: a leadership began or ended. */
-  reset(): void {
-    this.#reviving.clear()
   }
 
   /** Resolves when all earlier requests are applied. Rejects as `Store.execute`. */
@@ -62,12 +55,6 @@ export class InFlight {
   holding(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined {
     const checkpoint = this.#broker.store.tables.pops.holding(ref, offset)
     return checkpoint === undefined || this.#reviving.has(checkpoint) ? undefined : checkpoint
-  }
-
-  /** Returns whether no ordered batch blocks the queue. */
-  isFree(queue: PopQueueRef): boolean {
-    const { store } = this.#broker
-    return orderFreeMs(store.tables.popOrder(queue)) <= store.raft.timeMs()
   }
 
   /**

@@ -1,2 +1,3 @@
+export { ConcurrentMode } from './concurrentMode.ts'
 export { placeOf } from './inFlight.ts'
-export { PopService } from '../delivery/popService.ts'
+export { OrderedMode } from './orderedMode.ts'

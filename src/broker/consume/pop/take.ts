@@ -4,7 +4,6 @@ import {
   getTotalSize,
   isLightQueue,
   POP_ORDER_REVIVE_QUEUE,
-  RETRY_PREFIX,
   retryMarkOf,
   topicTypeOf
 } from '../../../protocol/index.ts'
@@ -21,13 +20,13 @@ import {
   type TopicSettings
 } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { isYoungQueue, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { firstOffset } from '../delivery/firstOffset.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
+import { underOwnTopic } from '../delivery/retryMessage.ts'
 import type { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
-import { underOwnTopic } from '../delivery/retryMessage.ts'
 
 /** Time for which a pop waits for the bucket, over all of its queues, ms. */
 const BUCKET_WAIT_MS = 2_500
@@ -452,27 +451,6 @@ export class Taker {
     }
     return this.#positions.move(queue, next, command)
   }
-}
-
-/** Returns where a group without an offset begins in a queue. See `PopRequest` for the flags. */
-export async function firstOffset(
-  { store, config }: Pick<ConsumeContext, 'config' | 'store'>,
-  { group, topic, queueId }: PopQueueRef,
-  fromMax: boolean,
-  fromNext = false
-): Promise<number> {
-  const minOffset = store.queues.minOffset(topic, queueId)
-  if (!fromMax || topic.startsWith(RETRY_PREFIX) || precedesTopic(store, group, topic))
-    return minOffset
-  // gRPC clients cannot ask for the beginning, and would get only a part of the table.
-  if (store.tables.compacted.has(topic)) return minOffset
-  const queue = { topic, queueId }
-  if (config.values.initPopOffsetByCheckMsgInMem && (await isYoungQueue(store, queue)))
-    return minOffset
-  const afterFork = fromNext ? null : await recentForkOffset(store, queue)
-  return (
-    afterFork ?? Math.max(minOffset, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
-  )
 }
 
 /**

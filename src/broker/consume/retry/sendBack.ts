@@ -1,6 +1,5 @@
 import { redeliveryNeeds, type Sender, SUB, topicNeed } from '../../../access/index.ts'
 import {
-  decodePopHandle,
   decodeStoredMessage,
   encodeHost,
   encodeProperties,
@@ -34,7 +33,6 @@ import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { ILLEGAL, IN_BATCH, IN_PLACE, type Intake } from '../../produce/intake/index.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { KeyedService } from '../keyed/index.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3
@@ -56,7 +54,7 @@ interface SendBack {
  * dead letters. RocketMQ does not know three fields: `reason` and `stack`, which the copy keeps,
  * and `extraInfo`, the handle of a popped message.
  */
-export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler<ConsumeContext> {
+export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
   return {
     code: RequestCode.CONSUMER_SEND_MSG_BACK,
     needsLeader: true,
@@ -79,20 +77,17 @@ export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler<C
         )
       const bytes = await broker.store.lookups.namedMessage(offset)
       const message = bytes === null ? null : decodeStoredMessage(bytes)
-      // Keys need no retry queues.
-      const isOfKey = delayLevel < 0 && message !== null && keyed.serves(message.topic, groupName)
-      if (group.retryQueueNums <= 0 && !isOfKey) return response(ResponseCode.SUCCESS)
+      const isGivenUp = delayLevel < 0 && message !== null
+      const mode = isGivenUp ? broker.modes.forGroup(message.topic, groupName) : null
+      if (group.retryQueueNums <= 0 && mode?.needsRetryQueues !== false)
+        return response(ResponseCode.SUCCESS)
       if (bytes === null || message === null)
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
       const sender = clientOf(request, caller)
       const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
       const refusal = await messageRefusal(bytes, sender, broker, needsOf)
       if (refusal !== null) return refusal
-      const handle = isOfKey ? optionalText(fields, 'extraInfo') : null
-      const popped = handle ? decodePopHandle(handle) : null
       const failure = failureIn(fields)
-      if (isOfKey && (await keyed.holdsInstead(groupName, message, popped, failure)))
-        return response(ResponseCode.SUCCESS, null, { held: 'true' })
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)
       // A message in a retry topic of POP does not name the topic that it was popped from.
@@ -101,7 +96,7 @@ export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler<C
         message.properties.set(MessageProperty.RETRY_TOPIC, origin)
       const given =
         request.version >= Version.V3_4_9 ? optionalInt(fields, 'maxReconsumeTimes') : null
-      return await putBack(broker, intake, {
+      const back: SendBack = {
         group,
         bytes,
         message,
@@ -110,7 +105,11 @@ export function consumerSendBack(intake: Intake, keyed: KeyedService): Handler<C
         maxReconsumeTimes: retriesOf({ retryMaxTimes: given ?? group.retryMaxTimes }),
         unitMode: optionalBoolean(fields, 'unitMode') ?? false,
         owner: fields?.['Owner']
-      })
+      }
+      const store = () => putBack(broker, intake, back)
+      if (mode === null) return await store()
+      const handle = optionalText(fields, 'extraInfo') || null
+      return await mode.deadLetter({ group: groupName, message, handle, failure }, store)
     }
   }
 }

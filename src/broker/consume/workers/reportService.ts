@@ -18,8 +18,8 @@ import { Shares } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
-import { shortName } from '../keyed/index.ts'
 import { teamOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'gate'>

@@ -1,0 +1,25 @@
+import { RETRY_PREFIX } from '../../../protocol/index.ts'
+import type { PopQueueRef } from '../../../store/index.ts'
+import { isYoungQueue, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
+import type { ConsumeContext } from '../context.ts'
+
+/** Returns where a group without an offset begins in a queue. See `PopRequest` for the flags. */
+export async function firstOffset(
+  { store, config }: Pick<ConsumeContext, 'config' | 'store'>,
+  { group, topic, queueId }: PopQueueRef,
+  fromMax: boolean,
+  fromNext = false
+): Promise<number> {
+  const minOffset = store.queues.minOffset(topic, queueId)
+  if (!fromMax || topic.startsWith(RETRY_PREFIX) || precedesTopic(store, group, topic))
+    return minOffset
+  // gRPC clients cannot ask for the beginning, and would get only a part of the table.
+  if (store.tables.compacted.has(topic)) return minOffset
+  const queue = { topic, queueId }
+  if (config.values.initPopOffsetByCheckMsgInMem && (await isYoungQueue(store, queue)))
+    return minOffset
+  const afterFork = fromNext ? null : await recentForkOffset(store, queue)
+  return (
+    afterFork ?? Math.max(minOffset, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
+  )
+}

@@ -1,0 +1,140 @@
+import type {
+  Failure,
+  MessageCopy,
+  PopHandle,
+  QueueTable,
+  RemotingCommand,
+  StoredMessage
+} from '../../../protocol/index.ts'
+import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import type { Caller } from '../../core/caller.ts'
+import type { Pace } from '../../core/largeAnswers.ts'
+import type { PopRequest } from './popRequest.ts'
+
+/**
+ * The progress of groups that read in one way. For pulling groups this is all that the broker has:
+ * their clients do the rest of a `DeliveryMode`.
+ */
+export interface GroupProgress {
+  /** Whether a group without retry queues has no dead letters either. */
+  readonly needsRetryQueues: boolean
+  /** Whether it delivers from queues beyond `readQueueNums`. */
+  readonly readsClosedQueues?: boolean
+  /** Returns whether the group reads the topic in this mode. */
+  serves(topic: string, group: string): boolean
+  /** Handles a message that its consumer gave up. `store` puts it into the dead letter queue. */
+  deadLetter(letter: DeadLetter, store: () => Promise<RemotingCommand>): Promise<RemotingCommand>
+  /** Moves the group, also while it runs. Resolves to a rejection, or to null. Leader only. */
+  reset(reset: Reset): Promise<RemotingCommand | null>
+  lag(topic: string, group: string, pace: Pace): Promise<Lag>
+  /** Counts the open messages. Only for modes whose consumer offsets don't tell that. */
+  backlog?(topic: string, group: string, pace: Pace): Promise<number>
+  /** Resolves to what the group has done with a message. */
+  stateOf(message: Tracked, at: QueuePosition): Promise<MessageState>
+}
+
+/**
+ * One way in which the broker delivers messages and keeps track of them. Request handlers choose
+ * the mode once, in `DeliveryModes`, and know none by name.
+ *
+ * Methods that write run on the leader, and reject as `Store.execute`.
+ */
+export interface DeliveryMode extends GroupProgress {
+  /** Parses a pop or a notification in a form of its own. Returns null for other requests. */
+  parse?(request: RemotingCommand, caller: Caller): PopRequest | null
+  /** Returns whether a pop or a notification is for this mode. */
+  accepts(pop: PopRequest): boolean
+  /** Returns the pop's topic, or a rejection. */
+  check(pop: PopRequest): TopicSettings | RemotingCommand
+  /** Delivers messages to a checked pop. Resolves to null if the pop is held. */
+  take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null>
+  /** Responds whether a pop would find something. Returns null if the request is held. */
+  notify(asked: PopRequest): RemotingCommand | null
+  /** Counts the pops that it holds itself, outside of `PopPolls`. */
+  waitingOf?(topic: string, group: string): number
+
+  /** Resolves to the queue that delivered a message, if it isn't the one that the request names. */
+  queueOf?(request: RemotingCommand, named: PopQueueRef): Promise<PopQueueRef | null>
+  /** Returns whether a handle of the queue is from this mode. `isOrdered` is the handle's flag. */
+  owns(queue: PopQueueRef, isOrdered: boolean): boolean
+  /** Returns whether a message can still be acknowledged after retention has removed it. */
+  outlivesLog(queue: PopQueueRef, offset: number, handle: PopHandle): boolean
+  /** Returns those of the offsets that may be in flight. */
+  inFlight(ack: PopAck): readonly number[]
+  /** Acknowledges, and ignores what is no longer in flight. Resolves to a rejection, or to null. */
+  ack(ack: PopAck): Promise<RemotingCommand | null>
+  /** Changes the invisible time of a message, and resolves to the response. */
+  extend(change: InvisibleChange): Promise<RemotingCommand>
+
+  /** Returns the gateways that have messages in flight. */
+  gateways?(): Iterable<number>
+  /** Redelivers at once what a dead gateway has. */
+  release?(gateway: number): void
+  /** Returns the log positions of messages that block a name which the key index doesn't have. */
+  blockersOf?(name: string): number[]
+}
+
+/** CHANGE_MESSAGE_INVISIBLETIME; changeInvisible.ts explains the fields. */
+export interface InvisibleChange {
+  readonly queue: PopQueueRef
+  readonly offset: number
+  readonly handle: PopHandle
+  readonly invisibleMs: number
+  readonly keepsHandle: boolean
+  /** The delivery does not count. */
+  readonly suspends: boolean
+  readonly failures: number | null
+  readonly failure: Failure | null
+  readonly gateway: number | undefined
+}
+
+export interface DeadLetter {
+  readonly group: string
+  readonly message: StoredMessage
+  /** The encoded handle of its delivery; null if the request has none. */
+  readonly handle: string | null
+  readonly failure: Failure | null
+}
+
+export interface Reset {
+  readonly topic: TopicSettings
+  readonly group: string
+  /** Time in ms; -1 for the queue's end. */
+  readonly timestamp: number
+  /** Whether offsets may also move forward. */
+  readonly force: boolean
+  /** New offsets of the topic's queues. */
+  readonly offsets: QueueTable<number>
+  /** Whether the operator named one queue. */
+  readonly isOfOneQueue: boolean
+  /** `useServerSideResetOffset`: clients learn of it at their next pull. */
+  readonly isAtBroker: boolean
+  /** Whether the tool sets the offsets of an offline group itself, as those of 4.9 do. */
+  readonly toolSetsOffsets: boolean
+}
+
+/** Lag of a group on a topic. Times are wall clock in ms, infinite if no message waits. */
+export interface Lag {
+  /** Messages not consumed. */
+  messages: number
+  /** Messages delivered and not consumed. */
+  inFlight: number
+  /** Store time of the oldest of `messages`. */
+  sinceMs: number
+  /** Store time of the oldest message that was not delivered. */
+  unreadSinceMs: number
+}
+
+export function noLag(): Lag {
+  const never = Number.POSITIVE_INFINITY
+  return { messages: 0, inFlight: 0, sinceMs: never, unreadSinceMs: never }
+}
+
+export type Tracked = Pick<StoredMessage, 'physicalOffset' | 'properties'>
+
+/** Where a group reads a message. */
+export interface QueuePosition extends PopQueueRef {
+  readonly offset: number
+}
+
+export type MessageState = Pick<MessageCopy, 'state'> & Partial<MessageCopy>

@@ -1,0 +1,57 @@
+import {
+  POP_ORDER_REVIVE_QUEUE,
+  type RemotingCommand,
+  requiredInt,
+  requiredText
+} from '../../../protocol/index.ts'
+import type { PopQueueRef } from '../../../store/index.ts'
+import type { DeliveryMode, GroupProgress, Reset } from './mode.ts'
+import type { PopRequest } from './popRequest.ts'
+
+/** Chooses the delivery mode for a pop, a handle or a group: the first one that claims it. */
+export class DeliveryModes {
+  readonly all: readonly DeliveryMode[]
+  readonly #pull: GroupProgress
+
+  /** Every pop and every handle must be claimed by one of `all`. Other groups pull. */
+  constructor(all: readonly DeliveryMode[], pull: GroupProgress) {
+    this.all = all
+    this.#pull = pull
+  }
+
+  forPop(pop: PopRequest): DeliveryMode {
+    return this.all.find(mode => mode.accepts(pop))!
+  }
+
+  forHandle(queue: PopQueueRef, handle: { readonly reviveQueueId: number }): DeliveryMode {
+    const isOrdered = handle.reviveQueueId === POP_ORDER_REVIVE_QUEUE
+    return this.all.find(mode => mode.owns(queue, isOrdered))!
+  }
+
+  forGroup(topic: string, group: string): GroupProgress {
+    return this.all.find(mode => mode.serves(topic, group)) ?? this.#pull
+  }
+
+  /** Resolves to the queue of the message in flight that a request names. */
+  async queueOf(request: RemotingCommand): Promise<PopQueueRef> {
+    const named = {
+      group: requiredText(request.extFields, 'consumerGroup'),
+      topic: requiredText(request.extFields, 'topic'),
+      queueId: requiredInt(request.extFields, 'queueId')
+    }
+    for (const mode of this.all) {
+      const queue = mode.queueOf === undefined ? null : await mode.queueOf(request, named)
+      if (queue !== null) return queue
+    }
+    return named
+  }
+
+  /** As `GroupProgress.reset`. Also reaches members that pull while others of their group pop. */
+  async reset(reset: Reset): Promise<RemotingCommand | null> {
+    const { topic, group, isAtBroker } = reset
+    const mode = this.forGroup(topic.topicName, group)
+    const rejection = await mode.reset(reset)
+    if (rejection !== null || mode === this.#pull || isAtBroker) return rejection
+    return this.#pull.serves(topic.topicName, group) ? await this.#pull.reset(reset) : null
+  }
+}

@@ -1,0 +1,74 @@
+import type { RemotingCommand } from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { PollRoom } from '../../core/waiting/index.ts'
+import type { ConsumeContext } from '../context.ts'
+import { checkRead } from './checks.ts'
+import { PopCommits } from './commits.ts'
+import { PopHolds } from './holds.ts'
+import { type PopRequest, pollMsOf } from './popRequest.ts'
+import { notificationResponse } from './responses.ts'
+
+/** The pops and notifications that wait, for messages or for the log. All modes share them. */
+export class PopPolls {
+  readonly #broker: ConsumeContext
+  /** Monotonic end of each group's polls, ms. Keyed by its settings, so it goes with the group. */
+  readonly #polledUntil = new WeakMap<object, number>()
+  /** Limits the requests that wait, also those that a mode holds itself. */
+  readonly room: PollRoom
+  readonly pops: PopHolds
+  readonly notifications: PopHolds
+  readonly commits = new PopCommits()
+  /** Runs a held request again, and sends its response. */
+  readonly resume: (pop: PopRequest) => void
+
+  constructor(broker: ConsumeContext, resume: (pop: PopRequest) => void) {
+    const { limits, config, store } = broker
+    this.#broker = broker
+    this.resume = resume
+    this.room = new PollRoom(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
+    this.pops = new PopHolds(broker, this.room, resume)
+    this.notifications = new PopHolds(broker, this.room, resume)
+    store.onApplied(({ offsetsBack }) => {
+      for (const { topic, group, queueId } of offsetsBack) {
+        this.pops.offsetSet(topic, group, queueId)
+        this.notifications.offsetSet(topic, group, queueId)
+      }
+    })
+  }
+
+  lead(term: LeaderTerm): void {
+    this.notifications.lead(term)
+    this.pops.lead(term)
+  }
+
+  /** Records that the request's group polls. */
+  record(request: RemotingCommand): void {
+    const { store, platform } = this.#broker
+    const group = store.tables.groups.get(request.extFields?.['consumerGroup'] ?? '')
+    if (group === undefined) return
+    const untilMs = platform.clock.monotonicMs() + pollMsOf(request)
+    this.#polledUntil.set(group, Math.max(untilMs, this.#polledUntil.get(group) ?? 0))
+  }
+
+  /** Returns the monotonic end of the group's polls, ms; undefined if it has not polled here. */
+  polledUntil(name: string): number | undefined {
+    const group = this.#broker.store.tables.groups.get(name)
+    return group === undefined ? undefined : this.#polledUntil.get(group)
+  }
+
+  /**
+   * Responds to a NOTIFICATION, or holds it and returns null. `readyMs` returns the log time from
+   * which a pop may find something; infinite if none would.
+   */
+  notify(asked: PopRequest, readyMs: (topic: TopicSettings) => number): RemotingCommand | null {
+    const { store } = this.#broker
+    const topic = checkRead(asked, this.#broker, asked.connection.remoteAddress)
+    if ('code' in topic) return topic
+    const atMs = readyMs(topic)
+    const isReady = atMs <= store.raft.timeMs()
+    if (isReady || !store.ready) return notificationResponse(isReady)
+    const held = this.notifications.hold(asked, atMs)
+    return held === 'held' ? null : notificationResponse(false, held === 'full')
+  }
+}

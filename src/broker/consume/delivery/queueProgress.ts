@@ -1,0 +1,131 @@
+import { offsetMessageId, RETRY_PREFIX, type RemotingCommand } from '../../../protocol/index.ts'
+import type { Pace } from '../../core/largeAnswers.ts'
+import { isAwaited } from '../../metadata/groups/index.ts'
+import { isStatic } from '../../metadata/staticTopics/index.ts'
+import type { ConsumeContext } from '../context.ts'
+import {
+  type DeadLetter,
+  type GroupProgress,
+  type Lag,
+  type MessageState,
+  noLag,
+  type QueuePosition,
+  type Reset,
+  type Tracked
+} from './mode.ts'
+
+/** The progress of a group that goes through each queue from its consumer offset. */
+export abstract class QueueProgress implements GroupProgress {
+  protected readonly broker: ConsumeContext
+  readonly needsRetryQueues = true
+
+  constructor(broker: ConsumeContext) {
+    this.broker = broker
+  }
+
+  abstract serves(topic: string, group: string): boolean
+
+  deadLetter(_letter: DeadLetter, store: () => Promise<RemotingCommand>): Promise<RemotingCommand> {
+    return store()
+  }
+
+  reset(reset: Reset): Promise<RemotingCommand | null> {
+    return storeOffsets(reset, this.broker)
+  }
+
+  async lag(topic: string, group: string, pace: Pace): Promise<Lag> {
+    const { store, stats, topics } = this.broker
+    const { tables, queues, lookups } = store
+    const lag = noLag()
+    const settings = topics.find(topic)
+    if (settings === undefined) return lag
+    const readsAll = topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic)
+    // As in 5.3, a group that has consumed nothing yet is not behind: it may start at the end.
+    if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return lag
+    for (let queueId = 0; queueId < settings.readQueueNums; queueId++) {
+      await pace.step()
+      const first = Math.max(0, queues.minOffset(topic, queueId))
+      const end = queues.maxOffset(topic, queueId)
+      const stored = tables.consumerOffset(group, topic, queueId)
+      if (stored < 0 && !readsAll && !queues.isUntrimmed(topic, queueId)) continue
+      // Deleted messages have no time, and no longer wait.
+      const consumed = Math.min(end, Math.max(first, stored))
+      const givenOut = stats.pulledOffset(group, topic, queueId, { consumed, end })
+      // A pop moves the offset before its messages are acknowledged.
+      const queue = { group, topic, queueId }
+      const popped = tables.pops.inFlight(queue)
+      const oldest = Math.min(consumed, Math.max(first, tables.pops.ranges(queue)[0]?.[0] ?? end))
+      lag.messages += queues.count(topic, queueId, consumed, end) + popped
+      lag.inFlight += queues.count(topic, queueId, consumed, givenOut) + popped
+      const storedMs = async (offset: number): Promise<number> => {
+        const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, true) : -1
+        return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
+      }
+      const sinceMs = await storedMs(oldest)
+      lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
+      const unreadMs = givenOut === oldest ? sinceMs : await storedMs(givenOut)
+      lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
+    }
+    return lag
+  }
+
+  async stateOf(_message: Tracked, at: QueuePosition): Promise<MessageState> {
+    const { store, topics, consumers, stats } = this.broker
+    const { group, topic, queueId, offset } = at
+    const settings = topics.find(topic)
+    if (settings !== undefined && isStatic(settings)) return { state: 'UNKNOWN' }
+    if (consumers.find(group)?.messageModel === 'BROADCASTING') return { state: 'BROADCAST' }
+    if (isPassed(at, this.broker)) return { state: 'PASSED' }
+    const stored = store.tables.consumerOffset(group, topic, queueId)
+    const consumed = store.queues.resolve(
+      topic,
+      queueId,
+      Math.max(stored, store.queues.minOffset(topic, queueId))
+    )
+    const clientId = store.tables.lockOwner(group, at, store.raft.timeMs())
+    const isPopped = store.tables.popOrder(at)?.messages.some(each => !each.acknowledged) === true
+    // Deliveries to a member that has gone since don't count.
+    const pulled =
+      consumers.find(group) === undefined
+        ? consumed
+        : stats.pulledOffset(group, topic, queueId, { consumed, end: offset + 1 })
+    if (offset > consumed && (isPopped || (clientId !== null && pulled > consumed))) {
+      const first = await store.lookups.unit(topic, queueId, consumed)
+      return { state: 'BEHIND', blockerId: messageIdAt(first?.physicalOffset, this.broker) }
+    }
+    if (pulled <= offset) return { state: 'QUEUED' }
+    return { state: 'FETCHED', clientId: clientId ?? '', isBlocking: clientId !== null }
+  }
+}
+
+/** Writes the offsets of a reset to the log. That also voids the group's ordered deliveries. */
+export async function storeOffsets(reset: Reset, broker: ConsumeContext): Promise<null> {
+  const { group } = reset
+  const topic = reset.topic.topicName
+  const offsets = reset.offsets.map(([{ queueId }, offset]) => ({ group, topic, queueId, offset }))
+  if (reset.isAtBroker) {
+    await broker.resets.put(group, topic, offsets)
+    broker.holds.wake(topic)
+  } else await broker.store.execute({ type: 'setOffsets', offsets })
+  return null
+}
+
+/** Returns whether the group's consumer offset is after the position. */
+export function isPassed(
+  { group, topic, queueId, offset }: QueuePosition,
+  { store }: Pick<ConsumeContext, 'store'>
+): boolean {
+  return store.tables.consumerOffset(group, topic, queueId) > offset
+}
+
+/** Converts a log time to the time of day. */
+export function wallMsOf(logMs: number, { store }: Pick<ConsumeContext, 'store'>): number {
+  return Math.round(store.dates.wallMs() + logMs - store.raft.timeMs())
+}
+
+export function messageIdAt(
+  position: number | undefined,
+  { storeHost }: Pick<ConsumeContext, 'storeHost'>
+): string {
+  return position === undefined ? '' : offsetMessageId(storeHost, position)
+}

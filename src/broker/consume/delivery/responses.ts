@@ -1,0 +1,114 @@
+/** The responses of all delivery modes. */
+import {
+  msgOffsetInfo,
+  POP_ORDER_REVIVE_QUEUE,
+  type PopHandle,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  response,
+  startOffsetInfo
+} from '../../../protocol/index.ts'
+import type { PopRequest } from './popRequest.ts'
+
+/** What a pop's response says with or without messages. */
+export interface PopHead {
+  /** Time of day, ms. */
+  readonly popTime: number
+  readonly reviveQueueId: number
+  /** Messages that remain in all queues together. */
+  readonly restNum: number
+}
+
+/** The messages of one queue in a response. */
+export interface DeliveredQueue {
+  readonly mark: string
+  readonly queueId: number
+  readonly startOffset: number
+  readonly offsets: readonly number[]
+  /** Earlier deliveries of each message, if the queue is ordered. */
+  readonly retries?: readonly number[] | undefined
+}
+
+export function foundResponse(
+  pop: PopRequest,
+  head: PopHead,
+  queues: readonly DeliveredQueue[],
+  messages: readonly Buffer[]
+): RemotingCommand {
+  const fields = fieldsOf(pop, head, queues)
+  return response(ResponseCode.SUCCESS, 'FOUND', fields, Buffer.concat(messages))
+}
+
+/** `isFull`: a limit kept the pop from waiting. */
+export function emptyResponse(pop: PopRequest, head: PopHead, isFull = false): RemotingCommand {
+  const code = isFull ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT
+  return response(code, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop, head, []))
+}
+
+/** Returns the head of a mode that delivers in order, and doesn't count what remains. */
+export function orderedHead(popTime: number): PopHead {
+  return { popTime, reviveQueueId: POP_ORDER_REVIVE_QUEUE, restNum: 0 }
+}
+
+function fieldsOf(
+  pop: PopRequest,
+  { popTime, reviveQueueId, restNum }: PopHead,
+  queues: readonly DeliveredQueue[]
+): Record<string, string> {
+  const times = { popTime: String(popTime), invisibleTime: String(pop.invisibleMs) }
+  // This request has another response header: each message carries its own offset.
+  if (pop.code === RequestCode.POP_LITE_MESSAGE) {
+    const counts = queues.flatMap(({ offsets, retries }) => retries ?? offsets.map(() => 0))
+    return { ...times, reviveQid: String(POP_ORDER_REVIVE_QUEUE), orderCountInfo: counts.join(';') }
+  }
+  const isOrdered = pop.order || reviveQueueId === POP_ORDER_REVIVE_QUEUE
+  return {
+    ...times,
+    reviveQid: String(reviveQueueId),
+    restNum: String(restNum),
+    startOffsetInfo: startOffsetInfo(queues),
+    msgOffsetInfo: msgOffsetInfo(queues),
+    ...(isOrdered ? { orderCountInfo: queues.flatMap(orderCountsOf).join(';') } : {})
+  }
+}
+
+/** Returns the delivery counts message by message, and for old clients the least of them. */
+function orderCountsOf({ mark, queueId, offsets, retries }: DeliveredQueue): string[] {
+  if (retries === undefined) return []
+  const again = retries.flatMap((count, i) =>
+    count > 0 ? `${mark} qo${queueId}%${offsets[i]} ${count}` : []
+  )
+  return [...again, `${mark} ${queueId} ${Math.min(...retries)}`]
+}
+
+export function logBusyResponse(): RemotingCommand {
+  return response(ResponseCode.SYSTEM_BUSY, 'the log takes nothing now, try again')
+}
+
+export function notificationResponse(hasMsg: boolean, pollingFull = false): RemotingCommand {
+  return response(ResponseCode.SUCCESS, null, {
+    hasMsg: String(hasMsg),
+    pollingFull: String(pollingFull)
+  })
+}
+
+/** Returns the response to a change of the invisible time. `visibleMs` is the time of day. */
+export function changedResponse(
+  { reviveQueueId }: PopHandle,
+  popTime: number,
+  visibleMs: number
+): RemotingCommand {
+  return response(ResponseCode.SUCCESS, null, {
+    popTime: String(popTime),
+    invisibleTime: String(visibleMs - popTime),
+    reviveQid: String(reviveQueueId)
+  })
+}
+
+export function notInFlightResponse(): RemotingCommand {
+  return response(
+    ResponseCode.NO_MESSAGE,
+    'the message is no longer in flight: it was acknowledged, or its time was over'
+  )
+}

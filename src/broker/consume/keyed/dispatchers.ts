@@ -1,0 +1,343 @@
+import { reasonOf } from '../../../platform/index.ts'
+import {
+  boundedFailure,
+  type Failure,
+  getStoreTimestamp,
+  isOrderedByKey,
+  type RemotingCommand,
+  ResponseCode,
+  response
+} from '../../../protocol/index.ts'
+import { NotLeaderError } from '../../../raft/index.ts'
+import {
+  failureBytes,
+  passesFilter,
+  SHORT_REASON,
+  Shares,
+  StoreError
+} from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { shortName } from '../../core/shortName.ts'
+import { storedBytes } from '../../core/stats/index.ts'
+import { LongPolls } from '../../core/waiting/index.ts'
+import type { ConsumeContext } from '../context.ts'
+import { checkRead } from '../delivery/checks.ts'
+import { firstOffset } from '../delivery/firstOffset.ts'
+import type { PopHolds } from '../delivery/holds.ts'
+import type { PopPolls } from '../delivery/polls.ts'
+import { POLL_LOOK_MS, type PopRequest } from '../delivery/popRequest.ts'
+import { emptyResponse, orderedHead } from '../delivery/responses.ts'
+import { deadMessage } from '../delivery/retryMessage.ts'
+import { leftRetries, obstacleOf } from './changeover.ts'
+import { Dispatcher } from './dispatcher.ts'
+import { KEYED_LIMITS, type KeyedHost } from './host.ts'
+import { type Operation, release } from './operations.ts'
+import { responseOf } from './response.ts'
+import type { Given, Want } from './serving.ts'
+import { topicLog } from './topicLog.ts'
+
+type Needs = Pick<
+  ConsumeContext,
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'groups'
+  | 'limits'
+  | 'stats'
+  | 'gate'
+  | 'storeHost'
+>
+
+/** Failures in the records of all groups, bytes. Those of one group must fit into a command. */
+const FAILURE_BYTES_MAX = 4 * 1_048_576
+/** A group with less may exceed that limit fourfold: nine groups could fill it. */
+const FEW_FAILURE_BYTES = 32_768
+/** A dispatcher without requests for so long frees its memory, ms. */
+const UNUSED_MS = 300_000
+/** Shortest time between two log lines about one group and topic, ms. */
+const SAY_AGAIN_MS = 10_000
+
+interface Entry {
+  readonly dispatcher: Dispatcher
+  isUsed: boolean
+  /** Number of its held pops. */
+  held: number
+}
+
+/** The dispatchers of one leader term, one for each topic and group, and the pops that they hold. */
+export class Dispatchers {
+  readonly #broker: Needs
+  readonly #term: LeaderTerm
+  readonly #limit: FairLimit
+  readonly #notifications: PopHolds
+  readonly #polls: LongPolls<PopRequest>
+  /** Ends a held pop. */
+  readonly #cancels = new Map<PopRequest, () => void>()
+  /** By topic, then by group. */
+  readonly #topics = new Map<string, Map<string, Entry>>()
+  /** Size of the failures that are on their way into the log, bytes by group. */
+  readonly #coming = new Shares()
+
+  /** `limit` bounds the keys with open messages. */
+  constructor(
+    broker: Needs,
+    term: LeaderTerm,
+    { room, notifications }: PopPolls,
+    limit: FairLimit
+  ) {
+    const { store, platform } = broker
+    this.#broker = broker
+    this.#term = term
+    this.#limit = limit
+    this.#notifications = notifications
+    this.#polls = new LongPolls(platform.clock, store, room, {
+      lookMs: POLL_LOOK_MS,
+      isOver: (pop, nowMs) => pop.isOver(nowMs),
+      left: pop => this.#cancels.get(pop)?.(),
+      again: () => {}
+    })
+    term.onApplied(({ arrivals, offsetsBack, tables }) => {
+      if (this.#topics.size === 0) return
+      for (const { topic } of arrivals) this.#wake(topic)
+      for (const { topic } of offsetsBack) this.#wake(topic)
+      if (tables.topics) this.#drop((_, topic) => !this.#isKeyed(topic))
+    })
+    term.every(UNUSED_MS, () =>
+      this.#drop(entry => {
+        const isUnused = !entry.isUsed && entry.dispatcher.isIdle
+        entry.isUsed = false
+        return isUnused
+      })
+    )
+    term.onEnd(() => {
+      this.#drop(() => true)
+      this.#polls.wakeAll()
+    })
+  }
+
+  waitingOf(topic: string, group: string): number {
+    return this.#topics.get(topic)?.get(group)?.held ?? 0
+  }
+
+  /** Returns the log time from which a pop may find something; infinite if none would. */
+  readyMs(topic: string, group: string): number {
+    return this.#topics.get(topic)?.get(group)?.dispatcher.readyMs ?? 0
+  }
+
+  /** Resolves to whether it changed anything. Rejects as the operation, or as `Store.execute`. */
+  async run(topic: string, group: string, operation: Operation): Promise<boolean> {
+    return await this.#obtain(topic, group).dispatcher.run(operation)
+  }
+
+  /** Runs an operation that stores a failure. Beyond the group's share, a short reason only. */
+  async runWith(
+    topic: string,
+    group: string,
+    failure: Failure | null,
+    operationOf: (kept: Failure | undefined) => Operation
+  ): Promise<boolean> {
+    if (failure === null) return await this.run(topic, group, operationOf(undefined))
+    const shares = this.#broker.store.tables.keyed.failureShares
+    const coming = this.#coming
+    const bytes = failureBytes(failure)
+    const own = shares.of(group) + coming.of(group) + bytes
+    const total = shares.total + coming.total + bytes
+    if (own + total > (own <= FEW_FAILURE_BYTES ? 4 : 1) * FAILURE_BYTES_MAX) {
+      const short = boundedFailure(failure.reason.slice(0, SHORT_REASON))
+      return await this.run(topic, group, operationOf(short))
+    }
+    coming.add(group, bytes)
+    try {
+      return await this.run(topic, group, operationOf(failure))
+    } finally {
+      coming.remove(group, bytes)
+    }
+  }
+
+  /** Frees the keys that a dead gateway has. If that fails, they are free when their time ends. */
+  release(gateway: number): void {
+    for (const { topic, group, keys } of this.#broker.store.tables.keyed.all())
+      for (const { out } of keys.values()) {
+        if (out?.gateway !== gateway) continue
+        void this.#release(topic, group, gateway)
+        break
+      }
+  }
+
+  async #release(topic: string, group: string, gateway: number): Promise<void> {
+    try {
+      while (await this.run(topic, group, release(gateway)));
+    } catch (error) {
+      const fields = { topic, group, reason: reasonOf(error) }
+      this.#broker.logger.warn('Keys of a dead gateway wait for the end of their time', fields)
+    }
+  }
+
+  /** Serves a checked POP_MESSAGE. Resolves to null if it is held. */
+  pop(pop: PopRequest): Promise<RemotingCommand | null> {
+    const { store, platform } = this.#broker
+    const { connection } = pop
+    const entry = this.#obtain(pop.topic, pop.group)
+    let isHeld = false
+    let isFull = false
+    return new Promise((resolve, reject) => {
+      const respond = (answer: RemotingCommand): void => {
+        if (!isHeld) {
+          resolve(answer)
+          return
+        }
+        entry.held -= 1
+        this.#cancels.delete(pop)
+        this.#polls.wake(pop)
+        if (!connection.closed) connection.respond(pop, answer)
+      }
+      const want: Want = {
+        worker: shortName(pop.worker ?? connection.remoteAddress),
+        maxMessages: pop.maxMessages,
+        maxKeys: pop.maxKeys,
+        invisibleMs: pop.invisibleMs,
+        attempt: pop.attemptId ? shortName(pop.attemptId) : undefined,
+        gateway: pop.gateway,
+        fromMax: pop.fromMax,
+        mayWait: !pop.isOver(platform.clock.monotonicMs()),
+        accepts: stored => passesFilter(stored, pop),
+        // A pop without room would keep the others from their turn.
+        isGone: () =>
+          connection.closed || pop.maxMessages < 1 || 'code' in checkRead(pop, this.#broker, ''),
+        hold: () => {
+          isHeld = this.#polls.add(pop)
+          isFull = !isHeld
+          if (isFull) return false
+          entry.held += 1
+          this.#cancels.set(pop, () => entry.dispatcher.cancel(want))
+          resolve(null)
+          return true
+        },
+        answer: given =>
+          respond(
+            given === null
+              ? emptyResponse(pop, orderedHead(store.dates.wallMs()), isFull)
+              : this.#found(pop, given)
+          ),
+        fail: error => {
+          if (!(error instanceof NotLeaderError)) {
+            const isBusy = error instanceof StoreError && error.reason === 'busy'
+            const code = isBusy ? ResponseCode.SYSTEM_BUSY : ResponseCode.SYSTEM_ERROR
+            respond(response(code, `the pop failed, try again: ${reasonOf(error)}`))
+          } else if (isHeld) want.answer(null)
+          else reject(error)
+        }
+      }
+      entry.dispatcher.pop(want)
+    })
+  }
+
+  #found(pop: PopRequest, given: Given): RemotingCommand {
+    const { stats, platform, config, store } = this.#broker
+    const tookMs = platform.clock.monotonicMs() - pop.arrivedMs
+    for (const { queueId, position, stored } of given.messages)
+      stats.got(pop.group, pop.topic, queueId, {
+        messages: 1,
+        bytes: stored.length,
+        tookMs,
+        behindBytes: store.lookups.endPosition - position - stored.length,
+        lastStoreMs: getStoreTimestamp(stored, 0)
+      })
+    return responseOf(pop, given, config.settings.brokerName)
+  }
+
+  #isKeyed(topic: string): boolean {
+    return isOrderedByKey(this.#broker.store.tables.topics.get(topic)?.attributes)
+  }
+
+  #wake(topic: string): void {
+    const groups = this.#topics.get(topic)
+    if (groups === undefined) return
+    for (const { dispatcher } of groups.values()) if (dispatcher.hasPops) dispatcher.wake()
+  }
+
+  /** Throws NotLeaderError. */
+  #obtain(topic: string, group: string): Entry {
+    this.#term.throwIfEnded()
+    const groups = this.#topics.get(topic) ?? new Map<string, Entry>()
+    const entry = groups.get(group) ?? {
+      dispatcher: new Dispatcher(this.#hostOf(topic, group)),
+      isUsed: true,
+      held: 0
+    }
+    this.#topics.set(topic, groups.set(group, entry))
+    entry.isUsed = true
+    return entry
+  }
+
+  #drop(goes: (entry: Entry, topic: string) => boolean): void {
+    const term = this.#term
+    for (const [topic, groups] of this.#topics) {
+      for (const [group, entry] of groups) {
+        if (!goes(entry, topic)) continue
+        groups.delete(group)
+        entry.dispatcher.stop(
+          term.isActive ? new Error(`topic ${topic} is no longer ordered by key`) : term.notLeader()
+        )
+      }
+      if (groups.size === 0) this.#topics.delete(topic)
+    }
+  }
+
+  #hostOf(topic: string, group: string): KeyedHost {
+    const { store, platform, logger } = this.#broker
+    let saidMs = Number.NEGATIVE_INFINITY
+    const warn = (text: string, error: unknown): void => {
+      if (platform.clock.monotonicMs() - saidMs < SAY_AGAIN_MS) return
+      saidMs = platform.clock.monotonicMs()
+      logger.warn(text, { topic, group, reason: reasonOf(error) })
+    }
+    return {
+      topic,
+      group,
+      clock: platform.clock,
+      log: topicLog(store, topic),
+      limits: KEYED_LIMITS,
+      tables: () => store.tables,
+      timeMs: () => store.raft.timeMs(),
+      wallMs: () => store.dates.wallMs(),
+      // RocketMQ's POP would begin with each queue's last message, without those before it.
+      firstOffset: (queueId, fromMax) =>
+        firstOffset(this.#broker, { group, topic, queueId }, fromMax, true),
+      isChangingOver: () => {
+        const obstacle = obstacleOf(this.#broker, topic, group)
+        if (obstacle === null) return false
+        warn('A group gets no keys until it has finished what it read otherwise', obstacle)
+        // Only a new pop looks into the retry topics.
+        if (leftRetries(this.#broker, topic, group) !== undefined)
+          for (const [pop, cancel] of this.#cancels)
+            if (pop.topic === topic && pop.group === group) cancel()
+        return true
+      },
+      // A dozen groups that each take half of what is free would leave nothing.
+      admitsKeys: () =>
+        store.tables.keyed.shares.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
+      commit: async change => (await store.execute({ type: 'keyedChange', change })).changed,
+      bury: (stored, failures, failure) => this.#bury(stored, { group, topic, failures }, failure),
+      changed: () => this.#notifications.wakeAll(topic, group),
+      warn
+    }
+  }
+
+  async #bury(
+    stored: Buffer,
+    from: { group: string; topic: string; failures: number },
+    failure: Failure | null
+  ): Promise<void> {
+    const { topics, stats, storeHost } = this.#broker
+    await topics.ensureDeadLetter(from.group)
+    const message = deadMessage(stored, from, storeHost, failure)
+    const outcome = await this.#term.append([message])
+    if (!outcome.stored) throw new Error(`the dead letter was not stored: ${outcome.reason}`)
+    stats.put(message.topic, message.queueId, 1, storedBytes(message))
+    stats.sentToDeadLetters(from.topic, from.group, undefined)
+  }
+}

@@ -1,0 +1,35 @@
+import { firstOpen, type KeyedProgress } from '../../../store/index.ts'
+import type { ConsumeContext } from '../context.ts'
+import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
+import { isPassed, messageIdAt, wallMsOf } from '../delivery/queueProgress.ts'
+import { keyNamed } from './topicLog.ts'
+
+/** Returns the state of a message from the record of its key. */
+export function messageState(
+  message: Tracked,
+  at: QueuePosition,
+  { cursor, keys }: KeyedProgress,
+  broker: Pick<ConsumeContext, 'store' | 'storeHost'>
+): MessageState {
+  const position = message.physicalOffset
+  const key = keyNamed(name => message.properties.get(name), position)
+  const record = keys.get(key)
+  const out = record?.out?.isVoid === true ? undefined : record?.out
+  const index = out?.messages.findIndex(each => each.position === position) ?? -1
+  const waits =
+    position >= cursor
+      ? !isPassed(at, broker)
+      : record !== undefined && position >= record.next && (record.waiting > 0 || record.isRewound)
+  if (index < 0 && !waits) return { state: 'PASSED', key }
+  if (record === undefined || out === undefined) return { state: 'QUEUED', key }
+  if (index !== 0)
+    return { state: 'BEHIND', key, blockerId: messageIdAt(firstOpen(record), broker) }
+  const { deliveries, failure } = out.messages[0]!
+  const first = { key, isBlocking: true, retries: deliveries, clientId: out.worker, ...failure }
+  if (out.state === 'held') return { ...first, state: 'HELD' }
+  if (out.given === 0 || out.visibleMs <= broker.store.raft.timeMs())
+    return { ...first, state: 'QUEUED' }
+  const dueTimestamp = wallMsOf(out.visibleMs, broker)
+  if (out.state === 'paused') return { ...first, state: 'PAUSED', dueTimestamp }
+  return { ...first, state: 'IN_FLIGHT', dueTimestamp, retries: Math.max(0, deliveries - 1) }
+}

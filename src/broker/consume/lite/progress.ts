@@ -1,0 +1,99 @@
+/** Lag and reset of a lite group, over all lite topics that it reads. */
+import type { ConsumerOffset, LightQueue } from '../../../store/index.ts'
+import { Pace } from '../../core/largeAnswers.ts'
+import type { ConsumeContext } from '../context.ts'
+import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
+import { queuesOf, unreadOf } from './audiences.ts'
+import { liteGroupOf } from './liteGroup.ts'
+
+type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups'>
+
+/** Offsets of one command. */
+const RESET_AT_ONCE = 5_000
+/** Lite topics whose oldest message is read for the lag's age. With more, it is a lower bound. */
+const AGES_MAX = 100
+
+export async function liteLag(
+  parent: string,
+  group: string,
+  pace: Pace,
+  broker: Needs
+): Promise<Lag> {
+  const { store } = broker
+  const lag = noLag()
+  let ages = 0
+  await eachQueue(parent, group, pace, broker, queue => {
+    const open = unreadOf(store, queue, group)
+    if (open === 0) return
+    const topic = queue.name
+    const order = store.tables.popOrder({ group, topic, queueId: 0 })
+    const first = Math.max(store.queues.minOffset(topic, 0), queue.readerOf(group)?.offset ?? 0)
+    // The offset stays at the first open message of a batch.
+    const inFlight = Math.min(
+      open,
+      order?.messages.filter(({ offset }) => offset >= first).length ?? 0
+    )
+    lag.messages += open
+    lag.inFlight += inFlight
+    if (ages++ >= AGES_MAX) return
+    return addAges(lag, topic, first, inFlight, broker)
+  })
+  return lag
+}
+
+async function addAges(
+  lag: Lag,
+  topic: string,
+  first: number,
+  inFlight: number,
+  { store }: Needs
+): Promise<void> {
+  const storedMs = async (offset: number): Promise<number> => {
+    const isThere = offset < store.queues.maxOffset(topic, 0)
+    const timeMs = isThere ? await store.lookups.storeTimeAt(topic, 0, offset, true) : -1
+    return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
+  }
+  const sinceMs = await storedMs(first)
+  const unreadMs =
+    inFlight === 0 ? sinceMs : await storedMs(store.queues.advance(topic, 0, first, inFlight))
+  lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
+  lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
+}
+
+/** Moves the group to a time in each of its lite topics, in several commands if there are many. */
+export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
+  const { store, platform } = broker
+  const { group, timestamp, force } = reset
+  const offsets: ConsumerOffset[] = []
+  const flush = () => store.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
+  const pace = new Pace(platform.clock)
+  await eachQueue(reset.topic.topicName, group, pace, broker, async ({ name: topic }) => {
+    const offset =
+      timestamp < 0
+        ? store.queues.maxOffset(topic, 0)
+        : Math.max(0, await store.lookups.offsetByTime(topic, 0, timestamp))
+    const current = store.tables.consumerOffset(group, topic, 0)
+    // A lite topic may have been removed meanwhile.
+    if (store.tables.light.find(topic) === undefined) return
+    if (force || current < 0 || offset < current) offsets.push({ group, topic, queueId: 0, offset })
+    if (offsets.length === RESET_AT_ONCE) await flush()
+  })
+  if (offsets.length > 0) await flush()
+}
+
+/** Visits the lite topics that the group subscribes to or has read. */
+async function eachQueue(
+  parent: string,
+  group: string,
+  pace: Pace,
+  { store, groups }: Needs,
+  visit: (queue: LightQueue) => Promise<void> | undefined
+): Promise<void> {
+  const readsAll = liteGroupOf(groups.find(group))?.isWildcard === true
+  for (const queue of queuesOf(store, parent)) {
+    const visiting = readsAll || queue.readerOf(group) ? visit(queue) : undefined
+    if (visiting !== undefined) await visiting
+    const pausing = pace.step()
+    if (pausing !== null) await pausing
+  }
+}

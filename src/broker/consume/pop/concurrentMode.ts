@@ -1,0 +1,172 @@
+import {
+  type BatchAck,
+  type PopHandle,
+  type RemotingCommand,
+  ResponseCode,
+  response,
+  topicTypeOf
+} from '../../../protocol/index.ts'
+import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { readsByPop } from '../../metadata/assignment/index.ts'
+import type { ConsumeContext } from '../context.ts'
+import { ackOf } from '../delivery/acks.ts'
+import type { DeliveryMode, InvisibleChange } from '../delivery/mode.ts'
+import type { PopPolls } from '../delivery/polls.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
+import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
+import { FormerPops } from './formerPops.ts'
+import { InFlight } from './inFlight.ts'
+import { PopMode } from './popMode.ts'
+import { PopPositions } from './positions.ts'
+import { Revival } from './revival.ts'
+import { Taker } from './take.ts'
+
+/** A changed message is a batch of its own. Groups may have this many times the batches of pops. */
+const CHANGES_FACTOR = 2
+
+/**
+ * POP without order: the consumer offset moves at once, the log keeps the messages in flight, and
+ * `Revival` moves those that are not acknowledged to a retry topic.
+ */
+export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<ConsumeContext> {
+  /** Limits the batches in flight. */
+  readonly #limit: FairLimit
+  #reviveCounter = 0
+
+  constructor(broker: ConsumeContext, polls: PopPolls) {
+    super(broker, polls)
+    this.#limit = broker.limits.add({
+      name: 'popCkMaxBufferSize',
+      ownedBy: 'group',
+      shares: () => broker.store.tables.pops.shares,
+      max: () => broker.config.values.popCkMaxBufferSize
+    })
+  }
+
+  /** Its `Taker` serves every `PopMode`: they move the same consumer offsets. */
+  lead(term: LeaderTerm): void {
+    const { broker } = this
+    const positions = new PopPositions(broker.store, broker.platform.clock)
+    term.onEnd(() => positions.end())
+    term.hold(new Taker(broker, positions, this.#limit))
+    const inFlight = term.hold(new InFlight(broker))
+    term.hold(new FormerPops(broker, inFlight))
+    term.hold(new Revival(broker, term, inFlight))
+  }
+
+  /**
+   * Our client and the proxies pop without saying so in their heartbeats, so any sign counts. A
+   * mistake costs nothing: lag and states are the same, and a reset reaches pulling members too.
+   */
+  serves(topic: string, group: string): boolean {
+    const { broker } = this
+    return (
+      this.polls.polledUntil(group) !== undefined ||
+      broker.store.tables.pops.shares.of(group) > 0 ||
+      topicTypeOf(broker.topics.find(topic)) === 'PRIORITY' ||
+      readsByPop(broker, topic, group)
+    )
+  }
+
+  accepts(pop: PopRequest): boolean {
+    return !pop.order
+  }
+
+  async take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
+    const reviveQueueId = this.#nextReviveQueue()
+    const again = await this.broker.term.get(FormerPops).again(pop, reviveQueueId)
+    if (again !== null) return this.found(pop, again, again.queues)
+    return await this.takeFromQueues(pop, topic, reviveQueueId)
+  }
+
+  /** Takes from a retry topic alone, and never holds the pop. Resolves to null if it has nothing. */
+  readonly takeRetries = async (
+    pop: PopRequest,
+    retry: TopicSettings
+  ): Promise<RemotingCommand | null> => {
+    const taker = this.broker.term.get(Taker)
+    const taken = await taker.takeRetries(pop, retry, this.#nextReviveQueue())
+    const delivered = await this.polls.commits.wait(taken)
+    return delivered.length === 0 ? null : this.found(pop, taken, delivered)
+  }
+
+  owns(_queue: PopQueueRef, isOrdered: boolean): boolean {
+    return !isOrdered
+  }
+
+  /** Messages in flight are kept separately. */
+  outlivesLog(queue: PopQueueRef, offset: number, handle: PopHandle): boolean {
+    return this.broker.store.tables.pops.holding({ ...handle, ...queue }, offset) !== undefined
+  }
+
+  inFlight(ack: PopAck): number[] {
+    const { pops } = this.broker.store.tables
+    return ack.offsets.filter(offset => pops.holding(ack, offset) !== undefined)
+  }
+
+  async ack(ack: PopAck): Promise<null> {
+    await this.broker.term.get(InFlight).acknowledge(ack)
+    return null
+  }
+
+  /**
+   * Returns the acknowledgements for an entry that also has other contents; null if a message is no
+   * longer in flight.
+   */
+  readonly acknowledgements = (records: readonly BatchAck[]): readonly PopAck[] | null => {
+    const located: PopAck[] = []
+    for (const ack of records.map(ackOf)) {
+      const parts = this.broker.term.get(InFlight).located(ack)
+      const found = parts.reduce((count, { offsets }) => count + offsets.length, 0)
+      if (found !== ack.offsets.length) return null
+      located.push(...parts)
+    }
+    return located
+  }
+
+  async extend(change: InvisibleChange): Promise<RemotingCommand> {
+    const { queue, offset, handle, invisibleMs, keepsHandle, failures, gateway } = change
+    const { broker } = this
+    const inFlight = broker.term.get(InFlight)
+    const wallMs = broker.store.dates.wallMs()
+    const popTime = keepsHandle ? handle.popTime : wallMs
+    const ref = { ...queue, startOffset: handle.startOffset, popTime: handle.popTime }
+    let isChanged = false
+    // A renewal that precedes this change in the log moves the message to another batch.
+    while (!isChanged) {
+      const checkpoint = inFlight.holding(ref, offset)
+      if (checkpoint === undefined) break
+      const splits = keepsHandle && offset === checkpoint.startOffset
+      const added = splits ? checkpoint.remaining - 1 : Math.min(1, checkpoint.remaining - 1)
+      if (added > 0 && !this.#limit.admits(queue.group, added, CHANGES_FACTOR))
+        return response(ResponseCode.SYSTEM_ERROR, 'too many messages are in flight')
+      if (splits) inFlight.split(checkpoint, offset)
+      isChanged = await inFlight.change(checkpoint, offset, {
+        popTime,
+        invisibleMs,
+        failures: failures ?? undefined,
+        gateway
+      })
+    }
+    if (isChanged) broker.stats.acknowledged(queue.group, queue.topic, 1)
+    else if (keepsHandle) return notInFlightResponse()
+    return changedResponse(handle, popTime, wallMs + invisibleMs)
+  }
+
+  *gateways(): Iterable<number> {
+    for (const { gateway } of this.broker.store.tables.pops.all())
+      if (gateway !== undefined) yield gateway
+  }
+
+  release(gateway: number): void {
+    this.broker.term.find(Revival)?.release(gateway)
+  }
+
+  #nextReviveQueue(): number {
+    this.#reviveCounter = (this.#reviveCounter + 1) % this.broker.config.values.reviveQueueNum
+    return this.#reviveCounter
+  }
+}

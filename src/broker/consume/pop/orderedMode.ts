@@ -1,0 +1,119 @@
+import {
+  POP_ORDER_REVIVE_QUEUE,
+  type RemotingCommand,
+  ResponseCode,
+  response
+} from '../../../protocol/index.ts'
+import {
+  orderFreeMs,
+  type PopAck,
+  type PopQueueRef,
+  type TopicSettings
+} from '../../../store/index.ts'
+import type { DeliveryMode, InvisibleChange } from '../delivery/mode.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
+import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
+import { PopMode } from './popMode.ts'
+
+/** As in the command `popOrderChange`. */
+export interface Suspension {
+  readonly suspends?: boolean
+  readonly isUntried?: boolean
+}
+
+/**
+ * POP in the order of each queue: one batch blocks its queue until it is acknowledged or its
+ * invisible time is over. The consumer offset stays at its first open message.
+ */
+export class OrderedMode extends PopMode implements DeliveryMode {
+  serves(topic: string, group: string): boolean {
+    const { store, topics } = this.broker
+    const count = topics.find(topic)?.readQueueNums ?? 0
+    for (let queueId = 0; queueId < count; queueId++)
+      if (store.tables.popOrder({ group, topic, queueId }) !== undefined) return true
+    return false
+  }
+
+  accepts(pop: PopRequest): boolean {
+    return pop.order
+  }
+
+  take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
+    return this.takeFromQueues(pop, topic, POP_ORDER_REVIVE_QUEUE)
+  }
+
+  owns(_queue: PopQueueRef, isOrdered: boolean): boolean {
+    return isOrdered
+  }
+
+  outlivesLog(): boolean {
+    return false
+  }
+
+  inFlight(ack: PopAck): number[] {
+    const messages = this.broker.store.tables.popOrder(ack)?.messages ?? []
+    return ack.offsets.filter(offset => messages.some(message => message.offset === offset))
+  }
+
+  async ack(ack: PopAck): Promise<RemotingCommand | null> {
+    const { group, topic, queueId, popTime } = ack
+    const { store } = this.broker
+    const { tables } = store
+    const before = tables.consumerOffset(group, topic, queueId)
+    const order = tables.popOrder(ack)
+    const offsets = ack.offsets.filter(offset => offset >= before)
+    // It belongs to another batch, or lies behind it: acknowledged before, or given out again.
+    if (offsets.length === 0 || order === undefined || order.popTime !== popTime) return null
+    const strange = offsets.find(offset =>
+      order.messages.every(message => message.offset !== offset)
+    )
+    if (strange !== undefined)
+      return response(
+        ResponseCode.MESSAGE_ILLEGAL,
+        `offset is illegal, key:${topic}@${group}@${queueId}, old:${before}, commit:${strange}, next:-1, `
+      )
+    const ackCommand = { group, topic, queueId, popTime, offsets }
+    await store.execute({ type: 'popOrderAck', ack: ackCommand })
+    if (this.isFree(ack)) this.freed(ack)
+    return null
+  }
+
+  async extend(asked: InvisibleChange): Promise<RemotingCommand> {
+    const { queue, offset, handle, invisibleMs } = asked
+    const { group, topic, queueId } = queue
+    const { store } = this.broker
+    if (asked.keepsHandle && !this.#isInFlight(asked)) return notInFlightResponse()
+    // RocketMQ's response for a message before the offset has no fields.
+    if (offset < store.tables.consumerOffset(group, topic, queueId))
+      return response(ResponseCode.SUCCESS)
+    const { popTime } = handle
+    const visibleMs = store.raft.timeMs() + invisibleMs
+    const change = { group, topic, queueId, popTime, offset, visibleMs, ...this.suspension(asked) }
+    await store.execute({ type: 'popOrderChange', change })
+    // The queue may be free earlier than waiting pops know.
+    this.freed(queue)
+    return changedResponse(handle, popTime, store.dates.wallMs() + invisibleMs)
+  }
+
+  /** Returns how a change suspends its whole batch. RocketMQ does that for lite topics only. */
+  protected suspension(_change: InvisibleChange): Suspension {
+    return {}
+  }
+
+  /** Returns whether no batch blocks the queue. */
+  protected isFree(queue: PopQueueRef): boolean {
+    const { store } = this.broker
+    return orderFreeMs(store.tables.popOrder(queue)) <= store.raft.timeMs()
+  }
+
+  /** Wakes pops that wait for a queue which became free, or will at another time. */
+  protected freed({ topic, group, queueId }: PopQueueRef): void {
+    this.polls.pops.wakeQueue(topic, group, queueId)
+  }
+
+  #isInFlight({ queue, offset, handle }: InvisibleChange): boolean {
+    const order = this.broker.store.tables.popOrder(queue)
+    const message = order?.messages.find(each => each.offset === offset)
+    return order?.popTime === handle.popTime && message?.acknowledged === false
+  }
+}

@@ -1,0 +1,77 @@
+import {
+  request as clientRequest,
+  LanguageCode,
+  type RemotingCommand,
+  RequestCode,
+  ResetOffsetBody,
+  ResetOffsetBodyForC,
+  ResponseCode,
+  response,
+  Version,
+  versionName
+} from '../../../protocol/index.ts'
+import { readsByPop } from '../../metadata/assignment/index.ts'
+import type { ClientInfo } from '../../metadata/clients/index.ts'
+import type { ConsumeContext } from '../context.ts'
+import type { Reset } from '../delivery/mode.ts'
+import { QueueProgress } from '../delivery/queueProgress.ts'
+
+/** Groups that pull. Their connected members keep the offsets, and commit them to the broker. */
+export class PullMode extends QueueProgress {
+  serves(topic: string, group: string): boolean {
+    return this.#members(group).length > 0 && !readsByPop(this.broker, topic, group)
+  }
+
+  override async reset(reset: Reset): Promise<RemotingCommand | null> {
+    const { topic, group, timestamp } = reset
+    const members = this.#members(group)
+    if (reset.isAtBroker || (members.length === 0 && !reset.toolSetsOffsets))
+      return await super.reset(reset)
+    if (members.length === 0)
+      return response(
+        ResponseCode.CONSUMER_NOT_ONLINE,
+        `Consumer not online, so can not reset offset, Group: ${group} Topic: ${topic.topicName} Timestamp: ${timestamp}`
+      )
+    const old = members.find(member => member.version < Version.V3_0_7_SNAPSHOT)
+    if (old !== undefined)
+      return response(
+        ResponseCode.SYSTEM_ERROR,
+        `the client does not support this feature. version=${versionName(old.version)}`
+      )
+    tellMembers(reset, members, this.broker)
+    return null
+  }
+
+  #members(group: string): ClientInfo[] {
+    return [...(this.broker.consumers.find(group)?.members.values() ?? [])]
+  }
+}
+
+/** RESET_CONSUMER_CLIENT_OFFSET (220): tells members to stop, and to commit the new offsets. */
+export function tellMembers(
+  reset: Pick<Reset, 'topic' | 'group' | 'timestamp' | 'force' | 'offsets'>,
+  members: readonly ClientInfo[],
+  broker: Pick<ConsumeContext, 'offsets'>
+): void {
+  const table = reset.offsets
+  for (const [{ topic, queueId }, offset] of table)
+    broker.offsets.order.told(`${topic}@${reset.group}@${queueId}`, offset)
+  const fields = {
+    topic: reset.topic.topicName,
+    group: reset.group,
+    timestamp: String(reset.timestamp),
+    isForce: String(reset.force)
+  }
+  const body = ResetOffsetBody.encode({ offsetTable: table })
+  const bodyForC = ResetOffsetBodyForC.encode({
+    offsetTable: table.map(([queue, offset]) => ({ ...queue, offset }))
+  })
+  for (const member of members)
+    member.connection.oneway(
+      clientRequest(
+        RequestCode.RESET_CONSUMER_CLIENT_OFFSET,
+        fields,
+        member.language === LanguageCode.CPP ? bodyForC : body
+      )
+    )
+}
