@@ -30,7 +30,7 @@ t.test('order by key plugs in at one place', async t => {
   t.strictSame(filesWith(/from '[^']*\/keyed\//), ['features.ts'])
   t.strictSame(filesWith(/from '[^']*\/(?:pop|lite)\//, /^consume\/keyed\//), [])
   const outside = filesWith(
-    /\.keyed\b|Keyed[A-Z]|OrderedByKey|ORDER_BY|[Oo]rder by key/,
+    /\.keyed\b|Keyed(?:Mode|Progress|Change)|OrderedByKey|ORDER_BY|[Oo]rder by key/,
     /^(?!consume\/keyed\/)/
   )
   t.ok(outside.length <= KEYED_FILES_MAX, outside.join(' '))

@@ -67,7 +67,7 @@ interface Entry {
   held: number
 }
 
-/** The dispatchers of one leader term, one for each topic and group, and the pops that they hold. */
+/** The dispatchers of one leader term, one for each topic and group, and their held pops. */
 export class Dispatchers {
   readonly #broker: Needs
   readonly #term: LeaderTerm

@@ -82,7 +82,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     return await this.takeFromQueues(pop, topic, reviveQueueId)
   }
 
-  /** Takes from a retry topic alone, and never holds the pop. Resolves to null if it has nothing. */
+  /** Takes from a retry topic alone, and never holds the pop. Resolves to null if it is empty. */
   readonly takeRetries = async (
     pop: PopRequest,
     retry: TopicSettings

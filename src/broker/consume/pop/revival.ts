@@ -12,8 +12,8 @@ import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/d
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type InFlight, placeOf } from './inFlight.ts'
 import { deadMessage, revivedMessage } from '../delivery/retryMessage.ts'
+import { type InFlight, placeOf } from './inFlight.ts'
 
 type Needs = Pick<
   ConsumeContext,
