@@ -25,7 +25,6 @@ import {
   FORMAT_ENCODED,
   type Link,
   type Receiver,
-  receiveWhole,
   type Sender,
   type Terminus
 } from './library.ts'
@@ -61,7 +60,6 @@ export class Conversation {
   readonly #settling: Settling
   readonly #transactions: AmqpTransactions
   readonly #consumers = new Map<Link, { consumer: ConsumerLink; leave: Joined['leave'] }>()
-  readonly #producers = new WeakMap<Link, ProducerLink>()
   /** Temporary queues of this connection by address. */
   readonly #temporary = new Map<string, Feed>()
   readonly #temporaryTopics = new Set<string>()
@@ -178,13 +176,6 @@ export class Conversation {
         this.#socket.destroy()
         return
       }
-      const producer = this.#producers.get(link)
-      const isWhole = producer !== undefined && aborted !== true
-      const delivery = isWhole ? receiveWhole(link, frame) : null
-      if (delivery !== null) {
-        producer!.receive(delivery, frame.payload)
-        return
-      }
       const isPartial = more === true && aborted !== true
       const key = session.local.channel * 2 ** 32 + handle
       const before = this.#partial.get(key) ?? 0
@@ -275,7 +266,6 @@ export class Conversation {
       hasUniqueIds: isJms(this.#connection),
       permit: wanted => this.#permitSending(wanted)
     })
-    this.#producers.set(receiver, producer)
     receiver.on('message', ({ delivery, message }: Context) => producer.receive(delivery, message))
   }
 

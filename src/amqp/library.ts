@@ -7,13 +7,6 @@ import frameCodec from 'rhea/lib/frames.js'
 import log from 'rhea/lib/log.js'
 // @ts-expect-error: without types
 import terminus from 'rhea/lib/terminus.js'
-import {
-  encodeTransfer,
-  type Frame,
-  readHot,
-  SentTransfer,
-  type TransferFields
-} from './hotFrames.ts'
 import { checkLibrary } from './libraryGuard.ts'
 
 checkLibrary()
@@ -140,10 +133,8 @@ interface Transfer {
   readonly performative: {
     readonly handle: number
     readonly delivery_id?: number
-    readonly settled?: boolean | null
     readonly more: boolean | null
     readonly aborted?: boolean | null
-    readonly state?: unknown
     message_format: number
   }
 }
@@ -151,7 +142,6 @@ interface Transfer {
 interface Incoming {
   next_transfer_id: number
   next_delivery_id: number | undefined
-  readonly deliveries: { push(delivery: Delivery): void }
   update(delivery: Delivery, settled: boolean, state: Typed | undefined): void
 }
 
@@ -254,8 +244,6 @@ export class OtherOutcome {
   }
 }
 
-const NOTHING = Buffer.alloc(0)
-
 const OUTCOME_FIRST = 0x23
 const OUTCOME_LAST = 0x27
 
@@ -313,61 +301,15 @@ types.Reader.prototype.read_array_items = function (
 }
 
 interface FrameCodec {
-  transfer(fields: TransferFields): object
-  read_frame(bytes: Buffer): Frame | null
-  write_frame(frame: Frame): Buffer
+  transfer(fields: { delivery_id: number }): object
 }
 
+/** Wraps delivery ids at 2^32 (RFC 1982): the library counts on, and then cannot encode them. */
 const codecOfFrames = frameCodec as FrameCodec
-const { read_frame: readFrame, write_frame: writeFrame } = codecOfFrames
-const ACCEPTED_STATE = messages.accepted().described()
-codecOfFrames.read_frame = bytes => readHot(bytes, ACCEPTED_STATE) ?? readFrame(bytes)
-codecOfFrames.transfer = fields => new SentTransfer(fields)
-codecOfFrames.write_frame = frame => {
-  const { performative, channel, payload = NOTHING } = frame
-  return performative instanceof SentTransfer
-    ? encodeTransfer(performative.fields, channel, payload)
-    : writeFrame(frame)
-}
-
-/** A message that came in one frame, without the methods that the library makes for each. */
-class WholeDelivery implements Delivery {
-  readonly id: number
-  readonly link: Link
-  settled: boolean = false
-  state: Typed | undefined = undefined
-  readonly remote_settled: boolean
-  readonly remote_state: unknown
-
-  constructor(id: number, link: Link, { performative }: Transfer) {
-    this.id = id
-    this.link = link
-    this.remote_settled = performative.settled === true
-    this.remote_state = performative.state
-  }
-
-  update(settled: boolean, state?: Typed): void {
-    this.link.session.incoming.update(this, settled, state)
-  }
-}
-
-/**
- * Accepts a single-frame transfer without emitting rhea's `message` event. Returns null without a
- * change if the frame is only a part of a message, or the first one of the session.
- */
-export function receiveWhole(link: Link, frame: Transfer): Delivery | null {
-  const { incoming } = link.session
-  const { more, delivery_id: id } = frame.performative
-  const isWhole = more !== true && link._incomplete === undefined
-  if (!isWhole || id === undefined || id !== incoming.next_delivery_id || !link.is_remote_open())
-    return null
-  const delivery = new WholeDelivery(id, link, frame)
-  incoming.deliveries.push(delivery)
-  incoming.next_transfer_id += 1
-  incoming.next_delivery_id += 1
-  link.credit -= 1
-  link.delivery_count += 1
-  return delivery
+const { transfer } = codecOfFrames
+codecOfFrames.transfer = fields => {
+  fields.delivery_id >>>= 0
+  return transfer(fields)
 }
 
 /**

@@ -1,4 +1,6 @@
 // @ts-expect-error: without types
+import frames from 'rhea/lib/frames.js'
+// @ts-expect-error: without types
 import Session from 'rhea/lib/session.js'
 import t from 'tap'
 import { types } from '../../src/amqp/library.ts'
@@ -21,6 +23,21 @@ t.test('a frame has no more values than bytes', async t => {
   // A list of nulls has a byte for each, an array has none.
   t.strictSame(read('c003024040'), [null, null])
   t.throws(() => read('f0000000080000000440000000'), /without bytes/)
+})
+
+t.test('delivery ids wrap at 2^32, and their dispositions find the delivery', async t => {
+  const unsettled = new Unsettled()
+  for (const [id, wrapped] of [
+    [2 ** 32 - 1, 2 ** 32 - 1],
+    [2 ** 32, 0],
+    [2 ** 32 + 300, 300]
+  ] as const) {
+    unsettled.push({ id, data: [] })
+    const transfer = frames.transfer({ handle: 7, delivery_id: id, delivery_tag: Buffer.of(1) })
+    const bytes = frames.write_frame(frames.amqp_frame(3, transfer, Buffer.from('payload')))
+    t.equal(frames.read_frame(bytes).performative.delivery_id, wrapped)
+    t.equal(unsettled.by_id(wrapped)?.id, id)
+  }
 })
 
 t.test('a client that settles nothing gets no more than 64 MB', async t => {
