@@ -35,13 +35,9 @@ export class Encryption {
     this.#client = new FileIdentity(settings.client, 'client', logger)
   }
 
-  /**
-   * Prepares for the first client, because creating a certificate takes 0.4 s: a 4.9 consumer whose
-   * heartbeat is that late gets no queues until its next rebalance, 20 s later. Also reports
-   * changed files that cannot be used.
-   */
-  prepare(): void {
-    Promise.all([this.#server.current(), import('node:tls')]).catch(() => {})
+  /** Logs if the server's files have become unusable. Test mode has none, and loads nothing. */
+  checkFiles(): void {
+    if (!this.settings.testMode) this.#server.current().catch(() => {})
   }
 
   /**

@@ -3,15 +3,15 @@ import { ConnectionsByAddress } from './connectionsByAddress.ts'
 import type { Encryption } from './encryption.ts'
 import type { Listener } from './network.ts'
 
-/** Delay before TLS is prepared, ms: a starting server has more urgent work. */
-const PREPARE_TLS_MS = 1000
+/** Delay before the first check of the TLS files, ms: a starting server has more urgent work. */
+const FIRST_CHECK_MS = 1000
 /** Interval between checks of the TLS files, which may be renewed while no client connects, ms. */
-const LOOK_AT_TLS_MS = 60_000
+const CHECK_INTERVAL_MS = 60_000
 
-/** Prepares TLS for a port, now and then. Returns a function that ends it. */
-export function keepPrepared(encryption: Encryption): () => void {
-  const prepare = (): void => encryption.prepare()
-  const timers = [setTimeout(prepare, PREPARE_TLS_MS), setInterval(prepare, LOOK_AT_TLS_MS)]
+/** Checks a port's TLS files periodically. Returns a function that ends it. */
+export function watchTlsFiles(encryption: Encryption): () => void {
+  const check = (): void => encryption.checkFiles()
+  const timers = [setTimeout(check, FIRST_CHECK_MS), setInterval(check, CHECK_INTERVAL_MS)]
   for (const timer of timers) timer.unref()
   return () => timers.forEach(clearTimeout)
 }
@@ -32,7 +32,7 @@ export function openPort(
     server.listen({ port, host, backlog: 4096 }, () => {
       server.off('error', reject)
       server.on('error', () => {}) // a failed accept (EMFILE) costs that connection only
-      if (encryption !== null) server.once('close', keepPrepared(encryption))
+      if (encryption !== null) server.once('close', watchTlsFiles(encryption))
       resolve({
         port: (server.address() as net.AddressInfo).port,
         close: () => new Promise(closed => server.close(() => closed()))

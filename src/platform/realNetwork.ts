@@ -9,7 +9,7 @@ import { Encryption } from './encryption.ts'
 import { prepareLingerReset } from './lingerReset.ts'
 import type { Logger } from './logger.ts'
 import type { ConnectOptions, Listener, ListenOptions, Network, Socket } from './network.ts'
-import { keepPrepared, openPort } from './openPort.ts'
+import { openPort, watchTlsFiles } from './openPort.ts'
 import { pause } from './pause.ts'
 import { realClock } from './realClock.ts'
 import { RealSocket } from './realSocket.ts'
@@ -67,7 +67,7 @@ async function listenThere(
   take: (socket: net.Socket, received: Buffer) => void
 ): Promise<Listener> {
   const listening = await supervisor.listen(port, host, take)
-  const ended = offered === null ? () => {} : keepPrepared(offered)
+  const ended = offered === null ? () => {} : watchTlsFiles(offered)
   return {
     port: listening.port,
     close: async () => {

@@ -12,7 +12,7 @@ export interface TlsIdentity {
   current(): Promise<SecureContextOptions>
 }
 
-/** Certificate for test mode, created on demand. */
+/** Certificate for test mode, created for the first handshake: most servers never get one. */
 export class SelfMadeIdentity implements TlsIdentity {
   static readonly #all = new WeakMap<TlsFiles, SelfMadeIdentity>()
   #made: Promise<SecureContextOptions> | null = null

@@ -20,8 +20,6 @@ import { useQuickKeys } from '../helpers/quickKeys.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
 const NO_FILES = TLS_DEFAULTS.server
-/** Delay after which a server prepares its certificate. */
-const PREPARE_TLS_MS = 1_000
 
 function networkOf(settings: Partial<TlsSettings> = {}, logger?: Logger): Network {
   return createRealPlatform({ ...TLS_DEFAULTS, ...settings }, logger).network
@@ -130,21 +128,6 @@ t.test('a stall of this process does not use up the time for a connection', asyn
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 350)
   t.equal(await outcome, 'connected')
   socket.destroy()
-})
-
-t.test('the first TLS client finds a certificate that was made before it came', async t => {
-  // Settings of its own get a certificate of their own.
-  const network = networkOf({ server: { ...TLS_DEFAULTS.server } })
-  const { port } = await echo(t, network)
-  // Timers of one length end in the order in which they began.
-  await sleep(PREPARE_TLS_MS)
-  await sleep(1_100)
-  const beganMs = Date.now()
-  const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false })
-  await once(socket, 'secureConnect')
-  const validMs = Date.parse(socket.getPeerCertificate().valid_from)
-  socket.destroy()
-  t.ok(beganMs - validMs > 86_400_000 + 1000, 'it is valid from a day before it was made')
 })
 
 t.test('ports with the same settings share the certificate that they make', async t => {
