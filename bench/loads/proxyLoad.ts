@@ -2,9 +2,11 @@
  * Loads proxies for gRPC clients, ours or RocketMQ's, in turns:
  *   node build/bench/loads/proxyLoad.js --namesrv HOST:PORT --proxy NAME=PORT:PID [--proxy …] [--load send|single|receive|idle]
  *     [--cluster RaftCluster] [--size 1024] [--inflight 64] [--seconds 5] [--rounds 5] [--clients 2000]
+ *     [--warmup 30000]
  * Prints what a message costs each proxy, medians of all rounds. "single" sends one message at a
  * time, also without a proxy. "receive" takes batches of 32 and acknowledges each message by itself,
  * as RocketMQ's clients do. "idle" connects clients that do nothing and prints the memory of each.
+ * Each proxy first gets `warmup` sends: until V8 has optimized the code, one costs several times as much.
  */
 import { connect } from 'node:http2'
 import process from 'node:process'
@@ -29,6 +31,7 @@ const { values } = parseArgs({
     inflight: { type: 'string', default: '64' },
     seconds: { type: 'string', default: '5' },
     rounds: { type: 'string', default: '5' },
+    warmup: { type: 'string', default: '30000' },
     clients: { type: 'string', default: '2000' }
   }
 })
@@ -142,6 +145,15 @@ async function measure(work: Work, inflight: number, pid: string | null): Promis
   return { perSecond, micros, p50Ms: median(times) }
 }
 
+/** Sends a number of messages, so that a busy machine warms a proxy as well as a quiet one. */
+async function warmUp({ send }: Candidate): Promise<void> {
+  let left = Number(values.warmup)
+  const lane = async (): Promise<void> => {
+    while (left-- > 0) await send()
+  }
+  await Promise.all(Array.from({ length: Number(values.inflight) }, lane))
+}
+
 function median(numbers: readonly number[]): number {
   return [...numbers].sort((a, b) => a - b)[numbers.length >> 1] ?? Number.NaN
 }
@@ -187,6 +199,7 @@ if (values.load === 'idle') {
   const inflight = values.load === 'single' ? 1 : Number(values.inflight)
   const rounds: Result[][] = []
   const direct: Result[] = []
+  await Promise.all(proxies.map(warmUp))
   if (values.load === 'receive') {
     // A group begins with what comes after its first call.
     for (const proxy of proxies) void proxy.receive()
@@ -224,6 +237,7 @@ if (values.load === 'idle') {
       rounds.map(results => results[i]!)
     )
     const ratios = rounds.map(results => results[i]!.micros / results[0]!.micros)
+    console.log(`  µs by round: ${rounds.map(results => results[i]!.micros.toFixed(0)).join(', ')}`)
     if (i > 0) console.log(`  × ${median(ratios).toFixed(2)} of the time of ${proxies[0]!.name}`)
   }
   if (direct.length > 0) show('without a proxy', direct)
