@@ -1,3 +1,4 @@
+import { BoundedMap } from '../platform/index.ts'
 import { holdsWaitingMessages, SigningKey } from '../protocol/index.ts'
 import type { Action, Need, ResourceType } from './model.ts'
 import { decide, forWaitingMessages, isForClients, type Policies } from './policies.ts'
@@ -58,7 +59,7 @@ export class Account {
   readonly isTrustedFrom: (host: Buffer) => boolean
   readonly #policies: Policies | null
   readonly #dependsOnHost: boolean
-  readonly #kept = new Map<string, Kept>()
+  readonly #kept = new BoundedMap<string, Kept>(HOSTS_MAX)
 
   constructor(o: AccountOptions) {
     this.name = o.name
@@ -95,7 +96,6 @@ export class Account {
     const isOpen = this.isSuper || actions.length === 0
     const outcome = isOpen ? 'allow' : this.#decide(need, host.remoteHostBytes)
     const decision: Decision = { account: this, need, outcome }
-    if (names.size >= DECISIONS_MAX) names.clear()
     names.set(name, decision)
     return decision
   }
@@ -103,13 +103,12 @@ export class Account {
   #namesOf(type: ResourceType, actions: readonly Action[], host: string): Map<string, Decision> {
     let kept = this.#kept.get(host)
     if (kept === undefined) {
-      if (this.#kept.size >= HOSTS_MAX) this.#kept.clear()
       kept = { Cluster: new Map(), Namespace: new Map(), Topic: new Map(), Group: new Map() }
       this.#kept.set(host, kept)
     }
     let names = kept[type].get(actions)
     if (names === undefined) {
-      names = new Map()
+      names = new BoundedMap(DECISIONS_MAX)
       kept[type].set(actions, names)
     }
     return names

@@ -1,4 +1,4 @@
-import type { Clock } from '../platform/index.ts'
+import { BoundedMap, type Clock } from '../platform/index.ts'
 
 /** Most cached results; the oldest are discarded first. */
 const ENTRIES_MAX = 10_000
@@ -11,7 +11,9 @@ export class Recent<T> {
   readonly #clock: Clock
   readonly #lifeMs: (tookMs: number) => number
   readonly #find: (key: string) => Promise<T>
-  readonly #entries = new Map<string, { readonly found: Promise<T>; endMs: number }>()
+  readonly #entries = new BoundedMap<string, { readonly found: Promise<T>; endMs: number }>(
+    ENTRIES_MAX
+  )
 
   constructor(
     clock: Clock,
@@ -27,7 +29,6 @@ export class Recent<T> {
     const nowMs = this.#clock.monotonicMs()
     const known = this.#entries.get(key)
     if (known !== undefined && nowMs < known.endMs) return known.found
-    this.#entries.delete(key)
     const found = this.#find(key)
     const entry = { found, endMs: Number.POSITIVE_INFINITY }
     this.#entries.set(key, entry)
@@ -39,10 +40,6 @@ export class Recent<T> {
         if (this.#entries.get(key) === entry) this.#entries.delete(key)
       }
     )
-    for (const oldest of this.#entries.keys()) {
-      if (this.#entries.size <= ENTRIES_MAX) break
-      this.#entries.delete(oldest)
-    }
     return found
   }
 

@@ -1,5 +1,5 @@
 import type { ReceivedMessage } from '../client/index.ts'
-import { type Clock, type Logger, pause, type Timer } from '../platform/index.ts'
+import { type Clock, type Logger, LogOnce, pause, type Timer } from '../platform/index.ts'
 import { FIRST_PLACE, javaHash } from '../protocol/index.ts'
 import type { Item, Origin } from './origin.ts'
 import { PartReads } from './partReads.ts'
@@ -88,7 +88,7 @@ export class Feed {
   /** Number of these in each message group, whose other messages wait with them. */
   readonly #pausedGroups = new Map<number | null, number>()
   #isStopping: boolean = false
-  #hasSaidFull: boolean = false
+  readonly #fullWarning = new LogOnce()
 
   constructor(origin: Origin, options: FeedOptions) {
     this.#origin = origin
@@ -371,12 +371,12 @@ export class Feed {
       return this.byKey || length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
     // Messages that wait although a consumer has room match no selector, or have failed.
     if (length < UNWANTED_MAX && this.#readyBytes < UNWANTED_BYTES_MAX) {
-      this.#hasSaidFull = false
+      this.#fullWarning.reset()
       return false
     }
     if (!this.#isSearching) return true
     if (this.#options.maySearch?.() === true) return false
-    if (!this.#hasSaidFull)
+    if (this.#fullWarning.isFirst())
       this.#options.logger.warn(
         'A selector finds nothing: consume the messages that it does not want',
         {
@@ -384,7 +384,6 @@ export class Feed {
           unwanted: length
         }
       )
-    this.#hasSaidFull = true
     return true
   }
 

@@ -1,5 +1,5 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { Clock } from '../platform/index.ts'
+import { BoundedMap, type Clock } from '../platform/index.ts'
 
 /** Largest difference between a notice's time and this gateway's clock, ms. */
 const AGE_MAX_MS = 60_000
@@ -35,7 +35,7 @@ export class GatewayNotices<Notice extends object> {
   readonly #options: GatewayNoticesOptions
   #lastMs = 0
   /** Time of each gateway's last notice, those with the newest at the end. */
-  readonly #heard = new Map<string, number>()
+  readonly #heard = new BoundedMap<string, number>(SENDERS_MAX)
 
   constructor(options: GatewayNoticesOptions) {
     this.#options = options
@@ -76,12 +76,7 @@ export class GatewayNotices<Notice extends object> {
     // A time that is too far ahead to be accepted now stems from wrong clocks.
     const isMisdated = heardMs - (sentMs + ageMs) > AGE_MAX_MS
     if (sentMs <= heardMs && !isMisdated) throw new Error('a notice was stored again')
-    this.#heard.delete(from)
     this.#heard.set(from, sentMs)
-    for (const oldest of this.#heard.keys()) {
-      if (this.#heard.size <= SENDERS_MAX) break
-      this.#heard.delete(oldest)
-    }
     return notice
   }
 

@@ -1,5 +1,5 @@
 import type { ClientInstance } from '../client/parts.ts'
-import { pause, reasonOf, type Timer } from '../platform/index.ts'
+import { PeriodicTask, pause, reasonOf } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 import type { GatewayStorages } from './storages.ts'
 
@@ -67,13 +67,18 @@ export class Peers {
   readonly #burying = new Set<string>()
   #version = 0
   #lives = 0
-  #timer: Timer | null = null
-  #isBeating: boolean = false
-  #isLooking: boolean = false
+  readonly #heartbeat: PeriodicTask
+  readonly #takeover: PeriodicTask
 
   constructor(host: PeersHost) {
     this.#host = host
     this.id = this.#newId()
+    const { clock } = host.backend.platform
+    this.#takeover = new PeriodicTask(clock, () => this.#succeed())
+    this.#heartbeat = new PeriodicTask(clock, async () => {
+      await this.#warned(() => this.#beat())
+      void this.#takeover.run()
+    })
   }
 
   /** Resolves when the others know this gateway. */
@@ -81,15 +86,15 @@ export class Peers {
     await this.#beat()
     await this.#look()
     // Clients need not wait until all sessions are taken over: each can claim its own.
-    void this.#succeed()
-    this.#timer = this.#host.backend.platform.clock.every(BEAT_MS, () => void this.#run())
+    void this.#takeover.run()
+    this.#heartbeat.every(BEAT_MS)
   }
 
   /** Stores the sessions and lets the others have them at once. */
   async stop(): Promise<void> {
-    this.#timer?.cancel()
-    while (this.#isBeating || this.#isLooking || this.#burying.size > 0)
-      await pause(this.#host.backend.platform.clock, STOP_LOOK_MS)
+    await this.#heartbeat.stop()
+    await this.#takeover.stop()
+    while (this.#burying.size > 0) await pause(this.#host.backend.platform.clock, STOP_LOOK_MS)
     await this.#beat(STOPPED)
   }
 
@@ -123,18 +128,8 @@ export class Peers {
     return this.#others.get(gateway)?.atMs ?? null
   }
 
-  async #run(): Promise<void> {
-    if (this.#isBeating) return
-    this.#isBeating = true
-    await this.#warned(() => this.#beat())
-    this.#isBeating = false
-    await this.#succeed()
-  }
-
   /** Finds dead gateways, and takes over their sessions. */
   async #succeed(): Promise<void> {
-    if (this.#isLooking) return
-    this.#isLooking = true
     await this.#warned(async () => {
       await this.#look()
       for (const [gateway, beat] of this.#others) {
@@ -144,7 +139,6 @@ export class Peers {
         void this.#warned(() => this.#bury(gateway, beat)).then(() => this.#burying.delete(gateway))
       }
     })
-    this.#isLooking = false
   }
 
   #needsHeir(beat: Beat): boolean {

@@ -7,7 +7,7 @@ import {
   type TopicRoute
 } from '../client/index.ts'
 import type { ClientInstance } from '../client/parts.ts'
-import { pause, reasonOf, type Timer } from '../platform/index.ts'
+import { PeriodicTask, pause, reasonOf } from '../platform/index.ts'
 
 /** Interval at which topics that do not exist yet are looked for, ms. */
 const LOOK_MS = 500
@@ -33,11 +33,11 @@ type Found = (added: Added) => Promise<void>
 export class Routes {
   readonly #backend: ClientInstance
   readonly #followed = new Map<string, Set<FollowedTopic>>()
-  #timer: Timer | null = null
-  #isLooking: boolean = false
+  readonly #poll: PeriodicTask
 
   constructor(backend: ClientInstance) {
     this.#backend = backend
+    this.#poll = new PeriodicTask(backend.platform.clock, () => this.#look())
     backend.routes.onChange(route => {
       for (const each of this.#followed.get(route.topic) ?? []) each.changed(route)
     })
@@ -51,12 +51,10 @@ export class Routes {
     const others = this.#followed.get(topic) ?? new Set()
     const followed: FollowedTopic = new FollowedTopic(this.#backend, topic, found, madeMs, () => {
       if (others.delete(followed) && others.size === 0) this.#followed.delete(topic)
-      if (this.#followed.size > 0) return
-      this.#timer?.cancel()
-      this.#timer = null
+      if (this.#followed.size === 0) this.#poll.cancel()
     })
     this.#followed.set(topic, others.add(followed))
-    this.#timer ??= this.#backend.platform.clock.every(LOOK_MS, () => void this.#look())
+    if (!this.#poll.isScheduled) this.#poll.every(LOOK_MS)
     return followed
   }
 
@@ -67,11 +65,9 @@ export class Routes {
 
   async #look(): Promise<void> {
     const { routes, logger, closed } = this.#backend
-    if (closed) return this.#timer?.cancel()
+    if (closed) return this.#poll.cancel()
     // The lookup also keeps a known route in the cache, which updates it.
     let missing = [...this.#followed.keys()].filter(topic => routes.known(topic) === null)
-    if (this.#isLooking) return
-    this.#isLooking = true
     try {
       if (missing.length > ASKED_MAX) {
         const present = new Set(await new NameServerAdmin(this.#backend).topics())
@@ -81,7 +77,6 @@ export class Routes {
     } catch (error) {
       logger.warn('Topics could not be looked for, trying again', { reason: reasonOf(error) })
     }
-    this.#isLooking = false
   }
 }
 

@@ -1,6 +1,6 @@
 import { ClientError } from '../client/index.ts'
 import { type ClientInstance, pause, readBody } from '../client/parts.ts'
-import { reasonOf } from '../platform/index.ts'
+import { LogThrottle, reasonOf } from '../platform/index.ts'
 import {
   type BatchAck,
   encodeGatewayStore,
@@ -32,7 +32,7 @@ const PENDING_BYTES_MAX = 32 * 1024 * 1024
 const CALL_TIMEOUT_MS = 5_000
 const RETRY_MS = 50
 /** Interval of log lines about a broker group that stores nothing, ms. */
-const SAY_AGAIN_MS = 10_000
+const LOG_INTERVAL_MS = 10_000
 
 /** Reason why brokers refused a message. */
 export interface StoreRefusal {
@@ -115,8 +115,7 @@ export class GatewayStorage {
   #isSending: boolean = false
   #isChanging: boolean = false
   #isReading: boolean = false
-  #sayAgainMs = 0
-  #sayRefusalMs = 0
+  readonly #warnings: LogThrottle
   #closed: boolean = false
   /** Keys of values that are being removed, by namespace and key. */
   readonly #removing = new Set<string>()
@@ -131,6 +130,7 @@ export class GatewayStorage {
   constructor(backend: ClientInstance, brokerName: string, gateway: string, relieved: () => void) {
     this.#backend = backend
     this.brokerName = brokerName
+    this.#warnings = new LogThrottle(backend.platform.clock, LOG_INTERVAL_MS)
     this.#gateway = gateway
     this.#relieved = relieved
   }
@@ -432,18 +432,14 @@ export class GatewayStorage {
 
   /** Logs refusals now and then: a client that waits for no answer does not learn of them. */
   #sayRefusal(topic: string, reason: string): void {
-    const { logger, platform } = this.#backend
-    const nowMs = platform.clock.monotonicMs()
-    if (nowMs < this.#sayRefusalMs) return
-    this.#sayRefusalMs = nowMs + SAY_AGAIN_MS
+    const { logger } = this.#backend
+    if (!this.#warnings.isDue('rejected')) return
     logger.warn('Brokers refuse messages', { topic, reason })
   }
 
   #failed(error: unknown): void {
-    const { logger, platform } = this.#backend
-    const nowMs = platform.clock.monotonicMs()
-    if (nowMs < this.#sayAgainMs) return
-    this.#sayAgainMs = nowMs + SAY_AGAIN_MS
+    const { logger } = this.#backend
+    if (!this.#warnings.isDue('failed')) return
     const { brokerName } = this
     logger.warn('A broker group stores nothing, trying again', {
       brokerName,

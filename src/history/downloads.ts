@@ -1,6 +1,6 @@
 /** Downloads and verifies blocks of stored segments (R-H6), a limited number at a time. */
 import { crc32 } from 'node:zlib'
-import { endOfTurn, type Platform, pause } from '../platform/index.ts'
+import { BoundedMap, endOfTurn, type Platform, pause } from '../platform/index.ts'
 import type { BucketReader, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 import {
@@ -31,7 +31,7 @@ export interface Place extends Range {
 export class Downloads {
   readonly #platform: Pick<Platform, 'blocks' | 'clock'>
   readonly #bucket: Bucket
-  readonly #sums = new Map<string, Promise<Sums>>()
+  readonly #sums = new BoundedMap<string, Promise<Sums>>(SUMS_MAX)
   /** The two take turns, so a flood of lookups stops no consumer. */
   readonly #waiting: Record<Purpose, (() => void)[]> = { consume: [], lookUp: [] }
   #turn: Purpose = 'consume'
@@ -106,7 +106,6 @@ export class Downloads {
       return decoded
     })
     sums.catch(() => this.#sums.delete(name))
-    if (this.#sums.size >= SUMS_MAX) this.#sums.delete(this.#sums.keys().next().value!)
     this.#sums.set(name, sums)
     return sums
   }

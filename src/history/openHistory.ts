@@ -3,11 +3,11 @@ import type { RequestCounts } from '../store/parts.ts'
 import { Auditor } from './auditor.ts'
 import { Backfill } from './backfill.ts'
 import { type Bucket, counted } from './bucket.ts'
-import { Chore } from './chore.ts'
 import { DownloadPace } from './pace.ts'
 import { Probe } from './probe.ts'
 import { HistoryReader } from './reader.ts'
 import { Remover } from './remover.ts'
+import { RetryingTask } from './retryingTask.ts'
 import { Uploader, type UploadSettings } from './uploader.ts'
 
 export interface HistoryOptions extends UploadSettings {
@@ -39,16 +39,24 @@ export function historyIn(options: HistoryOptions): OpenHistory {
     const uploader = new Uploader(host, bucket, options, { probe, auditor })
     const remover = new Remover(host, bucket)
     const backfill = new Backfill(host)
-    const upload = new Chore({ clock, logger }, 'The upload of the history', () => uploader.step())
-    const removal = new Chore({ clock, logger }, 'The removal of old objects', () => remover.step())
-    const indexing = new Chore({ clock, logger }, 'Indexing the history', () => backfill.step())
-    const probing = new Chore({ clock, logger }, "The probe of the history's store", () =>
+    const upload = new RetryingTask({ clock, logger }, 'The upload of the history', () =>
+      uploader.step()
+    )
+    const removal = new RetryingTask({ clock, logger }, 'The removal of old objects', () =>
+      remover.step()
+    )
+    const indexing = new RetryingTask({ clock, logger }, 'Indexing the history', () =>
+      backfill.step()
+    )
+    const probing = new RetryingTask({ clock, logger }, "The probe of the history's store", () =>
       probe.step()
     )
-    const audit = new Chore({ clock, logger }, "The check of the history's objects", () =>
+    const audit = new RetryingTask({ clock, logger }, "The check of the history's objects", () =>
       auditor.step()
     )
-    const chores = [probing, upload, removal, indexing, audit]
+    // The store may be stopped while it starts.
+    let isStopped = false
+    const tasks = [probing, upload, removal, indexing, audit]
     return {
       reader,
       verifier: auditor,
@@ -65,10 +73,11 @@ export function historyIn(options: HistoryOptions): OpenHistory {
         }
       },
       start() {
-        for (const chore of chores) chore.start()
+        if (!isStopped) for (const task of tasks) task.start()
       },
       async stop() {
-        const stopped = chores.map(chore => chore.stop())
+        isStopped = true
+        const stopped = tasks.map(task => task.stop())
         backfill.stop()
         bucket.close()
         await Promise.all(stopped)

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import { answerProbe, type Broker } from '../broker/index.ts'
-import { type Logger, reasonOf, type Timer } from '../platform/index.ts'
+import { type Logger, LogOnce, PeriodicTask, reasonOf } from '../platform/index.ts'
 import { apiOfPod } from './kubernetes/api.ts'
 
 /**
@@ -32,26 +32,25 @@ export class Kubernetes {
   readonly #logger: Logger
   readonly #pod: Pod
   readonly #api = apiOfPod(CALL_TIMEOUT_MS)
-  #timer: Timer | null = null
-  #isBusy: boolean = false
+  readonly #poll: PeriodicTask
   /** Monotonic time at which the leader's duties are due again, ms. */
   #dueMs = 0
-  /** The last logged failure; null after a success. */
-  #said: string | null = null
+  readonly #failure = new LogOnce()
 
   /** @throws Error if this host is no pod of a StatefulSet. */
   constructor(broker: Broker, logger: Logger) {
     this.#broker = broker
+    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
     this.#logger = logger
     this.#pod = podOf(hostname())
   }
 
   start(): void {
-    this.#timer = this.#broker.platform.clock.every(LOOK_MS, () => void this.#look())
+    this.#poll.every(LOOK_MS)
   }
 
   stop(): void {
-    this.#timer?.cancel()
+    this.#poll.cancel()
   }
 
   /** Returns whether the StatefulSet will start this pod again. Without an answer, it does. */
@@ -67,21 +66,17 @@ export class Kubernetes {
   async #look(): Promise<void> {
     const { clock } = this.#broker.platform
     if (!this.#broker.member.acceptsWrites()) this.#dueMs = 0
-    else if (!this.#isBusy && clock.monotonicMs() >= this.#dueMs) {
-      this.#isBusy = true
-      let reason: string | null = null
+    else if (clock.monotonicMs() >= this.#dueMs) {
       try {
         await this.#lead()
+        this.#failure.reset()
+        this.#dueMs = clock.monotonicMs() + REPEAT_MS
       } catch (error) {
-        reason = reasonOf(error)
-        if (reason !== this.#said)
-          this.#logger.warn('Cannot keep the pods in step with the group, trying again', {
-            reason
-          })
+        const reason = reasonOf(error)
+        if (this.#failure.hasChanged(reason))
+          this.#logger.warn('Cannot keep the pods in step with the group, trying again', { reason })
+        this.#dueMs = clock.monotonicMs() + RETRY_MS
       }
-      this.#said = reason
-      this.#dueMs = clock.monotonicMs() + (reason === null ? REPEAT_MS : RETRY_MS)
-      this.#isBusy = false
     }
   }
 

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../platform/index.ts'
 import {
   isForbiddenForSending,
   isSystemTopic,
@@ -24,7 +25,7 @@ const LEVELS_MAX = 128
 
 const KNOWN_MAX = 10_000
 /** RocketMQ topics by first level. */
-const known = new Map<string, string>()
+const known = new BoundedMap<string, string>(KNOWN_MAX)
 /** The last lookup: messages in a row mostly share their first level. */
 let lastFirst = GATEWAY_TOPIC
 let lastRocketTopic = GATEWAY_TOPIC
@@ -47,7 +48,6 @@ function rocketTopicOfLevel(first: string): string {
     !/[%|]/.test(first) &&
     !isSystemTopic(first) &&
     !isForbiddenForSending(first)
-  if (known.size >= KNOWN_MAX) known.clear()
   const rocketTopic = isName ? first : GATEWAY_TOPIC
   known.set(first, rocketTopic)
   return rocketTopic

@@ -6,6 +6,7 @@ import type {
   StoreRefusal,
   StoreWaiter
 } from '../gateway/index.ts'
+import { BoundedMap } from '../platform/index.ts'
 import { GATEWAY_SPACE, type GatewayChange, javaHash, retainedSpace } from '../protocol/index.ts'
 import { storedProperties } from './message.ts'
 import { rocketTopicOf } from './names.ts'
@@ -54,7 +55,7 @@ const MISSING_MAX = 10_000
 export class Publisher {
   readonly #host: PublisherHost
   /** RocketMQ topics that did not exist when somebody published there. */
-  readonly #missing = new Set<string>()
+  readonly #missing = new BoundedMap<string, true>(MISSING_MAX)
 
   constructor(host: PublisherHost) {
     this.#host = host
@@ -66,8 +67,7 @@ export class Publisher {
     if (routes.known(rocketTopic) !== null || this.#missing.has(rocketTopic)) return null
     return routes.get(rocketTopic).then(route => {
       if (route !== null) return
-      if (this.#missing.size >= MISSING_MAX) this.#missing.clear()
-      this.#missing.add(rocketTopic)
+      this.#missing.set(rocketTopic, true)
     })
   }
 

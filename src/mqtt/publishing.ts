@@ -1,5 +1,6 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
 import type { GatewayStorage, StoreRefusal, StoreWaiter } from '../gateway/index.ts'
+import { LogOnce } from '../platform/index.ts'
 import type { GatewayChange } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
@@ -20,7 +21,7 @@ export class Publishing {
   readonly #origin: Origin
   readonly #trail = new Trail()
   /** Reasons of refusals that the log has, one line for each. */
-  #said: Set<Reason> | null = null
+  #rejections: LogOnce | null = null
   #aliases: Map<number, string> | null = null
   /** QoS 1 messages without an answer. */
   #pending = 0
@@ -156,9 +157,8 @@ export class Publishing {
 
   /** Logs a refusal: MQTT 3.1.1 cannot tell the client why its connection ends. */
   #say(reason: Reason, topic: string, why: string): void {
-    this.#said ??= new Set()
-    if (this.#said.has(reason)) return
-    this.#said.add(reason)
+    this.#rejections ??= new LogOnce()
+    if (!this.#rejections.isFirst(String(reason))) return
     this.#gateway.logger.warn('A message was refused', {
       clientId: this.#origin.clientId,
       topic: topic.slice(0, LOGGED_LENGTH),

@@ -5,6 +5,7 @@ import {
   type GatewayStorages,
   type Routes
 } from '../gateway/index.ts'
+import { Mutex } from '../platform/index.ts'
 import { retainedSpace } from '../protocol/index.ts'
 import { Retained } from './retained.ts'
 import { type Lane, Source, type SourceHost } from './source.ts'
@@ -27,8 +28,8 @@ export class ReadTopic<Reader> {
   /** Filters that need it, besides those that begin with a wildcard. */
   users = 0
   #closed: boolean = false
-  /** Last look for messages that subscribers may have missed, and the one that follows it. */
-  #catchingUp: Promise<void> = Promise.resolve()
+  /** Checks for messages that subscribers may have missed, and the next one to begin. */
+  readonly #catchingUp = new Mutex()
   #nextCatchUp: Promise<void> | null = null
 
   /** `madeMs`: see `Routes.follow`. */
@@ -75,10 +76,9 @@ export class ReadTopic<Reader> {
    * once share the questions to the brokers.
    */
   caughtUp(): Promise<void> {
-    this.#nextCatchUp ??= this.#catchingUp.then(() => {
+    this.#nextCatchUp ??= this.#catchingUp.run(async () => {
       this.#nextCatchUp = null
-      this.#catchingUp = Promise.all(this.sources.map(each => each.caughtUp())).then(() => {})
-      return this.#catchingUp
+      await Promise.all(this.sources.map(each => each.caughtUp()))
     })
     return this.#nextCatchUp
   }

@@ -1,5 +1,5 @@
 import { NameServerAdmin } from '../client/index.ts'
-import { reasonOf, type Timer } from '../platform/index.ts'
+import { PeriodicTask, reasonOf, type Timer } from '../platform/index.ts'
 import { replyTopic, retainedSpace } from '../protocol/index.ts'
 import { CatchUp } from './catchUp.ts'
 import { Merge } from './merge.ts'
@@ -26,7 +26,6 @@ export class ReadTopics<Reader> {
   /** Settles when all topics of that time are read for them; null if there are none. */
   #all: Promise<void> | null = null
   readonly #timers: readonly Timer[]
-  #isLooking: boolean = false
   /** Wall-clock time of the last list of topics, ms. Topics that were missing there are new. */
   #lookedMs: number
 
@@ -35,7 +34,7 @@ export class ReadTopics<Reader> {
     const { clock } = host.backend.platform
     this.#lookedMs = clock.wallMs()
     this.#timers = [
-      clock.every(LOOK_MS, () => void this.#look()),
+      new PeriodicTask(clock, () => this.#look()).every(LOOK_MS),
       clock.every(SWEEP_MS, () => this.#sweep())
     ]
   }
@@ -196,8 +195,7 @@ export class ReadTopics<Reader> {
 
   /** Looks for new topics, which filters with a wildcard at their beginning need. */
   async #look(): Promise<void> {
-    if (this.#isLooking || this.#wildcards === 0) return
-    this.#isLooking = true
+    if (this.#wildcards === 0) return
     try {
       const lookedMs = this.#host.backend.platform.clock.wallMs()
       const topics = await this.#topics()
@@ -206,8 +204,6 @@ export class ReadTopics<Reader> {
     } catch (error) {
       const reason = reasonOf(error)
       this.#host.backend.logger.warn('Topics could not be looked for, trying again', { reason })
-    } finally {
-      this.#isLooking = false
     }
   }
 }

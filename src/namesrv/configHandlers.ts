@@ -1,3 +1,4 @@
+import { LogOnce } from '../platform/index.ts'
 import {
   ConfigError,
   configText,
@@ -12,7 +13,7 @@ import type { NameServerContext } from './context.ts'
 /** Handles UPDATE_NAMESRV_CONFIG and GET_NAMESRV_CONFIG. */
 export function configHandlers(context: NameServerContext): [number, RequestHandler][] {
   const { config, log } = context
-  const warnedOf = new Set<string>()
+  const ignoredKeys = new LogOnce(UNKNOWN_KEYS_MAX)
 
   const update: RequestHandler = async request => {
     if (request.body === null) return response(ResponseCode.SUCCESS)
@@ -30,11 +31,8 @@ export function configHandlers(context: NameServerContext): [number, RequestHand
         ...keysWithoutEffect.map(key => `${key}: no effect in this name server`),
         ...unknownKeys.map(key => `${key}: unknown setting`)
       ]
-      for (const key of unknownKeys) {
-        if (warnedOf.has(key) || warnedOf.size >= UNKNOWN_KEYS_MAX) continue
-        warnedOf.add(key)
-        log.warn('Unknown configuration key ignored', { key: key.slice(0, 100) })
-      }
+      for (const key of unknownKeys.slice(0, UNKNOWN_KEYS_MAX).map(key => key.slice(0, 100)))
+        if (ignoredKeys.isFirst(key)) log.warn('Unknown configuration key ignored', { key })
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error
       return response(ResponseCode.SYSTEM_ERROR, error.message)

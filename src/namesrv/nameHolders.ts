@@ -1,3 +1,4 @@
+import { BoundedMap } from '../platform/index.ts'
 import { LEADER_ID, type Member, type Registration } from './routeTypes.ts'
 
 /** Most broker names that are remembered; the one that registered longest ago is forgotten. */
@@ -8,7 +9,7 @@ const NAMES_MAX = 10_000
  * with the same name would hide the messages of that log from clients.
  */
 export class NameHolders {
-  readonly #holders = new Map<string, { logId: string; address: string }>()
+  readonly #holders = new BoundedMap<string, { logId: string; address: string }>(NAMES_MAX)
 
   /**
    * Returns the address of the broker whose name this empty one claims, and whether the claim is
@@ -32,6 +33,5 @@ export class NameHolders {
     this.#holders.delete(brokerName)
     if (logId === undefined) return
     this.#holders.set(brokerName, { logId, address: brokerAddr })
-    if (this.#holders.size > NAMES_MAX) this.#holders.delete(this.#holders.keys().next().value!)
   }
 }

@@ -1,6 +1,6 @@
 import { dirname } from 'node:path'
 import { nameServerRules, operatorsGate } from '../access/index.ts'
-import { type Logger, type Platform, replaceFile, type Timer } from '../platform/index.ts'
+import { type Logger, Mutex, type Platform, replaceFile, type Timer } from '../platform/index.ts'
 import { writePropertiesFile } from '../protocol/index.ts'
 import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
@@ -27,7 +27,7 @@ export class NameServer {
   #scan: Timer | null = null
   #lastScanMs = 0
   #startedMs = 0
-  #saving: Promise<void> = Promise.resolve()
+  readonly #saving = new Mutex()
   /** A save that has not begun; it includes all changes until then. */
   #nextSave: Promise<void> | null = null
 
@@ -100,7 +100,7 @@ export class NameServer {
     this.#server = null
     await server?.stop()
     await this.#kv?.settled()
-    await this.#saving.catch(() => {})
+    await this.#saving.settled()
   }
 
   #context(kv: KvTable): NameServerContext {
@@ -119,16 +119,11 @@ export class NameServer {
 
   /** Resolves when the current configuration is on the disk. */
   #saveSoon(): Promise<void> {
-    if (this.#nextSave !== null) return this.#nextSave
-    const save = this.#saving
-      .catch(() => {})
-      .then(() => {
-        this.#nextSave = null
-        return this.#saveConfig()
-      })
-    this.#nextSave = save
-    this.#saving = save
-    return save
+    this.#nextSave ??= this.#saving.run(() => {
+      this.#nextSave = null
+      return this.#saveConfig()
+    })
+    return this.#nextSave
   }
 
   async #saveConfig(): Promise<void> {

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib'
+import { LogOnce } from '../platform/index.ts'
 import {
   DataVersion,
   decodeRegisterBrokerBody,
@@ -30,23 +31,17 @@ const FILTER_SERVERS_MAX = 64
 export function registrationHandlers(context: NameServerContext): [number, RequestHandler][] {
   const { table, claims, config, log } = context
   /** A refusal repeats with every registration, so each is logged once until another one occurs. */
-  const lastRefusal = new Map<string, string>()
+  const rejections = new LogOnce(REFUSALS_MAX)
   const lastTables = new LastTables()
   const holders = new NameHolders()
-
-  /** Whether the broker's last refusal was a different one. */
-  const isNewRefusal = (brokerAddr: string, text: string): boolean => {
-    if (lastRefusal.get(brokerAddr) === text) return false
-    if (lastRefusal.size >= REFUSALS_MAX) lastRefusal.clear()
-    lastRefusal.set(brokerAddr, text)
-    return true
-  }
 
   /** Logs topics that were left out. The others of the registration are accepted. */
   const reportLeftOut = (registration: Registration, withoutRoom: number): void => {
     const { brokerName, brokerAddr, badTopics } = registration
-    if (badTopics.length === 0 && withoutRoom === 0) lastRefusal.delete(brokerAddr)
-    else if (isNewRefusal(brokerAddr, `${badTopics.length} bad, ${withoutRoom} without room`))
+    if (badTopics.length === 0 && withoutRoom === 0) rejections.reset(brokerAddr)
+    else if (
+      rejections.hasChanged(`${badTopics.length} bad, ${withoutRoom} without room`, brokerAddr)
+    )
       log.warn('Topics of a registration ignored', {
         brokerName,
         brokerAddr,
@@ -65,7 +60,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
     if (conflict?.isRefused === true) {
       const note = `it is empty, and the name belongs to ${conflict.address}`
       lastTables.forget(brokerAddr)
-      if (isNewRefusal(brokerAddr, note))
+      if (rejections.hasChanged(note, brokerAddr))
         log.warn('Broker registration refused', { brokerName, brokerAddr, note })
       return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
     }
@@ -82,7 +77,8 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
     }
     if (result.outcome === 'refused') {
       lastTables.forget(brokerAddr)
-      if (isNewRefusal(brokerAddr, result.note)) log.warn('Broker registration refused', fields)
+      if (rejections.hasChanged(result.note, brokerAddr))
+        log.warn('Broker registration refused', fields)
     } else {
       if (result.outcome === 'new') log.info('Broker registered', fields)
       if (result.outcome === 'changed') log.info('Broker registration changed', fields)

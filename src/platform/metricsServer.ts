@@ -1,4 +1,5 @@
 import type { Logger } from './logger.ts'
+import { Mutex } from './mutex.ts'
 import type { Listener } from './network.ts'
 import { reasonOf } from './reasonOf.ts'
 import { serveText } from './textServer.ts'
@@ -49,10 +50,10 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Liste
     ])
     return `${await own.metrics()}\n${await ofProcess.metrics()}`
   }
-  let last: Promise<unknown> = Promise.resolve()
+  const mutex = new Mutex()
   const inTurn = (): Promise<string> => {
-    const made = last.then(text)
-    last = made.catch((error: unknown) => {
+    const made = mutex.run(text)
+    made.catch((error: unknown) => {
       const reason = reasonOf(error)
       options.logger.warn('Collecting metrics failed', { reason })
     })

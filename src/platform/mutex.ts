@@ -28,6 +28,11 @@ export class Mutex {
 export class KeyedMutex<Key = string> {
   readonly #mutexes = new Map<Key, Mutex>()
 
+  /** Number of keys that have tasks. */
+  get size(): number {
+    return this.#mutexes.size
+  }
+
   /** Returns the number of a key's tasks that run or wait. */
   pending(key: Key): number {
     return this.#mutexes.get(key)?.pending ?? 0

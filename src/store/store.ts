@@ -3,6 +3,7 @@
  * below are closed and reopened, while the store and its listeners stay. So take a part from the
  * store when you need it, and do not keep it over a turn.
  */
+import { Mutex } from '../platform/index.ts'
 import type { GroupAffairs, RaftNode, RaftStatus, StopOptions } from '../raft/index.ts'
 import type {
   AppendRefusal,
@@ -45,7 +46,7 @@ export class Store {
   readonly #host: StoreHost
   #current: OpenedStore
   #started = false
-  #reopening: Promise<void> = Promise.resolve()
+  readonly #reopening = new Mutex()
   #stopping: Promise<void> | null = null
 
   constructor(current: OpenedStore, host: StoreHost) {
@@ -78,8 +79,7 @@ export class Store {
    * log.
    */
   reopen(): void {
-    this.#reopening = this.#reopening
-      .then(() => this.#reopen())
+    this.#reopening.run(() => this.#reopen())
       .catch((error: Error) => {
         this.#host.failed(`the store could not be opened with its snapshot: ${error.message}`)
       })
@@ -95,7 +95,7 @@ export class Store {
 
   /** Finishes accepted writes, hands over the leadership, writes a checkpoint, and closes. */
   stop(options?: StopOptions): Promise<void> {
-    this.#stopping ??= this.#reopening.then(() => this.#current.stop(options))
+    this.#stopping ??= this.#reopening.settled().then(() => this.#current.stop(options))
     return this.#stopping
   }
 

@@ -5,7 +5,7 @@ import {
   type RaftAnswer,
   type RaftStatus
 } from '../../client/index.ts'
-import { pause, reasonOf } from '../../platform/index.ts'
+import { pause, reasonOf, LogOnce } from '../../platform/index.ts'
 import { isSlave, PASSING_REFUSALS } from '../../protocol/index.ts'
 import {
   BROKER_OR_CLUSTER,
@@ -218,7 +218,7 @@ async function insist(
 ): Promise<RaftAnswer> {
   const { clock } = context.platform
   const deadlineMs = clock.monotonicMs() + PASSING_SECONDS * 1000
-  let told = ''
+  const progress = new LogOnce()
   let wasLost = false
   for (;;) {
     const answer = await groupNode(context).then(ask).catch(lostAnswer)
@@ -233,8 +233,7 @@ async function insist(
     wasLost ||= refusal === 'lost'
     if (!PASSING_REFUSALS.includes(refusal) || clock.monotonicMs() > deadlineMs)
       throw new CommandError(text)
-    if (told !== text) context.print('%s%n', `Waiting: ${text}`)
-    told = text
+    if (progress.hasChanged(text)) context.print('%s%n', `Waiting: ${text}`)
     await pause(clock, 1_000)
   }
 }
@@ -312,7 +311,7 @@ export const raftPromote: Command = {
  */
 async function takeOver(context: CommandContext): Promise<void> {
   const { brokers } = context.admin
-  let told = ''
+  const progress = new LogOnce()
   for (let isOver = false; !isOver; ) {
     const { text } = await insist(context, async node => {
       const { leaderAddr, leaderId } = await brokers.raftStatus(node)
@@ -322,8 +321,7 @@ async function takeOver(context: CommandContext): Promise<void> {
       isOver = answer.refusal === ''
       return answer.refusal === 'running' ? { ...answer, refusal: '' } : answer
     })
-    if (told !== text) context.print('%s%n', text)
-    told = text
+    if (progress.hasChanged(text)) context.print('%s%n', text)
     if (!isOver) await pause(context.platform.clock, 500)
   }
 }

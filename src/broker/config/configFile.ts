@@ -1,4 +1,4 @@
-import { type Disk, replaceFile } from '../../platform/index.ts'
+import { type Disk, Mutex, replaceFile } from '../../platform/index.ts'
 import { changePropertiesFile } from '../../protocol/index.ts'
 
 /** The file given with `-c` cannot be read or written. The change itself is in effect. */
@@ -23,7 +23,7 @@ export class ConfigFile {
   readonly #disk: Disk
   /** Changes of a failed write, included in the next one. */
   readonly #pending = new Map<string, string>()
-  #turn: Promise<void> = Promise.resolve()
+  readonly #mutex = new Mutex()
 
   constructor(path: string, disk: Disk) {
     this.#path = path
@@ -40,8 +40,7 @@ export class ConfigFile {
    */
   save(changes: Iterable<readonly [string, string]>): Promise<void> {
     for (const [key, value] of changes) this.#pending.set(key, value)
-    this.#turn = this.#turn.catch(() => {}).then(() => this.#write())
-    return this.#turn
+    return this.#mutex.run(() => this.#write())
   }
 
   async #write(): Promise<void> {

@@ -1,3 +1,4 @@
+import { LogOnce } from '../../platform/index.ts'
 import { ConsumerConnection, RETRY_PREFIX, RequestCode } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
@@ -14,7 +15,7 @@ const MEMBERS_MAX = 100
 export class AlikeCheck {
   readonly #instance: ClientInstance
   readonly #group: string
-  readonly #reported = new Set<string>()
+  readonly #mismatches = new LogOnce()
   #refused: boolean = false
 
   constructor(instance: ClientInstance, group: string) {
@@ -48,8 +49,7 @@ export class AlikeCheck {
   }
 
   #report(fullTopic: string): void {
-    if (this.#reported.has(fullTopic)) return
-    this.#reported.add(fullTopic)
+    if (!this.#mismatches.isFirst(fullTopic)) return
     const { namespace } = this.#instance
     const group = namespace.plain(this.#group)
     const topic = namespace.plain(fullTopic)

@@ -1,3 +1,4 @@
+import { LogOnce } from '../../platform/index.ts'
 import { boundedFailure } from '../../protocol/index.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import type { Sender } from '../send/sender.ts'
@@ -29,7 +30,7 @@ export class OrderlyService implements ConsumeService {
   readonly #slots: Slots
   #paused: boolean = false
   #stopped: boolean = false
-  #hasWarned: boolean = false
+  readonly #rateByKeyWarning = new LogOnce()
 
   constructor(group: ConsumerGroup, sender: Sender, slots: Slots) {
     this.#slots = slots
@@ -133,8 +134,7 @@ export class OrderlyService implements ConsumeService {
   ): Promise<number | null> {
     const { instance, options } = this.#group
     const [waitMs] = (await limit.keyWaits(batch, false)) ?? [KEY_RECHECK_MS]
-    if (options.rateByKey !== null && !this.#hasWarned) {
-      this.#hasWarned = true
+    if (options.rateByKey !== null && this.#rateByKeyWarning.isFirst()) {
       instance.logger.warn(
         'With rateByKey, a busy key holds up its whole queue; give the topic the attribute +order.by=KEY',
         { group: options.group, topic: queue.queue.topic }

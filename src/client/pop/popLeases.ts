@@ -1,4 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
+import { LogThrottle, type Timer } from '../../platform/index.ts'
 import { type Failure, ResponseCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { patiently } from '../cluster/patiently.ts'
@@ -93,13 +93,14 @@ export class PopLeases {
   /** Renewals that wait for `renewalsMax`, the next one last. Each check replaces them. */
   #due: { readonly lease: Lease; readonly invisibleMs: number }[] = []
   #renewalCount = 0
-  #warnedMs = Number.NEGATIVE_INFINITY
+  readonly #warnings: LogThrottle
   #timer: Timer | null = null
   #isClosed = false
 
   constructor(instance: ClientInstance, options: PopLeasesOptions) {
     this.#instance = instance
     this.#options = options
+    this.#warnings = new LogThrottle(instance.platform.clock, options.checkMs)
     this.#acks = new AckBatcher(instance, options, request => this.#track(request))
   }
 
@@ -230,9 +231,7 @@ export class PopLeases {
 
   /** Logs one failure for each check interval: an outage fails the requests of all messages. */
   #warn(text: string, { group, topic }: PopDelivery, error: unknown): void {
-    const nowMs = this.#instance.platform.clock.monotonicMs()
-    if (nowMs - this.#warnedMs < this.#options.checkMs) return
-    this.#warnedMs = nowMs
+    if (!this.#warnings.isDue()) return
     this.#instance.logger.warn(text, { group, topic, error: asError(error).message })
   }
 

@@ -1,5 +1,4 @@
-import type { Clock, Logger, Timer } from '../../platform/index.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { type Clock, type Logger, PeriodicTask, reasonOf } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { isUserTopic, ownTopics } from '../topics/kinds.ts'
 import { lagOf } from '../topics/topics.ts'
@@ -24,36 +23,27 @@ export class Sampler {
   readonly #logger: Logger
   /** Last known rates by topic, in the order in which they were asked for. */
   readonly #rates = new Map<string, number>()
-  #timer: Timer | null = null
-  #round: Promise<void> = Promise.resolve()
-  #isClosed = false
+  readonly #task: PeriodicTask
 
   constructor(source: ClusterSource, history: History, logger: Logger) {
     this.#source = source
     this.#history = history
     this.#clock = source.clock
     this.#logger = logger
+    this.#task = new PeriodicTask(source.clock, () => this.#sample())
   }
 
   start(): void {
-    this.#schedule(0)
+    this.#task.after(0)
   }
 
   /** Ends quickly if the admin client was closed before. */
-  async close(): Promise<void> {
-    this.#isClosed = true
-    this.#timer?.cancel()
-    await this.#round
+  close(): Promise<void> {
+    return this.#task.stop()
   }
 
-  #schedule(delayMs: number): void {
-    if (this.#isClosed) return
-    this.#timer = this.#clock.after(delayMs, () => {
-      this.#round = this.#sample()
-    })
-  }
-
-  async #sample(): Promise<void> {
+  /** Resolves to the delay until the next sample, ms. */
+  async #sample(): Promise<number> {
     const startMs = this.#clock.monotonicMs()
     try {
       await this.#history.add(this.#clock.wallMs(), await this.#figures())
@@ -61,7 +51,7 @@ export class Sampler {
       this.#logger.warn('No sample for the charts', { reason: reasonOf(error).split('\n')[0]! })
     }
     const tookMs = this.#clock.monotonicMs() - startMs
-    this.#schedule(Math.max(PERIOD_MS, tookMs / SHARE) - tookMs)
+    return Math.max(PERIOD_MS, tookMs / SHARE) - tookMs
   }
 
   async #figures(): Promise<Map<string, number>> {

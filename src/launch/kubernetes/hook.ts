@@ -1,5 +1,5 @@
 import type { CommandContext } from '../../admin/index.ts'
-import { pause, reasonOf } from '../../platform/index.ts'
+import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
 import type { KubernetesApi } from './api.ts'
 
 const LOOK_MS = 1_000
@@ -85,11 +85,10 @@ export async function waitFor(
 ): Promise<void> {
   const { clock } = context.platform
   const untilMs = clock.monotonicMs() + seconds * 1000
-  for (let said = ''; ; await pause(clock, LOOK_MS)) {
+  for (const progress = new LogOnce(); ; await pause(clock, LOOK_MS)) {
     const text = await obstacle().catch(reasonOf)
     if (text === null) return
     if (clock.monotonicMs() >= untilMs) throw new Error(`gave up after ${seconds} s: ${text}`)
-    if (text !== said) context.print('Waiting: %s%n', text)
-    said = text
+    if (progress.hasChanged(text)) context.print('Waiting: %s%n', text)
   }
 }

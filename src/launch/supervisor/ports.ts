@@ -5,6 +5,7 @@ import {
   limitConnectionsByAddress
 } from '../../platform/connectionsByAddress.ts'
 import { type Logger, silentLogger } from '../../platform/logger.ts'
+import { LogOnce } from '../../platform/logOnce.ts'
 import type { FromBroker, FromSupervisor, StandIns } from '../../platform/supervision.ts'
 import { SupervisorRelay } from './relay.ts'
 
@@ -43,13 +44,12 @@ export class Ports {
   /** Whether the broker gets new connections, from its first start or its return on. */
   #isReady: boolean = true
   #lastConnection = 0
-  #hasSaidRefused: boolean = false
+  readonly #rejection = new LogOnce()
   /** Reports the first refusal of each outage: this process has no log that limits its lines. */
   readonly #logger: Logger = {
     ...silentLogger,
     warn: (message, fields) => {
-      if (!this.#hasSaidRefused) process.stderr.write(`${message} ${JSON.stringify(fields)}\n`)
-      this.#hasSaidRefused = true
+      if (this.#rejection.isFirst()) process.stderr.write(`${message} ${JSON.stringify(fields)}\n`)
     }
   }
 
@@ -96,7 +96,7 @@ export class Ports {
   /** Called when the broker has ended and will be started again. */
   brokerEnded(): void {
     this.#isReady = false
-    this.#hasSaidRefused = false
+    this.#rejection.reset()
     for (const port of this.#ports.values()) port.listener = null
     for (const { client, port, isUnread } of this.#given.values()) {
       if (isUnread) this.#relay(client, port)

@@ -8,7 +8,7 @@ import type {
   Submit,
   TakeOverAnswer
 } from '../../broker/index.ts'
-import { pause, reasonOf } from '../../platform/index.ts'
+import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { Follower, NOT_CONNECTED } from './follower.ts'
@@ -163,16 +163,15 @@ class LiveMigration implements Migration {
   /** Repeats what must not be left half done while this node leads. */
   async #insist(act: () => Promise<void>): Promise<void> {
     const { platform, store, logger } = this.#broker
-    let told = ''
+    const failure = new LogOnce()
     while (store.ready) {
       try {
         await act()
         return
       } catch (error) {
         const reason = reasonOf(error)
-        if (reason !== told)
+        if (failure.hasChanged(reason))
           logger.warn('Settings of the RocketMQ master not changed, trying again', { reason })
-        told = reason
       }
       await pause(platform.clock, RETRY_MS)
     }

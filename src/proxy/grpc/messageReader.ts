@@ -1,6 +1,6 @@
 import { promisify } from 'node:util'
 import { gunzip, inflate } from 'node:zlib'
-import { reasonOf } from '../../platform/index.ts'
+import { Mutex, reasonOf } from '../../platform/index.ts'
 import { GrpcStatus } from './grpcStatus.ts'
 
 /** Length of the prefix of each message: whether it is compressed, and its length (uint32). */
@@ -38,8 +38,7 @@ export interface MessageListener {
   ended(): void
 }
 
-/** Settles when the last compressed message is unpacked. */
-let unpacking: Promise<unknown> = Promise.resolve()
+const unpacking = new Mutex()
 
 /** Cuts the bytes of a call into messages. */
 export class MessageReader {
@@ -114,8 +113,7 @@ export class MessageReader {
     this.#isUnpacking = true
     this.#packedBytes = message.length
     // One after the other: each may grow a thousandfold, and has no permission yet.
-    const done = unpacking.then(() => unpack(message, { maxOutputLength: this.#bytesMax }))
-    unpacking = done.catch(() => {})
+    const done = unpacking.run(() => unpack(message, { maxOutputLength: this.#bytesMax }))
     done.then(
       unpacked => {
         this.#isUnpacking = false

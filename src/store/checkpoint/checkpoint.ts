@@ -10,7 +10,15 @@
  * topic was deleted, and at a stop. After a power loss a start returns to the last synced index; no
  * queue was removed since then.
  */
-import { type Clock, endOfTurn, type Logger, pause, type Timer } from '../../platform/index.ts'
+import {
+  type Clock,
+  endOfTurn,
+  type Logger,
+  LogThrottle,
+  Mutex,
+  pause,
+  type Timer
+} from '../../platform/index.ts'
 import type { CompactedCapture } from '../compacted/compactedTable.ts'
 import type { StoreCounters } from '../counters.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
@@ -38,7 +46,7 @@ const REST_FACTOR = 19
 const REST_MAX_MS = 30_000
 /** For rebuilt queues, which grow as fast as the log is read, and for busy compacted topics. */
 const SHORT_REST_MS = 100
-const SAY_AGAIN_MS = 30_000
+const LOG_INTERVAL_MS = 30_000
 /** Limit of flushed units that stay in memory, over all active queues: 32 MiB. */
 const HOT_UNITS_ALL = (32 * 1024 * 1024) / 20
 /** Corresponds to 80 MB of units. */
@@ -89,7 +97,7 @@ export class Checkpoints {
   readonly #host: CheckpointHost
   readonly #intervalMs: number
   #timer: Timer | null = null
-  #running: Promise<void> = Promise.resolve()
+  readonly #mutex = new Mutex()
   #stopped = false
   #capture: Capture | null = null
   #removed: ConsumeQueue[] = []
@@ -100,7 +108,7 @@ export class Checkpoints {
   /** Queues with more units in memory than an idle queue should have. */
   #warm = new Set<ConsumeQueue>()
   #syncDueMs: number
-  #sayAgainMs = 0
+  readonly #failureLog: LogThrottle
   #syncedIndex: number
   #flushedMessages = 0
   /** Last entry that the state database and the queues' files contain. */
@@ -115,6 +123,7 @@ export class Checkpoints {
   ) {
     this.#host = host
     this.#intervalMs = intervalMs
+    this.#failureLog = new LogThrottle(host.clock, LOG_INTERVAL_MS)
     this.checkpointIndex = restored.checkpointIndex
     this.#syncedIndex = restored.syncedIndex
     // A killed process has left these units in the page cache. The next power loss would take them.
@@ -159,9 +168,7 @@ export class Checkpoints {
 
   /** Runs `work` between two checkpoints, so that it can change the files of queues. */
   exclusively(work: () => Promise<void>): Promise<void> {
-    const done = this.#running.catch(() => {}).then(work)
-    this.#running = done
-    return done
+    return this.#mutex.run(work)
   }
 
   /**
@@ -182,7 +189,7 @@ export class Checkpoints {
     this.#timer?.cancel()
     this.#timer = null
     if (!clean) {
-      await this.#running.catch(() => {})
+      await this.#mutex.settled()
       return
     }
     await this.#enqueue(true, false)
@@ -221,17 +228,13 @@ export class Checkpoints {
 
   /** Logs a failure, but not each time: a disk may stay full for hours. */
   #failed(error: unknown): void {
-    const nowMs = this.#host.clock.monotonicMs()
-    if (nowMs < this.#sayAgainMs) return
-    this.#sayAgainMs = nowMs + SAY_AGAIN_MS
+    if (!this.#failureLog.isDue()) return
     this.#host.logger.error('The checkpoint failed; trying again every second', { error })
   }
 
   /** Runs checkpoints one after the other. */
   #enqueue(sync: boolean, clean: boolean): Promise<void> {
-    const next = this.#running.catch(() => {}).then(() => this.#run(sync, clean))
-    this.#running = next
-    return next
+    return this.#mutex.run(() => this.#run(sync, clean))
   }
 
   async #run(sync: boolean, clean: boolean): Promise<void> {

@@ -1,6 +1,13 @@
 import { dirname, join } from 'node:path'
 import { Level } from 'level'
-import { type Disk, endOfTurn, giveToMe, type Logger, type Platform } from '../../platform/index.ts'
+import {
+  type Disk,
+  endOfTurn,
+  giveToMe,
+  type Logger,
+  Mutex,
+  type Platform
+} from '../../platform/index.ts'
 import {
   type KeyValueChange,
   type KeyValueStore,
@@ -131,7 +138,7 @@ class LevelStore implements KeyValueStore {
   readonly #platform: Pick<Platform, 'disk' | 'clock'>
   readonly #logger: Logger
   /** LevelDB runs one write at a time. */
-  #writes: Promise<unknown> = Promise.resolve()
+  readonly #writes = new Mutex()
   #failed = false
   #closed = false
 
@@ -171,9 +178,7 @@ class LevelStore implements KeyValueStore {
   }
 
   write(changes: Iterable<KeyValueChange>, options: { sync: boolean }): Promise<void> {
-    const done = this.#writes.then(() => this.#write(changes, options.sync))
-    this.#writes = done.catch(() => {})
-    return done
+    return this.#writes.run(() => this.#write(changes, options.sync))
   }
 
   /** Writes one chained batch, which is five times as fast as a batch from an array. */
@@ -236,7 +241,7 @@ class LevelStore implements KeyValueStore {
   /** Waits for pending writes and closes. */
   async close(): Promise<void> {
     this.#closed = true
-    await this.#writes
+    await this.#writes.settled()
     await this.#level.close()
   }
 }

@@ -8,7 +8,7 @@
  * After a start, everything after the last run is indexed again from the log.
  */
 import { join } from 'node:path'
-import type { Disk, DiskFile, Logger } from '../../platform/index.ts'
+import { type Disk, type DiskFile, type Logger, Mutex } from '../../platform/index.ts'
 import { putUint48 } from '../../protocol/index.ts'
 import { encodeNumber, RecordKind } from '../checkpoint/tablesCodec.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
@@ -62,8 +62,8 @@ export class KeyIndex implements KeySink {
   readonly #lost = new Set<RunRecord>()
   #nextSequence = 1
   #startPosition = 0
-  #work: Promise<void> = Promise.resolve()
-  #working = false
+  /** Held while runs are written or merged. */
+  readonly #mutex = new Mutex()
   #currentIndex = 0
   lastTimestamp = 0
   lastPosition = 0
@@ -147,32 +147,29 @@ export class KeyIndex implements KeySink {
 
   /** Writes a run or merges runs in the background when there is enough for it. One at a time. */
   maintain(durableIndex: number): void {
-    if (this.#working) return
+    if (this.#mutex.pending > 0) return
     const chunk = this.#chunk
     if (chunk.records > 0 && chunk.range.lastPosition - chunk.range.firstPosition > RUN_LOG_BYTES) {
       this.#seal(this.#currentIndex)
     }
-    this.#working = true
-    this.#work = this.#maintain(durableIndex)
+    this.#mutex
+      .run(() => this.#maintain(durableIndex))
       .catch((error: unknown) => {
         this.#logger.error('The key index could not be written; trying again', {
           directory: this.#directory,
           error
         })
       })
-      .finally(() => {
-        this.#working = false
-      })
   }
 
   /** Resolves when the work that `maintain` started is done. */
   idle(): Promise<void> {
-    return this.#work
+    return this.#mutex.settled()
   }
 
   /** Writes all keys in memory to the disk. Call it only if their entries are durable. */
   async flush(): Promise<void> {
-    await this.#work
+    await this.#mutex.settled()
     if (this.#chunk.records > 0) this.#seal(this.#currentIndex)
     while (this.#sorted.length > 0) await this.#writeRun(Math.min(RUN_CHUNKS, this.#sorted.length))
   }
@@ -200,7 +197,7 @@ export class KeyIndex implements KeySink {
   ): Promise<void> {
     if (this.#chunk.range.firstPosition < position) this.#seal(this.#currentIndex)
     const durableIndex = await durable()
-    await this.#alone(async () => {
+    await this.#mutex.run(async () => {
       while ((this.#sorted[0]?.range.firstPosition ?? position) < position) {
         const ready = this.#sorted.filter(({ lastIndex }) => lastIndex <= durableIndex).length
         if (ready === 0) throw new Error(`entry ${this.#sorted[0]!.lastIndex} is not durable yet`)
@@ -284,22 +281,11 @@ export class KeyIndex implements KeySink {
     const runs: RunRecord[] = []
     try {
       await this.#fill(damaged, runs, fill)
-      await this.#alone(() => this.#put(damaged, runs))
+      await this.#mutex.run(() => this.#put(damaged, runs))
     } catch (error) {
       if (!runs.some(run => this.#runs.includes(run))) await this.#removeFiles(runs).catch(() => {})
       throw error
     }
-  }
-
-  /** Runs `work` while no run is written or merged. */
-  async #alone(work: () => Promise<void>): Promise<void> {
-    while (this.#working) await this.#work
-    this.#working = true
-    const done = work().finally(() => {
-      this.#working = false
-    })
-    this.#work = done.catch(() => {})
-    await done
   }
 
   async #fill(damaged: RunRecord | null, runs: RunRecord[], fill: FillKeys): Promise<void> {
@@ -355,7 +341,7 @@ export class KeyIndex implements KeySink {
   /** Deletes runs that are entirely below the log's new start. */
   async trim(position: number): Promise<void> {
     this.#startPosition = position
-    await this.#work
+    await this.#mutex.settled()
     const gone = this.#runs.filter(run => run.lastPosition < position)
     // Keep the last run: its record says up to where the index is complete.
     if (gone.length > 0 && gone.length === this.#runs.length) gone.pop()
@@ -369,7 +355,7 @@ export class KeyIndex implements KeySink {
   }
 
   async close(): Promise<void> {
-    await this.#work
+    await this.#mutex.settled()
     await this.#files.closeAll()
   }
 

@@ -6,7 +6,7 @@
  * goes through losses.ts, which tells the operator what it costs. A group with a history deletes
  * by the rules of historyRetention.ts.
  */
-import { Mutex, type Timer } from '../../platform/index.ts'
+import { Mutex, PeriodicTask, type Timer } from '../../platform/index.ts'
 import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import type { CompactedLookups } from '../compacted/compactedLookups.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
@@ -58,7 +58,7 @@ export class Retention {
   readonly #host: RetentionHost
   readonly #settings: RetentionSettings
   #timer: Timer | null = null
-  #busy = false
+  readonly #passes: PeriodicTask
   #looking: Promise<unknown> = Promise.resolve()
   readonly #cleanings = new Mutex()
   #cleanDueMs: number
@@ -70,6 +70,7 @@ export class Retention {
   constructor(host: RetentionHost, settings: RetentionSettings) {
     this.#host = host
     this.#settings = settings
+    this.#passes = new PeriodicTask(host.clock, () => this.#tryPass())
     this.diskUsage = new DiskUsage(host, settings)
     this.history = new HistoryRetention(host, settings)
     const nowMs = host.clock.monotonicMs()
@@ -98,15 +99,13 @@ export class Retention {
 
   #tick(): void {
     this.#watchClocks()
-    if (this.#busy) return
-    this.#busy = true
-    this.#pass()
-      .catch((error: unknown) => {
-        this.#host.logger.warn('The disk could not be checked; trying again', { error })
-      })
-      .finally(() => {
-        this.#busy = false
-      })
+    void this.#passes.run()
+  }
+
+  #tryPass(): Promise<void> {
+    return this.#pass().catch((error: unknown) => {
+      this.#host.logger.warn('The disk could not be checked; trying again', { error })
+    })
   }
 
   #watchClocks(): void {

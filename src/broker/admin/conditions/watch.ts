@@ -1,4 +1,4 @@
-import { reasonOf, type Timer } from '../../../platform/index.ts'
+import { LogThrottle, PeriodicTask, reasonOf } from '../../../platform/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import { type Condition, conditions } from './list.ts'
 
@@ -25,33 +25,26 @@ export async function findings(broker: ClusterContext): Promise<Finding[]> {
 /** Writes to the log when a condition begins to hold, when it ends, and each hour in between. */
 export class ConditionLog {
   readonly #broker: ClusterContext
-  /** Monotonic time of the last line about each condition that holds, ms. */
-  readonly #said = new Map<Condition, number>()
-  #timer: Timer | null = null
-  #isBusy: boolean = false
+  readonly #poll: PeriodicTask
+  readonly #throttle: LogThrottle
+  #active: readonly Condition[] = []
 
   constructor(broker: ClusterContext) {
     this.#broker = broker
+    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
+    this.#throttle = new LogThrottle(broker.platform.clock, REPEAT_MS)
   }
 
   start(): void {
-    const { clock } = this.#broker.platform
-    this.#timer = clock.every(PERIOD_MS, () => {
-      if (this.#isBusy) return
-      this.#isBusy = true
-      void this.#look().finally(() => {
-        this.#isBusy = false
-      })
-    })
+    this.#poll.every(PERIOD_MS)
   }
 
   stop(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#poll.cancel()
   }
 
   async #look(): Promise<void> {
-    const { logger, platform } = this.#broker
+    const { logger } = this.#broker
     let found: Finding[]
     try {
       found = await findings(this.#broker)
@@ -61,19 +54,18 @@ export class ConditionLog {
       })
       return
     }
-    if (this.#timer === null) return
-    const nowMs = platform.clock.monotonicMs()
+    if (!this.#poll.isScheduled) return
     for (const { condition, details } of found) {
-      if (nowMs - (this.#said.get(condition) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) continue
-      this.#said.set(condition, nowMs)
+      if (!this.#throttle.isDue(condition.name)) continue
       const fields = { condition: condition.name, ...(details === '' ? {} : { details }) }
       if (condition.severity === 'critical') logger.error(condition.says, fields)
       else logger.warn(condition.says, fields)
     }
-    for (const condition of this.#said.keys()) {
+    for (const condition of this.#active) {
       if (found.some(finding => finding.condition === condition)) continue
-      this.#said.delete(condition)
+      this.#throttle.reset(condition.name)
       logger.info(`No longer: ${condition.says}`, { condition: condition.name })
     }
+    this.#active = found.map(({ condition }) => condition)
   }
 }

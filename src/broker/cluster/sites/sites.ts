@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { pause, reasonOf, type Timer } from '../../../platform/index.ts'
+import { LogOnce, PeriodicTask, pause, reasonOf } from '../../../platform/index.ts'
 import {
   type Fork,
   isSlave,
@@ -50,8 +50,7 @@ export class Sites {
   readonly #broker: Needs
   readonly #file: SiteFile
   readonly #restart: (reason: string) => void
-  #timer: Timer | null = null
-  #isLooking: boolean = false
+  readonly #poll: PeriodicTask
   /** Whether the slaves were asked since the start: they may have taken over meanwhile. */
   #hasLooked: boolean = false
   /** Monotonic time, ms; null without a witness. */
@@ -60,8 +59,7 @@ export class Sites {
   #witnessSays: string | null = null
   #isTakingOver: boolean = false
   #isSuperseded: boolean = false
-  /** The last logged reason for ignoring a takeover. */
-  #saidDoubt = ''
+  readonly #ignoredTakeover = new LogOnce()
 
   /** `restart` stops the broker and starts it again. `otherLogs`: see `Registration`. */
   constructor(
@@ -72,18 +70,17 @@ export class Sites {
   ) {
     this.restored = new RestoredStore(broker, file, otherLogs, (at, code) => this.#ask(at, code))
     this.#broker = broker
+    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
     this.#file = file
     this.#restart = restart
   }
 
   start(): void {
-    this.#timer = this.#broker.platform.clock.every(LOOK_MS, () => void this.#look())
-    void this.#look()
+    void this.#poll.every(LOOK_MS).run()
   }
 
   stop(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#poll.cancel()
   }
 
   /** Whether this broker may take writes if it leads. Asked for each send. */
@@ -122,7 +119,7 @@ export class Sites {
   }
 
   async #look(): Promise<void> {
-    if (this.#isLooking || this.#isSuperseded) return
+    if (this.#isSuperseded) return
     const { store, platform, logger } = this.#broker
     const { logId, members, selfId, membership } = store.raft.status()
     // A broker that copies the log passes through the configurations of the group before.
@@ -141,7 +138,6 @@ export class Sites {
     const renew = (isConfirmed: boolean): void => {
       if (isConfirmed && hasWitness) this.#leaseEndMs = endMs
     }
-    this.#isLooking = true
     try {
       await Promise.all([
         hasWitness ? this.#askWitness(logId).then(renew) : null,
@@ -154,7 +150,6 @@ export class Sites {
     } catch (error) {
       logger.error('The state of the sites was not saved', { reason: reasonOf(error) })
     } finally {
-      this.#isLooking = false
       this.#hasLooked = true
     }
   }
@@ -206,8 +201,7 @@ export class Sites {
     if (fork === undefined) return false
     const doubt = this.#doubt(status, fork)
     if (doubt === null) await this.#giveWay(address, fork, 'Another site has taken over')
-    else if (doubt !== this.#saidDoubt) {
-      this.#saidDoubt = doubt
+    else if (this.#ignoredTakeover.hasChanged(doubt)) {
       this.#broker.logger.warn(`A takeover is ignored: the broker ${doubt}`, { address })
     }
     return false
@@ -227,7 +221,7 @@ export class Sites {
   }
 
   async #giveWay(heir: string, fork: Fork, reason: string): Promise<void> {
-    if (this.#isSuperseded || this.#timer === null) return
+    if (this.#isSuperseded || !this.#poll.isScheduled) return
     this.#isSuperseded = true
     const { config, platform, logger } = this.#broker
     const name = `ahead-${Math.floor(platform.clock.wallMs())}`
@@ -290,7 +284,7 @@ export class Sites {
     const { store, platform, logger } = this.#broker
     logger.warn('Taking over from the other site', { waitMs })
     await pause(platform.clock, waitMs)
-    if (this.#timer === null) return
+    if (!this.#poll.isScheduled) return
     const lastTerm = (await store.raft.termPlaces()).at(-1)?.term ?? store.raft.term
     const { logId, lastIndex, commitIndex, membership } = store.raft.status()
     // The link came back, and an operator has moved the group in order.

@@ -1,6 +1,7 @@
 import {
   type Disk,
   type Logger,
+  Mutex,
   type Platform,
   reasonOf,
   type Timer
@@ -34,7 +35,7 @@ export class KeptOffsets {
   readonly #path: string
   readonly #offsets = new Map<string, ConsumerOffset>()
   #timer: Timer | null = null
-  #writing: Promise<void> = Promise.resolve()
+  readonly #writes = new Mutex()
   #isHandingBack: boolean = false
 
   /** Returns null for a member of a group by its dLegerPeers, which has no master to lose. */
@@ -94,8 +95,7 @@ export class KeptOffsets {
   write(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = null
-    this.#writing = this.#writing.then(() => this.#write())
-    return this.#writing
+    return this.#writes.run(() => this.#write())
   }
 
   async #write(): Promise<void> {

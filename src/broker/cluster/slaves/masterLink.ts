@@ -1,4 +1,4 @@
-import { pause, reasonOf, type Timer } from '../../../platform/index.ts'
+import { LogOnce, PeriodicTask, pause, reasonOf } from '../../../platform/index.ts'
 import {
   ClusterInfo,
   hostText,
@@ -61,44 +61,37 @@ interface Place {
 export class MasterLink {
   readonly #broker: Needs
   readonly #connected: () => void
-  #timer: Timer | null = null
-  #isBusy: boolean = false
+  readonly #poll: PeriodicTask
   /** Monotonic time since when no name server has had a master, ms; null if one has. */
   #missedSinceMs: number | null = null
   #isActing: boolean = false
-  /** The last logged reason why there is no master; null while there is one. */
-  #said: string | null = null
+  readonly #missingMaster = new LogOnce()
   /** Whether this process has taken part in the group: if it is removed then, it stays out. */
   #hasBelonged: boolean = false
 
   /** `connected` is called with each check that finds the master. */
   constructor(broker: Needs, connected: () => void) {
     this.#broker = broker
+    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
     this.#connected = connected
   }
 
   start(): void {
     const { part, joins } = this.#broker.config.settings
     if (part === 'member' && !joins && !this.#broker.sites.follows) return
-    this.#timer = this.#broker.platform.clock.every(LOOK_MS, () => void this.#look())
-    void this.#look()
+    void this.#poll.every(LOOK_MS).run()
   }
 
   stop(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#poll.cancel()
   }
 
   async #look(): Promise<void> {
-    if (this.#isBusy || this.#timer === null) return
-    this.#isBusy = true
     try {
       await this.#settle(this.#broker.store.raft.status())
-      this.#say(null)
+      this.#missingMaster.reset()
     } catch (error) {
-      this.#say(reasonOf(error))
-    } finally {
-      this.#isBusy = false
+      this.#logMissingMaster(reasonOf(error))
     }
     this.#act()
   }
@@ -286,22 +279,21 @@ export class MasterLink {
     throw new Error(`no broker ${brokerName} with id 0 is registered at ${nameServers.join(';')}`)
   }
 
-  /** Logs each new reason once, and the return of the master. */
-  #say(reason: string | null): void {
-    if (reason === this.#said) return
+  /** Logs each new reason once. */
+  #logMissingMaster(reason: string): void {
+    if (!this.#missingMaster.hasChanged(reason)) return
     const { logger, config, store } = this.#broker
     const { brokerName, part } = config.settings
     const isSlave = part === 'slave'
-    if (reason !== null && (!isSlave || store.raft.status().membership === 'waiting'))
+    if (!isSlave || store.raft.status().membership === 'waiting')
       logger.info(isSlave ? 'Slave waits for its master' : 'Waiting to join the group', {
         brokerName,
         reason
       })
-    else if (reason !== null)
+    else
       logger.warn(
         'Slave without its master, trying again. If that is gone for good, change brokerRole of this slave to ASYNC_MASTER (mqadmin updateBrokerConfig) and restart it; messages that only the old master has are lost then',
         { brokerName, reason }
       )
-    this.#said = reason
   }
 }

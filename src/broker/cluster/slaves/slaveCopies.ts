@@ -1,4 +1,10 @@
-import { type Logger, type Platform, reasonOf, type Timer } from '../../../platform/index.ts'
+import {
+  type Logger,
+  PeriodicTask,
+  type Platform,
+  reasonOf,
+  type Timer
+} from '../../../platform/index.ts'
 import { ResponseCode } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
@@ -59,7 +65,7 @@ export class SlaveCopies<T extends Copied> {
   }
 
   start(): void {
-    this.#looking = this.#platform.clock.every(LOOK_MS, () => void this.#look())
+    this.#looking = new PeriodicTask(this.#platform.clock, () => this.#look()).every(LOOK_MS)
   }
 
   /** Answers everything that waits. */

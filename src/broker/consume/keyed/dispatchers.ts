@@ -1,4 +1,4 @@
-import { reasonOf } from '../../../platform/index.ts'
+import { LogThrottle, reasonOf } from '../../../platform/index.ts'
 import {
   boundedFailure,
   type Failure,
@@ -58,7 +58,7 @@ const FEW_FAILURE_BYTES = 32_768
 /** A dispatcher without requests for so long frees its memory, ms. */
 const UNUSED_MS = 300_000
 /** Shortest time between two log lines about one group and topic, ms. */
-const SAY_AGAIN_MS = 10_000
+const LOG_INTERVAL_MS = 10_000
 
 interface Entry {
   readonly dispatcher: Dispatcher
@@ -289,11 +289,9 @@ export class Dispatchers {
 
   #hostOf(topic: string, group: string): KeyedHost {
     const { store, platform, logger } = this.#broker
-    let saidMs = Number.NEGATIVE_INFINITY
+    const throttle = new LogThrottle(platform.clock, LOG_INTERVAL_MS)
     const warn = (text: string, error: unknown): void => {
-      if (platform.clock.monotonicMs() - saidMs < SAY_AGAIN_MS) return
-      saidMs = platform.clock.monotonicMs()
-      logger.warn(text, { topic, group, reason: reasonOf(error) })
+      if (throttle.isDue()) logger.warn(text, { topic, group, reason: reasonOf(error) })
     }
     return {
       topic,

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../platform/index.ts'
 import { type Key, Worker } from './key.ts'
 
 /** Time for which a key waits for its last worker, which may be about to ask again, ms. */
@@ -13,16 +14,14 @@ const WORKERS_MAX = 4_096
  */
 export class ReadyKeys {
   size = 0
-  readonly #workers = new Map<string, Worker>()
+  readonly #workers = new BoundedMap<string, Worker>(WORKERS_MAX)
   /** Has the keys without a worker. */
   readonly #nobody = new Worker('')
   readonly #withKeys = new Set<Worker>()
 
   worker(id: string): Worker {
     const worker = this.#workers.get(id) ?? new Worker(id)
-    this.#workers.delete(id)
     this.#workers.set(id, worker)
-    if (this.#workers.size > WORKERS_MAX) this.#workers.delete(this.#workers.keys().next().value!)
     return worker
   }
 

@@ -40,7 +40,6 @@ export class LiteExpiry {
   readonly #subscriptions: LiteSubscriptions
   readonly #audiences: () => Audiences
   #startedMs = 0
-  #isRunning = false
 
   constructor(broker: Needs, subscriptions: LiteSubscriptions, audiences: () => Audiences) {
     this.#broker = broker
@@ -51,22 +50,19 @@ export class LiteExpiry {
 
   lead(term: LeaderTerm): void {
     this.#startedMs = this.#clock.monotonicMs()
-    term.every(CHECK_MS, () => this.#check(term))
+    term.periodic(CHECK_MS, () => this.#check(term))
   }
 
-  #check(term: LeaderTerm): void {
-    if (this.#isRunning || !this.#broker.store.tables.light.isOn) return
-    this.#isRunning = true
-    this.#run(term)
-      .catch((error: unknown) => {
-        if (!(error instanceof NotLeaderError))
-          this.#broker.logger.warn('Lite topics could not be cleaned; trying again', {
-            reason: reasonOf(error)
-          })
+  async #check(term: LeaderTerm): Promise<void> {
+    if (!this.#broker.store.tables.light.isOn) return
+    try {
+      await this.#run(term)
+    } catch (error) {
+      if (error instanceof NotLeaderError) return
+      this.#broker.logger.warn('Lite topics could not be cleaned; trying again', {
+        reason: reasonOf(error)
       })
-      .finally(() => {
-        this.#isRunning = false
-      })
+    }
   }
 
   async #run(term: LeaderTerm): Promise<void> {

@@ -1,4 +1,4 @@
-import { type Clock, pause } from '../../../platform/index.ts'
+import { type Clock, KeyedMutex, pause } from '../../../platform/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { type Command, type PopQueueRef, type Store, StoreError } from '../../../store/index.ts'
 
@@ -21,7 +21,7 @@ export class PopPositions {
   readonly #clock: Clock
   readonly #positions = new Map<string, Position>()
   /** Queues that are being read from the disk: one pop at a time. */
-  readonly #reading = new Map<string, Promise<void>>()
+  readonly #reading = new KeyedMutex()
   #ended: boolean = false
 
   constructor(store: Store, clock: Clock) {
@@ -54,24 +54,8 @@ export class PopPositions {
   }
 
   /** Runs `read` while no other pop of the group reads the queue. */
-  async alone(queue: PopQueueRef, read: () => Promise<void>): Promise<void> {
-    const name = nameOf(queue)
-    for (;;) {
-      const other = this.#reading.get(name)
-      if (other === undefined) break
-      await other
-    }
-    let done: () => void = () => {}
-    const reading = new Promise<void>(resolve => {
-      done = resolve
-    })
-    this.#reading.set(name, reading)
-    try {
-      await read()
-    } finally {
-      this.#reading.delete(name)
-      done()
-    }
+  exclusively(queue: PopQueueRef, read: () => Promise<void>): Promise<void> {
+    return this.#reading.run(nameOf(queue), read)
   }
 
   /**

@@ -176,7 +176,7 @@ export class Taker {
     for (let queueId = 0; queueId < topic.readQueueNums; queueId++) {
       const queue = { group: pop.group, topic: topic.topicName, queueId }
       if (this.#positions.next(queue) >= 0) continue
-      await this.#positions.alone(queue, async () => {
+      await this.#positions.exclusively(queue, async () => {
         // A damaged queue must not hold up the others.
         const first = await firstOffset(this.#broker, queue, true, pop.fromNext).catch(() => null)
         if (first === null || this.#positions.next(queue) >= 0) return
@@ -242,7 +242,7 @@ export class Taker {
       this.#pass(taken, queue)
       return
     }
-    await this.#positions.alone(queue, async () => {
+    await this.#positions.exclusively(queue, async () => {
       if (this.#positions.ended || !this.#broker.store.ready) throw this.#broker.term.notLeader()
       if (this.#isBlocked(pop, taken, queue)) return
       if (this.#isLimited(queue)) {

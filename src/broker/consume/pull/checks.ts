@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../platform/index.ts'
 import {
   isSystemGroup,
   LanguageCode,
@@ -48,7 +49,7 @@ interface OwnSubscription {
 export class PullChecks {
   readonly #broker: Needs
   readonly #asked: AskedSubscriptions
-  readonly #expressions = new Map<string, Subscription>()
+  readonly #expressions = new BoundedMap<string, Subscription>(EXPRESSIONS_MAX)
 
   constructor(broker: Needs, asked: AskedSubscriptions) {
     this.#broker = broker
@@ -221,7 +222,6 @@ export class PullChecks {
     try {
       const parsed = tagSubscription('', expression, 0)
       if ((expression ?? '').length <= KEPT_EXPRESSION_CHARACTERS_MAX) {
-        if (this.#expressions.size >= EXPRESSIONS_MAX) this.#expressions.clear()
         this.#expressions.set(expression ?? '', parsed)
       }
       pull.tagHashes = parsed.codes

@@ -1,8 +1,8 @@
-import type { Clock, Logger } from '../../../platform/index.ts'
+import { type Clock, type Logger, LogThrottle } from '../../../platform/index.ts'
 import type { SharesView } from '../../../store/index.ts'
 
 /** Shortest time between two log lines about one limit, ms. */
-const SAY_AGAIN_MS = 60_000
+const LOG_INTERVAL_MS = 60_000
 
 /** Name and owners of a limit. */
 export interface FairLimitOptions {
@@ -21,15 +21,14 @@ export interface FairLimitOptions {
  */
 export class FairLimit {
   readonly #options: FairLimitOptions
-  readonly #clock: Clock
+  readonly #throttle: LogThrottle
   readonly #logger: Logger
   /** Refusals since the start. */
   refusals = 0
-  #saidMs = Number.NEGATIVE_INFINITY
 
   constructor(options: FairLimitOptions, clock: Clock, logger: Logger) {
     this.#options = options
-    this.#clock = clock
+    this.#throttle = new LogThrottle(clock, LOG_INTERVAL_MS)
     this.#logger = logger
   }
 
@@ -59,9 +58,7 @@ export class FairLimit {
   }
 
   #say(refused: string): void {
-    const nowMs = this.#clock.monotonicMs()
-    if (nowMs - this.#saidMs < SAY_AGAIN_MS) return
-    this.#saidMs = nowMs
+    if (!this.#throttle.isDue()) return
     const { name, max, shares, ownedBy } = this
     const largest = shares.largest()
     this.#logger.warn(

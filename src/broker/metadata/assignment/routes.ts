@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../platform/index.ts'
 import {
   logicalQueuesOf,
   type MessageQueue,
@@ -27,7 +28,7 @@ interface Known {
 /** Queues of a topic on all broker groups, from the name servers. */
 export class SubscribeRoutes {
   readonly #broker: Needs
-  readonly #topics = new Map<string, Known>()
+  readonly #topics = new BoundedMap<string, Known>(topicsMax)
 
   constructor(broker: Needs) {
     this.#broker = broker
@@ -41,7 +42,6 @@ export class SubscribeRoutes {
     const { clock } = this.#broker.platform
     let known = this.#topics.get(topic)
     if (known === undefined) {
-      if (this.#topics.size >= topicsMax) this.#topics.clear()
       known = { queues: null, staleMs: 0, asking: null }
       this.#topics.set(topic, known)
     }

@@ -1,4 +1,4 @@
-import { type Clock, type Logger, reasonOf } from '../../../platform/index.ts'
+import { BoundedMap, type Clock, type Logger, LogOnce, reasonOf } from '../../../platform/index.ts'
 import {
   BUILT_IN_GROUPS,
   groupProblem,
@@ -31,13 +31,10 @@ export class GroupService {
   readonly #making = new Map<string, Promise<GroupSettings>>()
   /** Groups that are being added to the table. */
   #placed = 0
-  /**
-   * Defaults of groups that are not in the log yet, so that pulls do not wait for it. Cleared when
-   * full.
-   */
-  readonly #defaults = new Map<string, GroupSettings>()
-  /** Whether the reached limit was logged. Reset when a group can be created again. */
-  #limitSaid: boolean = false
+  /** Defaults of groups that are not in the log yet, so that pulls do not wait for it. */
+  readonly #defaults = new BoundedMap<string, GroupSettings>(1)
+  /** Reset when a group can be created again. */
+  readonly #limitReached = new LogOnce()
 
   /**
    * `hasClients` returns whether a member is connected, or a request of the group is being handled.
@@ -72,7 +69,7 @@ export class GroupService {
     let settings = this.#defaults.get(group)
     if (settings === undefined) {
       settings = newGroup(group)
-      if (this.#defaults.size >= this.#config.values.maxGroups) this.#defaults.clear()
+      this.#defaults.capacity = this.#config.values.maxGroups
       this.#defaults.set(group, settings)
     }
     if (this.#store.ready && !this.#making.has(group))
@@ -170,7 +167,7 @@ export class GroupService {
     try {
       const group = newGroup(name)
       await this.place(name, () => this.#store.execute({ type: 'putGroup', group, ifAbsent: true }))
-      this.#limitSaid = false
+      this.#limitReached.reset()
       this.#logger.info('Subscription group made', { group: name })
       return this.find(name) ?? newGroup(name)
     } finally {
@@ -181,10 +178,7 @@ export class GroupService {
 
   #failed(group: string, error: unknown): void {
     if (error instanceof NotLeaderError) return
-    if (error instanceof LimitReachedError) {
-      if (this.#limitSaid) return
-      this.#limitSaid = true
-    }
+    if (error instanceof LimitReachedError && !this.#limitReached.isFirst()) return
     this.#logger.warn('Subscription group not made', {
       group,
       reason: reasonOf(error)

@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '../../../platform/index.ts'
+import { BoundedMap, type Clock, type Logger } from '../../../platform/index.ts'
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
 
 /** Most readers that are remembered. The oldest is forgotten first. */
@@ -23,7 +23,7 @@ export class MovedReaders {
   readonly #clock: Clock
   readonly #logger: Logger
   /** By queue, group and offset, oldest first. Members of a broadcasting group differ in offset. */
-  readonly #moves = new Map<string, Move>()
+  readonly #moves = new BoundedMap<string, Move>(READERS_MAX)
 
   constructor(store: Store, clock: Clock, logger: Logger) {
     this.#store = store
@@ -48,7 +48,6 @@ export class MovedReaders {
   ): void {
     const key = `${topic}@${group}@${queueId}@${offset}`
     if (this.#moves.has(key)) return
-    if (this.#moves.size >= READERS_MAX) this.#moves.delete(this.#moves.keys().next().value!)
     this.#moves.set(key, { group, topic, atMs: this.#clock.monotonicMs() })
     this.#logger.warn(
       'A consumer was moved: it has read messages that this log no longer has, and continues with the first new one',

@@ -60,7 +60,7 @@ export function endTransaction(endings: Endings): Handler<ProduceContext> {
         return caller.forwarded ? response(ResponseCode.SUCCESS) : null
       if (endings.size >= broker.config.values.endTransactionPoolQueueCapacity)
         return response(ResponseCode.SYSTEM_BUSY, 'too many transactions are being ended')
-      return endings.alone(end.physicalOffset, () => carryOut(end, endings, broker))
+      return endings.exclusively(end.physicalOffset, () => carryOut(end, endings, broker))
     }
   }
 }

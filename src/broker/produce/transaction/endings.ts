@@ -1,4 +1,4 @@
-import { pause } from '../../../platform/index.ts'
+import { KeyedMutex, pause } from '../../../platform/index.ts'
 import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -20,7 +20,7 @@ export type Ending = 'ended' | 'notInDoubt' | { open: AppendRefusal }
  */
 export class Endings {
   readonly #broker: Needs
-  readonly #underWay = new Map<number, Promise<void>>()
+  readonly #underWay = new KeyedMutex<number>()
 
   constructor(broker: Needs) {
     this.#broker = broker
@@ -32,32 +32,17 @@ export class Endings {
   }
 
   isUnderWay(physicalOffset: number): boolean {
-    return this.#underWay.has(physicalOffset)
+    return this.#underWay.pending(physicalOffset) > 0
   }
 
   /** Runs `work` when no other work for this transaction runs. */
-  async alone<T>(physicalOffset: number, work: () => Promise<T>): Promise<T> {
-    for (;;) {
-      const other = this.#underWay.get(physicalOffset)
-      if (other === undefined) break
-      await other
-    }
-    let ended = (): void => {}
-    const until = new Promise<void>(resolve => {
-      ended = resolve
-    })
-    this.#underWay.set(physicalOffset, until)
-    try {
-      return await work()
-    } finally {
-      this.#underWay.delete(physicalOffset)
-      ended()
-    }
+  exclusively<T>(physicalOffset: number, work: () => Promise<T>): Promise<T> {
+    return this.#underWay.run(physicalOffset, work)
   }
 
   /**
    * Closes a transaction and stores `message`, if there is one, in the same entry. Only within
-   * `alone`. Rejects with NotLeaderError if the leadership was lost: the next leader knows whether
+   * `exclusively`. Rejects with NotLeaderError if the leadership was lost: the next leader knows whether
    * it was done.
    */
   async close(physicalOffset: number, message: MessageInput | null): Promise<Ending> {

@@ -231,7 +231,7 @@ export class TransactionChecks {
     }
     logger.error('A half message is gone from the log, its transaction with it', { physicalOffset })
     store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
-    await this.#endings.alone(physicalOffset, async () => {
+    await this.#endings.exclusively(physicalOffset, async () => {
       if (!signal.aborted) await this.#endings.close(physicalOffset, null)
     })
   }
@@ -287,7 +287,7 @@ export class TransactionChecks {
     const { store, storeHost } = this.#broker
     const { physicalOffset } = half.stored
     await this.#ensureTopic(SystemTopic.TRANS_CHECK_MAX_TIME)
-    await this.#endings.alone(physicalOffset, async () => {
+    await this.#endings.exclusively(physicalOffset, async () => {
       const transaction = store.tables.transactions.get(physicalOffset)
       if (transaction === undefined || signal.aborted) return
       const copy = givenUpMessage(half, storeHost, transaction.checks)

@@ -1,5 +1,5 @@
 import { Cron, CronPattern } from 'croner'
-import { reasonOf } from '../../../platform/index.ts'
+import { BoundedMap, reasonOf } from '../../../platform/index.ts'
 
 const DAY_MS = 86_400_000
 const CRON_LENGTH_MAX = 256
@@ -9,7 +9,7 @@ const CACHED_MAX = 64
 const CRON_FORM = /^[\w@*?,/#+ \t-]+$/
 const MODE = '5-or-6-parts'
 
-const cached = new Map<string, Schedule>()
+const cached = new BoundedMap<string, Schedule>(CACHED_MAX)
 
 /** A cron line or time zone is invalid. The message is for the client. */
 export class ScheduleError extends Error {
@@ -20,7 +20,6 @@ export class ScheduleError extends Error {
 export function scheduleOf(cron: string, timeZone: string): Schedule {
   const name = `${timeZone}\0${cron}`
   const schedule = cached.get(name) ?? new Schedule(cron, timeZone)
-  if (!cached.has(name) && cached.size >= CACHED_MAX) cached.clear()
   cached.set(name, schedule)
   return schedule
 }

@@ -1,5 +1,11 @@
 import type { Account, Accounts } from '../../../access/index.ts'
-import { type Logger, Mutex, type Platform, reasonOf, type Timer } from '../../../platform/index.ts'
+import {
+  type Logger,
+  Mutex,
+  PeriodicTask,
+  type Platform,
+  reasonOf
+} from '../../../platform/index.ts'
 import { compareText, type DataVersion } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
@@ -24,8 +30,7 @@ export class AccessControl implements Accounts {
   #rules: AclRules
   #store: Store | null = null
   readonly #listeners: (() => void)[] = []
-  #timer: Timer | null = null
-  #looking: Promise<void> | null = null
+  readonly #reload: PeriodicTask
   readonly #mutex = new Mutex()
   /** The account deleted last: tools send its deletion to each member. */
   #lastDeleted: string | null = null
@@ -36,6 +41,7 @@ export class AccessControl implements Accounts {
     files: AclFiles
   ) {
     this.#platform = platform
+    this.#reload = new PeriodicTask(platform.clock, () => this.#reloadFiles())
     this.#logger = logger
     this.#home = home
     this.#mainFile = mainFile
@@ -65,11 +71,11 @@ export class AccessControl implements Accounts {
     store.onApplied(({ tables }) => {
       if (tables.values) this.#adopt()
     })
-    this.#timer = this.#platform.clock.every(LOOK_PERIOD_MS, () => void this.#look())
+    this.#reload.every(LOOK_PERIOD_MS)
   }
 
   stop(): void {
-    this.#timer?.cancel()
+    this.#reload.cancel()
   }
 
   find(accessKey: string): Account | undefined {
@@ -103,7 +109,7 @@ export class AccessControl implements Accounts {
 
   async #change(change: AclChange): Promise<void> {
     // Includes edits made to the file in the last seconds.
-    await this.#look()
+    await this.#reload.run()
     for (const path of this.#pathsOf(change)) {
       const { text, file } = this.#files.all.get(path) ?? { text: '', file: null }
       const changed = changedText(text, change, this.#nextVersion(path, file), this.#files.yaml)
@@ -113,7 +119,7 @@ export class AccessControl implements Accounts {
       await this.#store!.execute({ type: 'putValue', room: ROOM, key: path, value: changed })
       this.#adopt()
     }
-    await this.#look()
+    await this.#reload.run()
     if (change.type === 'deleteAccount') this.#lastDeleted = change.accessKey
   }
 
@@ -168,22 +174,12 @@ export class AccessControl implements Accounts {
     }
   }
 
-  /** Checks the files, one check at a time. Resolves when the current one is done. */
-  #look(): Promise<void> {
-    this.#looking ??= this.#files
-      .refresh()
-      .then(changed => {
-        if (changed) this.#renew()
-      })
-      .catch((error: unknown) =>
-        this.#logger.error('Access control files cannot be read', {
-          reason: reasonOf(error)
-        })
-      )
-      .finally(() => {
-        this.#looking = null
-      })
-    return this.#looking
+  async #reloadFiles(): Promise<void> {
+    try {
+      if (await this.#files.refresh()) this.#renew()
+    } catch (error) {
+      this.#logger.error('Access control files cannot be read', { reason: reasonOf(error) })
+    }
   }
 
   #renew(): void {

@@ -1,0 +1,65 @@
+import { type Clock, type Logger, LogThrottle, PeriodicTask, reasonOf } from '../platform/index.ts'
+
+const IDLE_MS = 1_000
+const BACKOFF_MIN_MS = 250
+const BACKOFF_MAX_MS = 15_000
+const LOG_INTERVAL_MS = 600_000
+
+/** A periodic task whose failed steps are retried with exponential backoff. */
+export class RetryingTask {
+  /** Reason why the last step failed; null if it did not. */
+  problem: string | null = null
+  readonly #logger: Logger
+  readonly #name: string
+  readonly #task: PeriodicTask
+  readonly #throttle: LogThrottle
+  #failures = 0
+
+  /** `name` begins log lines. `step` resolves to whether more is to be done at once. */
+  constructor(
+    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+    name: string,
+    step: () => Promise<boolean>
+  ) {
+    this.#logger = logger
+    this.#name = name
+    this.#throttle = new LogThrottle(clock, LOG_INTERVAL_MS)
+    this.#task = new PeriodicTask(clock, () =>
+      step().then(
+        hasMore => this.#succeeded(hasMore),
+        (error: unknown) => this.#failed(error)
+      )
+    )
+  }
+
+  /** As `problem`, once a step has failed twice in a row. */
+  get lastingProblem(): string | null {
+    return this.#failures > 1 ? this.problem : null
+  }
+
+  start(): void {
+    this.#task.after(0)
+  }
+
+  /** Resolves when the current step has ended. */
+  stop(): Promise<void> {
+    return this.#task.stop()
+  }
+
+  #succeeded(hasMore: boolean): number {
+    if (this.#throttle.reset()) this.#logger.info(`${this.#name} no longer fails`)
+    this.problem = null
+    this.#failures = 0
+    return hasMore ? 0 : IDLE_MS
+  }
+
+  #failed(error: unknown): number | undefined {
+    if (!this.#task.isScheduled) return undefined
+    this.problem = reasonOf(error)
+    this.#failures += 1
+    // Object stores reject a request now and then.
+    if (this.#failures > 1 && this.#throttle.isDue())
+      this.#logger.warn(`${this.#name} fails; trying again`, { reason: this.problem })
+    return Math.min(BACKOFF_MAX_MS, BACKOFF_MIN_MS * 2 ** (this.#failures - 1))
+  }
+}

@@ -1,0 +1,13 @@
+import t from 'tap'
+import { BoundedMap } from '../../src/platform/index.ts'
+
+t.test('the entry that was set longest ago is evicted', async t => {
+  const map = new BoundedMap<string, number>(2)
+  map.set('a', 1).set('b', 2).set('a', 3)
+  map.get('b')
+  map.set('c', 4)
+  t.strictSame(Object.fromEntries(map), { a: 3, c: 4 })
+  map.capacity = 1
+  map.set('d', 5)
+  t.strictSame([...map.keys()], ['d'])
+})
