@@ -1,9 +1,3 @@
-/**
- * Chooses object names, so that no name of a part is written twice (R-H9). An upload that has timed
- * out may still be open in the store. When it ends, some stores delete or cut the object of that
- * name, although a later upload has completed it.
- */
-import { Feature } from '../raft/index.ts'
 import type { HistoryHost, StoredSegment } from '../store/parts.ts'
 import { PART_BYTES, type Range } from './layout.ts'
 
@@ -64,13 +58,13 @@ export class SegmentAttempts {
 export class Attempts {
   /** No attempt of this member, or of an earlier leader, is higher. Those of later leaders are. */
   highest = 0
-  readonly #host: Pick<HistoryHost, 'node' | 'tables'>
+  readonly #host: Pick<HistoryHost, 'featureLevel' | 'tables'>
   #term = 0
   #current: { key: string; stored: StoredSegment | null; attempts: SegmentAttempts } | null = null
   /** Key of the segment that became the next one in this term, until its upload begins. */
   #untouched: string | null = null
 
-  constructor(host: Pick<HistoryHost, 'node' | 'tables'>) {
+  constructor(host: Pick<HistoryHost, 'featureLevel' | 'tables'>) {
     this.#host = host
   }
 
@@ -103,12 +97,19 @@ export class Attempts {
     return attempts
   }
 
+  /** Raises the feature level if all members support it. Uploads also work without. */
+  async enable(): Promise<void> {
+    const { featureLevel } = this.#host
+    if (featureLevel.outdatedMembers('objectAttempts').length === 0)
+      await featureLevel.require('objectAttempts')
+  }
+
   /** Returns a new attempt number; 0 while a member could not read such names. */
   draw(trustsUnknown = true): number {
-    const { peers } = this.#host.node().status()
-    const isOld = peers.some(({ features }) =>
-      features === null ? !trustsUnknown : !(features & Feature.objectAttempts)
-    )
+    const { featureLevel } = this.#host
+    const isOld =
+      !featureLevel.has('objectAttempts') ||
+      featureLevel.outdatedMembers('objectAttempts', trustsUnknown).length > 0
     return isOld ? 0 : ++this.highest
   }
 }

@@ -1,11 +1,3 @@
-/**
- * The leader's side of a history: uploads sealed segments, records them in the log, and writes a
- * point now and then, to which `mqadmin restore` can return.
- *
- * A deposed leader may go on without harm (R-H3): it uploads committed bytes only, under names that
- * determine them, and the log takes no more records from it.
- */
-import { Feature } from '../raft/index.ts'
 import {
   type HistoryChange,
   type HistoryHead,
@@ -102,6 +94,7 @@ export class Uploader {
     if (sealed === null && !isPointDue && lost === null) return false
     await this.#probe.pass()
     await this.#checkBucket(head)
+    await this.#attempts.enable()
     try {
       if (lost !== null) await this.#repair(head, lost)
       else if (sealed === null) await this.#tryPoint(head)
@@ -119,10 +112,8 @@ export class Uploader {
   /** Needs no bucket: trims must wait from the first moment, also while it cannot be reached. */
   async #begin(): Promise<boolean> {
     const { tables, node, platform, segmentBytes, logger } = this.#host
-    const { logId, peers } = node().status()
-    const old = peers.filter(({ features }) => features !== null && !(features & Feature.history))
-    if (old.length > 0)
-      throw new Error(`upgrade ${old.map(({ id }) => id).join(', ')}: histories are new to them`)
+    await this.#host.featureLevel.require('tieredStorage')
+    const { logId } = node().status()
     const folder = `${this.#settings.group}/${platform.random.bytes(ID_BYTES).toString('hex')}`
     const after = tables.history.head?.folder ?? null
     this.#checkedTerm = 0

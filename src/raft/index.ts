@@ -59,4 +59,4 @@ export type {
   TermPlace
 } from './types.ts'
 export { NO_COUNTERS, NotLeaderError, RaftStartError } from './types.ts'
-export { Feature } from './wire/index.ts'
+export { Capability } from './wire/index.ts'

@@ -144,8 +144,8 @@ export interface PeerStatus {
   readonly diskBytes: number
   /** Address from its Hello; null before that. */
   readonly brokerAddress: string | null
-  /** Optional features of its version (`Feature`), by its latest Hello; null before that. */
-  readonly features: number | null
+  /** `Capability` bits of its version, by its latest Hello; null before that. */
+  readonly capabilities: number | null
 }
 
 /** Counters since the start of the node. Sums in ms, sizes in bytes. */

@@ -4,6 +4,7 @@ import type { RaftNode, SavedState } from '../raft/index.ts'
 import type { Checkpoints } from './checkpoint/checkpoint.ts'
 import type { StoreCounters } from './counters.ts'
 import type { Dates } from './dates.ts'
+import type { FeatureLevel } from './featureLevel.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import type { Machine } from './machine.ts'
 import type { QueueFiles } from './queues/queueFiles.ts'
@@ -25,6 +26,7 @@ export interface HistoryHost extends Omit<WholeLogHost, 'bucket'> {
   readonly checkpoints: Checkpoints
   readonly counters: StoreCounters
   readonly dates: Dates
+  readonly featureLevel: FeatureLevel
   readonly whole: WholeLog
   node(): RaftNode
   execute(command: Command): Promise<CommandResult>

@@ -23,6 +23,7 @@ export {
   type KeyValueStore,
   StateOpenError
 } from './database/keyValueStore.ts'
+export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
 export type { HistoryStatus, OpenHistory } from './history.ts'
 export type { TakenOver } from './light/lightChanges.ts'
 export type { LightQueue } from './light/lightQueue.ts'

@@ -9,6 +9,7 @@ import { CompactedLookups } from './compacted/compactedLookups.ts'
 import { CompactedReader } from './compacted/compactedReader.ts'
 import type { StoreCounters } from './counters.ts'
 import { Dates } from './dates.ts'
+import { FeatureLevel } from './featureLevel.ts'
 import type { History, HistoryStatus } from './history.ts'
 import { Machine } from './machine.ts'
 import { ReadableQueues } from './read/readableQueues.ts'
@@ -69,6 +70,7 @@ export class OpenedStore implements StateMachine {
   readonly lookups: CompactedLookups
   readonly retention: Retention
   readonly losses: Losses
+  readonly featureLevel: FeatureLevel
   readonly #parts: StoreParts
   readonly #machine: Machine
   readonly #checkpoints: Checkpoints
@@ -79,6 +81,7 @@ export class OpenedStore implements StateMachine {
   readonly #history: History | null
   #node: RaftNode | null = null
   #started = false
+  #termWithoutEpoch = 0
   #stopping: Promise<void> | null = null
 
   constructor(parts: StoreParts) {
@@ -182,12 +185,19 @@ export class OpenedStore implements StateMachine {
       execute: command => this.appender.execute(command)
     })
     this.losses = losses
+    this.featureLevel = new FeatureLevel({
+      logger,
+      tables,
+      peers: () => this.node.status().peers,
+      execute: command => this.appender.execute(command)
+    })
     this.#history =
       parts.openHistory?.({
         ...shared,
         unindexed,
         checkpoints,
         dates: this.dates,
+        featureLevel: this.featureLevel,
         execute: command => this.appender.execute(command),
         saveState: path => this.saveState(path)
       }) ?? null
@@ -227,6 +237,7 @@ export class OpenedStore implements StateMachine {
   }
 
   async start(): Promise<void> {
+    this.featureLevel.throwIfUnsupported()
     this.#started = true
     await this.retention.start()
     await this.node.start()
@@ -238,16 +249,34 @@ export class OpenedStore implements StateMachine {
 
   apply(entries: Parameters<StateMachine['apply']>[0]): void {
     this.#machine.apply(entries)
+    this.featureLevel.throwIfUnsupported()
   }
 
   roleChanged(status: RaftStatus): void {
     const wasReady = this.appender.ready
     this.#machine.roleChanged(status)
     this.appender.roleChanged(status.ready, status.term)
-    if (status.ready && this.tables.epochs.isDue) this.appender.beginEpoch(() => this.#nextEpoch())
+    if (status.ready && this.tables.epochs.isDue) this.#beginEpoch(status.term)
     if (wasReady && !status.ready) this.offsets.clear('notLeader')
     if (status.ready) this.#trimmer.look()
     this.#parts.events.roles.tell(status)
+  }
+
+  /**
+   * Begins the epoch, whose command raises the feature level by itself. It would stop older members
+   * and so might cost the quorum: with any of them, it is left to a later term.
+   */
+  #beginEpoch(term: number): void {
+    if (term === this.#termWithoutEpoch) return
+    const upgrade = this.featureLevel.outdatedMembers('epochs')
+    if (upgrade.length === 0) this.appender.beginEpoch(() => this.#nextEpoch())
+    else {
+      this.#termWithoutEpoch = term
+      this.#parts.logger.error(
+        'The log may have lost acknowledged messages, but older members cannot follow a new epoch: consumers that were ahead may skip new messages',
+        { upgrade }
+      )
+    }
   }
 
   #nextEpoch(): Epoch {

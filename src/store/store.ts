@@ -19,6 +19,7 @@ import type { Applied } from './applied.ts'
 import type { CompactedLookups } from './compacted/compactedLookups.ts'
 import type { StoreCounters } from './counters.ts'
 import type { Dates } from './dates.ts'
+import type { FeatureLevel } from './featureLevel.ts'
 import type { StoreEvents } from './listeners.ts'
 import type { HistoryRuntime, OpenedStore, StoreRuntime } from './openedStore.ts'
 import type { StoreSettings } from './options.ts'
@@ -79,7 +80,8 @@ export class Store {
    * log.
    */
   reopen(): void {
-    this.#reopening.run(() => this.#reopen())
+    this.#reopening
+      .run(() => this.#reopen())
       .catch((error: Error) => {
         this.#host.failed(`the store could not be opened with its snapshot: ${error.message}`)
       })
@@ -168,6 +170,10 @@ export class Store {
    */
   execute(command: Command): Promise<CommandResult> {
     return this.#current.appender.execute(command)
+  }
+
+  get featureLevel(): FeatureLevel {
+    return this.#current.featureLevel
   }
 
   /** Size of a segment of the log, bytes. */

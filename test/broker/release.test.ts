@@ -47,5 +47,6 @@ for (const name of releases) {
       again = (await client.popped('Popped', { pollMs: 1_000 })).map(({ body }) => body)
     t.strictSame(again, ['popped'])
     t.equal((await client.send('Plain', 'new')).code, 0)
+    t.equal(store.featureLevel.current, 0, 'nothing keeps it from going back')
   })
 }

@@ -419,7 +419,7 @@ export class FakeNode implements RaftNode {
         paused: false,
         diskBytes: 0,
         brokerAddress: null,
-        features: null,
+        capabilities: null,
         problem: null,
         ...this.peerFacts[at]
       })),

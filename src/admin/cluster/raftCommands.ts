@@ -5,7 +5,7 @@ import {
   type RaftAnswer,
   type RaftStatus
 } from '../../client/index.ts'
-import { pause, reasonOf, LogOnce } from '../../platform/index.ts'
+import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
 import { isSlave, PASSING_REFUSALS } from '../../protocol/index.ts'
 import {
   BROKER_OR_CLUSTER,
@@ -108,6 +108,8 @@ function printGroup(context: CommandContext, status: RaftStatus): void {
   context.print('#Leader        %s, term %s%n', leader, term)
   if (status.leaderless !== '') context.print('#No leader     %s%n', status.leaderless)
   context.print('#Configuration %s%s%n', configurationVersion, open)
+  const { featureLevel = 0, supportedFeatureLevel = 0 } = status
+  context.print('#Feature level %s, members support %s%n', featureLevel, supportedFeatureLevel)
   context.print(
     '#Log           last %s, committed %s, applied here %s%n',
     lastIndex,

@@ -22,8 +22,6 @@ export interface ClusterContext extends MetadataContext, SecurityContext {
   /** The RocketMQ master that the group copies; null if there is none. */
   readonly migration: CopiedMaster | null
   readonly sites: SiteState
-  /** Turns light queues on, for those that a copied master has. */
-  readonly lite: { begin(): Promise<void> }
   /** Returns 0 while this node leads and accepts writes, else the number in dLegerSelfId + 1. */
   brokerId(): number
   /** Returns whether this is a slave whose master is gone. */

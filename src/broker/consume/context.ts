@@ -1,8 +1,8 @@
-import type { LightSwitch, ProduceContext } from '../produce/context.ts'
+import type { ProduceContext } from '../produce/context.ts'
 import type { DeliveryModes } from './delivery/modes.ts'
 import type { PullHolds } from './pull/holds.ts'
 
-export interface LightUse extends LightSwitch {
+export interface LightUse {
   /** Number of pops that wait for a message. */
   readonly waiting: number
   /** Removes all lite topics of a parent. Leader only. */

@@ -108,7 +108,6 @@ export class Follower {
       copiedTo,
       progress: noteCopied,
       settings: () => broker.shared(),
-      beginLight: () => this.#broker.lite.begin(),
       isLedger: master.member !== null
     })
     this.copy = copy

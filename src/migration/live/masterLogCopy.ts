@@ -73,7 +73,6 @@ export class MasterLogCopy {
   readonly #copiedTo: number
   readonly #transactions = new LoggedTransactions()
   readonly #light: LightPlaces
-  readonly #beginLight: () => Promise<void>
   /** The master has delivered timed messages up to this time, ms since 1970. */
   #timersReadMs = 0
   /**
@@ -99,8 +98,6 @@ export class MasterLogCopy {
     progress: (position: number) => Command
     /** Asks the master for its topics, groups and offsets. */
     settings: () => Promise<SharedSettings>
-    /** Makes the group use light queues. */
-    beginLight: () => Promise<void>
     /** Whether the log is that of a DLedger member. */
     isLedger: boolean
   }) {
@@ -113,7 +110,6 @@ export class MasterLogCopy {
     this.#copiedTo = o.copiedTo
     this.#progress = o.progress
     this.#settings = o.settings
-    this.#beginLight = o.beginLight
     this.#light = new LightPlaces(name => o.store.tables.light.find(name)?.maxOffset ?? 0)
     this.#recordAt = o.isLedger ? ledgerRecordAt : recordAt
   }
@@ -302,7 +298,7 @@ export class MasterLogCopy {
 
   async #renewLight(topic: string, { pair, renewed }: LightPlace): Promise<void> {
     await this.#flush()
-    await this.#beginLight()
+    await this.#store.featureLevel.require('lightQueues')
     const drops = renewed.map(name => ({ name, maxOffset: null }))
     if (drops.length > 0) this.#execute({ type: 'lightDrop', drops })
     await this.#settle()

@@ -62,6 +62,10 @@ const raftStatusBodyFields = {
   configurationVersion: integer(),
   /** Whether the latest configuration is committed. */
   configurationCommitted: boolean(),
+  /** Highest feature level that the log has used; missing from 0.1.0, which has level 0. */
+  featureLevel: optional(integer()),
+  /** Highest feature level that all members support which the node has heard from. */
+  supportedFeatureLevel: optional(integer()),
   /** Reason why the node does not take part fully; empty if there is none. */
   trouble: text(),
   /** `host:port` of the RocketMQ master that the group copies; missing if there is none. */

@@ -4,7 +4,7 @@ import {
   type HandshakeRefusal,
   type Hello,
   type HelloReply,
-  OWN_FEATURES,
+  OWN_CAPABILITIES,
   STRING_CHARS_MAX,
   WIRE_PROTOCOL,
   WireRefuseCode
@@ -24,7 +24,7 @@ export class Handshakes {
   readonly #ask: (event: Event) => HandshakeRefusal | null
   readonly #addressChanged: (peerId: string) => void
   readonly #brokerAddresses = new Map<string, string>()
-  readonly #features = new Map<string, number>()
+  readonly #capabilities = new Map<string, number>()
   readonly #disks = new Map<string, number>()
   /** Monotonic time of the last Hello of nodes with another log, by their address for clients. */
   readonly #strangers = new Map<string, number>()
@@ -60,9 +60,9 @@ export class Handshakes {
     return this.#brokerAddresses.get(id) ?? null
   }
 
-  /** Returns the bits of `Feature` that a member's version has; null before its Hello. */
-  featuresOf(id: string): number | null {
-    return this.#features.get(id) ?? null
+  /** Returns the bits of `Capability` that a member's version has; null before its Hello. */
+  capabilitiesOf(id: string): number | null {
+    return this.#capabilities.get(id) ?? null
   }
 
   /** Returns the size of a member's disk in bytes; 0 if it has not told. */
@@ -86,7 +86,7 @@ export class Handshakes {
       memberRole: ROLE_NAMES.indexOf(facts.memberRole),
       protocol: WIRE_PROTOCOL,
       group,
-      features: OWN_FEATURES,
+      capabilities: OWN_CAPABILITIES,
       segmentBytes,
       diskBytes: this.diskBytes,
       processId: this.#processId,
@@ -157,7 +157,7 @@ export class Handshakes {
 
   #remember(hello: Hello): void {
     this.#compareSettings(hello)
-    this.#features.set(hello.nodeId, hello.features)
+    this.#capabilities.set(hello.nodeId, hello.capabilities)
     this.#disks.set(hello.nodeId, hello.diskBytes)
     if (this.#brokerAddresses.get(hello.nodeId) === hello.brokerAddress) return
     this.#brokerAddresses.set(hello.nodeId, hello.brokerAddress)

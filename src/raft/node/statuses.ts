@@ -21,7 +21,7 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
       paused: leading.get(id)?.result === AppendResult.diskFull,
       diskBytes: handshakes.diskBytesOf(id),
       brokerAddress: handshakes.addressOf(id),
-      features: handshakes.featuresOf(id)
+      capabilities: handshakes.capabilitiesOf(id)
     }))
 }
 

@@ -2,18 +2,16 @@ import { codec, type MessageOf } from './codec.ts'
 
 export const WIRE_PROTOCOL = 1
 
-/** Bits of what a member's version can do. The leader uses a feature when all members have it. */
-export const Feature = {
-  /** Light queues and lite topics; also order by key and compacted topics. */
-  light: 1,
+/** Bits of what a member's version supports. Raft only passes them on. */
+export const Capability = {
   /** Proves to other members' brokers that it is a member, instead of sending them a key. */
   proof: 2,
-  /** A history in a bucket. */
-  history: 4,
-  /** Objects of a history with an attempt number in their names (R-H9). */
-  objectAttempts: 32
+  /** The feature levels (src/store/featureLevel.ts). */
+  level1: 1,
+  level2: 4,
+  level3: 32
 } as const
-export const OWN_FEATURES = Feature.light | Feature.proof | Feature.history | Feature.objectAttempts
+export const OWN_CAPABILITIES: number = Object.values(Capability).reduce((all, bit) => all | bit, 0)
 
 /** Refusals by the wire protocol itself. Lower codes are the core's (`RefuseCode`). */
 export const WireRefuseCode = {
@@ -52,7 +50,7 @@ const helloTable = {
   /** No entry and no cluster id: may become a founder (R-D7). */
   empty: ['bool', 10],
   recovering: ['bool', 11],
-  features: ['uint64', 12],
+  capabilities: ['uint64', 12],
   brokerAddress: ['string', 13],
   /** Counts the starts of this directory (R-R1). */
   incarnation: ['uint64', 14],

@@ -17,13 +17,13 @@ export {
 } from './frame.ts'
 export { FrameType } from './frameType.ts'
 export {
-  Feature,
+  Capability,
   type HandshakeRefusal,
   type Hello,
   type HelloReply,
   helloCodec,
   helloReplyCodec,
-  OWN_FEATURES,
+  OWN_CAPABILITIES,
   pongCodec,
   WIRE_PROTOCOL,
   WireRefuseCode

@@ -543,12 +543,9 @@ t.test('the next leader knows which keys are taken, and repeats a lost answer', 
   const status = raft.status()
   const old = t.capture(raft, 'status', () => ({
     ...status,
-    peers: status.peers.map(peer => ({ ...peer, features: 0 }))
+    peers: status.peers.map(peer => ({ ...peer, capabilities: 0 }))
   }))
-  await t.rejects(
-    client.use('T'),
-    /order by key and compaction need members that know them: upgrade n/
-  )
+  await t.rejects(client.use('T'), /feature level 1 is required for order by key: upgrade n/)
   old.restore()
   await client.use('T')
   await client.put('a1 b1 c1 a2 b2 c2')

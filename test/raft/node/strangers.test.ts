@@ -36,7 +36,7 @@ const HELLO: Hello = {
   logStart: 1,
   empty: false,
   recovering: false,
-  features: 0,
+  capabilities: 0,
   diskBytes: 0,
   brokerAddress: '',
   incarnation: 1,

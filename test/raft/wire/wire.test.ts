@@ -33,7 +33,7 @@ const reply: HelloReply = {
   logStart: 1,
   empty: false,
   recovering: true,
-  features: 0,
+  capabilities: 0,
   diskBytes: 0,
   brokerAddress: '127.0.0.1:30911',
   incarnation: 12,

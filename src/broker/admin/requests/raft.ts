@@ -65,6 +65,8 @@ const raftStatus: Handler<ClusterContext> = {
         lastIndex: status.lastIndex,
         appliedIndex: status.appliedIndex,
         durableIndex: status.durableIndex,
+        featureLevel: broker.store.featureLevel.current,
+        supportedFeatureLevel: broker.store.featureLevel.supported,
         trouble:
           status.trouble ??
           broker.migration?.trouble ??

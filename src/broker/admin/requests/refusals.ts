@@ -6,6 +6,7 @@ import {
   topicProblemText,
   Version
 } from '../../../protocol/index.ts'
+import { UpgradeRequiredError } from '../../../store/index.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import { AttributeError } from './attributes.ts'
 
@@ -42,9 +43,13 @@ export function systemError(remark: string): RemotingCommand {
   return response(ResponseCode.SYSTEM_ERROR, remark)
 }
 
-/** Returns the answer for a limit or an invalid attribute. Throws other errors again. */
+/** Returns the answer for a limit, an old member or a bad attribute. Throws other errors again. */
 export function changeFailed(error: unknown): RemotingCommand {
-  if (error instanceof LimitReachedError || error instanceof AttributeError)
+  if (
+    error instanceof LimitReachedError ||
+    error instanceof UpgradeRequiredError ||
+    error instanceof AttributeError
+  )
     return systemError(error.message)
   throw error
 }

@@ -158,10 +158,10 @@ export async function putTopic(
   // A new queue of a static topic continues a logical one: its offsets are those of the segment
   // before.
   else if (!isStatic(settings)) await beginNewQueues(present, settings, broker)
-  // Versions without light queues know neither order by key nor compaction.
-  const { attributes } = settings
-  if (isLiteParent(settings) || isOrderedByKey(attributes) || isCompacted(attributes))
-    await broker.lite.begin()
+  const { featureLevel } = broker.store
+  if (isLiteParent(settings)) await featureLevel.require('lightQueues')
+  if (isOrderedByKey(settings.attributes)) await featureLevel.require('orderByKey')
+  if (isCompacted(settings.attributes)) await featureLevel.require('compaction')
   await broker.store.execute({ type: 'putTopic', topic: settings })
   broker.logger.info(present === undefined ? 'Topic made' : 'Topic changed', {
     topic: settings.topicName,

@@ -13,6 +13,7 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection, RequestHandler } from '../../../remoting/index.ts'
+import { UpgradeRequiredError } from '../../../store/index.ts'
 import { placeOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { isOldKey } from '../../core/members/keys.ts'
@@ -210,7 +211,7 @@ export class Dispatcher {
     caller: Caller,
     error: unknown
   ): RemotingCommand | null {
-    if (error instanceof LimitReachedError)
+    if (error instanceof LimitReachedError || error instanceof UpgradeRequiredError)
       return response(ResponseCode.SYSTEM_ERROR, error.message)
     if (!(error instanceof NotLeaderError) || !handler.needsLeader) throw error
     return this.#elsewhere(handler, request, caller)

@@ -1,8 +1,6 @@
-import { Feature } from '../../../raft/index.ts'
 import type { Families } from '../../core/families.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ConsumeContext, LightUse } from '../context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { Audiences, queuesOf } from './audiences.ts'
@@ -24,7 +22,6 @@ export class LiteService implements LightUse {
   readonly #expiry: LiteExpiry
   readonly mode: LiteMode
   #audiences: Audiences
-  #beginning: Promise<void> | null = null
 
   constructor(broker: ConsumeContext, polls: PopPolls) {
     const audiences = (): Audiences => this.#audiences
@@ -64,14 +61,6 @@ export class LiteService implements LightUse {
     families.gauge('rocketmq_lmq_number', 'Light queues, with those of lite topics', count)
   }
 
-  begin(): Promise<void> {
-    if (this.#broker.store.tables.light.isOn) return Promise.resolve()
-    this.#beginning ??= this.#begin().finally(() => {
-      this.#beginning = null
-    })
-    return this.#beginning
-  }
-
   /**
    * Removes all lite topics of a topic, in steps: a million would keep the group from its other
    * work.
@@ -83,19 +72,6 @@ export class LiteService implements LightUse {
       const drops = names.slice(at, at + CLEARED_AT_ONCE).map(name => ({ name, maxOffset: null }))
       await store.execute({ type: 'lightDrop', drops })
     }
-  }
-
-  async #begin(): Promise<void> {
-    const { store, logger } = this.#broker
-    const old = store.raft
-      .status()
-      .peers.filter(({ features }) => features !== null && (features & Feature.light) === 0)
-    if (old.length > 0)
-      throw new LimitReachedError(
-        `lite topics, light queues, order by key and compaction need members that know them: upgrade ${old.map(({ id }) => id).join(', ')}`
-      )
-    await store.execute({ type: 'beginLight' })
-    logger.info('Light queues are in use')
   }
 
   #newAudiences(): Audiences {

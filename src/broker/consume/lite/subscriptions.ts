@@ -21,7 +21,7 @@ import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
 type Needs = Pick<
   ConsumeContext,
-  'platform' | 'config' | 'store' | 'producers' | 'consumers' | 'groups' | 'lite' | 'gate'
+  'platform' | 'config' | 'store' | 'producers' | 'consumers' | 'groups' | 'gate'
 >
 
 const POLICY_MIN = 1
@@ -93,7 +93,7 @@ export class LiteSubscriptions {
     const wrong = change.liteTopicSet.find(name => !isLiteTopicName(name))
     if (wrong !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `the lite topic [${wrong}] is illegal`)
-    await this.#broker.lite.begin()
+    await this.#broker.store.featureLevel.require('lightQueues')
     const audience = this.#audiences().of(group, clientId)
     audience.seenMs = this.#broker.platform.clock.monotonicMs()
     audience.heardFrom(clientId, sender.user, caller)

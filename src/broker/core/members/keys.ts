@@ -1,4 +1,4 @@
-import { Feature } from '../../../raft/index.ts'
+import { Capability } from '../../../raft/index.ts'
 import type { Store } from '../../../store/index.ts'
 
 /** Room of the log's values that holds the keys. */
@@ -28,7 +28,9 @@ export function oldKeyOf({ tables }: Store): string | undefined {
 export function isOldKey(store: Store, given: string | undefined): boolean {
   if (given === undefined || given !== oldKeyOf(store)) return false
   const { peers } = store.raft.status()
-  return peers.some(({ features }) => features !== null && (features & Feature.proof) === 0)
+  return peers.some(
+    ({ capabilities }) => capabilities !== null && (capabilities & Capability.proof) === 0
+  )
 }
 
 /** Creates the missing keys. Leader only. `random` returns that many random bytes. */

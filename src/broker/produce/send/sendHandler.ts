@@ -28,7 +28,7 @@ import type { SendPath } from './sendPath.ts'
 
 type Needs = Pick<
   ProduceContext,
-  'platform' | 'config' | 'store' | 'term' | 'topics' | 'groups' | 'lite' | 'otherGroups'
+  'platform' | 'config' | 'store' | 'term' | 'topics' | 'groups' | 'otherGroups'
 >
 
 const EMPTY = Buffer.alloc(0)
@@ -201,6 +201,8 @@ class GeneralSend {
       : this.#path.put(header, body, target)
     if (refused === 'notLeader') throw this.#broker.term.notLeader()
     if (refused !== 'lightOff') return refused
-    return this.#broker.lite.begin().then(() => this.#finish(topic, queueId, atOnce))
+    return this.#broker.store.featureLevel
+      .require('lightQueues')
+      .then(() => this.#finish(topic, queueId, atOnce))
   }
 }

@@ -1,0 +1,52 @@
+/** Keeps hand-made copies of shared mechanisms out. src/raft has its own, without promises. */
+import { readdirSync, readFileSync } from 'node:fs'
+import t from 'tap'
+
+const sources = readdirSync('src', { recursive: true, encoding: 'utf8' })
+  .filter(path => path.endsWith('.ts') && !path.startsWith('raft/'))
+  .map(path => ({ path, text: readFileSync(`src/${path}`, 'utf8') }))
+
+function filesWith(pattern: RegExp): string[] {
+  return sources.flatMap(({ path, text }) => (pattern.test(text) ? path : [])).sort()
+}
+
+t.test('repeated work with a busy flag is a PeriodicTask', async t => {
+  const flag =
+    /if \((?:[^\n]*\|\| )?this\.(#\w+)(?: \|\|[^\n]*)?\) return\n\s*this\.\1 = true\n[\s\S]*this\.\1 = false/
+  const busy = filesWith(/#(?:is)?(?:busy|running|looking|working)\b[^\n]*= false/i)
+  const repeats = filesWith(/(?:clock|term)\.every\(/)
+  const flagged = new Set([...busy, ...filesWith(flag)])
+  t.strictSame(
+    repeats.filter(path => flagged.has(path)),
+    // Its flag tells whether the service was started.
+    ['broker/cluster/registration/registration.ts']
+  )
+})
+
+t.test('a map that evicts by count is a BoundedMap', async t => {
+  const eviction = /\.delete\([^\n]*\.keys\(\)\.next\(\)|\.size >=? [^\n]*\.clear\(\)/
+  t.strictSame(filesWith(eviction), ['platform/boundedMap.ts'])
+})
+
+t.test('a chain of promises is a Mutex', async t => {
+  const chain =
+    /(#\w+) = this\.\1\s*\.(?:then|catch)\(|\w+ = \w+\.catch\(\(\) => \{\}\)\n\s*(?:return|await) done/
+  t.strictSame(filesWith(chain), [])
+})
+
+t.test('what was logged is kept by LogOnce or LogThrottle', async t => {
+  const flag = /(?:#|let )(?:\w*(?:Said|Warned)\w*|(?:said|warned|sayAgain)Ms)\b[^(\n]* = |#said\b/
+  t.strictSame(filesWith(flag), [])
+})
+
+t.test('features pass the feature level, and do not ask members themselves', async t => {
+  t.strictSame(filesWith(/\bCapability\./), [
+    'broker/core/members/keys.ts',
+    'store/featureLevel.ts'
+  ])
+  t.strictSame(
+    filesWith(/type: 'beginLight'/).filter(path => !path.startsWith('store/')),
+    // It writes the log of a new group, which has no members yet.
+    ['migration/files/importStore.ts']
+  )
+})

@@ -1,0 +1,99 @@
+import t, { type Test } from 'tap'
+import { Capability, ENTRY_HEADER_BYTES, EntryKind, FLAG_FORK } from '../../src/raft/index.ts'
+import { FEATURE_LEVEL_MAX } from '../../src/store/featureLevel.ts'
+import { UpgradeRequiredError } from '../../src/store/index.ts'
+import type { FakeNode } from '../helpers/fakeRaft.ts'
+import { message, type Opened, openFake, openLeader, send } from './helpers.ts'
+
+const LEVEL_2 = Capability.level1 | Capability.level2
+const LEVEL_3 = LEVEL_2 | Capability.level3
+
+/** Gives the node the peers n1, n2 and so on; null is one that it has not heard from. */
+function setPeers(node: FakeNode, ...peers: (number | null)[]): void {
+  node.peerMatchIndexes = peers.map(() => 0)
+  node.peerFacts = peers.map(capabilities => ({ capabilities }))
+}
+
+async function leader(t: Test): Promise<Opened> {
+  const opened = await openLeader(t.testdir())
+  t.teardown(() => opened.store.stop())
+  return opened
+}
+
+t.test('the level rises at first use, as far as all members support it', async t => {
+  const { store, node, log } = await leader(t)
+  const { featureLevel } = store
+  setPeers(node, 0, LEVEL_3, Capability.level1)
+  await send(store, message('T', 0, 'plain'))
+  const entries = log.entries.length
+  await t.rejects(featureLevel.require('compaction'), {
+    message: 'feature level 1 is required for compacted topics: upgrade n1'
+  })
+  await t.rejects(featureLevel.require('tieredStorage'), /level 2 .*: upgrade n1, n3$/)
+  t.strictSame([featureLevel.current, featureLevel.supported, log.entries.length], [0, 0, entries])
+
+  setPeers(node, LEVEL_2, null)
+  t.strictSame([featureLevel.current, featureLevel.supported], [0, 2])
+  await Promise.all([featureLevel.require('tieredStorage'), featureLevel.require('tieredStorage')])
+  await featureLevel.require('tieredStorage')
+  t.strictSame([featureLevel.current, log.entries.length], [2, entries + 1])
+  await t.rejects(featureLevel.require('objectAttempts'), UpgradeRequiredError)
+})
+
+t.test('a feature of a lower level still gets its command, and the level stays', async t => {
+  const { store } = await leader(t)
+  await store.featureLevel.require('objectAttempts')
+  t.notOk(store.tables.light.isOn)
+  await store.featureLevel.require('lightQueues')
+  t.strictSame([store.tables.light.isOn, store.featureLevel.current], [true, 3])
+})
+
+t.test('logs from before feature levels have the level of their commands', async t => {
+  const { store } = await leader(t)
+  await store.execute({ type: 'beginLight' })
+  t.equal(store.featureLevel.current, 1)
+  const { segmentBytes } = store
+  await store.execute({
+    type: 'history',
+    change: { kind: 'begin', folder: 'g/1', after: null, logId: 'id', segmentBytes }
+  })
+  t.equal(store.featureLevel.current, 2)
+})
+
+t.test('the level survives a restart', async t => {
+  const directory = t.testdir()
+  const { store, log, state } = await openLeader(directory)
+  await store.featureLevel.require('tieredStorage')
+  await store.stop()
+  const again = await openFake(directory, { log, state })
+  t.teardown(() => again.store.stop())
+  t.equal(again.store.featureLevel.current, 2)
+})
+
+t.test('a member stops at a level that it does not support', async t => {
+  const { store, node } = await leader(t)
+  node.automatic = false
+  const key = String(FEATURE_LEVEL_MAX + 1)
+  store.execute({ type: 'putValue', room: 'featureLevel', key, value: '' }).catch(() => {})
+  t.throws(() => node.commit(), /feature level \d+, and this version .*upgrade this broker/)
+})
+
+t.test('after a fork, the epoch waits for a term without older members', async t => {
+  const { store, node, log } = await openFake(t.testdir())
+  t.teardown(() => store.stop())
+  log.append(EntryKind.noop, FLAG_FORK, 0, Buffer.alloc(ENTRY_HEADER_BYTES))
+  setPeers(node, 0, LEVEL_3)
+  node.automatic = true
+  node.lead()
+  t.equal((await send(store, message('T', 0, 'a'))).queueOffset, 0)
+  setPeers(node, LEVEL_3, LEVEL_3)
+  node.reportRole()
+  t.equal((await send(store, message('T', 0, 'b'))).queueOffset, 1, 'not within the term')
+  t.equal(store.featureLevel.current, 0)
+
+  node.follow()
+  node.lead()
+  const { queueOffset } = await send(store, message('T', 0, 'c'))
+  t.equal(queueOffset, store.tables.epochs.current?.firstOffset)
+  t.equal(store.featureLevel.current, 3)
+})
