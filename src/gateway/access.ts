@@ -1,6 +1,6 @@
 import { type DoorPermission, doorPermissions } from '../access/index.ts'
 import { type AnyBroker, Recent } from '../client/parts.ts'
-import type { Clock, Timer } from '../platform/index.ts'
+import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
 import { AccessNews, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
 
 /** Time for which a permission is cached, ms. Brokers of 0.1.0 tell of no change before. */
@@ -48,8 +48,8 @@ export class AccessCheck {
   #forgottenMs: number
   #looking: Timer | null = null
   #changes = 0
-  #isAsking: boolean = false
-  #isReviewing: boolean = false
+  readonly #poll: PeriodicTask
+  readonly #reviews: PeriodicTask
   #isClosed: boolean = false
 
   /** `demands`: fields of `Demand`, for checks that the brokers do not make by themselves. */
@@ -57,6 +57,10 @@ export class AccessCheck {
     this.#brokers = brokers
     this.#clock = clock
     this.#demands = demands
+    this.#poll = new PeriodicTask(clock, async () => {
+      await this.#ask(null).catch(() => null)
+    })
+    this.#reviews = new PeriodicTask(clock, () => this.#review())
     this.#answers = new Recent(clock, LIFE_MS, question => this.#decide(question))
     this.#forgottenMs = clock.monotonicMs()
   }
@@ -148,26 +152,17 @@ export class AccessCheck {
     if (users === null) this.#forgottenMs = this.#clock.monotonicMs()
     for (const user of users ?? this.#watchers.keys())
       for (const watcher of this.#watchers.get(user) ?? []) this.#due.add(watcher)
-    void this.#review()
+    if (this.#due.size > 0) void this.#reviews.run()
   }
 
   #look(): void {
-    void this.#review()
+    if (this.#due.size > 0) void this.#reviews.run()
     if (this.#known === null) {
       if (this.#clock.monotonicMs() - this.#forgottenMs > LIFE_MS) this.#forget(null)
-    } else if (!this.#isAsking) {
-      this.#isAsking = true
-      void this.#ask(null)
-        .catch(() => null)
-        .then(() => {
-          this.#isAsking = false
-        })
-    }
+    } else void this.#poll.run()
   }
 
   async #review(): Promise<void> {
-    if (this.#isReviewing) return
-    this.#isReviewing = true
     let hasFailed = false
     while (this.#due.size > 0 && !hasFailed && !this.#isClosed) {
       const some: AccessWatcher[] = []
@@ -182,7 +177,6 @@ export class AccessCheck {
         })
       )
     }
-    this.#isReviewing = false
   }
 }
 

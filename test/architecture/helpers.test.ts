@@ -11,13 +11,10 @@ function filesWith(pattern: RegExp): string[] {
 }
 
 t.test('repeated work with a busy flag is a PeriodicTask', async t => {
-  const flag =
-    /if \((?:[^\n]*\|\| )?this\.(#\w+)(?: \|\|[^\n]*)?\) return\n\s*this\.\1 = true\n[\s\S]*this\.\1 = false/
-  const busy = filesWith(/#(?:is)?(?:busy|running|looking|working)\b[^\n]*= false/i)
+  const flag = /#(?:is)?(?:busy|running|looking|working|asking|checking|polling)\b[^\n]*= false/i
   const repeats = filesWith(/(?:clock|term)\.every\(/)
-  const flagged = new Set([...busy, ...filesWith(flag)])
   t.strictSame(
-    repeats.filter(path => flagged.has(path)),
+    filesWith(flag).filter(path => repeats.includes(path)),
     // Its flag tells whether the service was started.
     ['broker/cluster/registration/registration.ts']
   )

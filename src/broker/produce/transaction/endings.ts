@@ -42,8 +42,8 @@ export class Endings {
 
   /**
    * Closes a transaction and stores `message`, if there is one, in the same entry. Only within
-   * `exclusively`. Rejects with NotLeaderError if the leadership was lost: the next leader knows whether
-   * it was done.
+   * `exclusively`. Rejects with NotLeaderError if the leadership was lost: the next leader knows
+   * whether it was done.
    */
   async close(physicalOffset: number, message: MessageInput | null): Promise<Ending> {
     const { store, term, platform, config } = this.#broker
