@@ -1,7 +1,6 @@
 import t, { type Test } from 'tap'
 import { Capability, ENTRY_HEADER_BYTES, EntryKind, FLAG_FORK } from '../../src/raft/index.ts'
 import { FEATURE_LEVEL_MAX } from '../../src/store/featureLevel.ts'
-import { UpgradeRequiredError } from '../../src/store/index.ts'
 import type { FakeNode } from '../helpers/fakeRaft.ts'
 import { message, type Opened, openFake, openLeader, send } from './helpers.ts'
 
@@ -37,7 +36,7 @@ t.test('the level rises at first use, as far as all members support it', async t
   await Promise.all([featureLevel.require('tieredStorage'), featureLevel.require('tieredStorage')])
   await featureLevel.require('tieredStorage')
   t.strictSame([featureLevel.current, log.entries.length], [2, entries + 1])
-  await t.rejects(featureLevel.require('objectAttempts'), UpgradeRequiredError)
+  await t.rejects(featureLevel.require('objectAttempts'), /level 3 .*: upgrade n1$/)
 })
 
 t.test('a feature of a lower level still gets its command, and the level stays', async t => {

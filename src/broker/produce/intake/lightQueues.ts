@@ -23,7 +23,7 @@ const NAME_BYTES_MAX = 255
 const OFFSETS_BYTES = 26
 const OFFSET_BYTES = 16
 
-/** The group does not use light queues yet: require their feature level, then put the message again. */
+/** The group does not use light queues yet: require their level, then put the message again. */
 export const LIGHT_OFF: SendRefusal = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'light queues are not in use yet, try again'
