@@ -171,8 +171,8 @@ t.test('delivery modes', async t => {
       .find(family => family.name === `rocketmq_consumer_${name}_messages`)
       ?.values.find(({ labels }) => labels['consumer_group'] === group)?.value
   t.strictSame(
-    broker.modes.all.map(mode => mode.constructor.name).sort(),
-    Object.keys(CONSUMERS).sort(),
+    new Set(broker.modes.all.map(mode => mode.constructor.name)),
+    new Set(Object.keys(CONSUMERS)),
     'each has a consumer here'
   )
 
