@@ -5,6 +5,7 @@ import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import {
   ConsumeStats,
   decodeStoredMessages,
+  offsetIdOf,
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
@@ -241,6 +242,23 @@ for (const [kind, attributes, order] of [
       site.broker.store.queues.maxOffset('T', 0)
     )
   })
+
+t.test('a message of the lost log is not sent back in place of a new one', async t => {
+  const site = await Forking.start(t)
+  await site.topic('T')
+  const copy = await site.backUp()
+  await site.restore(copy)
+  await site.send('T', ['new'], { UNIQ_KEY: 'NEW' })
+  const client = new TestClient(t, site.broker.address)
+  const [message] = await client.read('T', 0, 0)
+  const sendBack = async (originMsgId: string): Promise<number> => {
+    const fields = { offset: message!.physicalOffset, group: 'G', delayLevel: -1, originMsgId }
+    return (await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
+  }
+  t.equal(await sendBack('LOST'), ResponseCode.SYSTEM_ERROR, 'the client resends its own copy')
+  t.equal(site.broker.store.queues.maxOffset('%DLQ%G', 0), 0)
+  for (const id of ['NEW', offsetIdOf(message!)]) t.equal(await sendBack(id), ResponseCode.SUCCESS)
+})
 
 t.test('light queues', async t => {
   const site = await Forking.start(t, { enableLmq: 'true', enableMultiDispatch: 'true' })

@@ -1,6 +1,7 @@
 import { redeliveryNeeds, type Sender, SUB, topicNeed } from '../../../access/index.ts'
 import {
   decodeStoredMessage,
+  type ExtFields,
   encodeHost,
   encodeProperties,
   type Failure,
@@ -11,6 +12,7 @@ import {
   optionalBoolean,
   optionalInt,
   optionalText,
+  parseOffsetMessageId,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -81,7 +83,7 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
       const mode = isGivenUp ? broker.modes.forGroup(message.topic, groupName) : null
       if (group.retryQueueNums <= 0 && mode?.needsRetryQueues !== false)
         return response(ResponseCode.SUCCESS)
-      if (bytes === null || message === null)
+      if (bytes === null || message === null || isOfLostTail(fields, message, broker))
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
       const sender = clientOf(request, caller)
       const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
@@ -112,6 +114,19 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
       return await mode.deadLetter({ group: groupName, message, handle, failure }, store)
     }
   }
+}
+
+/**
+ * Returns whether the client means a message that a fork has lost. Log positions are used again
+ * after a fork, so `found` may be any other message, even one of another topic (R-F3).
+ */
+function isOfLostTail(fields: ExtFields, found: StoredMessage, { store }: ConsumeContext): boolean {
+  const id = optionalText(fields, 'originMsgId')
+  if (!id || store.tables.epochs.current === null) return false
+  return (
+    id !== found.properties.get(MessageProperty.UNIQ_KEY) &&
+    parseOffsetMessageId(id)?.physicalOffset !== found.physicalOffset
+  )
 }
 
 /**
