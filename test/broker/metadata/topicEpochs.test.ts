@@ -252,3 +252,23 @@ t.test('groups read a queue from its start when it is given back', async t => {
     t.strictSame(await client.drain(topic, FROM_MAX), ['a', 'b'])
   }
 })
+
+t.test('a group whose first commit is still pending counts as a group of the topic', async t => {
+  const { broker, client } = await start(t)
+  broker.store.configure({ pullLimits: { memoryReachBytes: 0 } })
+  const commitOneWay = (group: string): void =>
+    broker.offsets.update(
+      { group, topic: 'T', queueId: 0, offset: 0 },
+      { heldMs: 0, mayGoBack: false }
+    )
+  await client.put('T', 2)
+  await client.sendAll('T', 'ab', 1)
+  await client.put('T', 1)
+  commitOneWay('Grown')
+  await client.put('T', 2)
+  t.equal(await client.offset('Grown', 'T', 1), '0')
+  commitOneWay('Deleted')
+  await client.recreate('T', 2)
+  await client.sendAll('T', 'xy', 1)
+  t.equal(await client.offset('Deleted', 'T', 1), '2')
+})

@@ -195,6 +195,8 @@ async function beginNewQueues(
   const topic = settings.topicName
   const queues = queueCount(settings)
   if (queues <= queueCount(present) && settings.readQueueNums <= present.readQueueNums) return
+  // A group whose first commit is still pending is one of the topic's groups too.
+  await store.offsets.settle()
   const offsets: ConsumerOffset[] = []
   for (const group of store.tables.groupsOf(topic))
     for (let queueId = present.readQueueNums; queueId < queues; queueId++)

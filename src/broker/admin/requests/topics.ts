@@ -133,6 +133,8 @@ export async function removeTopic(
   caller: Caller,
   broker: AdminContext
 ): Promise<void> {
+  // The deletion records the groups that have offsets (R-P1), so pending commits go first.
+  broker.store.offsets.flush()
   const { clearRetryTopicWhenDeleteTopic: clearsRetries } = broker.config.values
   const groups = clearsRetries ? broker.store.tables.groupsOf(topic) : []
   await deleteRetryTopics(topic, groups, broker)
