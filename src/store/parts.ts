@@ -40,6 +40,7 @@ export { scanMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
 export type { TrimVerdict, TrimVerifier } from './retention/historyRetention.ts'
 export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
+export { isEpochOffset } from './state/epochs.ts'
 export type {
   HistoryChange,
   HistoryHead,

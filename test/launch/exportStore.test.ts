@@ -123,6 +123,32 @@ t.test('exportStore continues the queues of the old broker', thorough, async t =
   )
 })
 
+t.test('offsets that leapt at a fork are renumbered', async t => {
+  const { root, broker } = await imported(t, 'light-5.5.0.tgz')
+  const { store } = broker
+  const client = new TestClient(t, broker.address)
+  const end = store.queues.maxOffset('Parent', 0)
+  await client.send('Parent', 'before')
+  const firstOffset = 2e14
+  await store.execute({ type: 'beginEpoch', firstOffset, timeMs: Date.now() })
+  for (const body of ['a', 'b', 'c']) await client.send('Parent', body)
+  const commits = { Early: end, AtGap: end + 1, Late: firstOffset + 2 }
+  for (const [consumerGroup, commitOffset] of Object.entries(commits)) {
+    const fields = { consumerGroup, topic: 'Parent', queueId: 0, commitOffset }
+    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+  }
+  t.equal(store.queues.maxOffset('Parent', 0), firstOffset + 3)
+  t.match(await mqadmin('exportStore', '-s', root, '-b', broker.address), { status: 0 })
+  await halt(broker)
+  const source = { platform, root, logDirectory: join(root, 'commitlog'), progress: () => {} }
+  const { survey, settings } = await planImport(source)
+  t.equal(survey.queues.get('Parent')?.get(0)?.next, end + 4)
+  t.strictSame(
+    Object.keys(commits).map(name => settings.offsets.find(({ group }) => group === name)?.offset),
+    [end, end + 1, end + 3]
+  )
+})
+
 t.test('light queues go back too', async t => {
   const { root, broker } = await imported(t, 'light-5.5.0.tgz')
   const client = new TestClient(t, broker.address)

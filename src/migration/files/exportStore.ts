@@ -7,7 +7,6 @@ import {
   getInt64,
   getPhysicalOffset,
   getQueueId,
-  getQueueOffset,
   getStoreTimestamp,
   isLightQueue,
   MAGIC_BLANK,
@@ -21,6 +20,7 @@ import {
 import { HALF_TOPIC } from '../../store/parts.ts'
 import type { QueueReader } from '../live/sourceQueues.ts'
 import { TRANSACTION_GROUP } from './loggedTransactions.ts'
+import { Numbering } from './numbering.ts'
 import { LIGHT_OFFSETS, type SettingsFiles } from './sourceFiles.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { parseSettings, readSettings } from './sourceSettings.ts'
@@ -46,7 +46,8 @@ export interface ExportOptions {
 
 /**
  * Appends all messages that the group has stored since it took the broker's place, with their queue
- * offsets, and replaces the broker's settings. Resolves to the number of messages. Rejects with
+ * offsets, and replaces the broker's settings. RocketMQ's queues cannot leap, so offsets after a
+ * fork (R-F2) are renumbered, those of groups too. Resolves to the number of messages. Rejects with
  * SourceError if the broker runs, or if a queue does not continue.
  */
 export async function exportStore(options: ExportOptions): Promise<number> {
@@ -61,6 +62,9 @@ export async function exportStore(options: ExportOptions): Promise<number> {
   const log = await LogEnd.open(disk, root, logDirectory)
   const abort = join(root, 'abort')
   await disk.writeFileAtomic(abort, Buffer.alloc(0))
+  const offsets = new Map(
+    ConsumerOffsetSerializeWrapper.decode(options.settings.offsets).offsetTable
+  )
   let messages = 0
   let firstMs = Number.MAX_SAFE_INTEGER
   try {
@@ -71,19 +75,17 @@ export async function exportStore(options: ExportOptions): Promise<number> {
         (_, queueId) => before.queueEnds.get(topicName)?.get(queueId) ?? 0
       )
       const queues = ends.map((end, queueId) => read(topicName, queueId, end))
+      const numberings = ends.map(end => new Numbering(end))
       for await (const message of inLogOrder(queues)) {
-        const queueId = getQueueId(message, 0)
-        const queueOffset = getQueueOffset(message, 0)
-        const next = ends[queueId]!
-        if (queueOffset !== next)
-          throw new SourceError(
-            `${topicName}, queue ${queueId}: the group has no messages from ${next} to ${queueOffset - 1}`
-          )
-        ends[queueId] = next + 1
+        numberings[getQueueId(message, 0)]!.renumber(message)
         firstMs = Math.min(firstMs, getStoreTimestamp(message, 0))
         await log.append(message)
         messages += 1
       }
+      for (const [key, ofGroup] of offsets)
+        if (key.startsWith(`${topicName}@`))
+          for (const [queueId, offset] of ofGroup)
+            ofGroup.set(queueId, numberings[queueId]?.translate(offset) ?? offset)
     }
   } catch (error) {
     await log.cutBack()
@@ -105,9 +107,6 @@ export async function exportStore(options: ExportOptions): Promise<number> {
   await write('subscriptionGroup.json', groups)
   await write('delayOffset.json', delays)
   await write('messageRequestMode.json', modes)
-  const offsets = new Map(
-    ConsumerOffsetSerializeWrapper.decode(options.settings.offsets).offsetTable
-  )
   // The group has brought the broker's transactions to an end.
   // With old ends to read first, it would take new ones for missing, and ask about them.
   for (const topic of [HALF_TOPIC, SystemTopic.TRANS_OP_HALF]) {
