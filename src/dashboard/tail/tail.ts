@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { type MessageQueue, type ReceivedMessage, subscribeQueues } from '../../client/index.ts'
-import { edgesOf } from '../messages/edges.ts'
+import { type Edges, edgesOf } from '../messages/edges.ts'
 import { positionsOf, positionText } from '../messages/positions.ts'
 import { FILTER_FIELDS, filterOf, type MessageRow, messageRow, rowOf } from '../messages/search.ts'
 import type { Question } from '../page.ts'
@@ -43,8 +43,10 @@ export async function loadTail(source: ClusterSource, question: Question): Promi
   const untilMs = source.clock.monotonicMs() + READ_MS
   const parts = await Promise.all(
     queues.map(async queue => {
-      const start = positions(queue) ?? Math.max(0, (await edges.max(queue)) - RECENT)
-      return readOn(source, queue, start, { reader, isWanted, untilMs })
+      const start =
+        positions(queue) ??
+        Math.max(0, (await edges.gaps(queue)).advance(await edges.max(queue), -RECENT))
+      return readOn(source, queue, start, { edges, reader, isWanted, untilMs })
     })
   )
   const rows = parts.flatMap(part => part.rows).sort((a, b) => b.storeMs - a.storeMs)
@@ -57,6 +59,7 @@ export async function loadTail(source: ClusterSource, question: Question): Promi
 }
 
 interface Reading {
+  readonly edges: Edges
   readonly reader: BodyReader
   readonly isWanted: (message: ReceivedMessage) => boolean
   readonly untilMs: number
@@ -67,7 +70,7 @@ async function readOn(
   { admin, clock }: ClusterSource,
   queue: MessageQueue,
   start: number,
-  { reader, isWanted, untilMs }: Reading
+  { edges, reader, isWanted, untilMs }: Reading
 ): Promise<{ rows: MessageRow[]; offset: number; skipped: number }> {
   const rows: MessageRow[] = []
   let offset = start
@@ -77,8 +80,9 @@ async function readOn(
     offset = nextOffset
     if (messages.length === 0 || offset >= maxOffset) return { rows, offset, skipped: 0 }
     if (rows.length >= ROWS_MAX || clock.monotonicMs() >= untilMs) {
-      const last = Math.max(offset, maxOffset - RECENT)
-      return { rows, offset: last, skipped: last - offset }
+      const gaps = await edges.gaps(queue)
+      const last = Math.max(offset, gaps.advance(maxOffset, -RECENT))
+      return { rows, offset: last, skipped: gaps.count(offset, last) }
     }
   }
 }
