@@ -59,6 +59,20 @@ t.test('a copy that came when the consumers were done need not have been deliver
   t.match(check(only, rules).violations, [/^lost or changed: loose:1 was acknowledged at T\/0@3/])
 })
 
+t.test('offsets may leap at a fork, but no message around the gap may be skipped', async t => {
+  const first = 2e14
+  const leapt = (value: string, offset: number): HistoryEvent[] => [
+    ...sent(80, value, offset),
+    placed('stored', value, offset),
+    placed('deliver', value, offset)
+  ]
+  const after = [...leapt('loose:1', first), offsetOf('sample', 'ok', first + 1, 'orderly')]
+  const atGap = offsetOf('sample', 'ok', first, 'orderly')
+  t.strictSame(check([...good, atGap, ...after], rules).violations, [])
+  const early = check([...good.slice(0, -1), ...after, good.at(-1)!], rules).violations
+  t.match(early, [/came when 2 was due/, /without a hole up to 2/])
+})
+
 t.test('a good history has no violations', async t => {
   const registers = [
     offsetOf('commit', 'invoke', 1),

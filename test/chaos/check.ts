@@ -1,4 +1,4 @@
-import { committedBeyondDelivery, orderedDelivery, registers } from './checkGroups.ts'
+import { committedBeyondDelivery, orderedDelivery, registers, resolverOf } from './checkGroups.ts'
 import type { HistoryEvent, OffsetEvent, PlaceEvent, SendEvent } from './events.ts'
 import { isLeap } from './history.ts'
 
@@ -69,9 +69,10 @@ export function check(events: readonly HistoryEvent[], rules: Rules): Findings {
   report.add('out of order', outOfOrder(stored, rules))
   report.add('delivered something else', deliveredOtherwise(delivered, places))
   report.add('not delivered', notDelivered(punctual, delivered, rules))
-  report.add('delivered out of order', orderedDelivery(delivered, rules.orderlyGroups))
+  const resolve = resolverOf(stored)
+  report.add('delivered out of order', orderedDelivery(delivered, rules.orderlyGroups, resolve))
   report.add('committed offset', registers(offsets))
-  report.add('committed before it was delivered', committedBeyondDelivery(events))
+  report.add('committed before it was delivered', committedBeyondDelivery(events, resolve))
   report.add('two leaders', twoLeaders(terms))
   const { duplicates, unexplained } = repeated(sends, stored, [...faultMs.values()])
   report.add('stored twice without a reason', unexplained)

@@ -1,16 +1,35 @@
+import { type Gap, QueueGaps } from '../../src/protocol/index.ts'
 import type { HistoryEvent, OffsetEvent, PlaceEvent } from './events.ts'
+import { isLeap } from './history.ts'
 
-/** Checks that an orderly group sees each queue's offsets rise by one. Repetitions are allowed. */
+/** Returns the offset of the first message at or after `offset`: a queue leaps at a fork (R-F2). */
+export type Resolve = (topic: string, queue: number, offset: number) => number
+
+/** Finds the gaps among the stored messages, which are in the order of their queues. */
+export function resolverOf(stored: readonly PlaceEvent[]): Resolve {
+  const queues = new Map<string, { end: number; gaps: Gap[] }>()
+  for (const { topic, queue, offset } of stored) {
+    const known = queues.get(`${topic}/${queue}`) ?? { end: 0, gaps: [] }
+    queues.set(`${topic}/${queue}`, known)
+    if (isLeap(known.end, offset)) known.gaps.push([known.end, offset])
+    known.end = offset + 1
+  }
+  return (topic, queue, offset) =>
+    new QueueGaps(queues.get(`${topic}/${queue}`)?.gaps ?? []).resolve(offset)
+}
+
+/** Checks that an orderly group skips no message of a queue. Repetitions are allowed. */
 export function orderedDelivery(
   delivered: readonly PlaceEvent[],
-  orderlyGroups: ReadonlySet<string>
+  orderlyGroups: ReadonlySet<string>,
+  resolve: Resolve
 ): string[] {
   const next = new Map<string, number>()
   const found: string[] = []
   for (const { client, topic, queue, offset } of delivered) {
     if (!orderlyGroups.has(client)) continue
     const name = `${client} ${topic}/${queue}`
-    const expected = next.get(name) ?? 0
+    const expected = resolve(topic, queue, next.get(name) ?? 0)
     if (offset > expected) found.push(`${name}: ${offset} came when ${expected} was due`)
     if (offset >= expected) next.set(name, offset + 1)
   }
@@ -67,7 +86,10 @@ export function registers(events: readonly OffsetEvent[]): string[] {
 }
 
 /** When a broker tells an offset of a push consumer's group, everything below was delivered before: else it would be skipped. */
-export function committedBeyondDelivery(events: readonly HistoryEvent[]): string[] {
+export function committedBeyondDelivery(
+  events: readonly HistoryEvent[],
+  resolve: Resolve
+): string[] {
   const missing = new Map<string, { next: number; ahead: Set<number> }>()
   const found: string[] = []
   for (const event of events) {
@@ -79,10 +101,12 @@ export function committedBeyondDelivery(events: readonly HistoryEvent[]): string
         missing.set(name, state)
       }
       if (event.offset >= state.next) state.ahead.add(event.offset)
-      while (state.ahead.delete(state.next)) state.next += 1
+      state.next = resolve(event.topic, event.queue, state.next)
+      while (state.ahead.delete(state.next))
+        state.next = resolve(event.topic, event.queue, state.next + 1)
     } else if (event.op === 'sample') {
       const name = `${event.group} ${event.topic}/${event.queue}`
-      const delivered = missing.get(name)?.next ?? 0
+      const delivered = resolve(event.topic, event.queue, missing.get(name)?.next ?? 0)
       if ((event.offset ?? 0) > delivered)
         found.push(`${name}: ${event.offset}, delivered without a hole up to ${delivered}`)
     }
