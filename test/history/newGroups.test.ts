@@ -15,7 +15,7 @@ import {
 } from '../broker/helpers.ts'
 import { mqadmin } from '../launch/programs.ts'
 import { targetOf } from '../sim/history.ts'
-import { message, send } from '../store/helpers.ts'
+import { message, messagesOf, pull, send } from '../store/helpers.ts'
 import { MemoryBucket, SMALL_HISTORY, toBucket } from './memoryBucket.ts'
 import { readAll } from './onCluster.ts'
 
@@ -88,6 +88,46 @@ t.test('the history follows raftRestore', async t => {
   await offload(heir, 'after')
   t.strictSame(await bodies(() => heir), ['before', 'after'])
   t.notMatch(changed.join(' '), old.slice('g/'.length), 'the old folder is left alone')
+})
+
+t.test('a reader lives through a restore from the bucket to a point in time', async t => {
+  const bucket = new MemoryBucket()
+  const platform = movedPlatform()
+  const options = { platform, openHistory: bucket.history() }
+  const old = await startBroker(t, SMALL_HISTORY, options)
+  await serving(old)
+  await offload(old, 'offloaded')
+  const pointOf = (): number => old.store.tables.history.head?.point?.index ?? 0
+  const nextPoint = async (): Promise<void> => {
+    const before = pointOf()
+    platform.advance(2 * HOUR_MS)
+    await until(() => pointOf() > before)
+  }
+  await nextPoint()
+  await send(old.store, message('T', 0, 'kept'))
+  const untilMs = old.store.dates.storeMs() + 1_000
+  platform.advance(2_000)
+  for (const body of ['lost', 'lost too']) await send(old.store, message('T', 0, body))
+  const offset = old.store.queues.maxOffset('T', 0)
+  await nextPoint()
+  const target = targetOf(bucket, folderOf(old))
+  const { selfId } = old.store.raft.status()
+  await halt(old)
+
+  const directory = newDirectory()
+  const founder = { platform, logger: silentLogger, directory, selfId, raftAddress: '127.0.0.1:1' }
+  const plan = await planBackupRestore(target, untilMs)
+  await restoreBackup({ ...founder, target, plan, progress() {} })
+  const heir = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
+  await serving(heir)
+  const fresh = ['a', 'b', 'c']
+  for (const body of fresh) await send(heir.store, message('T', 0, body))
+  const read = messagesOf(await pull(heir.store, { topic: 'T', offset }))
+  t.strictSame(
+    read.map(({ body }) => String(body).trim()),
+    fresh
+  )
+  t.strictSame(await bodies(() => heir), ['offloaded', 'kept', ...fresh])
 })
 
 t.test('a restored group gives up what the old one has expired since the point', async t => {

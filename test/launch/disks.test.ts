@@ -113,7 +113,7 @@ t.test('disks that are not those of before', async t => {
       cpSync(group.store('n1'), backup, { recursive: true, preserveTimestamps: true })
       await group.boot('n1')
       await group.whole()
-      await sendWithoutN2(group, 'acknowledged by n0 and n1')
+      const lost = await sendWithoutN2(group, 'acknowledged by n0 and n1')
       rmSync(group.store('n1'), { recursive: true })
       cpSync(backup, group.store('n1'), { recursive: true, preserveTimestamps: true })
       await group.boot('n1', 'n2')
@@ -129,7 +129,8 @@ t.test('disks that are not those of before', async t => {
       t.match(forced, { status: 0, text: /WARNING.*ONLY THEY HAVE WILL BE MISSING/s })
       await group.leader(['n1', 'n2'])
       const instead = await group.send('instead')
-      t.same(await group.bodies(instead), ['instead'])
+      const afterLost = { ...instead, queueOffset: lost.queueOffset + 1 }
+      t.same(await group.bodies(afterLost), ['instead'], 'a reader of the lost one skips nothing')
 
       const back = group.run('n0')
       const { status, stderr } = await back.ended
