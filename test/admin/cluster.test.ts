@@ -55,6 +55,19 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     t.strictSame(groups?.sort(compareText), ['G_new', 'G_pop', 'G_pop_Real'])
   })
 
+  t.test('queryMsgByOffset shows no other message for an offset of a deleted topic', async t => {
+    const createAndSend = async (): Promise<void> => {
+      await output('updateTopic -c C -t Again -r 1 -w 1')
+      await known('Again')
+      await output('sendMessage -t Again -p body')
+    }
+    await createAndSend()
+    await output('deleteTopic -c C -t Again')
+    await createAndSend()
+    t.match((await run('queryMsgByOffset -t Again -b b -i 0 -o 0')).err, 'the next one is at 1')
+    await output('deleteTopic -c C -t Again')
+  })
+
   t.test('topics are made, shown, changed and deleted', async t => {
     t.equal(
       await output('updateTopic -c C -t Admin -r 2 -w 2'),

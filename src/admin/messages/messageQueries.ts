@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { anyAddress, type Producer, type ReceivedMessage } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { MessageProperty } from '../../protocol/index.ts'
+import { isLightQueue, MessageProperty } from '../../protocol/index.ts'
 import {
   type Command,
   type CommandContext,
@@ -209,13 +209,19 @@ export const queryMsgByOffset: Command = {
       queueId: args.whole('i', 0)
     }
     await admin.route(queue.topic)
-    const result = await admin.messages.pull(queue, args.whole('o', 0), { maxMessages: 1 })
+    const offset = args.whole('o', 0)
+    const result = await admin.messages.pull(queue, offset, { maxMessages: 1 })
     const message = result.messages[0]
     if (message === undefined) {
       throw new CommandError(
         `there is no message at ${args.need('o')}: the queue has offsets from ${result.minOffset} to before ${result.maxOffset}`
       )
     }
+    // A pull in a gap returns the next message. Those of light queues have their topic's offsets.
+    if (message.queueOffset > offset && !isLightQueue(queue.topic))
+      throw new CommandError(
+        `there is no message at ${offset}: the next one is at ${message.queueOffset}`
+      )
     await showMessage(context, message, { withId: true, bounds: result, suffix: '' })
   }
 }
