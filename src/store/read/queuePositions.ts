@@ -84,6 +84,16 @@ export abstract class QueuePositions {
     )
   }
 
+  /** Returns whether the offset belongs to an epoch that this log never had. */
+  isOfOtherBranch(topic: string, queueId: number, offset: number): boolean {
+    if (!isEpochOffset(offset) || !this.isUnused(topic, queueId, offset)) return false
+    const earlier = offset - FOREIGN_DISTANCE
+    return (
+      earlier > this.#tables.epochs.startOf(offset) &&
+      this.resolve(topic, queueId, earlier) !== earlier
+    )
+  }
+
   /** Returns whether the queue still has its first message, or never had any. */
   isUntrimmed(topic: string, queueId: number): boolean {
     return (

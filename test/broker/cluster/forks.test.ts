@@ -128,6 +128,27 @@ t.test('a reader of a restored log skips nothing in the original', async t => {
   t.strictSame(await reader.read(), [...OLD, ...LOST])
 })
 
+t.test('a group skips nothing when a later backup replaces an earlier one', async t => {
+  const { site, copy } = await withTail(t)
+  const commit = (commitOffset: number) =>
+    new TestClient(t, site.broker.address).ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+      consumerGroup: 'G',
+      topic: 'T',
+      queueId: 0,
+      commitOffset
+    })
+  await commit(OLD.length)
+  const later = await site.backUp()
+  await site.restore(copy)
+  await site.send('T', ['mistake'])
+  const reader = new Reader(t, site)
+  await reader.read()
+  await site.restore(later)
+  await site.send('T', NEW)
+  await commit(reader.offset)
+  t.strictSame(await reader.read(), [...LOST, ...NEW])
+})
+
 t.test('a recovery election begins an epoch, and a restart does not', async t => {
   const { site, copy } = await withTail(t)
   const reader = new Reader(t, site)

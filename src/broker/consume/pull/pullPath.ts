@@ -203,8 +203,7 @@ export class PullPath {
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
     if (first) this.#commit(pull)
-    if (first && pull.group !== TOOLS_GROUP)
-      this.#broker.offsets.moved.check(pull, pull.connection.remoteAddress)
+    if (first && pull.group !== TOOLS_GROUP && this.#fallsBack(pull)) return
     if (pull.connection.closed) return
     if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
       this.#sendBack(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
@@ -243,6 +242,18 @@ export class PullPath {
     }
     this.#sendBack(pull, ResponseCode.PULL_OFFSET_MOVED, 'OFFSET_RESET', offset)
     return true
+  }
+
+  /** Reports an offset that this log never assigned. Returns true if the pull was sent back. */
+  #fallsBack(pull: Pull): boolean {
+    const { offsets } = this.#broker
+    const stored = offsets.fallback(pull)
+    if (stored === null) offsets.moved.check(pull, pull.connection.remoteAddress)
+    else {
+      offsets.moved.record(pull, pull.connection.remoteAddress, stored, 'fork')
+      this.#sendBack(pull, ResponseCode.PULL_OFFSET_MOVED, 'OTHER_BRANCH', stored)
+    }
+    return stored !== null
   }
 
   /** Answers without messages: the client continues at `offset`. */

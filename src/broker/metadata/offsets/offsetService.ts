@@ -96,11 +96,23 @@ export class OffsetService {
     return this.#store.queues.resolve(topic, queueId, stored)
   }
 
+  /**
+   * Returns the group's stored offset if a reader from another branch of the log must go back to
+   * it; else null. That branch may have forked earlier, and lacked messages that this log has (R-F3).
+   */
+  fallback({ group, topic, queueId, offset }: ConsumerOffset): number | null {
+    const { queues } = this.#store
+    if (!queues.isOfOtherBranch(topic, queueId, offset)) return null
+    const stored = this.known(group, topic, queueId)
+    const next = queues.resolve(topic, queueId, offset)
+    return stored >= 0 && queues.count(topic, queueId, stored, next) > 0 ? stored : null
+  }
+
   /** Replaces an offset of a lost part of the log, which must not pass for progress in this one. */
   #resolved(commit: ConsumerOffset): ConsumerOffset {
     const { queues } = this.#store
     const { topic, queueId, offset } = commit
-    const next = queues.resolve(topic, queueId, offset)
+    const next = this.fallback(commit) ?? queues.resolve(topic, queueId, offset)
     // The start of a gap is a position like any other: the one after the message before it.
     const isValid = next >= offset && !queues.isUnused(topic, queueId, offset)
     return isValid ? commit : { ...commit, offset: next }
