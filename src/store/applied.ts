@@ -1,8 +1,8 @@
 /** Changes made by committed entries, as the broker is told after each apply. */
 import type { LightArrival, TakenOver } from './light/lightChanges.ts'
+import type { PopCheckpoint } from './pop/pop.ts'
 import type { ConsumerOffset } from './state/commands.ts'
-import type { PopCheckpoint } from './state/pop.ts'
-import type { TransactionInDoubt } from './state/transactions.ts'
+import type { TransactionInDoubt } from './transactions/transactions.ts'
 
 /**
  * A queue that got messages in one apply. Valid during the call only. Its offsets are unit numbers,

@@ -23,11 +23,13 @@ export {
   type KeyValueStore,
   StateOpenError
 } from './database/keyValueStore.ts'
-export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
-export type { HistoryStatus, OpenHistory } from './history.ts'
+export { UpgradeRequiredError, type GatedFeature } from './featureLevel.ts'
+export { type HistoryStatus, type OpenHistory } from './history/service.ts'
+export { SHORT_REASON, failureBytes, firstOpen, openMessages, type KeyMessage, type KeyOut, type KeyState, type KeyedChange, type KeyedProgress } from './keyed/keyed.ts'
 export type { TakenOver } from './light/lightChanges.ts'
 export type { LightQueue } from './light/lightQueue.ts'
 export { hasClients } from './light/lightTable.ts'
+export { LockTable } from './locks/locks.ts'
 export { type CheckPart, checkStore, type StoreReport } from './offline/checkStore.ts'
 export { rebuildStore } from './offline/rebuildStore.ts'
 export {
@@ -38,6 +40,15 @@ export {
 } from './offline/restoreGroup.ts'
 export { openStore } from './openStore.ts'
 export type { StoreOptions, StoreSettings } from './options.ts'
+export type { PopCheckpoint } from './pop/pop.ts'
+export { orderFreeMs, type PopOrder } from './pop/popOrders.ts'
+export {
+  POP_MESSAGES_MAX,
+  type PopAck,
+  type PopChange,
+  type PopCheckpointRef,
+  type PopQueueRef
+} from './pop/popTypes.ts'
 export type { QueueUnit } from './queues/consumeQueue.ts'
 export type { BucketWait } from './read/bucketWait.ts'
 export { findTimers } from './read/findTimers.ts'
@@ -62,33 +73,12 @@ export type {
   QueueRef,
   TopicSettings
 } from './state/commands.ts'
-export {
-  failureBytes,
-  firstOpen,
-  type KeyedChange,
-  type KeyedProgress,
-  type KeyMessage,
-  type KeyOut,
-  type KeyState,
-  openMessages,
-  SHORT_REASON
-} from './state/keyed.ts'
-export { LockTable } from './state/locks.ts'
-export type { PopCheckpoint } from './state/pop.ts'
-export { orderFreeMs, type PopOrder } from './state/popOrders.ts'
-export {
-  POP_MESSAGES_MAX,
-  type PopAck,
-  type PopChange,
-  type PopCheckpointRef,
-  type PopQueueRef
-} from './state/popTypes.ts'
-export { REQUEST_MODES, type RequestMode, requestModeText } from './state/requestModes.ts'
 export { Shares, type SharesView } from './state/shares.ts'
 export type { StoreTables } from './state/tables.ts'
-export { compareTimers, type TimerRef } from './state/timers.ts'
-export type { TransactionInDoubt } from './state/transactions.ts'
-export { isWithdrawn, WITHDRAWN, withdrawnOf } from './state/withdrawn.ts'
 export type { Store } from './store.ts'
 export { mustBeNew, mustNotBeForeign, OWN_NAMES as storeNames } from './storeOwner.ts'
 export { passesFilter } from './tagsCode.ts'
+export { compareTimers, type TimerRef } from './timers/timers.ts'
+export type { TransactionInDoubt } from './transactions/transactions.ts'
+export { REQUEST_MODES, type RequestMode, requestModeText } from './values/requestModes.ts'
+export { isWithdrawn, WITHDRAWN, withdrawnOf } from './values/withdrawn.ts'

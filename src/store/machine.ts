@@ -26,10 +26,10 @@ import { isCopy } from './state/carried.ts'
 import { decodeCommands, FLAG_COMMANDS_TRAILER, trailerStart } from './state/commandCodec.ts'
 import type { Command, CommandResult, QueueRef } from './state/commands.ts'
 import type { Tables } from './state/tables.ts'
-import { TIMER_TOPIC } from './state/timers.ts'
-import { HALF_TOPIC } from './state/transactions.ts'
 import { belongsToQueue, StoredMessageView } from './storedMessageView.ts'
 import { SCHEDULE_TOPIC, tagsCodeOf, tagsHash } from './tagsCode.ts'
+import { TIMER_TOPIC } from './timers/timers.ts'
+import { HALF_TOPIC } from './transactions/transactions.ts'
 
 const NO_RESULTS: readonly CommandResult[] = []
 const NO_QUEUES: readonly LightQueue[] = []

@@ -1,7 +1,7 @@
 import type { Logger, Platform } from '../platform/index.ts'
 import type { ProposalSource, RaftNode, RaftOptions, StateMachine } from '../raft/index.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
-import type { OpenHistory } from './history.ts'
+import type { OpenHistory } from './history/service.ts'
 import type { PullLimits } from './read/pull.ts'
 import type { WhenDiskFull } from './retention/historyRetention.ts'
 

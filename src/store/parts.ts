@@ -29,7 +29,14 @@ export {
 } from './backup/backupPoints.ts'
 export { damageOf, differenceFrom, isMissing, readIfThere, writeVerified } from './backup/verify.ts'
 export { encodeNumber } from './checkpoint/tablesCodec.ts'
-export type { History, HistoryHost, RequestCounts } from './history.ts'
+export type {
+  HistoryChange,
+  HistoryHead,
+  HistoryPoint,
+  HistoryView,
+  StoredSegment
+} from './history/history.ts'
+export type { History, HistoryHost, RequestCounts } from './history/service.ts'
 export { topicSeed } from './keys/keyHash.ts'
 export { addKeys, type KeySink } from './keys/keySink.ts'
 export { feedsLightQueues } from './light/lightQueue.ts'
@@ -40,16 +47,7 @@ export { scanMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
 export type { TrimVerdict, TrimVerifier } from './retention/historyRetention.ts'
 export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
-export { isEpochOffset } from './state/epochs.ts'
-export type {
-  HistoryChange,
-  HistoryHead,
-  HistoryPoint,
-  HistoryView,
-  StoredSegment
-} from './state/history.ts'
-export { TIMER_TOPIC } from './state/timers.ts'
-export { HALF_TOPIC } from './state/transactions.ts'
+export { isEpochOffset } from './epochs/epochs.ts'
 export {
   belongsToQueue,
   PAIR_END,
@@ -61,3 +59,5 @@ export {
 export { lockStore } from './storeLock.ts'
 export { POINT_STATE } from './storeOwner.ts'
 export { SCHEDULE_TOPIC, tagsCodeOf } from './tagsCode.ts'
+export { TIMER_TOPIC } from './timers/timers.ts'
+export { HALF_TOPIC } from './transactions/transactions.ts'

@@ -814,7 +814,7 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K7',
     'a change applies that does not follow the last one',
-    'store/state/keyed.js',
+    'store/keyed/keyed.js',
     'if (serial !== (this.find(topic, group)?.serial ?? 0) + 1)',
     'if (false)'
   ),
@@ -828,7 +828,7 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K9',
     'a checkpoint keeps the record of a key that is done',
-    'store/state/keyed.js',
+    'store/keyed/keyed.js',
     'if (value === null && !isStored)',
     'if (value === null)'
   ),

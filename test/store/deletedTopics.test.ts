@@ -1,8 +1,8 @@
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
+import { DELETED_NAMES_MAX } from '../../src/store/history/history.ts'
 import type { Command } from '../../src/store/state/commands.ts'
-import { DELETED_NAMES_MAX } from '../../src/store/state/history.ts'
 import { Tables } from '../../src/store/state/tables.ts'
 
 t.test('a history that never expires keeps a limited number of deleted names', async t => {

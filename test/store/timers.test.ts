@@ -3,7 +3,7 @@ import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import type { KeyValueChange } from '../../src/store/database/keyValueStore.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
 import type { Store, TimerRef } from '../../src/store/index.ts'
-import { readTimers, TimerTable } from '../../src/store/state/timers.ts'
+import { readTimers, TimerTable } from '../../src/store/timers/timers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { MemoryState, message, openFake, openLeader, send, Waiter } from './helpers.ts'
 

@@ -4,9 +4,9 @@ import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
+import { DELETED_TOPICS_MAX } from '../../src/store/epochs/topicEpochs.ts'
 import type { Command } from '../../src/store/state/commands.ts'
 import { Tables } from '../../src/store/state/tables.ts'
-import { DELETED_TOPICS_MAX } from '../../src/store/state/topicEpochs.ts'
 import { MemoryState, message, openFake, openLeader, send, Waiter } from './helpers.ts'
 
 t.test('records of deleted topics are bounded, and evicted names keep their promise', async t => {

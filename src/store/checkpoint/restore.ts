@@ -12,7 +12,7 @@ import type { QueueEnd, RestoredIndexes } from '../machine.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { ScrubRecord } from '../repair/scrubber.ts'
 import type { Tables } from '../state/tables.ts'
-import { kindRange } from '../state/timers.ts'
+import { kindRange } from '../timers/timers.ts'
 import { decodeQueue, loadRecord, type MetaRecord, RecordKind } from './tablesCodec.ts'
 
 export const FIRST_KEY = Buffer.from([0])

@@ -20,8 +20,8 @@ import { crc32 } from 'node:zlib'
 import type { Disk, DiskFile } from '../../platform/index.ts'
 import type { PendingInstall, SavedState } from '../../raft/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
-import { decodeCheckpointRecord } from '../state/popCodec.ts'
-import { decodeTransaction } from '../state/transactions.ts'
+import { decodeCheckpointRecord } from '../pop/popCodec.ts'
+import { decodeTransaction } from '../transactions/transactions.ts'
 import { FIRST_KEY, LAST_KEY } from './restore.ts'
 import {
   decodeQueue,

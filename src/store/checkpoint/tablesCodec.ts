@@ -27,17 +27,17 @@ import { getInt64, getUint32, putInt32, putInt64 } from '../../protocol/index.ts
 import { COMPACTED_KEY_RECORD, COMPACTED_TOPIC_RECORD } from '../compacted/records.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import type { StoredAt } from '../dates.ts'
+import { KEYED_RECORD } from '../keyed/keyed.ts'
 import { LIGHT_BLOCK_RECORD, LIGHT_RECORD } from '../light/lightCodec.ts'
 import { LIGHT_JOURNAL_RECORD } from '../light/lightJournal.ts'
+import type { QueueLock } from '../locks/locks.ts'
+import { POP_RECORD } from '../pop/popCodec.ts'
+import { POP_ORDER_RECORD, type PopOrder } from '../pop/popOrders.ts'
 import type { GroupSettings, TopicSettings } from '../state/commands.ts'
 import { DirtyKeys } from '../state/dirtyKeys.ts'
-import { KEYED_RECORD } from '../state/keyed.ts'
-import type { QueueLock } from '../state/locks.ts'
-import { POP_RECORD } from '../state/popCodec.ts'
-import { POP_ORDER_RECORD, type PopOrder } from '../state/popOrders.ts'
 import type { DataVersion, Tables } from '../state/tables.ts'
-import { TIMER_RECORD, TIMER_REGION_RECORD } from '../state/timers.ts'
-import { decodeTransaction, encodeTransaction } from '../state/transactions.ts'
+import { TIMER_RECORD, TIMER_REGION_RECORD } from '../timers/timers.ts'
+import { decodeTransaction, encodeTransaction } from '../transactions/transactions.ts'
 
 export const RecordKind = {
   meta: 'M',

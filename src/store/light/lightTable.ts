@@ -6,8 +6,8 @@
  */
 import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
+import { GapTable } from '../epochs/offsetGaps.ts'
 import { UNIT_BYTES, type UnitSpan } from '../queues/consumeQueue.ts'
-import { GapTable } from '../state/offsetGaps.ts'
 import {
   LightArrival,
   type LightDrop,

@@ -1,5 +1,5 @@
 import { decodeStoredMessage, MessageProperty } from '../../protocol/index.ts'
-import { TIMER_TOPIC, type TimerRef } from '../state/timers.ts'
+import { TIMER_TOPIC, type TimerRef } from '../timers/timers.ts'
 import type { Lookups } from './lookups.ts'
 
 /** Messages with one UNIQ_KEY: a producer that repeated a send made several. */

@@ -1,5 +1,5 @@
 /** Relates store times and positions in the history, without a request to the bucket. */
-import type { HistoryView } from '../state/history.ts'
+import type { HistoryView } from '../history/history.ts'
 
 /**
  * Returns log positions [from, to). Messages before them were stored before `timeMs`, or are gone;

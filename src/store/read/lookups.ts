@@ -13,13 +13,13 @@ import { decodeUnit, type QueueUnit, UNIT_BYTES, UnitSpan } from '../queues/cons
 import type { QueueTable } from '../queues/queueTable.ts'
 import { originalOf } from '../state/carried.ts'
 import type { Tables } from '../state/tables.ts'
-import { readTimers, readTimersBefore, type TimerRef } from '../state/timers.ts'
 import {
   isMessageAt,
   readStoreTime,
   STORE_TIME_REACH_BYTES,
   StoredMessageView
 } from '../storedMessageView.ts'
+import { readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
 import { rangeOfTime, roughStoreTime } from './historyTimes.ts'
 import { type PullLimits, REPAIR_PATIENCE_MS } from './pull.ts'

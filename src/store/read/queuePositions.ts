@@ -1,4 +1,4 @@
-import { isEpochOffset } from '../state/epochs.ts'
+import { isEpochOffset } from '../epochs/epochs.ts'
 import type { StoreTables } from '../state/tables.ts'
 import type { ReadableQueue } from './readableQueue.ts'
 

@@ -12,8 +12,8 @@ import {
   unitTagsLow
 } from '../queues/consumeQueue.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
-import { withdrawnOf } from '../state/withdrawn.ts'
 import { firstStranger, readStoreTime } from '../storedMessageView.ts'
+import { withdrawnOf } from '../values/withdrawn.ts'
 import { limited } from './bucketWait.ts'
 import {
   type MessageFilter,

@@ -4,8 +4,8 @@
  */
 import type { Logger } from '../../platform/index.ts'
 import type { RaftNode, SegmentInfo } from '../../raft/index.ts'
+import type { StoredSegment } from '../history/history.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
-import type { StoredSegment } from '../state/history.ts'
 import type { Tables } from '../state/tables.ts'
 import { firstHeld } from './holds.ts'
 import type { Loss, Losses } from './losses.ts'

@@ -11,8 +11,8 @@ import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/in
 import type { CompactedLookups } from '../compacted/compactedLookups.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { Tables } from '../state/tables.ts'
-import { TIMER_REGION_BYTES } from '../state/timers.ts'
 import { SCHEDULE_TOPIC } from '../tagsCode.ts'
+import { TIMER_REGION_BYTES } from '../timers/timers.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings, ofMajority } from './diskUsage.ts'
 import {
   HistoryRetention,

@@ -1,9 +1,9 @@
 /** Counts the messages that a deletion takes, and those of them that groups have not consumed. */
 import { type Clock, endOfTurn } from '../../platform/index.ts'
 import { isSystemTopic, liteTopicOf, RETRY_PREFIX, topicTypeOf } from '../../protocol/index.ts'
+import { firstOpen, type KeyedProgress } from '../keyed/keyed.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
-import { firstOpen, type KeyedProgress } from '../state/keyed.ts'
 import type { StoreTables } from '../state/tables.ts'
 import type { Loss } from './losses.ts'
 

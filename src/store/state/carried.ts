@@ -20,8 +20,8 @@ import {
   STORED_MESSAGE_FIXED_BYTES
 } from '../../protocol/index.ts'
 import type { MessageInput } from '../append/append.ts'
+import type { PopCheckpointRef } from '../pop/popTypes.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
-import type { PopCheckpointRef } from './popTypes.ts'
 
 const CARRIED_TOPIC = 'rmq_sys_carried'
 const topicBytes = Buffer.from(CARRIED_TOPIC)

@@ -16,7 +16,6 @@
  * Type numbers are never reused, because old logs contain them.
  */
 import { getInt64, getUint32, putInt32, putInt64 } from '../../protocol/index.ts'
-import type { Command, ConsumerOffset } from './commands.ts'
 import {
   decodeAcks,
   decodeChange,
@@ -24,9 +23,10 @@ import {
   encodeAcks,
   encodeChange,
   encodeTake
-} from './popCodec.ts'
-import { decodeTimers, encodeTimers } from './timers.ts'
-import { decodeChecks, encodeChecks } from './transactions.ts'
+} from '../pop/popCodec.ts'
+import { decodeTimers, encodeTimers } from '../timers/timers.ts'
+import { decodeChecks, encodeChecks } from '../transactions/transactions.ts'
+import type { Command, ConsumerOffset } from './commands.ts'
 
 /** Flag of a messages entry. */
 export const FLAG_COMMANDS_TRAILER = 1

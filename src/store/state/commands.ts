@@ -6,14 +6,14 @@
 
 import type { QueueMapping, TopicConfig } from '../../protocol/index.ts'
 import type { LastRef } from '../compacted/compactedTable.ts'
+import type { Epoch } from '../epochs/epochs.ts'
+import type { HistoryChange } from '../history/history.ts'
+import type { KeyedChange } from '../keyed/keyed.ts'
 import type { LightDrop, LightSubscribe } from '../light/lightChanges.ts'
-import type { Epoch } from './epochs.ts'
-import type { HistoryChange } from './history.ts'
-import type { KeyedChange } from './keyed.ts'
-import type { PopOrderAck, PopOrderChange, PopOrderTake } from './popOrders.ts'
-import type { PopAck, PopChange, PopTake } from './popTypes.ts'
-import type { TimerRef } from './timers.ts'
-import type { TransactionCheck } from './transactions.ts'
+import type { PopOrderAck, PopOrderChange, PopOrderTake } from '../pop/popOrders.ts'
+import type { PopAck, PopChange, PopTake } from '../pop/popTypes.ts'
+import type { TimerRef } from '../timers/timers.ts'
+import type { TransactionCheck } from '../transactions/transactions.ts'
 
 /** A topic's settings in the log: those of the protocol, with attributes that are plain JSON. */
 export interface TopicSettings extends Omit<TopicConfig, 'attributes'> {

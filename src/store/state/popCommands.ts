@@ -2,18 +2,18 @@
  * Applies the commands of pops that move consumer offsets. Each returns false without an effect.
  */
 import { isOrderedByKey } from '../../protocol/index.ts'
+import type { KeyedChange, KeyedTable } from '../keyed/keyed.ts'
 import type { LightTable } from '../light/lightTable.ts'
-import type { GroupSettings, TopicSettings } from './commands.ts'
-import type { KeyedChange, KeyedTable } from './keyed.ts'
-import type { LockTable } from './locks.ts'
-import type { PopTable } from './pop.ts'
+import type { LockTable } from '../locks/locks.ts'
+import type { PopTable } from '../pop/pop.ts'
 import {
   orderFreeMs,
   type PopOrderAck,
   type PopOrderTable,
   type PopOrderTake
-} from './popOrders.ts'
-import type { PopQueueRef, PopTake } from './popTypes.ts'
+} from '../pop/popOrders.ts'
+import type { PopQueueRef, PopTake } from '../pop/popTypes.ts'
+import type { GroupSettings, TopicSettings } from './commands.ts'
 
 /** The parts of `Tables` that these commands use. */
 interface PopTables {

@@ -8,9 +8,25 @@ import { isCompacted, isGroupTopic, isOrderedByKey, topicTypeOf } from '../../pr
 import { CompactedTable } from '../compacted/compactedTable.ts'
 import { WAITING_VALUES_ROOM, WaitingValues } from '../compacted/waitingValues.ts'
 import type { StoredAt } from '../dates.ts'
+import { EPOCHS_ROOM, EpochTable } from '../epochs/epochs.ts'
+import { GAPS_ROOM, GapTable } from '../epochs/offsetGaps.ts'
+import { TopicEpochs, type TopicRecords } from '../epochs/topicEpochs.ts'
+import { HistoryTable } from '../history/history.ts'
+import { KeyedTable } from '../keyed/keyed.ts'
 import type { LightDrop, LightSubscribe } from '../light/lightChanges.ts'
 import { LightTable } from '../light/lightTable.ts'
+import { LOCK_LIVE_MS, LockTable } from '../locks/locks.ts'
+import { PopTable } from '../pop/pop.ts'
+import { type PopOrder, PopOrderTable } from '../pop/popOrders.ts'
+import type { PopQueueRef } from '../pop/popTypes.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
+import { TimerTable } from '../timers/timers.ts'
+import {
+  type TransactionCheck,
+  type TransactionInDoubt,
+  TransactionTable
+} from '../transactions/transactions.ts'
+import { ValueTable } from '../values/values.ts'
 import { isLastCopy, readCarried } from './carried.ts'
 import type {
   Command,
@@ -21,22 +37,10 @@ import type {
   TopicSettings
 } from './commands.ts'
 import { DirtyKeys } from './dirtyKeys.ts'
-import { EPOCHS_ROOM, EpochTable } from './epochs.ts'
-import { HistoryTable } from './history.ts'
-import { KeyedTable } from './keyed.ts'
-import { LOCK_LIVE_MS, LockTable } from './locks.ts'
-import { GAPS_ROOM, GapTable } from './offsetGaps.ts'
-import { PopTable } from './pop.ts'
 import { keyedChange, popOrderAck, popOrderTake, popTake } from './popCommands.ts'
-import { type PopOrder, PopOrderTable } from './popOrders.ts'
-import type { PopQueueRef } from './popTypes.ts'
 import type { Shares, SharesView } from './shares.ts'
 import type { DataVersion, StoreTables } from './tablesView.ts'
-import { TimerTable } from './timers.ts'
-import { TopicEpochs, type TopicRecords } from './topicEpochs.ts'
-import { type TransactionCheck, type TransactionInDoubt, TransactionTable } from './transactions.ts'
 import { changeHistory, trimPrefix } from './trims.ts'
-import { ValueTable } from './values.ts'
 
 export type { DataVersion, StoreTables }
 

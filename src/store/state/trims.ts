@@ -1,9 +1,10 @@
 /** Applies the commands that move the start of the log, or of its history. */
+
+import type { HistoryChange, HistoryTable } from '../history/history.ts'
 import type { LightTable } from '../light/lightTable.ts'
+import type { PopTable } from '../pop/pop.ts'
+import type { TransactionTable } from '../transactions/transactions.ts'
 import type { Command } from './commands.ts'
-import type { HistoryChange, HistoryTable } from './history.ts'
-import type { PopTable } from './pop.ts'
-import type { TransactionTable } from './transactions.ts'
 
 interface Trimmed {
   trim: { index: number; position: number }

@@ -9,7 +9,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
-import { isEpochOffset, nextEpoch } from '../../../src/store/state/epochs.ts'
+import { isEpochOffset, nextEpoch } from '../../../src/store/epochs/epochs.ts'
 import { TestClient, until } from '../helpers.ts'
 import { LiteClient } from '../liteClient.ts'
 import { PopClient } from '../popClient.ts'

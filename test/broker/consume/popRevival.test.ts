@@ -20,8 +20,8 @@ import type {
   MessageInput,
   PopCheckpoint
 } from '../../../src/store/index.ts'
-import { PopTable } from '../../../src/store/state/pop.ts'
-import type { PopTake } from '../../../src/store/state/popTypes.ts'
+import { PopTable } from '../../../src/store/pop/pop.ts'
+import type { PopTake } from '../../../src/store/pop/popTypes.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
 

@@ -1,5 +1,5 @@
+export { isHalf } from '../transaction/half.ts'
 export { compactedBytesMax, compactedBytesSpare } from './compaction.ts'
-export { isHalf } from './half.ts'
 export { AT_ONCE, IN_BATCH, IN_PLACE, Intake, type NewTopic, noTopic, SENT } from './intake.ts'
 export { LIGHT_OFF, LightNames } from './lightQueues.ts'
 export { encodePair, PropertyScan } from './propertyScan.ts'

@@ -12,8 +12,8 @@ import {
   putInt64,
   SystemTopic
 } from '../../protocol/index.ts'
+import { Shares } from '../state/shares.ts'
 import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
-import { Shares } from './shares.ts'
 
 export const HALF_TOPIC: string = SystemTopic.TRANS_HALF
 

@@ -1,5 +1,5 @@
 /** Queue locks of consumer groups, as in RocketMQ's `RebalanceLockManager`. */
-import type { QueueRef } from './commands.ts'
+import type { QueueRef } from '../state/commands.ts'
 
 /** Locks expire after this time without a renewal. */
 export const LOCK_LIVE_MS = 60_000

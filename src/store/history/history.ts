@@ -10,7 +10,7 @@
  */
 import { isLightQueue, isSystemTopic } from '../../protocol/index.ts'
 import type { CopiedSegment } from '../../raft/index.ts'
-import type { TopicRecords } from './topicEpochs.ts'
+import type { TopicRecords } from '../epochs/topicEpochs.ts'
 
 const HEAD_ROOM = 'history'
 const HEAD_KEY = 'head'

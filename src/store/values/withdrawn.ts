@@ -3,7 +3,7 @@
  * in a room for each topic, by log position. A message in a delay level counts to the topic that it
  * waits for.
  */
-import type { StoreTables } from './tables.ts'
+import type { StoreTables } from '../state/tables.ts'
 
 /** Start of the names of these rooms. */
 export const WITHDRAWN = 'withdrawn:'

@@ -14,7 +14,7 @@
  */
 import type { Failure } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
-import { Shares, type SharesView } from './shares.ts'
+import { Shares, type SharesView } from '../state/shares.ts'
 
 export const KEYED_RECORD = 'K'
 

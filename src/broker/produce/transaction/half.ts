@@ -6,7 +6,7 @@ import {
   RETRY_PREFIX,
   type SendHeader
 } from '../../../protocol/index.ts'
-import { encodePair, type PropertyScan } from './propertyScan.ts'
+import { encodePair, type PropertyScan } from '../intake/propertyScan.ts'
 
 /** Room reserved for TRANSACTION_CHECK_TIMES, which a check adds, bytes. */
 const CHECK_TIMES_BYTES = 48

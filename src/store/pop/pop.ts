@@ -10,6 +10,7 @@
  */
 
 import type { KeyValueChange } from '../database/keyValueStore.ts'
+import { Shares, type SharesView } from '../state/shares.ts'
 import { decodeCheckpointRecord, encodeCheckpointRecord } from './popCodec.ts'
 import type {
   PopAck,
@@ -20,7 +21,6 @@ import type {
   PopTake
 } from './popTypes.ts'
 import { POP_MESSAGES_MAX } from './popTypes.ts'
-import { Shares, type SharesView } from './shares.ts'
 
 /** Messages that `PopView.ranges` tells of one queue. */
 const RANGED_MAX = 100_000

@@ -1,4 +1,4 @@
-import { Shares } from './shares.ts'
+import { Shares } from '../state/shares.ts'
 
 const NO_VALUES: ReadonlyMap<string, string> = new Map()
 
