@@ -1,8 +1,7 @@
 /** Changes made by committed entries, as the broker is told after each apply. */
-import type { LightArrival, TakenOver } from './light/lightChanges.ts'
-import type { PopCheckpoint } from './pop/pop.ts'
-import type { ConsumerOffset } from './state/commands.ts'
-import type { TransactionInDoubt } from './transactions/transactions.ts'
+
+import type { LightArrival } from './light/lightChanges.ts'
+import { CHANGE_LISTS, type TableChanges, type Tables } from './state/tables.ts'
 
 /**
  * A queue that got messages in one apply. Valid during the call only. Its offsets are unit numbers,
@@ -44,22 +43,14 @@ export interface TablesChange {
 }
 
 /** One value for each apply that changed any of it; valid during the call only. */
-export interface Applied {
+export interface Applied extends TableChanges {
   /** Queues that got messages. */
   readonly arrivals: readonly Arrival[]
   /** Light queues that got messages: one for each message. */
   readonly lightArrivals: readonly LightArrival[]
-  /** Clients that lost a light queue to another one. */
-  readonly takenOver: readonly TakenOver[]
   readonly tables: Readonly<TablesChange>
-  /** Consumer offsets that were set back, or whose setting ended a batch in order. */
-  readonly offsetsBack: readonly ConsumerOffset[]
   /** Earliest due time of the new timed messages; infinite if there are none. */
   readonly earliestTimerMs: number
-  /** Batches that pops took. */
-  readonly pops: readonly PopCheckpoint[]
-  /** New half messages. */
-  readonly transactions: readonly TransactionInDoubt[]
   /**
    * While this node takes over the leadership: messages its predecessor may not have answered for.
    */
@@ -67,10 +58,9 @@ export interface Applied {
 }
 
 /** Collects them during an apply. */
-export class CollectedChanges implements Applied {
+export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
   arrivals: readonly Arrival[] = []
   readonly lightArrivals: LightArrival[] = []
-  takenOver: readonly TakenOver[] = []
   readonly tables: TablesChange = {
     topics: false,
     deletedTopics: [],
@@ -79,21 +69,27 @@ export class CollectedChanges implements Applied {
     brokerConfig: false,
     values: false
   }
-  offsetsBack: readonly ConsumerOffset[] = []
   earliestTimerMs: number = Number.POSITIVE_INFINITY
-  pops: readonly PopCheckpoint[] = []
-  readonly transactions: TransactionInDoubt[] = []
   readonly inherited: InheritedMessage[] = []
 
-  get isEmpty(): boolean {
+  /** Adds what the tables have collected. Returns null if nothing changed at all. */
+  complete(tables: Tables): Applied | null {
+    this.earliestTimerMs = tables.timers.takeEarliestMs()
+    const lists = this as Record<string, unknown>
+    let isEmpty = this.#isEmpty
+    for (const { name, take } of CHANGE_LISTS) {
+      const list = take(tables)
+      lists[name] = list
+      isEmpty &&= list.length === 0
+    }
+    return isEmpty ? null : (this as this & TableChanges)
+  }
+
+  get #isEmpty(): boolean {
     const { topics, groups, brokerConfig, values } = this.tables
     return (
       this.arrivals.length === 0 &&
       this.lightArrivals.length === 0 &&
-      this.takenOver.length === 0 &&
-      this.pops.length === 0 &&
-      this.offsetsBack.length === 0 &&
-      this.transactions.length === 0 &&
       this.inherited.length === 0 &&
       this.earliestTimerMs === Number.POSITIVE_INFINITY &&
       !(topics || groups || brokerConfig || values)

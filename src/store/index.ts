@@ -65,16 +65,16 @@ export { NO_BUCKET } from './read/wholeLog.ts'
 export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
 export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
 export { COPY_BYTES, carriedCopy, lastCopy } from './state/carried.ts'
+export type { Command } from './state/commands.ts'
+export { Shares, type SharesView } from './state/shares.ts'
+export type { StoreTables } from './state/tables.ts'
 export type {
-  Command,
   CommandResult,
   ConsumerOffset,
   GroupSettings,
   QueueRef,
   TopicSettings
-} from './state/commands.ts'
-export { Shares, type SharesView } from './state/shares.ts'
-export type { StoreTables } from './state/tables.ts'
+} from './state/types.ts'
 export type { Store } from './store.ts'
 export { mustBeNew, mustNotBeForeign, OWN_NAMES as storeNames } from './storeOwner.ts'
 export { passesFilter } from './tagsCode.ts'

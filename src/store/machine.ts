@@ -24,12 +24,12 @@ import type { ConsumeQueue } from './queues/consumeQueue.ts'
 import type { QueueTable } from './queues/queueTable.ts'
 import { isCopy } from './state/carried.ts'
 import { decodeCommands, FLAG_COMMANDS_TRAILER, trailerStart } from './state/commandCodec.ts'
-import type { Command, CommandResult, QueueRef } from './state/commands.ts'
-import type { Tables } from './state/tables.ts'
+import type { Command } from './state/commands.ts'
+import { invariant } from './state/table.ts'
+import { MESSAGE_READERS, type Tables } from './state/tables.ts'
+import type { CommandResult, QueueRef } from './state/types.ts'
 import { belongsToQueue, StoredMessageView } from './storedMessageView.ts'
 import { SCHEDULE_TOPIC, tagsCodeOf, tagsHash } from './tagsCode.ts'
-import { TIMER_TOPIC } from './timers/timers.ts'
-import { HALF_TOPIC } from './transactions/transactions.ts'
 
 const NO_RESULTS: readonly CommandResult[] = []
 const NO_QUEUES: readonly LightQueue[] = []
@@ -152,6 +152,7 @@ export class Machine {
 
   #applyEntry(entry: Entry): void {
     const { tables, counters } = this.#host
+    invariant(entry.index > this.appliedIndex, 'entries are applied once and in order')
     const fresh = entry.index > this.#restored.tables
     if (fresh) tables.timeMs = entry.timeMs
     counters.appliedEntries += 1
@@ -214,16 +215,16 @@ export class Machine {
         )
         this.#appendUnit(entry, queue)
         if (fresh && tables.light.isOn && message.lightOffsetsEnd > 0) this.#dispatch(queue)
-        if (fresh && queue.topic === HALF_TOPIC)
-          this.#changes.transactions.push(tables.openTransaction(message, entry.timeMs))
-        if (fresh && queue.topic === TIMER_TOPIC) this.#addTimer()
+        if (fresh)
+          for (const reader of MESSAGE_READERS)
+            if (queue.topic === reader.topic) reader.read(tables, message, entry.timeMs)
         if (fresh && tables.compacted.isUsed) {
           if (queue.topic === SCHEDULE_TOPIC) tables.waitingValues.begin(message, queue.queueId + 1)
           else tables.compacted.stored(queue.topic, message)
         }
         if (intoIndex) addKeys(index, message, queue.keySeed, entry.index)
       } else {
-        if (fresh && isCopy(message)) tables.carried(message)
+        if (fresh && isCopy(message)) tables.notify('copyApplied', message)
         const topic = bytes.subarray(message.topicStart, message.topicEnd)
         if (intoIndex) addKeys(index, message, topicSeed(topic), entry.index)
       }
@@ -315,13 +316,6 @@ export class Machine {
     this.#changes.lightArrivals.push(light.append(queue, unit, message, tags))
   }
 
-  #addTimer(): void {
-    const dueMs = this.#host.tables.timers.addMessage(this.#message)
-    if (dueMs < 0) return
-    this.#host.tables.waitingValues.begin(this.#message)
-    this.#changes.earliestTimerMs = Math.min(this.#changes.earliestTimerMs, dueMs)
-  }
-
   /** Whether the tables contain the entry while its queues are being rebuilt. */
   #rebuilds({ index }: Entry): boolean {
     const { isRebuilding, tables, queues } = this.#restored
@@ -401,14 +395,10 @@ export class Machine {
   }
 
   #tellChanges(): void {
-    const { tables } = this.#host
-    const changes = this.#changes
     const arrivals = this.#arrivals
-    changes.arrivals = arrivals
-    changes.pops = tables.pops.takeAdded()
-    changes.offsetsBack = tables.takeMovedBack()
-    changes.takenOver = tables.light.takeTakenOver()
-    if (changes.isEmpty) return
+    this.#changes.arrivals = arrivals
+    const changes = this.#changes.complete(this.#host.tables)
+    if (changes === null) return
     this.#changes = new CollectedChanges()
     this.#arrivals = []
     this.#host.applied(changes)

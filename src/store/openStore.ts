@@ -24,7 +24,7 @@ import { QueueTable } from './queues/queueTable.ts'
 import type { PullLimits } from './read/pull.ts'
 import { DEFAULT_PULL_LIMITS } from './read/reader.ts'
 import type { RetentionSettings } from './retention/retention.ts'
-import { Tables } from './state/tables.ts'
+import { createTables } from './state/tables.ts'
 import { Store } from './store.ts'
 import { lockStore, type StoreLock } from './storeLock.ts'
 
@@ -227,7 +227,7 @@ async function openOn(
 ): Promise<OpenedStore> {
   const { platform, logger, directory } = options
   const { events, counters } = lasting
-  const tables = new Tables(bootId)
+  const tables = createTables(bootId)
   const queues = new QueueTable()
   const restored = await restore(state, tables, queues, bootId, logger)
   const fileBytes =

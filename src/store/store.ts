@@ -28,8 +28,9 @@ import type { ReadableQueues } from './read/readableQueues.ts'
 import type { Reader } from './read/reader.ts'
 import type { DiskUsageView } from './retention/diskUsage.ts'
 import type { Loss, Losses } from './retention/losses.ts'
-import type { Command, CommandResult } from './state/commands.ts'
+import type { Command } from './state/commands.ts'
 import type { StoreTables } from './state/tables.ts'
+import type { CommandResult } from './state/types.ts'
 
 export interface StoreHost {
   readonly events: StoreEvents

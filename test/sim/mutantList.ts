@@ -432,7 +432,7 @@ export const MUTANTS: readonly Mutant[] = [
     'the log is trimmed beyond a half message that is in doubt',
     'test',
     'store/state/trims.js',
-    'if (position > tables.inDoubt.oldestPosition)',
+    "if (position > Math.min(...tables.collect('oldestOnDisk')))",
     'if (position < 0)',
     { test: 'store/transactions.test.js' }
   ),
@@ -821,7 +821,7 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K8',
     'a reset keeps the keys',
-    'store/state/tables.js',
+    'store/metadata/offsets.js',
     'const isSet = mayGoBack ||',
     'const isSet ='
   ),

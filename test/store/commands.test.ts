@@ -1,3 +1,4 @@
+import { createTables } from '../../src/store/state/tables.ts'
 import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, NotLeaderError } from '../../src/raft/index.ts'
@@ -394,4 +395,12 @@ t.test('every kind of command is written and read back as it was', async t => {
   const bytes = Buffer.concat([Buffer.alloc(3), ...commands.map(encodeCommand)])
   t.strictSame(decodeCommands(bytes, 3, bytes.length), commands)
   for (const end of [4, 8, bytes.length - 1]) t.throws(() => decodeCommands(bytes, 3, end))
+})
+
+t.test('a command that breaks an invariant stops the member', async t => {
+  const timers = [{ dueMs: 1, position: 0 }]
+  t.throws(
+    () => createTables().apply({ type: 'timersDone', timers }, 0),
+    /invariant violated: a timed message ends once/
+  )
 })

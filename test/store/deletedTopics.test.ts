@@ -3,10 +3,10 @@ import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import { DELETED_NAMES_MAX } from '../../src/store/history/history.ts'
 import type { Command } from '../../src/store/state/commands.ts'
-import { Tables } from '../../src/store/state/tables.ts'
+import { createTables } from '../../src/store/state/tables.ts'
 
 t.test('a history that never expires keeps a limited number of deleted names', async t => {
-  const tables = new Tables()
+  const tables = createTables()
   const { history } = tables
   let position = 0
   const apply = (command: Command): number => {
@@ -36,7 +36,7 @@ t.test('a history that never expires keeps a limited number of deleted names', a
   t.ok(history.bornAt('Gone') >= goneAt, 'also when the name is used again')
   // Stands for as many later deletions, which would take seconds.
   for (let number = 0; number < DELETED_NAMES_MAX; number++)
-    tables.setValue('historyDeleted', `T${number + 50}`, String(createdAt + 1))
+    tables.valueTable.put('historyDeleted', `T${number + 50}`, String(createdAt + 1))
   remove('Last')
   t.ok(history.bornAt('Never') > createdAt)
   t.ok(history.bornAt('Gone') <= createdAt, 'the new topic keeps its messages')

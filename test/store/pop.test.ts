@@ -1,3 +1,4 @@
+import { decodeCheckpointRecord, encodeCheckpointRecord } from '../../src/store/pop/popCodec.ts'
 import { join } from 'node:path'
 import t from 'tap'
 import type { PopAck, Store, TopicSettings } from '../../src/store/index.ts'
@@ -59,6 +60,37 @@ const table = (store: Store): string[] =>
   [...store.tables.pops.all()]
     .map(each => `${JSON.stringify(each.record)} left ${each.remainingOffsets()}`)
     .sort((a, b) => (a < b ? -1 : 1))
+
+t.test('a restarted member counts the failures of a batch as the others do', async t => {
+  const directory = t.testdir()
+  const { store, log, state } = await openLeader(directory)
+  await prepare(store)
+  await store.execute(take([0, 1, 2], -1))
+  for (const [offset, failures] of [0, undefined, 3].entries()) {
+    const name = { ...queue, startOffset: 0, popTime: 1_000 }
+    const change = { ...name, offset, newPopTime: 2_000, newInvisibleMs: 500, failures }
+    await store.execute({ type: 'popChange', change })
+  }
+  await store.stop()
+  const restarted = (await openLeader(directory, { log, state })).store
+  const batches = [...restarted.tables.pops.all()]
+  t.strictSame(
+    batches.map(({ failures }) => failures),
+    [0, 1, 3]
+  )
+  t.notOk(batches.some(({ record }) => record.copies !== undefined))
+  await restarted.stop()
+})
+
+t.test('failures follow the fields of a record that older versions read', async t => {
+  const name = { ...queue, startOffset: 4, popTime: 9, invisibleMs: 5, position: 6 }
+  const old = { ...name, left: 1, offsets: [4], copies: [[4, 77] as const] }
+  const before = encodeCheckpointRecord(old, false)
+  const after = encodeCheckpointRecord({ ...old, failures: 0 }, false)
+  t.strictSame(after.value!.subarray(0, before.value!.length), before.value)
+  t.strictSame(decodeCheckpointRecord(before.key, before.value!), old)
+  t.strictSame(decodeCheckpointRecord(after.key, after.value!), { ...old, failures: 0 })
+})
 
 t.test('a batch is in flight until all of it is acknowledged', async t => {
   const { store } = await openLeader(t.testdir())

@@ -6,11 +6,11 @@ import { SystemTopic } from '../../src/protocol/index.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
 import { DELETED_TOPICS_MAX } from '../../src/store/epochs/topicEpochs.ts'
 import type { Command } from '../../src/store/state/commands.ts'
-import { Tables } from '../../src/store/state/tables.ts'
+import { createTables } from '../../src/store/state/tables.ts'
 import { MemoryState, message, openFake, openLeader, send, Waiter } from './helpers.ts'
 
 t.test('records of deleted topics are bounded, and evicted names keep their promise', async t => {
-  const tables = new Tables()
+  const tables = createTables()
   const epochs = tables.topicEpochs
   let position = 0
   const apply = (command: Command): void => {

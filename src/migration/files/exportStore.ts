@@ -17,7 +17,6 @@ import {
   TopicConfigSerializeWrapper,
   TopicQueueMappingSerializeWrapper
 } from '../../protocol/index.ts'
-import { HALF_TOPIC } from '../../store/parts.ts'
 import type { QueueReader } from '../live/sourceQueues.ts'
 import { TRANSACTION_GROUP } from './loggedTransactions.ts'
 import { Numbering } from './numbering.ts'
@@ -109,7 +108,7 @@ export async function exportStore(options: ExportOptions): Promise<number> {
   await write('messageRequestMode.json', modes)
   // The group has brought the broker's transactions to an end.
   // With old ends to read first, it would take new ones for missing, and ask about them.
-  for (const topic of [HALF_TOPIC, SystemTopic.TRANS_OP_HALF]) {
+  for (const topic of [SystemTopic.TRANS_HALF, SystemTopic.TRANS_OP_HALF]) {
     const ends = before.queueEnds.get(topic)
     if (ends !== undefined) offsets.set(`${topic}@${TRANSACTION_GROUP}`, new Map(ends))
   }

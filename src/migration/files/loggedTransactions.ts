@@ -6,7 +6,7 @@ import {
   MessageSysFlag,
   SystemTopic
 } from '../../protocol/index.ts'
-import { HALF_TOPIC, type StoredMessageView } from '../../store/parts.ts'
+import type { StoredMessageView } from '../../store/parts.ts'
 import { offsetOf, type SharedSettings } from './sourceSettings.ts'
 
 export const TRANSACTION_GROUP = 'CID_RMQ_SYS_TRANS'
@@ -15,7 +15,7 @@ export const TRANSACTION_GROUP = 'CID_RMQ_SYS_TRANS'
  * Returns the queue offset of the first half message that RocketMQ may still ask a producer about.
  */
 export function firstOpenHalf(settings: SharedSettings): number {
-  return offsetOf(settings, TRANSACTION_GROUP, HALF_TOPIC, 0)
+  return offsetOf(settings, TRANSACTION_GROUP, SystemTopic.TRANS_HALF, 0)
 }
 
 /**
@@ -57,7 +57,7 @@ export class LoggedTransactions {
   see(topic: string, message: StoredMessageView, place: number): void {
     const { bytes, at, queueOffset, physicalOffset, sysFlag, storeTimestamp: storedMs } = message
     this.#storedMs = storedMs
-    if (topic === HALF_TOPIC) {
+    if (topic === SystemTopic.TRANS_HALF) {
       const id = idOf(message, physicalOffset)
       const isCommitted = this.#newest.get(id)?.isCommitted ?? false
       this.#newest.set(id, { queueOffset, place, isCommitted, storedMs })

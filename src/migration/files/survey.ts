@@ -4,7 +4,6 @@ import type { ConsumerOffset } from '../../store/index.ts'
 import {
   belongsToQueue,
   feedsLightQueues,
-  HALF_TOPIC,
   SCHEDULE_TOPIC,
   StoredMessageView,
   TIMER_TOPIC
@@ -25,7 +24,7 @@ export function isRevival(topic: string): boolean {
 /** Whether RocketMQ uses the topic for state that is kept elsewhere or renumbered here. */
 export function isOwnTopic(topic: string): boolean {
   return (
-    topic === HALF_TOPIC ||
+    topic === SystemTopic.TRANS_HALF ||
     topic === SystemTopic.TRANS_OP_HALF ||
     topic === TIMER_TOPIC ||
     isRevival(topic)
@@ -121,7 +120,7 @@ class Walk {
     this.#endPosition = Math.max(this.#endPosition, message.physicalOffset + message.size)
     if (this.#firstTimeMs === 0) this.#firstTimeMs = message.storeTimestamp
     this.#transactions.see(topic, message, byte)
-    if (topic === HALF_TOPIC || topic === SystemTopic.TRANS_OP_HALF) return
+    if (topic === SystemTopic.TRANS_HALF || topic === SystemTopic.TRANS_OP_HALF) return
     if (topic === TIMER_TOPIC) this.#seeTimer(byte)
     else if (isRevival(topic)) this.#seePop()
     else if (!this.#settings.topics.has(topic)) this.#unknown += 1

@@ -1,5 +1,5 @@
 import { type Clock, pause } from '../../platform/index.ts'
-import { decodeStoredMessage, MessageProperty } from '../../protocol/index.ts'
+import { decodeStoredMessage, MessageProperty, SystemTopic } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, entryBytesMax, NotLeaderError } from '../../raft/index.ts'
 import {
   type Command,
@@ -13,7 +13,6 @@ import {
   BATCH_BYTES_TARGET,
   type Copies,
   failureOf,
-  HALF_TOPIC,
   propertyOf,
   StoredMessageView,
   TIMER_TOPIC
@@ -204,7 +203,7 @@ export class MasterLogCopy {
   async finish(halves: readonly Buffer[], command: Command): Promise<void> {
     const bytes = halves.reduce((sum, half) => sum + half.length, ENTRY_HEADER_BYTES)
     const entry = new ImportedMessages(bytes)
-    let queueOffset = this.#store.queues.maxOffset(HALF_TOPIC, 0)
+    let queueOffset = this.#store.queues.maxOffset(SystemTopic.TRANS_HALF, 0)
     for (const half of halves) {
       this.#message.read(half, 0, half.length)
       entry.add(this.#message, queueOffset++, NO_PAIR)

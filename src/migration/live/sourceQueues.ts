@@ -1,7 +1,6 @@
 /** State that a RocketMQ master keeps in queues of its own. */
-import { decodeStoredMessages, getQueueOffset } from '../../protocol/index.ts'
+import { decodeStoredMessages, getQueueOffset, SystemTopic } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
-import { HALF_TOPIC } from '../../store/parts.ts'
 import { firstOpenHalf } from '../files/loggedTransactions.ts'
 import { PopsInFlight } from '../files/popsInFlight.ts'
 import { offsetOf, type SharedSettings } from '../files/sourceSettings.ts'
@@ -31,7 +30,7 @@ export class HalfMessages {
     const first = firstOpenHalf(settings)
     this.#halves = this.#halves.filter(half => getQueueOffset(half, 0) >= first)
     this.#next = Math.max(this.#next, first)
-    for await (const bytes of this.#read(HALF_TOPIC, 0, this.#next)) {
+    for await (const bytes of this.#read(SystemTopic.TRANS_HALF, 0, this.#next)) {
       let at = 0
       for (const { totalSize, queueOffset } of decodeStoredMessages(bytes)) {
         this.#halves.push(bytes.subarray(at, at + totalSize))

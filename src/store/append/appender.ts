@@ -15,8 +15,9 @@ import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
-import type { Command, CommandResult } from '../state/commands.ts'
+import type { Command } from '../state/commands.ts'
 import type { StoreTables } from '../state/tables.ts'
+import type { CommandResult } from '../state/types.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
 import {
   APPEND_BYTES_MAX,

@@ -11,7 +11,7 @@ import { ENTRY_HEADER_BYTES, EntryKind, type Proposal } from '../../raft/index.t
 import type { Dates } from '../dates.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
-import type { CommandResult } from '../state/commands.ts'
+import type { CommandResult } from '../state/types.ts'
 import { placeCopies, placeMessage } from '../storedMessageView.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter, PendingVisitor } from './append.ts'
 

@@ -5,8 +5,9 @@
  * here ends with the leadership.
  */
 import type { Clock, Timer } from '../../platform/index.ts'
-import type { Command, CommandResult, ConsumerOffset } from '../state/commands.ts'
+import type { Command } from '../state/commands.ts'
 import type { StoreTables } from '../state/tables.ts'
+import type { CommandResult, ConsumerOffset } from '../state/types.ts'
 import type { AppendRefusal } from './append.ts'
 import type { CommandWaiter } from './batch.ts'
 import { failureOf } from './failures.ts'

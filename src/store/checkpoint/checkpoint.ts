@@ -27,13 +27,8 @@ import type { Machine } from '../machine.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { Tables } from '../state/tables.ts'
-import {
-  encodeMeta,
-  encodeQueue,
-  type MetaRecord,
-  queueKey,
-  takeDirtyRecords
-} from './tablesCodec.ts'
+import { encodeMeta, type MetaRecord } from './metaRecord.ts'
+import { encodeQueue, queueKey } from './tablesCodec.ts'
 
 const SYNC_INTERVAL_MS = 10_000
 const DURABLE_POLL_MS = 10
@@ -275,7 +270,7 @@ export class Checkpoints {
     for (const queue of removed) {
       changes.push({ key: queueKey(queue.topic, queue.queueId), value: null })
     }
-    takeDirtyRecords(tables, changes)
+    tables.notify('save', changes)
     const queues = machine.changedQueues.filter(queue => !queue.removed)
     machine.changedQueues = []
     const ends = queues.map(queue => queue.maxOffset)
@@ -368,8 +363,7 @@ export class Checkpoints {
     changes.push(encodeMeta(capture.meta))
     await state.write(chain(changes, ...capture.compactedRecords), { sync: capture.sync })
     files.checks.committed()
-    this.#host.tables.timers.flushed()
-    this.#host.tables.light.flushed()
+    this.#host.tables.notify('saved')
     capture.compacted?.flushed()
     this.#compactTimers()
     for (const queue of synced) {

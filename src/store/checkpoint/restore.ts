@@ -2,6 +2,7 @@
  * Restores tables and queues from the state database, and determines the entry from which the log
  * must be applied.
  */
+
 import { join } from 'node:path'
 import type { Disk, Logger } from '../../platform/index.ts'
 import { getInt64 } from '../../protocol/index.ts'
@@ -11,9 +12,10 @@ import type { RunRecord } from '../keys/indexRun.ts'
 import type { QueueEnd, RestoredIndexes } from '../machine.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { ScrubRecord } from '../repair/scrubber.ts'
-import type { Tables } from '../state/tables.ts'
-import { kindRange } from '../timers/timers.ts'
-import { decodeQueue, loadRecord, type MetaRecord, RecordKind } from './tablesCodec.ts'
+import type { RecordType } from '../state/table.ts'
+import { RECORD_TYPES, type Tables } from '../state/tables.ts'
+import type { MetaRecord } from './metaRecord.ts'
+import { decodeQueue, kindRange, RecordKind } from './tablesCodec.ts'
 
 export const FIRST_KEY = Buffer.from([0])
 export const LAST_KEY = Buffer.from([255])
@@ -21,21 +23,13 @@ export const LAST_KEY = Buffer.from([255])
  * Record kinds that must be deleted before the log is applied anew, because entries would not
  * overwrite them.
  */
-const LEFT_OVER: readonly string[] = [
-  RecordKind.timerRegion,
-  RecordKind.pop,
-  RecordKind.popOrder,
-  RecordKind.light,
-  RecordKind.lightJournal,
-  RecordKind.compactedTopic
-]
+const LEFT_OVER = kindsWith(({ isCumulative }) => isCumulative === true)
 /** Record kinds of which there may be millions, in the order of their keys. A start skips them. */
-const MANY: readonly string[] = [
-  RecordKind.queueBlock,
-  RecordKind.timer,
-  RecordKind.lightBlock,
-  RecordKind.compactedKey
-]
+const MANY = [RecordKind.queueBlock, ...kindsWith(({ load }) => load === undefined)].sort()
+
+function kindsWith(matches: (type: RecordType<Tables>) => boolean): string[] {
+  return [...RECORD_TYPES].flatMap(([kind, type]) => (matches(type) ? kind : [])).sort()
+}
 
 export interface Restored {
   readonly indexes: RestoredIndexes
@@ -83,7 +77,7 @@ export async function restore(
       else if (kind === RecordKind.scrub) scrub = JSON.parse(value.toString('utf8')) as ScrubRecord
       else if (kind === RecordKind.keysSaved) keysSaved = getInt64(value, 0)
       else if (kind === RecordKind.unindexed) unindexedBefore = getInt64(value, 0)
-      else loadRecord(tables, key, value)
+      else tables.load(key, value)
     }
   }
   if (meta === null) {
@@ -112,10 +106,9 @@ export async function restore(
   Object.assign(tables.groupsVersion, meta.groupsVersion)
   Object.assign(tables.brokerConfigVersion, meta.brokerConfigVersion)
   tables.trim = meta.trim
-  tables.light.loaded()
-  tables.history.loaded()
+  tables.notify('loaded')
   tables.light.isOn = meta.light ?? meta.version === 2
-  tables.light.startPosition = tables.keptFrom(0)
+  tables.notify('trimmed')
   tables.timeMs = meta.timeMs
   tables.stored = meta.stored ?? { storeMs: meta.timeMs, logMs: meta.timeMs }
   // After another boot, queue units that were only in the page cache may be lost.

@@ -16,21 +16,15 @@
  * queue whose messages are all trimmed continues there. With a history its start is used too: the
  * receiver builds the units before its log from the bucket.
  */
+
 import { crc32 } from 'node:zlib'
 import type { Disk, DiskFile } from '../../platform/index.ts'
 import type { PendingInstall, SavedState } from '../../raft/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
-import { decodeCheckpointRecord } from '../pop/popCodec.ts'
-import { decodeTransaction } from '../transactions/transactions.ts'
+import { RECORD_TYPES } from '../state/tables.ts'
+import { encodeMeta, type MetaRecord } from './metaRecord.ts'
 import { FIRST_KEY, LAST_KEY } from './restore.ts'
-import {
-  decodeQueue,
-  encodeMeta,
-  encodeNumber,
-  encodeQueue,
-  type MetaRecord,
-  RecordKind
-} from './tablesCodec.ts'
+import { decodeQueue, encodeNumber, encodeQueue, RecordKind } from './tablesCodec.ts'
 
 const MAGIC = 0x4c4d5153
 const PLAIN_VERSION = 1
@@ -123,7 +117,7 @@ async function writeDump(
       for (const [key, value] of block) {
         const kind = String.fromCharCode(key[0]!)
         if (OWN_KINDS.has(kind)) continue
-        if (version < COPIES_VERSION && namesCopy(kind, key, value)) return null
+        if (version < COPIES_VERSION && RECORD_TYPES.get(kind)?.namesCopy?.(key, value)) return null
         if (kind === RecordKind.meta) {
           meta = JSON.parse(value.toString('utf8')) as MetaRecord
           if (version < LIGHT_VERSION && meta.version === 2) return null
@@ -150,12 +144,6 @@ async function writeDump(
   } finally {
     await file.close()
   }
-}
-
-/** Whether the record leads to a message by way of a copy. */
-function namesCopy(kind: string, key: Buffer, value: Buffer): boolean {
-  if (kind === RecordKind.transaction) return decodeTransaction(0, value).place !== undefined
-  return kind === RecordKind.pop && decodeCheckpointRecord(key, value).copies !== undefined
 }
 
 /**

@@ -5,13 +5,15 @@
  *   key     its log position, or `level/offset` in a delay level
  *   value   `bytes topic`
  */
+
 import { MessageProperty } from '../../protocol/index.ts'
 import { COPY_BYTES } from '../state/carried.ts'
 import { Shares } from '../state/shares.ts'
 import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
+import type { ValueTable } from '../values/values.ts'
 import { type CompactedTable, isTombstone } from './compactedTable.ts'
 
-export const WAITING_VALUES_ROOM = 'waitingValues'
+const NAMESPACE = 'waitingValues'
 const topicName = Buffer.from(MessageProperty.REAL_TOPIC)
 
 export class WaitingValues {
@@ -20,17 +22,15 @@ export class WaitingValues {
   /** Their part of the compacted topics' `shares`. */
   bytes = 0
   readonly #compacted: CompactedTable
-  readonly #keys: () => Iterable<string>
-  readonly #put: (key: string, value: string | null) => void
+  readonly #values: ValueTable
 
-  constructor(
-    compacted: CompactedTable,
-    keys: () => Iterable<string>,
-    put: (key: string, value: string | null) => void
-  ) {
+  constructor(compacted: CompactedTable, values: ValueTable) {
     this.#compacted = compacted
-    this.#keys = keys
-    this.#put = put
+    this.#values = values
+    values.watch(NAMESPACE, (_, value, before) => {
+      this.#count(before, -1)
+      this.#count(value, 1)
+    })
   }
 
   /** Called when a message begins to wait. `level` counts from 1; 0 unless it is in one. */
@@ -55,12 +55,16 @@ export class WaitingValues {
       return
     }
     // A level without progress leaps to the start of its queue, which may be billions on.
-    for (const key of this.#keys())
+    for (const key of this.#values.of(NAMESPACE).keys())
       if (key.startsWith(prefix) && Number(key.slice(prefix.length)) < to) this.#put(key, null)
   }
 
-  /** Counts a value of the room that was set, also at a start, or removed. */
-  count(value: string | null | undefined, by: 1 | -1): void {
+  #put(key: string, value: string | null): void {
+    this.#values.put(NAMESPACE, key, value)
+  }
+
+  /** Counts a value that was set, also at a start, or removed. */
+  #count(value: string | null | undefined, by: 1 | -1): void {
     if (value === null || value === undefined) return
     const bytes = Number.parseInt(value, 10)
     const topic = value.slice(value.indexOf(' ') + 1)

@@ -3,7 +3,9 @@
  * at a log position and at a queue offset. It is saved as a value of `putValue`, so checkpoints and
  * snapshots include it.
  */
+
 import { compareText, isLightQueue, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
+import type { ValueTables } from '../values/table.ts'
 
 const ROOM = 'topicEpochs'
 /** Epoch of all names whose own records were evicted. No topic has this name. */
@@ -30,6 +32,17 @@ export interface TopicRecords {
   values(room: string): ReadonlyMap<string, string>
   put(room: string, key: string, value: string | null): void
   hasTopic(topic: string): boolean
+}
+
+export function topicRecordsOf({
+  valueTable,
+  topics
+}: ValueTables & { readonly topics: ReadonlyMap<string, unknown> }): TopicRecords {
+  return {
+    values: namespace => valueTable.of(namespace),
+    put: (namespace, key, value) => valueTable.put(namespace, key, value),
+    hasTopic: topic => topics.has(topic)
+  }
 }
 
 /** Read-only view of `TopicEpochs`. */

@@ -10,7 +10,8 @@ import { type QueueFiles } from '../queues/queueFiles.ts'
 import { type QueueTable } from '../queues/queueTable.ts'
 import { type BucketReader, type WholeLog, type WholeLogHost } from '../read/wholeLog.ts'
 import { type TrimVerifier } from '../retention/historyRetention.ts'
-import { type Command, type CommandResult } from '../state/commands.ts'
+import { type Command } from '../state/commands.ts'
+import { type CommandResult } from '../state/types.ts'
 import { type FeatureLevel } from './featureLevel.ts'
 
 export interface HistoryHost extends Omit<WholeLogHost, 'bucket'> {

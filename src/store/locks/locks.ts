@@ -1,5 +1,5 @@
 /** Queue locks of consumer groups, as in RocketMQ's `RebalanceLockManager`. */
-import type { QueueRef } from '../state/commands.ts'
+import type { QueueRef } from '../state/types.ts'
 
 /** Locks expire after this time without a renewal. */
 export const LOCK_LIVE_MS = 60_000
@@ -12,7 +12,11 @@ export interface QueueLock {
 
 export class LockTable {
   /** group → queue (`topic@queueId`) → lock. */
-  readonly byGroup = new Map<string, Map<string, QueueLock>>()
+  readonly byGroup: Map<string, Map<string, QueueLock>>
+
+  constructor(byGroup = new Map<string, Map<string, QueueLock>>()) {
+    this.byGroup = byGroup
+  }
 
   /** See `StoreTables.lockOwner`. */
   owner(group: string, queue: QueueRef, atMs: number): string | null {

@@ -13,7 +13,7 @@ import { BlockGeometry, QueueChecks } from '../queues/queueChecks.ts'
 import { QueueFiles } from '../queues/queueFiles.ts'
 import { QueueTable } from '../queues/queueTable.ts'
 import { percentOf } from '../repair/percent.ts'
-import { Tables } from '../state/tables.ts'
+import { createTables } from '../state/tables.ts'
 import { lockStore } from '../storeLock.ts'
 
 const QUEUE_FILE_UNITS = 300_000
@@ -108,7 +108,7 @@ async function checkDerived({
   try {
     const queues = new QueueTable()
     const bootId = await platform.host.bootId()
-    const restored = await restore(state, new Tables(), queues, bootId, silentLogger)
+    const restored = await restore(state, createTables(), queues, bootId, silentLogger)
     const fileUnits = restored.queueFileUnits ?? QUEUE_FILE_UNITS
     const checks = new QueueChecks(state, new BlockGeometry(fileUnits * UNIT_BYTES))
     const files = new QueueFiles(platform, join(directory, 'consumequeue'), checks)

@@ -48,8 +48,8 @@ export class PopCheckpoint implements PopCheckpointRef {
   attempt: number | undefined
   /** Gateway that has the messages, as in `PopTake`. Undefined after a restart, too. */
   gateway: number | undefined
-  /** As in `PopChange`. The state database does not have it: 1 after a restart. */
-  failures: number = 1
+  /** As in `PopChange`. */
+  readonly failures: number
   /** The state database has a record of the checkpoint, or gets one with the current write. */
   written: boolean = false
 
@@ -66,6 +66,7 @@ export class PopCheckpoint implements PopCheckpointRef {
     const isDense = last - this.#first === offsets.length - 1
     this.#distances = isDense ? null : offsets.map(offset => offset - this.#first)
     this.#left = record.left
+    this.failures = record.failures ?? 1
     this.#copies = record.copies === undefined ? null : new Map(record.copies)
   }
 
@@ -158,6 +159,7 @@ export class PopCheckpoint implements PopCheckpointRef {
       position,
       left,
       offsets: this.offsets(),
+      ...(this.failures === 1 ? {} : { failures: this.failures }),
       ...this.#copiesLeft()
     }
   }
@@ -229,6 +231,11 @@ export class PopTable implements PopView {
     return this.shares.total
   }
 
+  /** Number of pairs of queue and group that have messages in flight. */
+  get queues(): number {
+    return this.#queues.size
+  }
+
   find(ref: PopCheckpointRef): PopCheckpoint | undefined {
     return this.#queues.get(queueName(ref))?.checkpoints.get(checkpointName(ref))
   }
@@ -280,14 +287,12 @@ export class PopTable implements PopView {
   /** Puts the messages of a pop in flight. */
   add(
     take: Omit<PopTake, 'expectedOffset' | 'nextOffset'> &
-      Pick<PopCheckpointRecord, 'copies'> &
-      Pick<PopChange, 'failures'>
+      Pick<PopCheckpointRecord, 'copies' | 'failures'>
   ): void {
     const left = take.offsets.length === POP_MESSAGES_MAX ? -1 : (1 << take.offsets.length) - 1
     const checkpoint = this.#put({ ...take, left })
     checkpoint.attempt = take.attempt
     checkpoint.gateway = take.gateway
-    checkpoint.failures = take.failures ?? 1
     this.#added.push(checkpoint)
   }
 

@@ -11,7 +11,7 @@
  *
  *   record   P group 00 topic 00 u32 queue id · i64 start offset · i64 pop time
  *              → i64 invisible · i64 position · u32 bits of what is not acknowledged · offsets
- *                · (i64 offset · i64 place of its copy) …
+ *                · (i64 offset · i64 place of its copy) … · (i64 -1 · i64 failures), unless 1
  */
 import { getInt64, getUint32, putInt32, putInt64 } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
@@ -26,6 +26,8 @@ import type {
 export const POP_RECORD = 'P'
 const RECORD_KEY_TAIL_BYTES = 20
 const RECORD_HEAD_BYTES = 20
+/** Marks the failures among the copies. Older versions ignore the copy of an unknown offset. */
+const FAILURES_OFFSET = -1
 
 class PopWriter {
   bytes = Buffer.allocUnsafe(256)
@@ -210,6 +212,10 @@ export function encodeCheckpointRecord(record: PopCheckpointRecord, gone: boolea
     writer.i64(offset)
     writer.i64(place)
   }
+  if (record.failures !== undefined) {
+    writer.i64(FAILURES_OFFSET)
+    writer.i64(record.failures)
+  }
   return { key, value: writer.end() }
 }
 
@@ -220,6 +226,7 @@ export function decodeCheckpointRecord(key: Buffer, value: Buffer): PopCheckpoin
   const offsets = reader.offsets()
   const copies: [number, number][] = []
   while (reader.more) copies.push([reader.i64(), reader.i64()])
+  const failures = copies.at(-1)?.[0] === FAILURES_OFFSET ? copies.pop()![1] : undefined
   return {
     group,
     topic,
@@ -230,6 +237,7 @@ export function decodeCheckpointRecord(key: Buffer, value: Buffer): PopCheckpoin
     position: getInt64(value, 8),
     left: getUint32(value, 16),
     offsets,
+    ...(failures === undefined ? {} : { failures }),
     ...(copies.length === 0 ? {} : { copies })
   }
 }

@@ -4,7 +4,9 @@
  * the invisible time of the others is over. Only commands change a batch. Expiry is not stored: the
  * leader checks it at each pop.
  */
+
 import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
+import { jsonRecords, RecordMap } from '../state/recordMap.ts'
 import type { PopQueueRef } from './popTypes.ts'
 
 /** Record in the state database: key `topic@group@queueId`, value JSON. */
@@ -78,8 +80,8 @@ export function orderFreeMs(order: PopOrder | undefined): number {
 }
 
 export class PopOrderTable {
-  readonly #orders = new Map<string, State>()
-  readonly #dirty = new Set<string>()
+  readonly records = new RecordMap(POP_ORDER_RECORD, jsonRecords<State>())
+  readonly #orders = this.records.entries
 
   find(queue: PopQueueRef): PopOrder | undefined {
     return this.#orders.get(orderName(queue))
@@ -102,8 +104,7 @@ export class PopOrderTable {
       return { offset, consumed: next, acknowledged: false, visibleMs: null }
     })
     const { popTime, invisibleMs, attemptId } = take
-    this.#orders.set(name, { popTime, invisibleMs, attemptId, messages })
-    this.#dirty.add(name)
+    this.records.set(name, { popTime, invisibleMs, attemptId, messages })
   }
 
   /** Returns the group's new offset, or -1 if the batch is unknown. */
@@ -114,7 +115,7 @@ export class PopOrderTable {
     if (order === undefined || order.popTime !== ack.popTime) return -1
     for (const message of order.messages)
       if (ack.offsets.includes(message.offset)) message.acknowledged = true
-    this.#dirty.add(name)
+    this.records.touch(name)
     const first = order.messages.find(message => !message.acknowledged)
     // Forget finished batches of light queues: a broker may have a million of those.
     if (first === undefined && isLightQueue(ack.topic)) this.#orders.delete(name)
@@ -135,16 +136,13 @@ export class PopOrderTable {
         if (change.isUntried === true) each.isUntried = true
         else each.consumed = Math.max(0, each.consumed - 1)
       }
-    this.#dirty.add(name)
+    this.records.touch(name)
     return true
   }
 
   /** Removes the batch, because the group's offset was set. Returns false if there was none. */
   forget(queue: PopQueueRef): boolean {
-    const name = orderName(queue)
-    if (!this.#orders.delete(name)) return false
-    this.#dirty.add(name)
-    return true
+    return this.records.delete(orderName(queue))
   }
 
   /**
@@ -156,8 +154,7 @@ export class PopOrderTable {
       const [ofTopic, ofGroup] = name.split('@')
       if (topic !== undefined && ofTopic !== topic) continue
       if (group !== undefined && ofGroup !== group) continue
-      this.#orders.delete(name)
-      this.#dirty.add(name)
+      this.records.delete(name)
     }
   }
 
@@ -166,20 +163,8 @@ export class PopOrderTable {
     const prefix = lightQueueOf(parent, '')
     for (const name of this.#orders.keys()) {
       if (!name.startsWith(prefix)) continue
-      this.#orders.delete(name)
-      this.#dirty.add(name)
+      this.records.delete(name)
     }
-  }
-
-  /** Returns the batches that changed since the last call, by key; null if removed. */
-  takeDirty(): [string, PopOrder | null][] {
-    const changed = [...this.#dirty]
-    this.#dirty.clear()
-    return changed.map(name => [name, this.#orders.get(name) ?? null])
-  }
-
-  load(name: string, order: PopOrder): void {
-    this.#orders.set(name, { ...order, messages: order.messages.map(message => ({ ...message })) })
   }
 }
 

@@ -73,6 +73,8 @@ export interface PopCheckpointRecord extends PopCheckpointRef {
   readonly offsets: readonly number[]
   /** Bit i is set while message i is not acknowledged. */
   readonly left: number
+  /** As in `PopChange`. */
+  readonly failures?: number | undefined
   /** Log positions of copies. */
   readonly copies?: readonly (readonly [offset: number, place: number])[]
 }

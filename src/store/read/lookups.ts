@@ -111,7 +111,7 @@ export class Lookups {
 
   /** As `messageAt`, but rejects if the history cannot be read: a client would take it for gone. */
   async namedMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
-    const place = this.#host.tables.inDoubt.placeOf(position)
+    const [place = position] = this.#host.tables.collect('copyOf', position)
     try {
       const message = await this.#message(place, REPAIR_PATIENCE_MS, wait)
       return message === null ? null : originalOf(message)

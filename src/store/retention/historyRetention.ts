@@ -2,11 +2,13 @@
  * Retention of a group with a history (docs/history.md). Segments leave the disks without a loss
  * once the bucket has them. Messages go for good when they expire there, or in a gap.
  */
+
 import type { Logger } from '../../platform/index.ts'
 import type { RaftNode, SegmentInfo } from '../../raft/index.ts'
 import type { StoredSegment } from '../history/history.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
 import type { Tables } from '../state/tables.ts'
+import { oldestReadable } from '../state/trims.ts'
 import { firstHeld } from './holds.ts'
 import type { Loss, Losses } from './losses.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
@@ -76,7 +78,7 @@ export class HistoryRetention {
     const to = this.#expiredUntil(from, byDate)
     // Losses are counted in the queues. With `historyEnds` nothing builds them any more.
     if (to === from || (to < whole.indexedPosition && !this.#settings.historyEnds)) return false
-    if (!this.#isFreeOfPops(to)) return false
+    if (!this.#isUnpinned(to)) return false
     const lost = await lossesOfTrim(this.#host, { from, early: to, to })
     logger.info('Deleting old segments of the history', { position: to })
     await losses.execute({ type: 'history', change: { kind: 'expire', position: to } }, lost)
@@ -162,7 +164,7 @@ export class HistoryRetention {
       if (unread !== undefined && rule !== 'DELETE_ANY') {
         const whose = unread.groups.length > 0 ? unread.groups.join(', ') : 'no group yet'
         obstacle = `they have unconsumed messages of ${unread.topic} (${whose})`
-      } else if (!this.#isFreeOfPops(position)) obstacle = 'messages of POP are in flight'
+      } else if (!this.#isUnpinned(position)) obstacle = 'messages of POP are in flight'
       else {
         this.obstacle = null
         logger.warn('Deleting segments that the bucket lacks', { from, to: position, rule })
@@ -175,9 +177,9 @@ export class HistoryRetention {
     return false
   }
 
-  /** Has messages in flight before the position carried on. Returns whether there are none. */
-  #isFreeOfPops(position: number): boolean {
-    if (this.#host.tables.pops.oldestPosition >= position) return true
+  /** Has pinned messages before the position relocated. Returns whether there are none. */
+  #isUnpinned(position: number): boolean {
+    if (oldestReadable(this.#host.tables) >= position) return true
     this.#host.pinned(position)
     return false
   }

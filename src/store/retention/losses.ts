@@ -3,9 +3,10 @@
  * their time. It writes the WARN lines, and keeps the numbers in the log, so that every member
  * knows them after a restart or a failover. Conditions and metrics read them from here.
  */
-import { type Logger, Mutex, reasonOf } from '../../platform/index.ts'
-import type { Command, CommandResult } from '../state/commands.ts'
+import { Mutex, reasonOf, type Logger } from '../../platform/index.ts'
+import { type Command } from '../state/commands.ts'
 import type { Tables } from '../state/tables.ts'
+import type { CommandResult } from '../state/types.ts'
 
 const ROOM = 'losses'
 /** Topics that are remembered for each cause, and named in the log at a time. */

@@ -10,9 +10,9 @@ import { Mutex, PeriodicTask, type Timer } from '../../platform/index.ts'
 import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import type { CompactedLookups } from '../compacted/compactedLookups.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
+import type { Table } from '../state/table.ts'
+import { TABLES } from '../state/tableList.ts'
 import type { Tables } from '../state/tables.ts'
-import { SCHEDULE_TOPIC } from '../tagsCode.ts'
-import { TIMER_REGION_BYTES } from '../timers/timers.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings, ofMajority } from './diskUsage.ts'
 import {
   HistoryRetention,
@@ -53,6 +53,17 @@ export interface RetentionHost extends DiskUsageHost, HistoryRetentionHost {
   /** Whether this member is configured to keep a history. */
   readonly hasBucket: boolean
 }
+
+/** What a table may read to find the messages that it pins. */
+interface PinReader extends Pick<RetentionHost, 'lookups'> {
+  /** The segments that may be deleted. A position needs to be exact at their borders only. */
+  readonly segments: readonly SegmentInfo[]
+  queueIds(topic: string): Iterable<number>
+  /** Resolves to the position of a queue's first message from `offset` on; infinite if none. */
+  positionFrom(topic: string, queueId: number, offset: number): Promise<number>
+}
+
+const PINNING: readonly Table<Tables, PinReader>[] = TABLES
 
 export class Retention {
   readonly #host: RetentionHost
@@ -274,42 +285,22 @@ export class Retention {
    */
   async #firstPinned(segments: readonly SegmentInfo[]): Promise<number> {
     const { queues, tables, lookups } = this.#host
-    let position = Math.min(
-      tables.inDoubt.oldestPosition,
-      this.#firstPopped(),
-      await this.#firstTimer(segments),
-      await lookups.lastMessages.firstPlace(lookups.endPosition)
-    )
-    for (const queueId of queues.queueIds(SCHEDULE_TOPIC)) {
-      const queue = queues.find(SCHEDULE_TOPIC, queueId)
-      if (queue === undefined) continue
-      const next = Math.max(queue.minOffset, tables.delayProgress(queueId + 1))
-      const unit = next < queue.maxOffset ? await lookups.unitOf(queue, next) : null
-      if (unit !== null) position = Math.min(position, unit.physicalOffset)
+    const log: PinReader = {
+      segments,
+      lookups,
+      queueIds: topic => queues.queueIds(topic),
+      async positionFrom(topic, queueId, offset) {
+        const queue = queues.find(topic, queueId)
+        if (queue === undefined) return Number.POSITIVE_INFINITY
+        const next = Math.max(queue.minOffset, offset)
+        const unit = next < queue.maxOffset ? await lookups.unitOf(queue, next) : null
+        return unit?.physicalOffset ?? Number.POSITIVE_INFINITY
+      }
     }
-    return position
-  }
-
-  /** Consumers of a history always have old messages in flight. The bucket keeps those. */
-  #firstPopped(): number {
-    const { pops, history, trim } = this.#host.tables
-    if (!history.isOn) return pops.oldestPosition
     let position = Number.POSITIVE_INFINITY
-    for (const { oldestPosition } of pops.all())
-      if (oldestPosition >= trim.position) position = Math.min(position, oldestPosition)
+    for (const table of PINNING)
+      position = Math.min(position, (await table.pinned?.(tables, log)) ?? position)
     return position
-  }
-
-  /**
-   * The table knows the position to the MiB. Read the exact one only if a segment ends within that
-   * MiB.
-   */
-  async #firstTimer(segments: readonly SegmentInfo[]): Promise<number> {
-    const from = this.#host.tables.timers.oldestPosition
-    const end = from + TIMER_REGION_BYTES
-    if (segments.every(({ firstPosition: at }) => at <= from || at >= end)) return from
-    const timers = await this.#host.lookups.timersBefore(end, Number.POSITIVE_INFINITY)
-    return timers.reduce((first, { position }) => Math.min(first, position), end)
   }
 }
 

@@ -1,10 +1,9 @@
 /** Counts the messages that a deletion takes, and those of them that groups have not consumed. */
 import { type Clock, endOfTurn } from '../../platform/index.ts'
 import { isSystemTopic, liteTopicOf, RETRY_PREFIX, topicTypeOf } from '../../protocol/index.ts'
-import { firstOpen, type KeyedProgress } from '../keyed/keyed.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
-import type { StoreTables } from '../state/tables.ts'
+import type { Tables } from '../state/tables.ts'
 import type { Loss } from './losses.ts'
 
 /** Queues that are looked at in one turn of the event loop. */
@@ -12,7 +11,7 @@ const QUEUES_A_TURN = 2_000
 
 export interface CountingHost {
   readonly clock: Clock
-  readonly tables: StoreTables
+  readonly tables: Tables
   readonly readable: ReadableQueues
   readonly lookups: Lookups
 }
@@ -66,12 +65,16 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
     const forced = lagging(readers, early, to, count)
     if (forced !== null) losses.push({ cause: 'disk', topic, ...forced })
   }
-  for (const progress of host.tables.keyed.all())
-    losses.push(...lossesOfKeys(progress, range, deleted.get(progress.topic) ?? 0))
+  for (const backlog of host.tables.collect('backlogsIn', range.from, range.to).flat()) {
+    const { topic, group, firstPosition } = backlog
+    const messages = Math.min(backlog.messages, deleted.get(topic) ?? 0)
+    const cause = firstPosition < range.early ? 'expired' : 'disk'
+    if (messages > 0) losses.push({ cause, topic, groups: [group], messages })
+  }
   return losses
 }
 
-/** Moves groups that read by key to their cursors: a stuck key keeps their offsets far behind. */
+/** Moves groups that have cursors to these: a stuck message keeps their offsets far behind. */
 async function atCursors(
   { tables, lookups }: CountingHost,
   topic: string,
@@ -80,34 +83,11 @@ async function atCursors(
 ): Promise<Readers> {
   const moved: [string, number][] = []
   for (const [group, offset] of readers) {
-    const cursor = tables.keyed.find(topic, group)?.cursor
+    const [cursor] = tables.collect('cursorOf', topic, group)
     const read = cursor === undefined ? offset : await lookups.offsetAt(queue, cursor)
     moved.push([group, Math.max(offset, read)])
   }
   return moved
-}
-
-/**
- * Returns what keys lose before the cursor. A record does not say where its waiting messages lie,
- * so all of them count, up to the `deleted` messages of the topic.
- */
-function lossesOfKeys(
-  { topic, group, keys }: KeyedProgress,
-  { from, early, to }: TrimRange,
-  deleted: number
-): Loss[] {
-  let messages = 0
-  let first = to
-  for (const key of keys.values()) {
-    const out = key.out?.messages.filter(({ position }) => position >= from && position < to) ?? []
-    const waiting = key.next < to ? Math.max(key.waiting, key.isRewound ? 1 : 0) : 0
-    messages += out.length + waiting
-    if (out.length + waiting > 0) first = Math.min(first, Math.max(from, firstOpen(key)))
-  }
-  messages = Math.min(messages, deleted)
-  return messages === 0
-    ? []
-    : [{ cause: first < early ? 'expired' : 'disk', topic, groups: [group], messages }]
 }
 
 /** Returns what is lost if the topic is deleted now. */

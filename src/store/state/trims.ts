@@ -1,43 +1,61 @@
-/** Applies the commands that move the start of the log, or of its history. */
+/** The start of the log, as decided by the group. */
+import type { HistoryTable } from '../history/history.ts'
+import { command, type Dispatcher, type Table } from './table.ts'
 
-import type { HistoryChange, HistoryTable } from '../history/history.ts'
-import type { LightTable } from '../light/lightTable.ts'
-import type { PopTable } from '../pop/pop.ts'
-import type { TransactionTable } from '../transactions/transactions.ts'
-import type { Command } from './commands.ts'
+/** Index and position of the log's first entry. */
+export interface LogStart {
+  readonly index: number
+  readonly position: number
+}
 
-interface Trimmed {
-  trim: { index: number; position: number }
-  readonly history: HistoryTable
-  readonly inDoubt: TransactionTable
-  readonly pops: PopTable
-  readonly light: LightTable
+export interface TrimView {
+  /** Start of the log as decided by the group. */
+  readonly trim: LogStart
+  /** Returns the first position from this one on that the group has not decided to delete. */
   keptFrom(position: number): number
 }
 
-/** Returns whether the start of the log moved. */
-export function trimPrefix(
-  tables: Trimmed,
-  { index, position, makesGap }: Extract<Command, { type: 'trimPrefix' }>
-): boolean {
+export interface Needs extends Dispatcher {
+  trim: LogStart
+  readonly history: HistoryTable
+}
+
+/** `makesGap`: also beyond what the history's bucket has. */
+type Trim = LogStart & { makesGap?: true }
+
+/** Returns a lower limit of the positions that tables need readable, be it from the history. */
+export function oldestReadable(tables: Dispatcher): number {
+  return Math.min(...tables.collect('oldestReadable'))
+}
+
+function trimPrefix(tables: Needs, { index, position, makesGap }: Trim): boolean {
   const { history } = tables
   if (position <= tables.trim.position) return false
   const isStored = position <= history.storedUntil
   // R-H2: the leader may have decided before the history began.
   if (history.isOn && !isStored && makesGap !== true) return false
-  // Check again here: a half message may have been applied after the leader decided on the trim.
-  if (position > tables.inDoubt.oldestPosition) return false
-  if (!isStored && position > tables.pops.oldestPosition) return false
+  // Check again here: a message may have been pinned after the leader decided on the trim.
+  if (position > Math.min(...tables.collect('oldestOnDisk'))) return false
+  if (!isStored && position > oldestReadable(tables)) return false
   tables.trim = { index, position }
   history.skipTo(position)
-  tables.light.startPosition = tables.keptFrom(0)
+  tables.notify('trimmed')
   return true
 }
 
-/** Returns whether the change had an effect. `position`: that of its entry. */
-export function changeHistory(tables: Trimmed, change: HistoryChange, position: number): boolean {
-  if (change.kind === 'expire' && change.position > tables.pops.oldestPosition) return false
-  if (!tables.history.apply(change, tables.trim, position)) return false
-  tables.light.startPosition = tables.keptFrom(0)
-  return true
-}
+export const trimTable = {
+  create: (): { trim: LogStart } => ({ trim: { index: 0, position: 0 } }),
+  view: (tables): TrimView => ({
+    trim: tables.trim,
+    keptFrom: position =>
+      Math.min(tables.history.storedFrom(position), Math.max(position, tables.trim.position))
+  }),
+  commands: {
+    /** Moves the log's start to entry `index` at byte `position`. Proposed by the store itself. */
+    trimPrefix: command({ number: 13, apply: trimPrefix })
+  },
+  invariants: {
+    'uploads continue within the log': ({ history, trim }) =>
+      history.head === null || history.head.stored >= trim.position
+  }
+} satisfies Table<Needs>

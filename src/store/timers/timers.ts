@@ -78,6 +78,7 @@ export class TimerTable {
   #buriedUntilMs = 0
   /** Number of checkpoints that wrote changes to the state database. */
   flushes = 0
+  #earliestMs = Number.POSITIVE_INFINITY
 
   /** Whether more changes wait for the disk than allowed. */
   get isBehind(): boolean {
@@ -104,8 +105,16 @@ export class TimerTable {
     if (dueMs >= 0) {
       this.#recent.added.set(message.physicalOffset, dueMs)
       this.#count(message.physicalOffset, 1)
+      this.#earliestMs = Math.min(this.#earliestMs, dueMs)
     }
     return dueMs
+  }
+
+  /** Returns the earliest due time of the messages added since the last call; infinite if none. */
+  takeEarliestMs(): number {
+    const earliestMs = this.#earliestMs
+    this.#earliestMs = Number.POSITIVE_INFINITY
+    return earliestMs
   }
 
   /**
@@ -300,12 +309,6 @@ function putTimerKey(target: Buffer, at: number, { dueMs, position }: TimerRef):
   putInt64(target, at + 1, dueMs)
   putInt64(target, at + 9, position)
   return target.subarray(at, at + KEY_BYTES)
-}
-
-/** Returns the key range of a kind of record. */
-export function kindRange(kind: string): { from: Buffer; to: Buffer } {
-  const code = kind.charCodeAt(0)
-  return { from: Buffer.from([code]), to: Buffer.from([code + 1]) }
 }
 
 /**

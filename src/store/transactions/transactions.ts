@@ -4,18 +4,9 @@
  * remove it. The message stays in the log, which is not trimmed beyond the oldest of them unless
  * the leader has appended copies (carried.ts).
  */
-import {
-  getInt64,
-  getUint32,
-  MessageProperty,
-  putInt32,
-  putInt64,
-  SystemTopic
-} from '../../protocol/index.ts'
+import { getInt64, getUint32, MessageProperty, putInt32, putInt64 } from '../../protocol/index.ts'
 import { Shares } from '../state/shares.ts'
 import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
-
-export const HALF_TOPIC: string = SystemTopic.TRANS_HALF
 
 const RECORD_BYTES = 28
 /** Size of a copy's position, with its marker. */
@@ -69,13 +60,16 @@ export class TransactionTable {
   /** Transactions by producer group. */
   readonly shares = new Shares()
   readonly topicShares = new Shares()
+  /** Physical offsets of the records that the next checkpoint writes. */
+  #dirty = new Set<number>()
+  #opened: TransactionInDoubt[] = []
 
   get byOffset(): ReadonlyMap<number, TransactionInDoubt> {
     return this.#byOffset
   }
 
-  open(message: StoredMessageView, storedMs: number): TransactionInDoubt {
-    return this.put({
+  open(message: StoredMessageView, storedMs: number): void {
+    const transaction = this.put({
       physicalOffset: message.physicalOffset,
       storedMs,
       immunityMs: immunityOf(message),
@@ -84,6 +78,22 @@ export class TransactionTable {
       group: groupOf(message),
       topic: propertyOf(message, topicName, 'utf8') ?? ''
     })
+    this.#dirty.add(transaction.physicalOffset)
+    this.#opened.push(transaction)
+  }
+
+  /** Returns the transactions opened since the last call. */
+  takeOpened(): readonly TransactionInDoubt[] {
+    const opened = this.#opened
+    if (opened.length > 0) this.#opened = []
+    return opened
+  }
+
+  /** Returns the physical offsets of the transactions that changed since the last call. */
+  takeDirty(): ReadonlySet<number> {
+    const dirty = this.#dirty
+    this.#dirty = new Set()
+    return dirty
   }
 
   /** Adds a transaction that was applied, or comes from the state database. */
@@ -105,6 +115,7 @@ export class TransactionTable {
     if (transaction === undefined) return false
     this.shares.remove(transaction.group)
     this.topicShares.remove(transaction.topic)
+    this.#dirty.add(physicalOffset)
     return this.#byOffset.delete(physicalOffset)
   }
 
@@ -116,23 +127,16 @@ export class TransactionTable {
     if (transaction === undefined || transaction.checks !== check.times - 1) return false
     transaction.checks = check.times
     transaction.checkedMs = timeMs
+    this.#dirty.add(check.physicalOffset)
     return true
   }
 
-  /**
-   * Called when a copy of the half message was applied. Returns false if the transaction is not in
-   * doubt any more.
-   */
-  carried(physicalOffset: number, place: number): boolean {
+  /** Called when a copy of the half message was applied. Ignored if it is not in doubt any more. */
+  carried(physicalOffset: number, place: number): void {
     const transaction = this.#byOffset.get(physicalOffset)
-    if (transaction === undefined) return false
+    if (transaction === undefined) return
     transaction.place = place
-    return true
-  }
-
-  /** Returns the position to read the message from that was stored at `position`. */
-  placeOf(position: number): number {
-    return this.byOffset.get(position)?.place ?? position
+    this.#dirty.add(physicalOffset)
   }
 
   /** Lower limit of the log positions of half messages in doubt; infinite if there are none. */

@@ -1,14 +1,23 @@
+import type { KeyValueChange } from '../database/keyValueStore.ts'
 import { Shares } from '../state/shares.ts'
 
+/** Record: V namespace 00 key → text. */
+export const VALUE_RECORD = 'V'
 const NO_VALUES: ReadonlyMap<string, string> = new Map()
 
-/** The values of `putValue`, by room and key. */
-export class ValueTable {
-  readonly #rooms = new Map<string, Map<string, string>>()
-  readonly #families = new Map<string, Shares>()
+/** Called before a value is set, removed (null) or loaded. */
+type Watcher = (key: string, value: string | null, before: string | undefined) => void
 
-  of(room: string): ReadonlyMap<string, string> {
-    return this.#rooms.get(room) ?? NO_VALUES
+/** Texts by namespace and key. `ValueMap` gives a namespace its type. */
+export class ValueTable {
+  readonly #namespaces = new Map<string, Map<string, string>>()
+  readonly #families = new Map<string, Shares>()
+  readonly #watchers = new Map<string, Watcher>()
+  /** `namespace\0key` */
+  readonly #dirty = new Set<string>()
+
+  of(namespace: string): ReadonlyMap<string, string> {
+    return this.#namespaces.get(namespace) ?? NO_VALUES
   }
 
   /** See `StoreTables.valueShares`. */
@@ -16,23 +25,54 @@ export class ValueTable {
     return this.#families.get(family) ?? new Shares()
   }
 
+  /** Lets one table keep an index of a namespace. */
+  watch(namespace: string, watcher: Watcher): void {
+    this.#watchers.set(namespace, watcher)
+  }
+
   /** Sets a value; null removes it. Returns false if nothing changed. */
-  set(room: string, key: string, value: string | null): boolean {
-    const values = this.#rooms.get(room) ?? new Map<string, string>()
+  put(namespace: string, key: string, value: string | null): boolean {
+    if (!this.#set(namespace, key, value)) return false
+    this.#dirty.add(`${namespace}\0${key}`)
+    return true
+  }
+
+  save(into: KeyValueChange[]): void {
+    for (const name of this.#dirty) {
+      const cut = name.indexOf('\0')
+      const value = this.of(name.slice(0, cut)).get(name.slice(cut + 1))
+      into.push({
+        key: Buffer.from(VALUE_RECORD + name),
+        value: value === undefined ? null : Buffer.from(value)
+      })
+    }
+    this.#dirty.clear()
+  }
+
+  load(key: Buffer, value: Buffer): void {
+    const name = key.toString('utf8', 1)
+    const cut = name.indexOf('\0')
+    this.#set(name.slice(0, cut), name.slice(cut + 1), value.toString('utf8'))
+  }
+
+  #set(namespace: string, key: string, value: string | null): boolean {
+    const values = this.#namespaces.get(namespace) ?? new Map<string, string>()
     const before = values.get(key)
     if (value === (before ?? null)) return false
-    const end = room.lastIndexOf(':') + 1
-    const shares = this.shares(room.slice(0, end))
-    if (before !== undefined) shares.remove(room.slice(end), key.length + before.length)
+    this.#watchers.get(namespace)?.(key, value, before)
+    const end = namespace.lastIndexOf(':') + 1
+    const [family, owner] = [namespace.slice(0, end), namespace.slice(end)]
+    const shares = this.shares(family)
+    if (before !== undefined) shares.remove(owner, key.length + before.length)
     if (value === null) values.delete(key)
     else {
       values.set(key, value)
-      shares.add(room.slice(end), key.length + value.length)
+      shares.add(owner, key.length + value.length)
     }
-    if (values.size === 0) this.#rooms.delete(room)
-    else this.#rooms.set(room, values)
-    if (shares.total === 0) this.#families.delete(room.slice(0, end))
-    else this.#families.set(room.slice(0, end), shares)
+    if (values.size === 0) this.#namespaces.delete(namespace)
+    else this.#namespaces.set(namespace, values)
+    if (shares.total === 0) this.#families.delete(family)
+    else this.#families.set(family, shares)
     return true
   }
 }

@@ -5,10 +5,9 @@ import type { KeyedHost, KeyedLimits } from '../../../src/broker/consume/keyed/h
 import type { Operation } from '../../../src/broker/consume/keyed/operations.ts'
 import { DueQueue } from '../../../src/broker/core/due/dueQueue.ts'
 import { compareText, getPhysicalOffset } from '../../../src/protocol/index.ts'
-import { loadRecord, takeDirtyRecords } from '../../../src/store/checkpoint/tablesCodec.ts'
 import type { Command, KeyValueChange } from '../../../src/store/index.ts'
 import { decodeCommands, encodeCommand } from '../../../src/store/state/commandCodec.ts'
-import { Tables } from '../../../src/store/state/tables.ts'
+import { createTables, type Tables } from '../../../src/store/state/tables.ts'
 import type { Dice } from '../dice.ts'
 import { Model, type Sent } from './model.ts'
 
@@ -38,7 +37,7 @@ export class World {
   nowMs = 1
   readonly model = new Model()
   readonly queues: Sent[][]
-  tables = new Tables()
+  tables = createTables()
   dispatcher: Dispatcher
   isCalm = false
   /** Cases that were reached. */
@@ -100,7 +99,7 @@ export class World {
     const entry = { bytes: encodeCommand(command), timeMs: this.nowMs }
     this.#tail.push(entry)
     const changed = applyEntry(this.tables, entry)
-    if (this.tables.takeMovedBack().length > 0) this.arrived()
+    if (this.tables.movedBack.splice(0).length > 0) this.arrived()
     if (this.#dice.chance(0.05)) this.#checkpoint()
     return changed
   }
@@ -141,8 +140,8 @@ export class World {
       if (i < kept) apply()
     }
     if (crashes) {
-      const tables = new Tables()
-      for (const { key, value } of this.#database.values()) loadRecord(tables, key, value!)
+      const tables = createTables()
+      for (const { key, value } of this.#database.values()) tables.load(key, value!)
       for (const entry of this.#tail) applyEntry(tables, entry)
       if (textOf(tables) !== textOf(this.tables))
         this.model.violations.push('a member has another state after its restart')
@@ -153,7 +152,7 @@ export class World {
 
   #checkpoint(): void {
     const changes: KeyValueChange[] = []
-    takeDirtyRecords(this.tables, changes)
+    this.tables.notify('save', changes)
     for (const change of changes)
       if (change.value === null) this.#database.delete(change.key.toString())
       else this.#database.set(change.key.toString(), change)

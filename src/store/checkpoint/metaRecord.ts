@@ -1,0 +1,48 @@
+import type { KeyValueChange } from '../database/keyValueStore.ts'
+import type { StoredAt } from '../dates.ts'
+import type { DataVersion } from '../state/types.ts'
+import { RecordKind } from './tablesCodec.ts'
+
+/** The only record of kind M. */
+export interface MetaRecord {
+  /**
+   * Version of this format: 2 if the group uses light queues, which programs of version 1 would
+   * lose; 3 if it has a history; 4 if its offsets have gaps or will have.
+   */
+  version: 1 | 2 | 3 | 4
+  /** Whether the group uses light queues; from version 3 on. */
+  light?: boolean
+  /** Whether the group has a history; from version 4 on. */
+  history?: boolean
+  /** Last entry that tables and queues contain. */
+  appliedIndex: number
+  /** End of that entry in the log, in bytes. */
+  appliedPosition: number
+  /**
+   * Last entry that the queues contain while they are being rebuilt under a state that came with a
+   * snapshot. Absent otherwise.
+   */
+  queuesIndex?: number
+  /** Last entry whose queue units are fdatasynced. A start after a power loss returns to it. */
+  syncedIndex: number
+  /** Last entry up to which the key index is complete. */
+  indexedIndex: number
+  bootId: string
+  /** Set by an orderly stop: everything is fdatasynced. */
+  clean: boolean
+  /** Size of the queues' files in units, fixed for their lifetime. Absent: as configured. */
+  queueFileUnits?: number
+  /** For offline tools, which rebuild queues without the broker's configuration. */
+  delayLevelsMs?: readonly number[]
+  timeMs: number
+  /** Absent in older records: store times were the entries' times. */
+  stored?: StoredAt
+  topicsVersion: DataVersion
+  groupsVersion: DataVersion
+  brokerConfigVersion: DataVersion
+  trim: { index: number; position: number }
+}
+
+export function encodeMeta(meta: MetaRecord): KeyValueChange {
+  return { key: Buffer.from(RecordKind.meta), value: Buffer.from(JSON.stringify(meta)) }
+}

@@ -1,0 +1,65 @@
+import { isCompacted } from '../../protocol/index.ts'
+import type { TopicsView } from '../metadata/topics.ts'
+import { isLastCopy } from '../state/carried.ts'
+import type { SharesView } from '../state/shares.ts'
+import { command, type Table } from '../state/table.ts'
+import type { ValueTables } from '../values/table.ts'
+import { CompactedTable, type CompactedView, type LastRef } from './compactedTable.ts'
+import { COMPACTED_KEY_RECORD, COMPACTED_TOPIC_RECORD } from './records.ts'
+import { WaitingValues } from './waitingValues.ts'
+
+export interface Own {
+  readonly compacted: CompactedTable
+  readonly waitingValues: WaitingValues
+}
+
+export interface View {
+  readonly compacted: CompactedView
+  /** Delayed, timed and transactional values of compacted topics. */
+  readonly waitingValues: { readonly counts: SharesView; readonly bytes: number }
+}
+
+export interface Log {
+  readonly lookups: {
+    readonly endPosition: number
+    readonly lastMessages: { firstPlace(before: number): Promise<number> }
+  }
+}
+
+/** It has no `save`: checkpoint.ts merges its changes with the records, which takes reads. */
+export const compactionTable = {
+  create({ valueTable }): Own {
+    const compacted = new CompactedTable()
+    return { compacted, waitingValues: new WaitingValues(compacted, valueTable) }
+  },
+  view: ({ compacted, waitingValues }): View => ({ compacted, waitingValues }),
+  commands: {
+    /** Forgets keys of a compacted topic whose last messages, tombstones, are still these. */
+    forgetKeys: command({
+      number: 60,
+      apply({ compacted }: Own, { topic, lasts }: { topic: string; lasts: readonly LastRef[] }) {
+        compacted.forget(topic, lasts)
+        return true
+      }
+    })
+  },
+  records: {
+    [COMPACTED_TOPIC_RECORD]: {
+      load: ({ compacted }, key, value) => compacted.load(key, value),
+      isCumulative: true
+    },
+    [COMPACTED_KEY_RECORD]: {}
+  },
+  // A request that crossed the topic's creation must not end its compaction.
+  rejectsTopic: ({ compacted }, { topicName, attributes }) =>
+    compacted.has(topicName) && !isCompacted(attributes),
+  topicPut({ compacted, topicsVersion }, { topicName, attributes }) {
+    if (!compacted.has(topicName) && isCompacted(attributes))
+      compacted.create(topicName, topicsVersion.counter)
+  },
+  topicDeleted: ({ compacted }, topic) => compacted.remove(topic),
+  copyApplied({ compacted }, copy) {
+    if (isLastCopy(copy)) compacted.carried(copy)
+  },
+  pinned: (_, { lookups }) => lookups.lastMessages.firstPlace(lookups.endPosition)
+} satisfies Table<Own & ValueTables & TopicsView, Log>

@@ -1,0 +1,55 @@
+/** Epochs of the log and of topics, and the gaps that they leave. All are saved as values. */
+import type { OffsetsView } from '../metadata/offsets.ts'
+import type { TopicsView } from '../metadata/topics.ts'
+import { command, type Table } from '../state/table.ts'
+import type { ValueTables } from '../values/table.ts'
+import { EPOCHS_ROOM, type Epoch, type EpochsView, EpochTable } from './epochs.ts'
+import { GAPS_ROOM, type GapsView, GapTable } from './offsetGaps.ts'
+import { TopicEpochs, type TopicEpochsView, topicRecordsOf } from './topicEpochs.ts'
+
+export interface Own {
+  readonly epochs: EpochTable
+  readonly gaps: GapTable
+}
+
+export interface ForksView {
+  readonly epochs: EpochsView
+  /** Offsets that queues have skipped. `Store.queues` computes with them. */
+  readonly gaps: GapsView
+}
+
+export const epochTable = {
+  create({ valueTable }): Own {
+    const epochs = new EpochTable((key, value) => valueTable.put(EPOCHS_ROOM, key, value))
+    const gaps = new GapTable((key, value) => valueTable.put(GAPS_ROOM, key, value))
+    valueTable.watch(EPOCHS_ROOM, (key, value) => epochs.load(key, value))
+    valueTable.watch(GAPS_ROOM, (key, value) => gaps.load(key, value))
+    return { epochs, gaps }
+  },
+  view: ({ epochs, gaps }): ForksView => ({ epochs, gaps }),
+  commands: {
+    /** Begins an epoch after a fork (R-F2). Members that do not know epochs stop here. */
+    beginEpoch: command({
+      number: 80,
+      apply({ epochs }: Own, epoch: Epoch) {
+        epochs.begin(epoch)
+        return true
+      }
+    })
+  },
+  topicDeleted: ({ gaps }, topic) => gaps.remove(topic),
+  invariants: {
+    'an epoch has begun': ({ epochs }) => epochs.current !== null && !epochs.isDue
+  }
+} satisfies Table<Own & ValueTables>
+
+export const topicEpochTable = {
+  create: (tables): { readonly topicEpochs: TopicEpochs } => ({
+    topicEpochs: new TopicEpochs(topicRecordsOf(tables))
+  }),
+  view: ({ topicEpochs }): { readonly topicEpochs: TopicEpochsView } => ({ topicEpochs }),
+  topicPut: ({ topicEpochs }, { topicName }) => topicEpochs.topicPut(topicName),
+  deletingTopic: (tables, topic, endOffset, { end }) =>
+    tables.topicEpochs.advance(topic, end, endOffset, tables.groupsOf(topic)),
+  topicDeleted: ({ topicEpochs }) => topicEpochs.evict()
+} satisfies Table<{ readonly topicEpochs: TopicEpochs } & ValueTables & TopicsView & OffsetsView>

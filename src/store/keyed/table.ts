@@ -1,0 +1,102 @@
+import { isOrderedByKey } from '../../protocol/index.ts'
+import type { LocksView } from '../locks/table.ts'
+import type { GroupsView } from '../metadata/groups.ts'
+import { type OffsetTables, offsetOf, putOffset } from '../metadata/offsets.ts'
+import type { TopicsView } from '../metadata/topics.ts'
+import { orderFreeMs, type PopOrderTable } from '../pop/popOrders.ts'
+import { type Backlog, command, type EntryInfo, type Table } from '../state/table.ts'
+import {
+  firstOpen,
+  KEYED_RECORD,
+  type KeyedChange,
+  type KeyedProgress,
+  KeyedTable,
+  type KeyedView
+} from './keyed.ts'
+
+export interface Own {
+  readonly keyed: KeyedTable
+}
+
+export interface View {
+  /** Progress in topics that are ordered by key. */
+  readonly keyed: KeyedView
+  /** Returns groups that have an ordered batch for any queue, or a key with open messages. */
+  groupsWithOrders(): ReadonlySet<string>
+}
+
+export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, LocksView {
+  readonly orders: PopOrderTable
+}
+
+function ordersTopic({ topics }: Needs, topic: string): boolean {
+  return isOrderedByKey(topics.get(topic)?.attributes)
+}
+
+function apply(tables: Needs, { change }: { change: KeyedChange }, { timeMs }: EntryInfo): boolean {
+  const { topic, group } = change
+  if (!ordersTopic(tables, topic) || !tables.groups.has(group)) return false
+  for (const [queueId, offset] of change.expected) {
+    const queue = { group, topic, queueId }
+    const isBlocked =
+      orderFreeMs(tables.orders.find(queue)) > timeMs ||
+      tables.lockOwner(group, queue, timeMs) !== null
+    if (isBlocked || offsetOf(tables, queue) !== offset) return false
+  }
+  if (!tables.keyed.change(change, timeMs)) return false
+  for (const [queueId] of change.expected) tables.orders.forget({ group, topic, queueId })
+  for (const [queueId, offset] of change.offsets)
+    putOffset(tables, { group, topic, queueId }, offset)
+  return true
+}
+
+/** A record does not say where its waiting messages lie, so all of them count. */
+function backlogOf({ topic, group, keys }: KeyedProgress, from: number, to: number): Backlog {
+  let messages = 0
+  let firstPosition = to
+  for (const key of keys.values()) {
+    const out = key.out?.messages.filter(({ position }) => position >= from && position < to) ?? []
+    const waiting = key.next < to ? Math.max(key.waiting, key.isRewound ? 1 : 0) : 0
+    messages += out.length + waiting
+    if (out.length + waiting > 0)
+      firstPosition = Math.min(firstPosition, Math.max(from, firstOpen(key)))
+  }
+  return { topic, group, messages, firstPosition }
+}
+
+export const keyedTable = {
+  create: (): Own => ({ keyed: new KeyedTable() }),
+  view: ({ keyed, orders }): View => ({
+    keyed,
+    groupsWithOrders() {
+      const groups = orders.groups()
+      for (const { group, keys } of keyed.all()) if (keys.size > 0) groups.add(group)
+      return groups
+    }
+  }),
+  commands: {
+    /** Changes a group's progress in a topic that is ordered by key, and its consumer offsets. */
+    keyedChange: command({ number: 46, apply })
+  },
+  records: {
+    [KEYED_RECORD]: {
+      load: ({ keyed }, key, value) => keyed.load(key.toString('utf8', 1), value)
+    }
+  },
+  save: ({ keyed }, into) => keyed.capture(into),
+  topicPut({ keyed }, { topicName, attributes }) {
+    if (!isOrderedByKey(attributes)) keyed.remove(undefined, topicName)
+  },
+  groupDeleted: ({ keyed }, group) => keyed.remove(group, undefined),
+  offsetsDeleted: ({ keyed }, group, topic) => keyed.remove(group, topic),
+  progressReplaced: ({ keyed }, topic, group) => keyed.forget(topic, group),
+  isDelivering: ({ keyed }, topic, group, sinceMs) =>
+    (keyed.find(topic, group)?.timeMs ?? Number.NEGATIVE_INFINITY) >= sinceMs,
+  ordersTopic,
+  cursorOf: ({ keyed }, topic, group) => keyed.find(topic, group)?.cursor,
+  backlogsIn: ({ keyed }, from, to) => Array.from(keyed.all(), each => backlogOf(each, from, to)),
+  invariants: {
+    'only keys have failures': ({ keyed }) =>
+      keyed.shares.total > 0 || keyed.failureShares.total === 0
+  }
+} satisfies Table<Needs>

@@ -1,0 +1,85 @@
+import { topicTypeOf } from '../../protocol/index.ts'
+import type { GapTable } from '../epochs/offsetGaps.ts'
+import type { GroupsView } from '../metadata/groups.ts'
+import { type OffsetTables, setLightOffset } from '../metadata/offsets.ts'
+import type { TopicsView } from '../metadata/topics.ts'
+import type { PopOrderTable } from '../pop/popOrders.ts'
+import { command, type Table } from '../state/table.ts'
+import type { TrimView } from '../state/trims.ts'
+import type { LightDrop, LightSubscribe, TakenOver } from './lightChanges.ts'
+import { LIGHT_BLOCK_RECORD, LIGHT_RECORD } from './lightCodec.ts'
+import { LIGHT_JOURNAL_RECORD } from './lightJournal.ts'
+import { LightTable, type LightView } from './lightTable.ts'
+
+export interface Needs extends OffsetTables, TopicsView, GroupsView, TrimView {
+  readonly secret: string
+  readonly gaps: GapTable
+  readonly orders: PopOrderTable
+}
+
+function begin({ light }: Needs, _: object): boolean {
+  if (light.isOn) return false
+  light.isOn = true
+  return true
+}
+
+function subscribe(tables: Needs, { subscribe }: { subscribe: LightSubscribe }): boolean {
+  const { group } = subscribe
+  if (!tables.groups.has(group)) return false
+  let any = tables.light.subscribe(subscribe)
+  for (const [topic, offset] of subscribe.offsets)
+    any = setLightOffset(tables, { group, topic, queueId: 0, offset }, true) || any
+  return any
+}
+
+function drop({ light, orders }: Needs, { drops }: { drops: readonly LightDrop[] }): boolean {
+  let any = false
+  for (const drop of drops) {
+    const groups = light.groupsOf(drop.name)
+    if (!light.drop(drop)) continue
+    for (const group of groups) orders.forget({ group, topic: drop.name, queueId: 0 })
+    any = true
+  }
+  return any
+}
+
+export const lightTable = {
+  create: ({ secret, gaps }): { readonly light: LightTable } => ({
+    light: new LightTable(secret, gaps)
+  }),
+  view: ({ light }): { readonly light: LightView } => ({ light }),
+  commands: {
+    /**
+     * From here on, messages reach the light queues that they name. Members that do not know light
+     * queues stop here, rather than lose them.
+     */
+    beginLight: command({ number: 50, apply: begin }),
+    lightSubscribe: command({ number: 51, apply: subscribe }),
+    lightDrop: command({ number: 52, apply: drop })
+  },
+  records: {
+    [LIGHT_RECORD]: { load: ({ light }, key, value) => light.load(key, value), isCumulative: true },
+    [LIGHT_JOURNAL_RECORD]: {
+      load: ({ light }, key, value) => light.loadJournal(key, value),
+      isCumulative: true
+    },
+    [LIGHT_BLOCK_RECORD]: {}
+  },
+  save: ({ light }, into) => light.capture(into),
+  saved: ({ light }) => light.flushed(),
+  loaded: ({ light }) => light.loaded(),
+  changes: {
+    /** Clients that lost a light queue to another one. */
+    takenOver: ({ light }): readonly TakenOver[] => light.takeTakenOver()
+  },
+  deletingTopic({ topics, light, orders }, topic) {
+    if (topicTypeOf(topics.get(topic)) !== 'LITE') return
+    light.forgetParent(topic)
+    orders.removeLite(topic)
+  },
+  groupDeleted: ({ light }, group) => light.endGroup(group),
+  trimmed(tables) {
+    tables.light.startPosition = tables.keptFrom(0)
+  },
+  invariants: { 'subscriptions are counted': ({ light }) => light.subscriptions >= 0 }
+} satisfies Table<Needs>

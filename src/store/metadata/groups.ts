@@ -1,0 +1,58 @@
+/** Settings of consumer groups. Record: G group → JSON. */
+import { jsonRecords, RecordMap } from '../state/recordMap.ts'
+import { command, type Dispatcher, type EntryInfo, type Table } from '../state/table.ts'
+import type { DataVersion, GroupSettings } from '../state/types.ts'
+import { deleteOffsets, type OffsetTables } from './offsets.ts'
+import { advance, newVersion } from './version.ts'
+
+const RECORD = 'G'
+
+export interface GroupsView {
+  readonly groups: ReadonlyMap<string, GroupSettings>
+  readonly groupsVersion: Readonly<DataVersion>
+}
+
+export interface Own {
+  readonly groupRecords: RecordMap<GroupSettings>
+  readonly groupsVersion: DataVersion
+}
+
+export interface Needs extends Own, OffsetTables, Dispatcher {}
+
+function putGroup(
+  { groupRecords, groupsVersion }: Needs,
+  { group, ifAbsent }: { group: GroupSettings; ifAbsent?: boolean },
+  { timeMs }: EntryInfo
+): boolean {
+  if (ifAbsent === true && groupRecords.entries.has(group.groupName)) return false
+  groupRecords.set(group.groupName, group)
+  return advance(groupsVersion, timeMs)
+}
+
+function deleteGroup(
+  tables: Needs,
+  { group, cleanOffsets }: { group: string; cleanOffsets?: boolean },
+  { timeMs }: EntryInfo
+): boolean {
+  const hadOffsets = cleanOffsets === true && deleteOffsets(tables, { group })
+  tables.notify('groupDeleted', group)
+  return tables.groupRecords.delete(group) ? advance(tables.groupsVersion, timeMs) : hadOffsets
+}
+
+export const groupTable = {
+  create: (): Own => ({
+    groupRecords: new RecordMap(RECORD, jsonRecords()),
+    groupsVersion: newVersion()
+  }),
+  view: ({ groupRecords, groupsVersion }): GroupsView => ({
+    groups: groupRecords.entries,
+    groupsVersion
+  }),
+  commands: {
+    putGroup: command({ number: 3, apply: putGroup }),
+    /** Removes the settings, and with `cleanOffsets` the offsets (RocketMQ's deleteSubGroup). */
+    deleteGroup: command({ number: 4, apply: deleteGroup })
+  },
+  records: { [RECORD]: { load: ({ groupRecords }, key, value) => groupRecords.load(key, value) } },
+  save: ({ groupRecords }, into) => groupRecords.save(into)
+} satisfies Table<Needs>

@@ -1,0 +1,189 @@
+/** Consumer offsets. Those of light queues are stored with their queues. */
+import type { LightTable } from '../light/lightTable.ts'
+import { RecordMap } from '../state/recordMap.ts'
+import { command, type Dispatcher, type Table } from '../state/table.ts'
+import type { ConsumerOffset, GroupQueue } from '../state/types.ts'
+import { decodeOffsets, decodeRecord, encodeOffsets, encodeRecord } from './offsetsCodec.ts'
+
+const RECORD = 'O'
+
+export interface OffsetsView {
+  /** Keyed by `topic@group`, as in consumerOffset.json, then by queue id. */
+  readonly offsets: ReadonlyMap<string, ReadonlyMap<number, number>>
+  /** Returns -1 if the group has no offset for the queue. */
+  consumerOffset(group: string, topic: string, queueId: number): number
+  /** Returns groups that have an offset for the topic. */
+  groupsOf(topic: string): string[]
+  /** Returns topics for which the group has an offset. */
+  topicsOf(group: string): string[]
+}
+
+export interface Own {
+  readonly offsetRecords: RecordMap<Map<number, number>>
+  /** Becomes `Applied.offsetsBack`. */
+  movedBack: ConsumerOffset[]
+}
+
+/** What a table needs to call the functions of this file. */
+export interface OffsetTables extends Own, Dispatcher {
+  readonly light: LightTable
+}
+
+export interface Offsets {
+  offsets: readonly ConsumerOffset[]
+}
+
+function offsetsKey(topic: string, group: string): string {
+  return `${topic}@${group}`
+}
+
+/** Returns -1 if the group has no offset for the queue. */
+export function offsetOf(tables: OffsetTables, { group, topic, queueId }: GroupQueue): number {
+  if (tables.light.has(topic)) return tables.light.offset(group, topic)
+  return tables.offsetRecords.entries.get(offsetsKey(topic, group))?.get(queueId) ?? -1
+}
+
+/** Sets a consumer offset, and nothing that depends on it. Not for light queues. */
+export function putOffset({ offsetRecords }: Own, queue: GroupQueue, offset: number): void {
+  const key = offsetsKey(queue.topic, queue.group)
+  const queues = offsetRecords.entries.get(key) ?? new Map<number, number>()
+  offsetRecords.set(key, queues.set(queue.queueId, offset))
+}
+
+/** Moves an offset for a pop. Returns false if it was set meanwhile: that value stays. */
+export function moveOffset(
+  tables: OffsetTables,
+  queue: GroupQueue,
+  expected: number,
+  next: number
+): boolean {
+  const { group, topic } = queue
+  if (offsetOf(tables, queue) !== expected) return false
+  if (next === expected) return true
+  if (tables.light.has(topic)) return tables.light.putOffset(group, topic, next)
+  tables.notify('progressReplaced', topic, group)
+  putOffset(tables, queue, next)
+  return true
+}
+
+function setOffset(tables: OffsetTables, target: ConsumerOffset, mayGoBack: boolean): boolean {
+  const { group, topic, queueId, offset } = target
+  if (tables.light.has(topic)) return setLightOffset(tables, target, mayGoBack)
+  const before = tables.offsetRecords.entries.get(offsetsKey(topic, group))?.get(queueId)
+  // The first offset of a new queue replaces no progress. A reset does, even to the same offset: a
+  // stuck message may have kept it there.
+  const isSet = mayGoBack || (before !== undefined && offset > before)
+  if (isSet && tables.notify('progressReplaced', topic, group)) tables.movedBack.push(target)
+  if (before !== undefined && (mayGoBack ? before === offset : before >= offset)) return false
+  putOffset(tables, target, offset)
+  if (mayGoBack && (tables.notify('offsetReset', target) || offset < (before ?? offset)))
+    tables.movedBack.push(target)
+  return true
+}
+
+/** Returns whether the offset changed. */
+export function setLightOffset(
+  tables: OffsetTables,
+  target: ConsumerOffset,
+  mayGoBack: boolean
+): boolean {
+  const { group, topic, offset } = target
+  const before = tables.light.offset(group, topic)
+  if (mayGoBack ? before === offset : before >= offset) return false
+  if (!tables.light.putOffset(group, topic, offset)) return false
+  if (mayGoBack && (tables.notify('offsetReset', target) || offset < before))
+    tables.movedBack.push(target)
+  return true
+}
+
+function setAll(tables: OffsetTables, { offsets }: Offsets, mayGoBack: boolean): boolean {
+  let any = false
+  for (const offset of offsets) any = setOffset(tables, offset, mayGoBack) || any
+  return any
+}
+
+/** Without `topic`, deletes all offsets of the group. Without `group`, those of all groups. */
+export function deleteOffsets(
+  tables: OffsetTables,
+  { group, topic }: { group?: string; topic?: string }
+): boolean {
+  const { light, offsetRecords } = tables
+  let any = false
+  if (topic === undefined && group !== undefined) light.forgetOffsets(group)
+  if (topic !== undefined && light.has(topic))
+    for (const each of group === undefined ? light.groupsOf(topic) : [group])
+      any = light.putOffset(each, topic, -1) || any
+  tables.notify('offsetsDeleted', group, topic)
+  for (const key of offsetRecords.entries.keys()) {
+    if (topic !== undefined && !key.startsWith(`${topic}@`)) continue
+    if (group !== undefined && !key.endsWith(`@${group}`)) continue
+    any = offsetRecords.delete(key)
+  }
+  return any
+}
+
+function viewOf(tables: OffsetTables): OffsetsView {
+  const offsets = tables.offsetRecords.entries
+  return {
+    offsets,
+    consumerOffset: (group, topic, queueId) => offsetOf(tables, { group, topic, queueId }),
+    groupsOf(topic) {
+      if (tables.light.has(topic)) return tables.light.groupsOf(topic)
+      const prefix = `${topic}@`
+      const found: string[] = []
+      for (const key of offsets.keys())
+        if (key.startsWith(prefix)) found.push(key.slice(prefix.length))
+      return found
+    },
+    topicsOf(group) {
+      const suffix = `@${group}`
+      const found: string[] = []
+      for (const key of offsets.keys())
+        if (key.endsWith(suffix)) found.push(key.slice(0, -suffix.length))
+      return found
+    }
+  }
+}
+
+const codec = {
+  encode: ({ offsets }: Offsets) => encodeOffsets(offsets),
+  decode: (bytes: Buffer) => ({ offsets: decodeOffsets(bytes) })
+}
+
+export const offsetTable = {
+  create: (): Own => ({
+    offsetRecords: new RecordMap<Map<number, number>>(RECORD, {
+      encode: encodeRecord,
+      decode: decodeRecord
+    }),
+    movedBack: []
+  }),
+  view: viewOf,
+  commands: {
+    /** Commits consumed offsets. They only move forward: a lower one changes nothing. */
+    commitOffsets: command({
+      number: 5,
+      codec,
+      apply: (tables: OffsetTables, body: Offsets) => setAll(tables, body, false)
+    }),
+    /** Overwrites offsets, also backwards: for resets, clones, and explicit commits of clients. */
+    setOffsets: command({
+      number: 6,
+      codec,
+      apply: (tables: OffsetTables, body: Offsets) => setAll(tables, body, true)
+    }),
+    deleteOffsets: command({ number: 7, apply: deleteOffsets })
+  },
+  records: {
+    [RECORD]: { load: ({ offsetRecords }, key, value) => offsetRecords.load(key, value) }
+  },
+  save: ({ offsetRecords }, into) => offsetRecords.save(into),
+  changes: {
+    /** Consumer offsets that were set back, or whose setting ended an ordered delivery. */
+    offsetsBack(tables): readonly ConsumerOffset[] {
+      const moved = tables.movedBack
+      if (moved.length > 0) tables.movedBack = []
+      return moved
+    }
+  }
+} satisfies Table<OffsetTables>

@@ -1,0 +1,92 @@
+/** Settings of topics. Record: T topic → JSON. */
+import { isGroupTopic } from '../../protocol/index.ts'
+import { jsonRecords, RecordMap } from '../state/recordMap.ts'
+import { command, type Dispatcher, type EntryInfo, type Table } from '../state/table.ts'
+import type { DataVersion, QueueRef, TopicSettings } from '../state/types.ts'
+import { deleteOffsets, type OffsetTables } from './offsets.ts'
+import { advance, newVersion } from './version.ts'
+
+const RECORD = 'T'
+
+export interface TopicsView {
+  readonly topics: ReadonlyMap<string, TopicSettings>
+  /** Number of topics that belong to groups: %RETRY% and %DLQ%. */
+  readonly groupTopics: number
+  readonly topicsVersion: Readonly<DataVersion>
+}
+
+export interface Own {
+  readonly topicRecords: RecordMap<TopicSettings>
+  groupTopics: number
+  readonly topicsVersion: DataVersion
+}
+
+export interface Needs extends Own, OffsetTables, Dispatcher {}
+
+function putTopic(
+  tables: Needs,
+  { topic, ifAbsent }: { topic: TopicSettings; ifAbsent?: boolean },
+  { timeMs }: EntryInfo
+): boolean {
+  const exists = tables.topicRecords.entries.has(topic.topicName)
+  if ((ifAbsent === true && exists) || tables.notify('rejectsTopic', topic)) return false
+  tables.notify('topicPut', topic)
+  if (!exists && isGroupTopic(topic.topicName)) tables.groupTopics += 1
+  tables.topicRecords.set(topic.topicName, topic)
+  return advance(tables.topicsVersion, timeMs)
+}
+
+function deleteTopic(
+  tables: Needs,
+  { topic, endOffset = null }: { topic: string; endOffset?: number | null },
+  entry: EntryInfo
+): boolean {
+  tables.notify('deletingTopic', topic, endOffset, entry)
+  const hadOffsets = deleteOffsets(tables, { topic })
+  const existed = tables.topicRecords.delete(topic)
+  if (existed && isGroupTopic(topic)) tables.groupTopics -= 1
+  tables.notify('topicDeleted', topic, entry)
+  return existed ? advance(tables.topicsVersion, entry.timeMs) : hadOffsets
+}
+
+export const topicTable = {
+  create: (): Own => ({
+    topicRecords: new RecordMap(RECORD, jsonRecords()),
+    groupTopics: 0,
+    topicsVersion: newVersion()
+  }),
+  view: ({ topicRecords, groupTopics, topicsVersion }): TopicsView => ({
+    topics: topicRecords.entries,
+    groupTopics,
+    topicsVersion
+  }),
+  commands: {
+    /** `ifAbsent`: keeps an existing topic, because two senders may create it at the same time. */
+    putTopic: command({ number: 1, apply: putTopic }),
+    /**
+     * Removes the settings, the queues and all consumer offsets of the topic, and begins its next
+     * epoch at `endOffset`, which the leader fills in. null, and absent in old logs: no new epoch.
+     */
+    deleteTopic: command({ number: 2, apply: deleteTopic }),
+    /**
+     * Starts empty queues at these offsets: they were imported and their earlier messages are gone,
+     * or they continue those of a deleted topic. Queues are no table: machine.ts applies it.
+     */
+    beginQueues: command({
+      number: 14,
+      apply: (_: Needs, _body: { queues: readonly (QueueRef & { offset: number })[] }) => true
+    })
+  },
+  records: {
+    [RECORD]: {
+      load(tables, key, value) {
+        if (isGroupTopic(tables.topicRecords.load(key, value))) tables.groupTopics += 1
+      }
+    }
+  },
+  save: ({ topicRecords }, into) => topicRecords.save(into),
+  invariants: {
+    'topics of groups are among the topics': ({ groupTopics, topicRecords }) =>
+      groupTopics >= 0 && groupTopics <= topicRecords.entries.size
+  }
+} satisfies Table<Needs>

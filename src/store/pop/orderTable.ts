@@ -1,0 +1,65 @@
+import type { GroupsView } from '../metadata/groups.ts'
+import { moveOffset, type OffsetTables, offsetOf } from '../metadata/offsets.ts'
+import type { TopicsView } from '../metadata/topics.ts'
+import { command, type Table } from '../state/table.ts'
+import {
+  POP_ORDER_RECORD,
+  type PopOrder,
+  type PopOrderAck,
+  type PopOrderChange,
+  PopOrderTable,
+  type PopOrderTake
+} from './popOrders.ts'
+import type { PopQueueRef } from './popTypes.ts'
+
+export interface PopOrdersView {
+  /** Returns the current batch of the group's ordered pops. */
+  popOrder(queue: PopQueueRef): PopOrder | undefined
+}
+
+export interface Own {
+  readonly orders: PopOrderTable
+}
+
+export interface Needs extends Own, OffsetTables, TopicsView, GroupsView {}
+
+function take(tables: Needs, { take }: { take: PopOrderTake }): boolean {
+  const exists = tables.light.has(take.topic) || tables.topics.has(take.topic)
+  if (!exists || !tables.groups.has(take.group)) return false
+  if (tables.notify('ordersTopic', take.topic)) return false
+  if (!moveOffset(tables, take, take.expectedOffset, take.startOffset)) return false
+  tables.orders.take(take)
+  return true
+}
+
+function acknowledge(tables: Needs, { ack }: { ack: PopOrderAck }): boolean {
+  const before = offsetOf(tables, ack)
+  const next = tables.orders.acknowledge(ack)
+  if (next < 0) return false
+  if (next > before) moveOffset(tables, ack, before, next)
+  return true
+}
+
+function change({ orders }: Needs, { change }: { change: PopOrderChange }): boolean {
+  return orders.change(change)
+}
+
+export const popOrderTable = {
+  create: (): Own => ({ orders: new PopOrderTable() }),
+  view: ({ orders }): PopOrdersView => ({ popOrder: queue => orders.find(queue) }),
+  commands: {
+    popOrderTake: command({ number: 43, apply: take }),
+    popOrderAck: command({ number: 44, apply: acknowledge }),
+    popOrderChange: command({ number: 45, apply: change })
+  },
+  records: {
+    [POP_ORDER_RECORD]: {
+      load: ({ orders }, key, value) => orders.records.load(key, value),
+      isCumulative: true
+    }
+  },
+  save: ({ orders }, into) => orders.records.save(into),
+  groupDeleted: ({ orders }, group) => orders.remove(group, undefined),
+  offsetsDeleted: ({ orders }, group, topic) => orders.remove(group, topic),
+  offsetReset: ({ orders }, queue) => orders.forget(queue)
+} satisfies Table<Needs>

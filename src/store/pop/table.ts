@@ -1,0 +1,111 @@
+import type { HistoryView } from '../history/history.ts'
+import type { GroupsView } from '../metadata/groups.ts'
+import { moveOffset, type OffsetTables } from '../metadata/offsets.ts'
+import type { TopicsView } from '../metadata/topics.ts'
+import { isLastCopy, readCarried } from '../state/carried.ts'
+import { command, type Table } from '../state/table.ts'
+import type { TrimView } from '../state/trims.ts'
+import { type PopCheckpoint, PopTable, type PopView } from './pop.ts'
+import {
+  decodeAcks,
+  decodeChange,
+  decodeCheckpointRecord,
+  decodeTake,
+  encodeAcks,
+  encodeChange,
+  encodeTake,
+  POP_RECORD
+} from './popCodec.ts'
+import type { PopAck, PopChange, PopTake } from './popTypes.ts'
+
+export interface Own {
+  readonly pops: PopTable
+}
+
+export interface View {
+  /** Messages that were popped and not acknowledged. */
+  readonly pops: PopView
+}
+
+export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, TrimView {
+  readonly history: HistoryView
+}
+
+function popTake(tables: Needs, { take }: { take: PopTake }): boolean {
+  // The topic or group was deleted meanwhile, and its messages in flight with it.
+  if (!tables.topics.has(take.topic) || !tables.groups.has(take.group)) return false
+  // The topic got its attribute while the pop was under way.
+  if (take.gateway !== undefined && tables.notify('ordersTopic', take.topic)) return false
+  moveOffset(tables, take, take.expectedOffset, take.nextOffset)
+  if (take.offsets.length > 0) tables.pops.add(take)
+  return true
+}
+
+function popAcks({ pops }: Needs, { acks }: { acks: readonly PopAck[] }): boolean {
+  let any = false
+  for (const ack of acks) any = pops.acknowledge(ack) || any
+  return any
+}
+
+function popChange({ pops }: Needs, { change }: { change: PopChange }): boolean {
+  return pops.change(change)
+}
+
+/** Consumers of a history always have old messages in flight. The bucket keeps those. */
+function pinned({ pops, history, trim }: Needs): number {
+  if (!history.isOn) return pops.oldestPosition
+  let position = Number.POSITIVE_INFINITY
+  for (const { oldestPosition } of pops.all())
+    if (oldestPosition >= trim.position) position = Math.min(position, oldestPosition)
+  return position
+}
+
+export const popTable = {
+  create: (): Own => ({ pops: new PopTable() }),
+  view: ({ pops }): View => ({ pops }),
+  commands: {
+    /** Puts messages of a queue in flight for a pop, and moves the group's offset past them. */
+    popTake: command({
+      number: 40,
+      apply: popTake,
+      codec: { encode: ({ take }) => encodeTake(take), decode: b => ({ take: decodeTake(b) }) }
+    }),
+    /** Ends messages in flight: consumed, or stored again in the same entry. Ignores others. */
+    popAcks: command({
+      number: 41,
+      apply: popAcks,
+      codec: { encode: ({ acks }) => encodeAcks(acks), decode: b => ({ acks: decodeAcks(b) }) }
+    }),
+    /** Gives a message in flight a new invisible time, and so a new handle. */
+    popChange: command({
+      number: 42,
+      apply: popChange,
+      codec: {
+        encode: ({ change }) => encodeChange(change),
+        decode: bytes => ({ change: decodeChange(bytes) })
+      }
+    })
+  },
+  records: {
+    [POP_RECORD]: {
+      load: ({ pops }, key, value) => pops.load(key, value),
+      isCumulative: true,
+      namesCopy: (key, value) => decodeCheckpointRecord(key, value).copies !== undefined
+    }
+  },
+  save: ({ pops }, into) => pops.capture(into),
+  changes: {
+    /** Batches that pops took. */
+    pops: ({ pops }): readonly PopCheckpoint[] => pops.takeAdded()
+  },
+  topicDeleted: ({ pops }, topic) => pops.remove(queue => queue.topic === topic),
+  groupDeleted: ({ pops }, group) => pops.remove(queue => queue.group === group),
+  copyApplied({ pops }, copy) {
+    if (isLastCopy(copy)) return
+    const { queueOffset, checkpoint } = readCarried(copy)
+    if (checkpoint !== null) pops.carried(checkpoint, queueOffset, copy.physicalOffset)
+  },
+  oldestReadable: ({ pops }) => pops.oldestPosition,
+  pinned,
+  invariants: { 'each queue with a pop has a checkpoint': ({ pops }) => pops.count >= pops.queues }
+} satisfies Table<Needs>

@@ -1,0 +1,151 @@
+/**
+ * What a feature gives the store to keep replicated state. tableList.ts lists all tables, and
+ * locks/table.ts is a small example.
+ *
+ * A table is a constant without state. `create` puts its state into the object that all tables
+ * share, and every function gets that object. Its type `T` lists the members that the table uses.
+ */
+import type { KeyValueChange } from '../database/keyValueStore.ts'
+import type { StoredMessageView } from '../storedMessageView.ts'
+import type { CommandResult, GroupQueue, TopicSettings } from './types.ts'
+
+/** The log entry of a command. Its effect may depend on this time, never on a clock (R-A4). */
+export interface EntryInfo {
+  readonly timeMs: number
+  /** Log positions of the entry's first byte, and of its end. */
+  readonly position: number
+  readonly end: number
+}
+
+export interface CommandType<T, Body> {
+  /** Type number in the log. Never reused, because old logs contain it. */
+  readonly number: number
+  /** Binary format of a frequent command. Default: JSON. */
+  readonly codec?: {
+    encode(body: Body): Buffer
+    decode(bytes: Buffer): NoInfer<Body>
+  }
+  /** Applies the command, identically on every member. A boolean tells whether it had an effect. */
+  apply(tables: T, body: Body, entry: EntryInfo): boolean | CommandResult
+}
+
+/** Infers the fields of a command from the second parameter of `apply`. */
+export function command<T, Body>(type: CommandType<T, Body>): CommandType<T, Body> {
+  return type
+}
+
+/** Records of the state database whose keys begin with the same letter. */
+export interface RecordType<T> {
+  /** Loads one record. Omit it if there may be millions: a start then skips their range. */
+  load?(tables: T, key: Buffer, value: Buffer): void
+  /** Applying the log anew would add to these records instead of overwriting them. */
+  readonly isCumulative?: true
+  /** Returns whether the record refers to a relocated message, which needs snapshot format 2. */
+  namesCopy?(key: Buffer, value: Buffer): boolean
+}
+
+/** Messages that a group has not consumed, although it has read past them. */
+export interface Backlog {
+  readonly topic: string
+  readonly group: string
+  /** Upper limit of their number. */
+  readonly messages: number
+  /** Lower limit of their log positions. */
+  readonly firstPosition: number
+}
+
+/** What tables are told and asked. Except for the last group, these run within `apply`. */
+export interface TableHooks {
+  /** Returns true to leave the topic's settings as they are. */
+  rejectsTopic(settings: TopicSettings): boolean
+  /** Called before a topic's settings are set. */
+  topicPut(settings: TopicSettings): void
+  /** Called while the topic and its offsets still exist. `endOffset`: as in `deleteTopic`. */
+  deletingTopic(topic: string, endOffset: number | null, entry: EntryInfo): void
+  topicDeleted(topic: string, entry: EntryInfo): void
+  groupDeleted(group: string): void
+  /** undefined stands for all groups, or all topics. */
+  offsetsDeleted(group: string | undefined, topic: string | undefined): void
+  /** Called when an offset is overwritten with another value. Returns whether that ended a batch. */
+  offsetReset(queue: GroupQueue): boolean
+  /**
+   * Called when a group consumes a topic by its offsets or under locks, or is reset. A table that
+   * tracks the group's progress by itself drops it, and returns whether there was any.
+   */
+  progressReplaced(topic: string, group: string): boolean
+  /** Returns whether the table has delivered messages of the topic to the group since `sinceMs`. */
+  isDelivering(topic: string, group: string, sinceMs: number): boolean
+  /** Returns whether the table decides the order in which the topic's messages are delivered. */
+  ordersTopic(topic: string): boolean
+  /** Called when the start of the log or of its history has moved, and after a load. */
+  trimmed(): void
+  /** Called for each copy of a relocated message (carried.ts), of whichever table. */
+  copyApplied(copy: StoredMessageView): void
+  /** Returns a lower limit of the positions that must stay on the disks; infinite if none. */
+  oldestOnDisk(): number
+  /** The same for positions that must stay readable, be it from the history. */
+  oldestReadable(): number
+
+  /** Adds the records that changed since the last call. */
+  save(into: KeyValueChange[]): void
+  /** Called when those records are in the state database. */
+  saved(): void
+  /** Called when all records are loaded. */
+  loaded(): void
+  /** Returns the position of the newest copy of the message that clients name by `position`. */
+  copyOf(position: number): number | undefined
+  /** Returns the log position up to which the group has read, if its offsets do not tell. */
+  cursorOf(topic: string, group: string): number | undefined
+  /** Returns what groups lose before their cursors if these log positions are deleted. */
+  backlogsIn(from: number, to: number): Backlog[]
+}
+
+type Hook<Name extends keyof TableHooks> = TableHooks[Name]
+
+/** Calls a hook of all tables that have it, in the order of their list. */
+export interface Dispatcher {
+  /** Returns whether any of them returned true. */
+  notify<Name extends keyof TableHooks>(name: Name, ...args: Parameters<Hook<Name>>): boolean
+  /** Returns their results, except for undefined. */
+  collect<Name extends keyof TableHooks>(
+    name: Name,
+    ...args: Parameters<Hook<Name>>
+  ): NonNullable<ReturnType<Hook<Name>>>[]
+}
+
+type Hooks<T> = {
+  readonly [Name in keyof TableHooks]?: (
+    tables: T,
+    ...args: Parameters<Hook<Name>>
+  ) => ReturnType<Hook<Name>>
+}
+
+/** `Log`: what `pinned` needs of the `PinReader` in retention.ts. */
+export interface Table<T, Log = unknown> extends Hooks<T> {
+  /** Returns its members of `Tables`. Only members of earlier tables exist yet. */
+  create(tables: T): object
+  /** Returns its members of `StoreTables`, through which the broker reads. Called once. */
+  view?(tables: T): object
+  /** Its commands, by their `type`. */
+  readonly commands?: Readonly<Record<string, CommandType<T, object>>>
+  /** Its records, by the first letter of their keys. */
+  readonly records?: Readonly<Record<string, RecordType<T>>>
+  /** Called for each applied message of a system topic, by its name. `timeMs`: log time. */
+  readonly messages?: Readonly<
+    Record<string, (tables: T, message: StoredMessageView, timeMs: number) => void>
+  >
+  /** Its members of `Applied`. Each returns what was added since its last call. */
+  readonly changes?: Readonly<Record<string, (tables: T) => readonly unknown[]>>
+  /** What holds after each of its commands, by description. Each takes constant time. */
+  readonly invariants?: Readonly<Record<string, (tables: T) => boolean>>
+  /**
+   * Returns the position of its first message on the disks that retention must not delete;
+   * infinite if there is none. Only the leader asks, and its broker relocates what is in the way.
+   */
+  pinned?(tables: T, log: Log): number | Promise<number>
+}
+
+/** Throws if the state contradicts itself: the member stops rather than diverge. */
+export function invariant(holds: boolean, description: string): asserts holds {
+  if (!holds) throw new Error(`invariant violated: ${description}`)
+}

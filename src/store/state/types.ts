@@ -1,0 +1,57 @@
+/** Types that all tables share. */
+import type { QueueMapping, TopicConfig } from '../../protocol/index.ts'
+
+/** A topic's settings in the log: those of the protocol, with attributes that are plain JSON. */
+export interface TopicSettings extends Omit<TopicConfig, 'attributes'> {
+  attributes?: Record<string, string>
+  /** Logical queues of a static topic. */
+  mapping?: QueueMapping
+}
+
+/** RocketMQ's `SubscriptionGroupConfig`. Unknown fields of newer clients are kept as they are. */
+export interface GroupSettings {
+  groupName: string
+  consumeEnable: boolean
+  consumeFromMinEnable: boolean
+  consumeBroadcastEnable: boolean
+  retryQueueNums: number
+  retryMaxTimes: number
+  brokerId: number
+  whichBrokerWhenConsumeSlowly: number
+  notifyConsumerIdsChangedEnable: boolean
+  [more: string]: unknown
+}
+
+export interface QueueRef {
+  topic: string
+  queueId: number
+}
+
+/** A queue as read by a group. */
+export interface GroupQueue {
+  readonly group: string
+  readonly topic: string
+  readonly queueId: number
+}
+
+export interface ConsumerOffset {
+  group: string
+  topic: string
+  queueId: number
+  offset: number
+}
+
+/** RocketMQ's `DataVersion`: each change increments the counter and sets the entry's time. */
+export interface DataVersion {
+  counter: number
+  timestamp: number
+}
+
+/**
+ * `granted`: result of lockQueues. `changed`: false if the command had no effect (ifAbsent, unknown
+ * name, older offset).
+ */
+export interface CommandResult {
+  changed: boolean
+  granted: readonly QueueRef[]
+}

@@ -1,0 +1,45 @@
+/** The key-value space for state that needs no commands of its own. Use it through `ValueMap`. */
+import type { Shares, SharesView } from '../state/shares.ts'
+import { command, type Table } from '../state/table.ts'
+import { VALUE_RECORD, ValueTable } from './values.ts'
+
+export interface ValuesView {
+  /** Returns the encoded values of a namespace. */
+  values(namespace: string): ReadonlyMap<string, string>
+  /**
+   * Returns the characters of keys and values in the namespaces whose names have `family` up to
+   * their last colon, by the rest of the name.
+   */
+  valueShares(family: string): SharesView & Pick<Shares, 'owners'>
+}
+
+export interface ValueTables {
+  readonly valueTable: ValueTable
+}
+
+export interface ValueChange {
+  /** The namespace. This name is part of the log's format. */
+  room: string
+  key: string
+  /** null removes the value. */
+  value: string | null
+}
+
+export const valueTable = {
+  create: (): ValueTables => ({ valueTable: new ValueTable() }),
+  view: ({ valueTable }): ValuesView => ({
+    values: namespace => valueTable.of(namespace),
+    valueShares: family => valueTable.shares(family)
+  }),
+  commands: {
+    putValue: command({
+      number: 12,
+      apply: ({ valueTable }: ValueTables, { room, key, value }: ValueChange) =>
+        valueTable.put(room, key, value)
+    })
+  },
+  records: {
+    [VALUE_RECORD]: { load: ({ valueTable }, key, value) => valueTable.load(key, value) }
+  },
+  save: ({ valueTable }, into) => valueTable.save(into)
+} satisfies Table<ValueTables>
