@@ -80,5 +80,6 @@ export { mustBeNew, mustNotBeForeign, OWN_NAMES as storeNames } from './storeOwn
 export { passesFilter } from './tagsCode.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'
 export type { TransactionInDoubt } from './transactions/transactions.ts'
-export { REQUEST_MODES, type RequestMode, requestModeText } from './values/requestModes.ts'
+export { REQUEST_MODES, type RequestMode } from './values/requestModes.ts'
+export { FLAG_VALUES, isApplied, jsonValues, NUMBER_VALUES, numberLists, type PutValue, TEXT_VALUES, ValueMap } from './values/valueMap.ts'
 export { isWithdrawn, WITHDRAWN, withdrawnOf } from './values/withdrawn.ts'

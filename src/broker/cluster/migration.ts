@@ -1,6 +1,6 @@
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
-import type { Store } from '../../store/index.ts'
+import { type Store, NUMBER_VALUES, TEXT_VALUES, ValueMap } from '../../store/index.ts'
 import type { Caller, Handler } from '../core/handler.ts'
 import type { ClusterContext } from './context.ts'
 import type { CopiedMaster } from './copiedMaster.ts'
@@ -24,14 +24,22 @@ export type Submit = (handler: Handler, request: RemotingCommand, caller: Caller
 
 export type OpenMigration = (broker: ClusterContext, submit: Submit) => Migration
 
-/** Names of the log's values that tell whether a migration has begun and ended. */
-export const MigrationValue = { ROOM: 'source', POSITION: 'position', TAKEN: 'taken' } as const
+const NAMESPACE = 'source'
+
+/** The log's values that tell whether a migration has begun and ended. */
+export const MigrationValue = {
+  NAMESPACE,
+  NUMBERS: new ValueMap(NAMESPACE, NUMBER_VALUES),
+  POSITION: 'position',
+  ADDRESSES: new ValueMap(NAMESPACE, TEXT_VALUES),
+  TAKEN: 'taken'
+} as const
 
 /**
  * Returns whether the group is still the slave of a RocketMQ master. `isNamed`: its configuration
  * names one. If that line is lost, a group that has begun to copy must not serve what it has.
  */
 export function isCopying({ tables }: Store, isNamed: boolean): boolean {
-  const values = tables.values(MigrationValue.ROOM)
-  return !values.has(MigrationValue.TAKEN) && (isNamed || values.has(MigrationValue.POSITION))
+  const { NUMBERS, POSITION, ADDRESSES, TAKEN } = MigrationValue
+  return !ADDRESSES.has(tables, TAKEN) && (isNamed || NUMBERS.has(tables, POSITION))
 }

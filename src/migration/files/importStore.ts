@@ -163,7 +163,7 @@ function* settingsCommands(
     if (!isOwnTopic(topic.topicName)) yield { type: 'putTopic', topic }
   for (const group of settings.groups) yield { type: 'putGroup', group }
   for (const [key, value] of settings.modes)
-    yield { type: 'putValue', room: REQUEST_MODES, key, value }
+    yield REQUEST_MODES.put(key, value)
   const queues = [...begins].flatMap(([topic, offsets]) =>
     [...offsets].map(([queueId, offset]) => ({ topic, queueId, offset }))
   )

@@ -23,7 +23,7 @@ import {
 import {
   type ConsumerOffset,
   type GroupSettings,
-  requestModeText,
+  type RequestMode,
   type TopicSettings
 } from '../../store/index.ts'
 import { QUEUE_FILE_NAME, UNIT_BYTES } from '../../store/parts.ts'
@@ -39,8 +39,8 @@ export interface SharedSettings {
   readonly offsets: readonly ConsumerOffset[]
   /** Next queue offset by delay level. */
   readonly delays: ReadonlyMap<number, number>
-  /** Values of the room REQUEST_MODES. */
-  readonly modes: ReadonlyMap<string, string>
+  /** By `topic@group`. */
+  readonly modes: ReadonlyMap<string, RequestMode>
 }
 
 export interface SourceSettings extends SharedSettings {
@@ -122,7 +122,7 @@ export function parseSettings(files: SettingsFiles): SharedSettings {
     delays: new Map(DelayOffsetSerializeWrapper.decode(files.delays).offsetTable),
     modes: new Map(
       [...modes].flatMap(([topic, groups]) =>
-        [...groups].map(([group, mode]) => [`${topic}@${group}`, requestModeText(mode)] as const)
+        [...groups].map(([group, mode]) => [`${topic}@${group}`, mode] as const)
       )
     )
   }

@@ -1,5 +1,5 @@
 import { isLightQueue, SYSTEM_GROUP_PREFIX } from '../../protocol/index.ts'
-import { type Command, type ConsumerOffset, REQUEST_MODES, type Store } from '../../store/index.ts'
+import { type Command, type ConsumerOffset, REQUEST_MODES, type Store, isApplied } from '../../store/index.ts'
 import { SCHEDULE_TOPIC } from '../../store/parts.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { isOwnTopic } from '../files/survey.ts'
@@ -62,11 +62,9 @@ export function* settingsChanges(
     const offset = Math.max(delivered, queues.minOffset(SCHEDULE_TOPIC, level - 1))
     if (tables.delayProgress(level) !== offset) yield { type: 'delayProgress', level, offset }
   }
-  const known = tables.values(REQUEST_MODES)
-  for (const key of new Set([...modes.keys(), ...known.keys()])) {
-    const value = modes.get(key) ?? null
-    if (value !== (known.get(key) ?? null))
-      yield { type: 'putValue', room: REQUEST_MODES, key, value }
+  for (const key of new Set([...modes.keys(), ...REQUEST_MODES.keys(tables)])) {
+    const command = REQUEST_MODES.put(key, modes.get(key) ?? null)
+    if (!isApplied(tables, command)) yield command
   }
 }
 

@@ -1,37 +1,37 @@
 import { MigrationValue } from '../../broker/index.ts'
-import type { Command, Store } from '../../store/index.ts'
+import { type Command, type Store, jsonValues, ValueMap } from '../../store/index.ts'
 
-const { ROOM, POSITION, TAKEN } = MigrationValue
+const { NAMESPACE, NUMBERS, POSITION, ADDRESSES, TAKEN } = MigrationValue
+const SETTINGS = new ValueMap(NAMESPACE, jsonValues<ChangedSettings>())
 const TERM = 'term'
 const ANNOUNCED = 'announced'
 
 /** Returns the next byte of the master's log to copy; null before the first. */
 export function copiedTo({ tables }: Store): number | null {
-  const text = tables.values(ROOM).get(POSITION)
-  return text === undefined ? null : Number(text)
+  return NUMBERS.get(tables, POSITION) ?? null
 }
 
 export function noteCopied(position: number): Command {
-  return { type: 'putValue', room: ROOM, key: POSITION, value: String(position) }
+  return NUMBERS.put(POSITION, position)
 }
 
 /** Returns the highest DLedger term in the log that is copied; 0 if it has none. */
 export function copiedTerm({ tables }: Store): number {
-  return Number(tables.values(ROOM).get(TERM) ?? 0)
+  return NUMBERS.get(tables, TERM) ?? 0
 }
 
 export function noteTerm(term: number): Command {
-  return { type: 'putValue', room: ROOM, key: TERM, value: String(term) }
+  return NUMBERS.put(TERM, term)
 }
 
 /** Whether the group has taken the master's place. */
 export function isTaken({ tables }: Store): boolean {
-  return tables.values(ROOM).has(TAKEN)
+  return ADDRESSES.has(tables, TAKEN)
 }
 
 /** Returns the mark that the group has taken the place of the master at this address. */
 export function noteTaken(master: string): Command {
-  return { type: 'putValue', room: ROOM, key: TAKEN, value: master }
+  return ADDRESSES.put(TAKEN, master)
 }
 
 /** Settings of the copied brokers from before this group changed them to take their place. */
@@ -60,11 +60,9 @@ export function restoreText(store: Store): string {
 
 /** Returns null if no setting is changed. */
 export function changedSettings({ tables }: Store): ChangedSettings | null {
-  const text = tables.values(ROOM).get(ANNOUNCED)
-  return text === undefined ? null : (JSON.parse(text) as ChangedSettings)
+  return SETTINGS.get(tables, ANNOUNCED) ?? null
 }
 
 export function noteChanged(changed: ChangedSettings | null): Command {
-  const value = changed === null ? null : JSON.stringify(changed)
-  return { type: 'putValue', room: ROOM, key: ANNOUNCED, value }
+  return SETTINGS.put(ANNOUNCED, changed)
 }

@@ -4,10 +4,12 @@
  * snapshots include it.
  */
 
+import { jsonValues, ValueMap } from '../values/valueMap.ts'
 import { compareText, isLightQueue, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
-import type { ValueTables } from '../values/table.ts'
+import { type ValueTables, type ValueChange } from '../values/table.ts'
 
-const ROOM = 'topicEpochs'
+/** By topic. */
+const EPOCHS = new ValueMap('topicEpochs', jsonValues<Epoch>())
 /** Epoch of all names whose own records were evicted. No topic has this name. */
 const EVICTED = ''
 /** Most records of deleted topics, besides those whose names are in use again. */
@@ -29,8 +31,8 @@ const FIRST_EPOCH: Epoch = { position: 0, offset: 0, groups: [] }
 
 /** Access to the tables that keep records by topic name. */
 export interface TopicRecords {
-  values(room: string): ReadonlyMap<string, string>
-  put(room: string, key: string, value: string | null): void
+  values(namespace: string): ReadonlyMap<string, string>
+  apply(change: ValueChange): void
   hasTopic(topic: string): boolean
 }
 
@@ -40,7 +42,7 @@ export function topicRecordsOf({
 }: ValueTables & { readonly topics: ReadonlyMap<string, unknown> }): TopicRecords {
   return {
     values: namespace => valueTable.of(namespace),
-    put: (namespace, key, value) => valueTable.put(namespace, key, value),
+    apply: ({ room, key, value }) => valueTable.put(room, key, value),
     hasTopic: topic => topics.has(topic)
   }
 }
@@ -59,7 +61,7 @@ export class TopicEpochs {
 
   /** Whether any topic was ever deleted. */
   get isUsed(): boolean {
-    return this.#records.values(ROOM).size > 0
+    return EPOCHS.size(this.#records) > 0
   }
 
   /** Returns the log position of the topic's last deletion; 0 if none is recorded. */
@@ -109,9 +111,8 @@ export class TopicEpochs {
    * Offsets stay unique that way: a new topic only begins at a higher one than it would need.
    */
   evict(): void {
-    const records = this.#records.values(ROOM)
-    if (records.size <= DELETED_TOPICS_MAX) return
-    const unused = [...records.keys()].filter(
+    if (EPOCHS.size(this.#records) <= DELETED_TOPICS_MAX) return
+    const unused = [...EPOCHS.keys(this.#records)].filter(
       topic => topic !== EVICTED && !this.#records.hasTopic(topic)
     )
     if (unused.length <= DELETED_TOPICS_MAX) return
@@ -121,7 +122,7 @@ export class TopicEpochs {
     for (const epoch of epochs.sort((a, b) => a.position - b.position).slice(0, EVICTED_AT_ONCE)) {
       position = Math.max(position, epoch.position)
       offset = Math.max(offset, epoch.offset)
-      this.#records.put(ROOM, epoch.topic, null)
+      this.#put(epoch.topic, null)
     }
     this.#put(EVICTED, { position, offset, groups: [] })
   }
@@ -136,11 +137,10 @@ export class TopicEpochs {
   }
 
   #recorded(topic: string): Epoch | null {
-    const text = this.#records.values(ROOM).get(topic)
-    return text === undefined ? null : (JSON.parse(text) as Epoch)
+    return EPOCHS.get(this.#records, topic) ?? null
   }
 
-  #put(topic: string, epoch: Epoch): void {
-    this.#records.put(ROOM, topic, JSON.stringify(epoch))
+  #put(topic: string, epoch: Epoch | null): void {
+    this.#records.apply(EPOCHS.put(topic, epoch))
   }
 }

@@ -8,16 +8,20 @@
  * A gap is a range that was deleted from the disks before the bucket had it. The record is saved as
  * values of `putValue`, so checkpoints and snapshots include it.
  */
+import { jsonValues, NUMBER_VALUES, ValueMap } from '../values/valueMap.ts'
 import { isLightQueue, isSystemTopic } from '../../protocol/index.ts'
 import type { CopiedSegment } from '../../raft/index.ts'
 import type { TopicRecords } from '../epochs/topicEpochs.ts'
 
-const HEAD_ROOM = 'history'
+const HEAD = new ValueMap('history', jsonValues<HistoryHead>())
 const HEAD_KEY = 'head'
 /** Position of the latest deletion whose record was dropped. */
+const FORGOTTEN = new ValueMap('history', NUMBER_VALUES)
 const FORGOTTEN_KEY = 'forgotten'
-const SEGMENTS_ROOM = 'historySegments'
-const DELETED_ROOM = 'historyDeleted'
+/** By first position. */
+const SEGMENTS = new ValueMap('historySegments', jsonValues<StoredSegment>())
+/** Positions of deletions, by topic. */
+const DELETED = new ValueMap('historyDeleted', NUMBER_VALUES)
 /** Records of deleted topics, besides those whose names are in use again. */
 export const DELETED_NAMES_MAX = 10_000
 
@@ -110,13 +114,9 @@ export class HistoryTable {
 
   /** Called when the values were read from the state database. */
   loaded(): void {
-    const head = this.#values.values(HEAD_ROOM).get(HEAD_KEY)
-    this.head = head === undefined ? null : (JSON.parse(head) as HistoryHead)
+    this.head = HEAD.get(this.#values, HEAD_KEY) ?? null
     this.isOn = this.head !== null
-    this.segments = Array.from(
-      this.#values.values(SEGMENTS_ROOM).values(),
-      text => JSON.parse(text) as StoredSegment
-    ).sort((a, b) => a.firstPosition - b.firstPosition)
+    this.segments = Array.from(SEGMENTS.entries(this.#values), ([, segment]) => segment).sort((a, b) => a.firstPosition - b.firstPosition)
   }
 
   endOf(segment: StoredSegment): number {
@@ -153,41 +153,40 @@ export class HistoryTable {
 
   /** Returns the position before which the topic's messages belong to a deleted one of its name. */
   bornAt(topic: string): number {
-    const recorded = this.#values.values(DELETED_ROOM).get(topic)
-    if (recorded !== undefined) return Number(recorded)
+    const recorded = DELETED.get(this.#values, topic)
+    if (recorded !== undefined) return recorded
     // Any name that is not in use may be a forgotten one. These two kinds need no settings.
     const isInUse = this.#values.hasTopic(topic) || isSystemTopic(topic) || isLightQueue(topic)
     return isInUse ? 0 : this.#forgotten
   }
 
   get #forgotten(): number {
-    return Number(this.#values.values(HEAD_ROOM).get(FORGOTTEN_KEY) ?? 0)
+    return FORGOTTEN.get(this.#values, FORGOTTEN_KEY) ?? 0
   }
 
   /** Called before a topic's settings are put. A new topic must not inherit a forgotten one. */
   topicPut(topic: string): void {
     const position = this.bornAt(topic)
-    if (position > 0) this.#values.put(DELETED_ROOM, topic, String(position))
+    if (position > 0) this.#values.apply(DELETED.put(topic, position))
   }
 
   /** Called when the topic's settings are gone, unless the deletion is older than the history. */
   topicDeleted(topic: string, position: number): void {
     if (!this.isOn || position <= this.bornAt(topic)) return
-    this.#values.put(DELETED_ROOM, topic, String(position))
+    this.#values.apply(DELETED.put(topic, position))
     this.#forgetOldest()
   }
 
   /** Drops the oldest records above the limit: a history may never expire. */
   #forgetOldest(): void {
-    const records = this.#values.values(DELETED_ROOM)
-    if (records.size <= DELETED_NAMES_MAX) return
-    const unused = [...records].filter(([topic]) => !this.#values.hasTopic(topic))
+    if (DELETED.size(this.#values) <= DELETED_NAMES_MAX) return
+    const unused = [...DELETED.entries(this.#values)].filter(([topic]) => !this.#values.hasTopic(topic))
     if (unused.length <= DELETED_NAMES_MAX) return
     // By position: the order of the map differs between members.
-    const oldest = unused.reduce((min, [, at]) => Math.min(min, Number(at)), Infinity)
+    const oldest = unused.reduce((min, [, at]) => Math.min(min, at), Infinity)
     for (const [topic, at] of unused)
-      if (Number(at) === oldest) this.#values.put(DELETED_ROOM, topic, null)
-    this.#values.put(HEAD_ROOM, FORGOTTEN_KEY, String(Math.max(oldest, this.#forgotten)))
+      if (at === oldest) this.#values.apply(DELETED.put(topic, null))
+    this.#values.apply(FORGOTTEN.put(FORGOTTEN_KEY, Math.max(oldest, this.#forgotten)))
   }
 
   /** Returns whether anything changed. `position`: that of the command's entry. */
@@ -254,25 +253,25 @@ export class HistoryTable {
   }
 
   #expire(position: number): boolean {
-    for (const [topic, at] of [...this.#values.values(DELETED_ROOM)])
-      if (Number(at) < position) this.#values.put(DELETED_ROOM, topic, null)
-    if (this.#forgotten < position) this.#values.put(HEAD_ROOM, FORGOTTEN_KEY, null)
+    for (const [topic, at] of [...DELETED.entries(this.#values)])
+      if (at < position) this.#values.apply(DELETED.put(topic, null))
+    if (this.#forgotten < position) this.#values.apply(FORGOTTEN.put(FORGOTTEN_KEY, null))
     const gone = this.segments.slice(0, this.#indexFrom(position))
     for (const { firstPosition } of gone)
-      this.#values.put(SEGMENTS_ROOM, String(firstPosition), null)
+      this.#values.apply(SEGMENTS.put(String(firstPosition), null))
     this.segments = this.segments.slice(gone.length)
     return gone.length > 0
   }
 
   #putSegment(segment: StoredSegment): void {
     this.segments[this.#indexFrom(segment.firstPosition)] = segment
-    this.#values.put(SEGMENTS_ROOM, String(segment.firstPosition), JSON.stringify(segment))
+    this.#values.apply(SEGMENTS.put(String(segment.firstPosition), segment))
   }
 
   #setHead(head: HistoryHead | null): void {
     this.head = head
     this.isOn = head !== null
-    this.#values.put(HEAD_ROOM, HEAD_KEY, head === null ? null : JSON.stringify(head))
+    this.#values.apply(HEAD.put(HEAD_KEY, head))
   }
 
   /** Returns the index of the first segment that ends after the position. */

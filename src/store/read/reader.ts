@@ -251,7 +251,7 @@ export class Reader {
   /** Selects units until the answer is full, the span ends, or a message must be read. */
   #take(request: PullRequest, queue: ReadableQueue, span: UnitSpan, selection: Selection): void {
     const { tagHashes, filter = null, isPeek = false } = request
-    const withdrawn = withdrawnOf(this.#host.tables, queue.topic)
+    const withdrawn = withdrawnOf(queue.topic).encoded(this.#host.tables)
     const hides = withdrawn.size > 0 && !isPeek
     const limits = this.#limits
     const bytesMax = request.maxBytes ?? Number.MAX_SAFE_INTEGER

@@ -3,11 +3,12 @@
  * `historyReservedTime` say. They give records that live in the log, such as deduplication keys, a
  * lifetime of their own. A full disk overrides them.
  */
+import { TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
 import type { Command } from '../state/commands.ts'
 import type { StoreTables } from '../state/tables.ts'
 
-/** Values with the key `untilMs position`. */
-const HOLDS = 'logHolds'
+/** Keys are `untilMs position`; values are empty. */
+const HOLDS = new ValueMap('logHolds', TEXT_VALUES)
 
 /** Keeps the log from `position` on. */
 export interface LogHold {
@@ -18,7 +19,7 @@ export interface LogHold {
 
 /** Returns all holds, also those that have ended. */
 export function holdsOf(tables: StoreTables): LogHold[] {
-  return Array.from(tables.values(HOLDS).keys(), key => {
+  return Array.from(HOLDS.keys(tables), key => {
     const [untilMs, position] = key.split(' ').map(Number)
     return { untilMs: untilMs!, position: position! }
   })
@@ -26,8 +27,7 @@ export function holdsOf(tables: StoreTables): LogHold[] {
 
 /** Returns the command that adds or removes a hold. */
 export function holdCommand({ untilMs, position }: LogHold, change: 'add' | 'remove'): Command {
-  const value = change === 'add' ? '' : null
-  return { type: 'putValue', room: HOLDS, key: `${untilMs} ${position}`, value }
+  return HOLDS.put(`${untilMs} ${position}`, change === 'add' ? '' : null)
 }
 
 /** Returns the first position that must not expire at this log time; infinite if there is none. */

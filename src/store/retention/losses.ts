@@ -5,10 +5,12 @@
  */
 import { Mutex, reasonOf, type Logger } from '../../platform/index.ts'
 import { type Command } from '../state/commands.ts'
+import { ValueMap, jsonValues } from '../values/valueMap.ts'
 import type { Tables } from '../state/tables.ts'
 import type { CommandResult } from '../state/types.ts'
 
-const ROOM = 'losses'
+/** By cause. */
+const ACCOUNTS = new ValueMap('losses', jsonValues<LossAccount>())
 /** Topics that are remembered for each cause, and named in the log at a time. */
 const TOPICS_MAX = 20
 /** Groups that are named for each topic. */
@@ -75,8 +77,7 @@ export class Losses {
 
   /** Returns null if nothing was ever lost by this cause. */
   of(cause: LossCause): LossAccount | null {
-    const text = this.#host.tables.values(ROOM).get(cause)
-    return text === undefined ? null : (JSON.parse(text) as LossAccount)
+    return ACCOUNTS.get(this.#host.tables, cause) ?? null
   }
 
   /**
@@ -120,7 +121,7 @@ export class Losses {
         recent: (goesOn ? before.recent : 0) + messagesOf(added),
         topics: byTopic([...(goesOn ? before.topics : []), ...added]).slice(0, TOPICS_MAX)
       }
-      return { type: 'putValue', room: ROOM, key: cause, value: JSON.stringify(account) }
+      return ACCOUNTS.put(cause, account)
     })
   }
 

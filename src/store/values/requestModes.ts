@@ -1,12 +1,11 @@
 import type { SetMessageRequestModeRequestBody } from '../../protocol/index.ts'
-
-/** Room of the log's values with the modes of SET_MESSAGE_REQUEST_MODE, by `topic@group`. */
-export const REQUEST_MODES = 'messageRequestMode'
+import { jsonValues, ValueMap } from './valueMap.ts'
 
 /** How the clients of a group read a topic. */
 export type RequestMode = Pick<SetMessageRequestModeRequestBody, 'mode' | 'popShareQueueNum'>
 
-/** Returns the value in the log. */
-export function requestModeText({ mode, popShareQueueNum }: RequestMode): string {
-  return JSON.stringify({ mode, popShareQueueNum } satisfies RequestMode)
-}
+/** Modes of SET_MESSAGE_REQUEST_MODE, by `topic@group`. */
+export const REQUEST_MODES = new ValueMap<RequestMode>('messageRequestMode', {
+  ...jsonValues<RequestMode>(),
+  encode: ({ mode, popShareQueueNum }) => JSON.stringify({ mode, popShareQueueNum })
+})

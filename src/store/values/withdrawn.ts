@@ -1,27 +1,23 @@
 /**
- * Marks of messages that stay in their queues and must not be delivered from there. They are values
- * in a room for each topic, by log position. A message in a delay level counts to the topic that it
- * waits for.
+ * Marks of messages that stay in their queues and must not be delivered from there. Each topic has
+ * a map of them, by log position. A message in a delay level counts to the topic that it waits for.
  */
-import type { StoreTables } from '../state/tables.ts'
+import type { ValuesView } from './table.ts'
+import { numberLists, ValueMap } from './valueMap.ts'
 
-/** Start of the names of these rooms. */
+/** Start of the names of these maps. */
 export const WITHDRAWN = 'withdrawn:'
 
-/** Returns the marks of a topic, by position. */
-export function withdrawnOf(
-  tables: Pick<StoreTables, 'values'>,
-  topic: string
-): ReadonlyMap<string, string> {
-  return tables.values(WITHDRAWN + topic)
+/** Empty unless the message is in a delay level. */
+type Mark = readonly [level: number, offset: number] | readonly []
+const codec = numberLists<Mark>()
+
+export function withdrawnOf(topic: string): ValueMap<Mark> {
+  return new ValueMap(WITHDRAWN + topic, codec)
 }
 
 /** `position` is that of the message in the log. */
-export function isWithdrawn(
-  tables: Pick<StoreTables, 'values'>,
-  topic: string,
-  position: number
-): boolean {
-  const marks = withdrawnOf(tables, topic)
+export function isWithdrawn(tables: Pick<ValuesView, 'values'>, topic: string, position: number): boolean {
+  const marks = withdrawnOf(topic).encoded(tables)
   return marks.size > 0 && marks.has(String(position))
 }

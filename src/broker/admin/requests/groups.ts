@@ -1,3 +1,4 @@
+import { gatewayValues } from '../../consume/gateways/rooms.ts'
 import {
   GroupForbidden,
   type GroupRetryPolicy,
@@ -125,8 +126,9 @@ export async function removeGroup(
   const { changed } = await store.losses.execute(command, lost)
   if (cleanOffsets) broker.resets.forget({ group })
   // Otherwise the next member of a shared subscription would get all messages since its start.
-  if (broker.store.tables.values(SHARES_SPACE).has(group))
-    await broker.store.execute({ type: 'putValue', room: SHARES_SPACE, key: group, value: null })
+  const shares = gatewayValues(SHARES_SPACE)
+  if (shares.has(broker.store.tables, group))
+    await broker.store.execute(shares.put(group, null))
   await broker.forbidden.forget({ group })
   await forgetAwaited(broker.store, (_, waiting) => waiting === group)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetGroup(group)

@@ -1,3 +1,4 @@
+import { gatewayValues } from '../../consume/gateways/rooms.ts'
 import {
   CreateTopicListRequestBody,
   GroupList,
@@ -153,13 +154,13 @@ export async function removeTopic(
 
 /** Deletes the retained messages that MQTT clients published to the topic. */
 async function deleteRetained(topic: string, { store }: AdminContext): Promise<void> {
-  const room = retainedSpace(topic)
-  const keys = [...store.tables.values(room).keys()]
+  const retained = gatewayValues(retainedSpace(topic))
+  const keys = [...retained.keys(store.tables)]
   for (let at = 0; at < keys.length; at += RETAINED_PER_ENTRY)
     await Promise.all(
       keys
         .slice(at, at + RETAINED_PER_ENTRY)
-        .map(key => store.execute({ type: 'putValue', room, key, value: null }))
+        .map(key => store.execute(retained.put(key, null)))
     )
 }
 

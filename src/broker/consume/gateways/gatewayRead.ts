@@ -1,3 +1,4 @@
+import { gatewayValues } from './rooms.ts'
 import { crc32 } from 'node:zlib'
 import {
   GATEWAY_READ,
@@ -26,7 +27,7 @@ export const gatewayRead = (pops: GatewayPops): Handler<ConsumeContext> => ({
       return response(ResponseCode.NO_PERMISSION, `gateways only read values in ${GATEWAY_SPACE}…`)
     await untilLogApplied(broker)
     const { store } = broker
-    const present = store.tables.values(space)
+    const present = gatewayValues(space).encoded(store.tables)
     const answer = GatewayValues.of()
     let length = 0
     // If the last key was removed meanwhile, the gateway reads from the beginning again.

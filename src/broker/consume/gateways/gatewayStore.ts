@@ -22,13 +22,7 @@ import {
   topicTypeOf,
   Version
 } from '../../../protocol/index.ts'
-import {
-  type Command,
-  type MessageInput,
-  StoreError,
-  type StoreTables,
-  type TopicSettings
-} from '../../../store/index.ts'
+import { type Command, type MessageInput, StoreError, type StoreTables, type TopicSettings, numberLists, ValueMap } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import {
@@ -40,8 +34,8 @@ import {
 } from '../../produce/intake/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { GatewayPops } from './pops.ts'
-import { type Rooms, roomForSessions } from './rooms.ts'
+import { type GatewayPops } from './pops.ts'
+import { gatewayValues, roomForSessions, type Rooms } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats'>
@@ -50,7 +44,7 @@ type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'to
  * Namespace with the last stored request of each gateway: its number, and the positions of refused
  * messages.
  */
-const SEQUENCES = `${GATEWAY_SPACE}sequences`
+const SEQUENCES = new ValueMap(`${GATEWAY_SPACE}sequences`, numberLists<[sequence: number, ...refused: number[]]>())
 /** Present values in one answer, above which further changes are left, characters. */
 const CONFLICTS_LENGTH = 1024 * 1024
 /** Time for which a client may look for another gateway until its message is stored again, ms. */
@@ -161,7 +155,7 @@ async function change(
     }
     const { space, key, version } = wanted
     const place = `${space}\0${key}`
-    const value = changed.has(place) ? changed.get(place) : store.tables.values(space).get(key)
+    const value = changed.has(place) ? changed.get(place) : gatewayValues(space).get(store.tables, key)
     // Stored already: the answer to the first request was lost.
     if (value === wanted.value) continue
     if (version === undefined || version === versionOf(value)) {
@@ -187,9 +181,7 @@ function storedRequest(
   tables: StoreTables,
   gateway: string
 ): { sequence: number; refused: readonly number[] } {
-  const [sequence = 0, ...refused] = (tables.values(SEQUENCES).get(gateway) ?? '0')
-    .split(' ')
-    .map(Number)
+  const [sequence, ...refused] = SEQUENCES.get(tables, gateway) ?? [0]
   return { sequence, refused }
 }
 
@@ -197,8 +189,8 @@ function versionOf(value: string | undefined): string {
   return value === undefined ? '' : value.slice(0, value.indexOf(' '))
 }
 
-function commandOf({ space: room, key, value }: GatewayChange): Command {
-  return { type: 'putValue', room, key, value: value ?? null }
+function commandOf({ space, key, value }: GatewayChange): Command {
+  return gatewayValues(space).put(key, value ?? null)
 }
 
 /** Stores the messages of one request. */
@@ -269,8 +261,7 @@ class GatewayRequest {
         if (located === null && messages.length > 0) return rolledBack(GIVEN_OUT_AGAIN)
         commands.push({ type: 'popAcks', acks: located ?? [] })
       }
-      const value = [sequence, ...answer.refused.map(({ at }) => at)].join(' ')
-      commands.push({ type: 'putValue', room: SEQUENCES, key: gateway, value })
+      commands.push(SEQUENCES.put(gateway, [sequence, ...answer.refused.map(({ at }) => at)]))
       const outcome = storeOnce(broker, term, inputs, { commands, isSet: isStored })
       if (outcome === 'tooLarge' || outcome === 'illegal') {
         if (isTransaction) return rolledBack('the transaction is too large')

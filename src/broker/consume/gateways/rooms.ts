@@ -4,7 +4,7 @@
  */
 
 import { GATEWAY_SPACE, type GatewayChange, RETAINED_SPACES } from '../../../protocol/index.ts'
-import type { StoreTables } from '../../../store/index.ts'
+import { type StoreTables, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
@@ -17,6 +17,11 @@ const RETAINED_LENGTH_MAX = 512 * MB
 const RETAINED_MESSAGE_LENGTH = 6 * MB
 /** Room for sessions, subscriptions and all other values, characters. */
 const SESSIONS_LENGTH_MAX = 256 * MB
+
+/** Returns the values of a space. Their format is the gateways' business. */
+export function gatewayValues(space: string): ValueMap<string> {
+  return new ValueMap(space, TEXT_VALUES)
+}
 
 /** Limits what gateways store, and shows the use in the metrics. */
 export class Rooms {
@@ -42,7 +47,7 @@ export class Rooms {
   /** Returns whether the change fits. A retained message may always replace one of its size. */
   admits({ space, key, value }: GatewayChange): boolean {
     if (value === undefined || !space.startsWith(RETAINED_SPACES)) return true
-    const more = value.length - (this.#broker.store.tables.values(space).get(key)?.length ?? 0)
+    const more = value.length - (gatewayValues(space).get(this.#broker.store.tables, key)?.length ?? 0)
     return more <= 0 || this.#retained.admits(space.slice(RETAINED_SPACES.length), more)
   }
 }
@@ -62,7 +67,7 @@ export function roomForSessions(tables: StoreTables): { full: boolean; free: num
 export function sessionsFiller(tables: StoreTables): string | null {
   if (!isFullOfSessions(tables)) return null
   const { owner, count } = tables.valueShares(GATEWAY_SPACE).largest()!
-  return `${owner}: ${useOf(tables.values(`${GATEWAY_SPACE}${owner}`), count)}`
+  return `${owner}: ${useOf(tables, `${GATEWAY_SPACE}${owner}`, count)}`
 }
 
 /** Says which topic has used up its share of the room for retained messages; null if none has. */
@@ -70,10 +75,11 @@ export function retainedFiller(tables: StoreTables): string | null {
   const shares = tables.valueShares(RETAINED_SPACES)
   const { owner = '', count = 0 } = shares.largest() ?? {}
   if (count + shares.total + RETAINED_MESSAGE_LENGTH <= RETAINED_LENGTH_MAX) return null
-  return `topic ${owner}: ${useOf(tables.values(`${RETAINED_SPACES}${owner}`), count)}`
+  return `topic ${owner}: ${useOf(tables, `${RETAINED_SPACES}${owner}`, count)}`
 }
 
-function useOf(values: ReadonlyMap<string, string>, length: number): string {
+function useOf(tables: StoreTables, space: string, length: number): string {
+  const values = gatewayValues(space).encoded(tables)
   let largest = { key: '', length: 0 }
   for (const [key, { length }] of values) if (length > largest.length) largest = { key, length }
   const use = `${values.size} take ${Math.round(length / MB)} MB`

@@ -1,8 +1,7 @@
 import { Capability } from '../../../raft/index.ts'
-import type { Store } from '../../../store/index.ts'
+import { TEXT_VALUES, ValueMap, type Store } from '../../../store/index.ts'
 
-/** Room of the log's values that holds the keys. */
-const ROOM = 'broker'
+const KEYS = new ValueMap('broker', TEXT_VALUES)
 const KEY = 'memberKey'
 /**
  * Version 0.1.0 sends this one with each request. It counts while a member of that version is in
@@ -16,12 +15,11 @@ const KEY_BYTES = 24
  * first leader has written it.
  */
 export function memberKeyOf({ tables }: Store): string {
-  const values = tables.values(ROOM)
-  return values.get(KEY) ?? values.get(OLD_KEY) ?? ''
+  return KEYS.get(tables, KEY) ?? KEYS.get(tables, OLD_KEY) ?? ''
 }
 
 export function oldKeyOf({ tables }: Store): string | undefined {
-  return tables.values(ROOM).get(OLD_KEY)
+  return KEYS.get(tables, OLD_KEY)
 }
 
 /** Returns whether a member sends the old key because it knows nothing else. */
@@ -36,8 +34,8 @@ export function isOldKey(store: Store, given: string | undefined): boolean {
 /** Creates the missing keys. Leader only. `random` returns that many random bytes. */
 export async function ensureKeys(store: Store, random: (bytes: number) => Buffer): Promise<void> {
   for (const key of [KEY, OLD_KEY]) {
-    if (store.tables.values(ROOM).has(key)) continue
+    if (KEYS.has(store.tables, key)) continue
     const value = random(KEY_BYTES).toString('hex')
-    await store.execute({ type: 'putValue', room: ROOM, key, value })
+    await store.execute(KEYS.put(key, value))
   }
 }

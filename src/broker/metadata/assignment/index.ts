@@ -77,8 +77,8 @@ async function assignedTo(
 }
 
 function modeOf(broker: MetadataContext, topic: string, group: string): RequestMode {
-  const set = broker.store.tables.values(REQUEST_MODES).get(`${topic}@${group}`)
-  if (set !== undefined) return JSON.parse(set) as RequestMode
+  const set = REQUEST_MODES.get(broker.store.tables, `${topic}@${group}`)
+  if (set !== undefined) return set
   const { defaultMessageRequestMode, defaultPopShareQueueNum } = broker.config.values
   // Retry topics are read by PULL.
   const mode = topic.startsWith(RETRY_PREFIX) ? 'PULL' : defaultMessageRequestMode
@@ -117,11 +117,10 @@ const setMessageRequestMode: Handler<MetadataContext> = {
         'subscription group does not exist'
       )
     const key = `${topic}@${consumerGroup}`
-    const modes = broker.store.tables.values(REQUEST_MODES)
-    if (modes.size >= modesMax && !modes.has(key))
+    const { tables } = broker.store
+    if (REQUEST_MODES.size(tables) >= modesMax && !REQUEST_MODES.has(tables, key))
       return response(ResponseCode.SYSTEM_ERROR, `${modesMax} modes are set already`)
-    const value = requestModeText({ mode, popShareQueueNum })
-    await broker.store.execute({ type: 'putValue', room: REQUEST_MODES, key, value })
+    await broker.store.execute(REQUEST_MODES.put(key, { mode, popShareQueueNum }))
     return response(ResponseCode.SUCCESS)
   }
 }
@@ -132,11 +131,11 @@ const allRequestModes: Handler<MetadataContext> = {
   needsLeader: false,
   handle(_request, _caller, broker) {
     const byTopic = new Map<string, Map<string, SetMessageRequestModeRequestBody>>()
-    for (const [key, value] of broker.store.tables.values(REQUEST_MODES)) {
+    for (const [key, mode] of REQUEST_MODES.entries(broker.store.tables)) {
       const [topic = '', consumerGroup = ''] = key.split('@')
       const groups = byTopic.get(topic) ?? new Map<string, SetMessageRequestModeRequestBody>()
       byTopic.set(topic, groups)
-      groups.set(consumerGroup, { topic, consumerGroup, ...(JSON.parse(value) as RequestMode) })
+      groups.set(consumerGroup, { topic, consumerGroup, ...mode })
     }
     const body = MessageRequestModeSerializeWrapper.encode({ messageRequestModeMap: byTopic })
     return response(ResponseCode.SUCCESS, null, null, body)

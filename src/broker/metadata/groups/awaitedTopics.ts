@@ -4,21 +4,21 @@
  * only while the first message of a queue is in memory.
  */
 import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
+import { type Store, FLAG_VALUES, ValueMap } from '../../../store/index.ts'
 
-/** Key-value room of the log. Keys are `topic@group`, as those of offsets. */
-const ROOM = 'awaitedTopics'
+/** Keys are `topic@group`, as those of offsets. */
+const AWAITED = new ValueMap('awaitedTopics', FLAG_VALUES)
 /** Most pairs of topic and group. Further ones start as in RocketMQ. */
 const AWAITED_MAX = 50_000
 
 /** Returns the pairs, as `topic@group`. */
 export function awaitedTopics(store: Store): Iterable<string> {
-  return store.tables.values(ROOM).keys()
+  return AWAITED.keys(store.tables)
 }
 
 /** Returns whether the group subscribed to the topic before it existed here. */
 export function isAwaited(store: Store, group: string, topic: string): boolean {
-  return store.tables.values(ROOM).has(`${topic}@${group}`)
+  return AWAITED.has(store.tables, `${topic}@${group}`)
 }
 
 /** Records those of a group's topics that do not exist. Rejects as `Store.execute`. */
@@ -30,8 +30,8 @@ export async function awaitTopics(store: Store, group: string, topics: string[])
       topicProblem(topic) === null &&
       !isAwaited(store, group, topic)
   )
-  const free = Math.max(0, AWAITED_MAX - store.tables.values(ROOM).size)
-  await Promise.all(missing.slice(0, free).map(topic => put(store, `${topic}@${group}`, '1')))
+  const free = Math.max(0, AWAITED_MAX - AWAITED.size(store.tables))
+  await Promise.all(missing.slice(0, free).map(topic => store.execute(AWAITED.put(`${topic}@${group}`, true))))
 }
 
 /** Removes the pairs of deleted topics or groups. Rejects as `Store.execute`. */
@@ -42,9 +42,5 @@ export async function forgetAwaited(
   const keys = [...awaitedTopics(store)].filter(key =>
     isDeleted(...(key.split('@') as [string, string]))
   )
-  await Promise.all(keys.map(key => put(store, key, null)))
-}
-
-function put(store: Store, key: string, value: string | null): Promise<unknown> {
-  return store.execute({ type: 'putValue', room: ROOM, key, value })
+  await Promise.all(keys.map(key => store.execute(AWAITED.put(key, null))))
 }

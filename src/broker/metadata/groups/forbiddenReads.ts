@@ -1,7 +1,7 @@
-import type { Store } from '../../../store/index.ts'
+import { type Store, FLAG_VALUES, ValueMap } from '../../../store/index.ts'
 
-/** Room of the log's values. */
-const ROOM = 'forbiddenReads'
+/** By `keyOf`. */
+const BANS = new ValueMap('forbiddenReads', FLAG_VALUES)
 
 /** Topics that an operator forbade groups to read (353, 5.3). They are in the log. */
 export class ForbiddenReads {
@@ -12,14 +12,14 @@ export class ForbiddenReads {
   }
 
   isForbidden(group: string, topic: string): boolean {
-    const all = this.#store.tables.values(ROOM)
-    return all.size > 0 && all.has(keyOf(group, topic))
+    const { tables } = this.#store
+    return BANS.size(tables) > 0 && BANS.has(tables, keyOf(group, topic))
   }
 
   /** Returns the forbidden topics by group. */
   byGroup(): Map<string, string[]> {
     const topics = new Map<string, string[]>()
-    for (const key of this.#store.tables.values(ROOM).keys()) {
+    for (const key of BANS.keys(this.#store.tables)) {
       const [topic, group] = key.split('@') as [string, string]
       const known = topics.get(group)
       if (known === undefined) topics.set(group, [topic])
@@ -32,7 +32,7 @@ export class ForbiddenReads {
   async set(group: string, topic: string, forbidden: boolean): Promise<void> {
     if (this.isForbidden(group, topic) === forbidden) return
     const key = keyOf(group, topic)
-    await this.#store.execute({ type: 'putValue', room: ROOM, key, value: forbidden ? '1' : null })
+    await this.#store.execute(BANS.put(key, forbidden ? true : null))
   }
 
   /** Removes the bans of a deleted group or topic. */

@@ -1,8 +1,8 @@
 import { type Logger, reasonOf } from '../../../platform/index.ts'
-import type { Store } from '../../../store/index.ts'
+import { type Store, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
 
-/** Key-value room of the log for resets. */
-const room = 'resetOffsets'
+/** Offsets by `keyOf`. */
+const RESETS = new ValueMap('resetOffsets', NUMBER_VALUES)
 
 /**
  * Offsets that were reset at the broker (`useServerSideResetOffset` of RocketMQ 5.3) and that their
@@ -23,11 +23,11 @@ export class PendingResets {
 
   /** Returns the offset from which the consumer must pull; null if no reset is pending. */
   find(group: string, topic: string, queueId: number): number | null {
-    const pending = this.#store.tables.values(room)
-    if (pending.size === 0 || !this.#store.ready) return null
+    const { tables } = this.#store
+    if (RESETS.size(tables) === 0 || !this.#store.ready) return null
     const key = keyOf(group, topic, queueId)
-    const offset = pending.get(key)
-    return offset === undefined || this.#ending.has(key) ? null : Number(offset)
+    const offset = RESETS.get(tables, key)
+    return offset === undefined || this.#ending.has(key) ? null : offset
   }
 
   /**
@@ -44,7 +44,7 @@ export class PendingResets {
       ...offsets.map(({ queueId, offset }) => {
         const key = keyOf(group, topic, queueId)
         this.#ending.delete(key)
-        return store.execute({ type: 'putValue', room, key, value: String(offset) })
+        return store.execute(RESETS.put(key, offset))
       }),
       store.execute({
         type: 'setOffsets',
@@ -60,7 +60,7 @@ export class PendingResets {
 
   /** Removes the resets of a deleted topic or group. */
   forget(of: { group?: string; topic?: string }): void {
-    for (const key of this.#store.tables.values(room).keys()) {
+    for (const key of RESETS.keys(this.#store.tables)) {
       const [topic, group] = key.split('@')
       if (of.topic === topic || of.group === group) this.#end(key)
     }
@@ -70,7 +70,7 @@ export class PendingResets {
     if (this.#ending.has(key)) return
     this.#ending.add(key)
     this.#store
-      .execute({ type: 'putValue', room, key, value: null })
+      .execute(RESETS.put(key, null))
       .catch((error: unknown) => {
         const reason = reasonOf(error)
         this.#logger.warn('A followed reset of offsets stays in the log', { key, reason })

@@ -89,14 +89,9 @@ export class Withdrawals {
     const { store } = this.#broker
     const [first] = copies
     return {
-      commands: copies.map(({ topic, physicalOffset, stored }) => ({
-        type: 'putValue',
-        room: WITHDRAWN + topic,
-        key: String(physicalOffset),
+      commands: copies.map(({ topic, physicalOffset, stored }) => 
         // The mark can go when its delay level has passed this offset.
-        value:
-          stored.topic === SystemTopic.SCHEDULE ? `${stored.queueId + 1} ${stored.queueOffset}` : ''
-      })),
+        withdrawnOf(topic).put(String(physicalOffset), stored.topic === SystemTopic.SCHEDULE ? [stored.queueId + 1, stored.queueOffset] : [])),
       isSet: () => isWithdrawn(store.tables, first!.topic, first!.physicalOffset)
     }
   }
@@ -185,13 +180,12 @@ export class Withdrawals {
     this.#sweepMs = nowMs + SWEEP_PAUSE_MS
     const removed: Promise<unknown>[] = []
     for (const topic of tables.valueShares(WITHDRAWN).owners())
-      for (const [key, value] of withdrawnOf(tables, topic)) {
-        const [level, offset] = value === '' ? [] : value.split(' ').map(Number)
+      for (const [key, [level, offset]] of withdrawnOf(topic).entries(tables)) {
         const hasLeft = level !== undefined && tables.delayProgress(level) > offset!
         const isGone = Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
         if (removed.length < SWEEP_MAX && (hasLeft || isGone))
           removed.push(
-            store.execute({ type: 'putValue', room: WITHDRAWN + topic, key, value: null })
+            store.execute(withdrawnOf(topic).put(key, null))
           )
       }
     await Promise.all(removed)

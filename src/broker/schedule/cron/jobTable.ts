@@ -3,11 +3,11 @@
  * name `topic key`: its definition, and the times of its last and next tick, which each tick
  * replaces.
  */
-import type { Command, StoreTables } from '../../../store/index.ts'
+import { type Command, type StoreTables, isApplied, jsonValues, NUMBER_VALUES, type PutValue, ValueMap } from '../../../store/index.ts'
 
-const DEFINITIONS = 'repeatingJobs'
-const TIMES = 'repeatingTimes'
-const LAST_TIMES = 'repeatingLastTimes'
+const DEFINITIONS = new ValueMap('repeatingJobs', jsonValues<JobDefinition>())
+const TIMES = new ValueMap('repeatingTimes', NUMBER_VALUES)
+const LAST_TIMES = new ValueMap('repeatingLastTimes', NUMBER_VALUES)
 
 export interface JobDefinition {
   readonly topic: string
@@ -40,44 +40,42 @@ export function jobName(topic: string, key: string): string {
 
 /** Returns the names of all jobs, or of those of a topic. */
 export function jobNames(tables: StoreTables, topic: string | null = null): string[] {
-  const names = [...tables.values(TIMES).keys()]
+  const names = [...TIMES.keys(tables)]
   return topic === null ? names : names.filter(name => name.startsWith(jobName(topic, '')))
 }
 
 export function jobCount(tables: StoreTables): number {
-  return tables.values(TIMES).size
+  return TIMES.size(tables)
 }
 
 /** Returns null if there is no such job. */
 export function definitionOf(tables: StoreTables, name: string): JobDefinition | null {
-  return JSON.parse(tables.values(DEFINITIONS).get(name) ?? 'null')
+  return DEFINITIONS.get(tables, name) ?? null
 }
 
 /** Returns the time of a job's next tick, ms since 1970; infinite if there is no such job. */
 export function tickMsOf(tables: StoreTables, name: string): number {
-  return Number(tables.values(TIMES).get(name) ?? Number.POSITIVE_INFINITY)
+  return TIMES.get(tables, name) ?? Number.POSITIVE_INFINITY
 }
 
 /** Returns the time of a job's last tick, ms since 1970; 0 if it had none. */
 export function lastTickMsOf(tables: StoreTables, name: string): number {
-  return Number(tables.values(LAST_TIMES).get(name) ?? 0)
+  return LAST_TIMES.get(tables, name) ?? 0
 }
 
-type PutValue = Extract<Command, { type: 'putValue' }>
-
 export function putTime(name: string, nextMs: number | null): PutValue {
-  return { type: 'putValue', room: TIMES, key: name, value: nextMs === null ? null : `${nextMs}` }
+  return TIMES.put(name, nextMs)
 }
 
 export function putLastTime(name: string, atMs: number | null): PutValue {
-  return { type: 'putValue', room: LAST_TIMES, key: name, value: atMs === null ? null : `${atMs}` }
+  return LAST_TIMES.put(name, atMs)
 }
 
 export function putDefinition(name: string, job: JobDefinition | null): PutValue {
-  return { type: 'putValue', room: DEFINITIONS, key: name, value: job && JSON.stringify(job) }
+  return DEFINITIONS.put(name, job)
 }
 
 /** Returns whether the tables have all of these values. */
 export function areSet(tables: StoreTables, commands: readonly PutValue[]): boolean {
-  return commands.every(({ room, key, value }) => (tables.values(room).get(key) ?? null) === value)
+  return commands.every(command => isApplied(tables, command))
 }

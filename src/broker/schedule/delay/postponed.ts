@@ -1,3 +1,4 @@
+import { numberLists, ValueMap } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { deliveryAt } from '../../produce/intake/delivery.ts'
@@ -8,8 +9,8 @@ type Needs = Pick<
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 
-/** Key space of the log's values that holds their places. */
-const ROOM = 'postponedDelays'
+/** By log position. */
+const POSTPONED = new ValueMap('postponedDelays', numberLists<[level: number, offset: number]>())
 /** Interval at which they are read again, ms. */
 const LOOK_MS = 1_000
 
@@ -33,13 +34,9 @@ export class PostponedDelays {
     this.#work.wake()
   }
 
-  /** Position in the log, with the level and the offset in its queue. */
-  get #places(): ReadonlyMap<string, string> {
-    return this.#broker.store.tables.values(ROOM)
-  }
-
   has(physicalOffset: number): boolean {
-    return this.#places.size > 0 && this.#places.has(String(physicalOffset))
+    const { tables } = this.#broker.store
+    return POSTPONED.size(tables) > 0 && POSTPONED.has(tables, String(physicalOffset))
   }
 
   /** Resolves when the log knows that the message comes later. Rejects as `Store.execute`. */
@@ -47,17 +44,15 @@ export class PostponedDelays {
     const { store, logger } = this.#broker
     const { physicalOffset, level, offset } = place
     logger.warn('Delayed message cannot be read, it follows when it is repaired', place)
-    const key = String(physicalOffset)
-    await store.execute({ type: 'putValue', room: ROOM, key, value: `${level} ${offset}` })
+    await store.execute(POSTPONED.put(String(physicalOffset), [level, offset]))
     this.#work.wakeAt(store.raft.timeMs() + LOOK_MS)
   }
 
   async #round(): Promise<number> {
     const { store } = this.#broker
-    if (this.#places.size === 0) return NEVER
+    if (POSTPONED.size(store.tables) === 0) return NEVER
     const due: { physicalOffset: number }[] = []
-    for (const [physicalOffset, place] of this.#places) {
-      const [level, offset] = place.split(' ').map(Number) as [number, number]
+    for (const [physicalOffset, [level, offset]] of POSTPONED.entries(store.tables)) {
       // Until the level has passed it, it may still come back to it.
       if (store.tables.delayProgress(level) > offset)
         due.push({ physicalOffset: Number(physicalOffset) })
@@ -72,12 +67,7 @@ export class PostponedDelays {
       return message === 'unreadable' ? 'skip' : message
     },
     markOf: items => ({
-      commands: items.map(({ physicalOffset }) => ({
-        type: 'putValue',
-        room: ROOM,
-        key: String(physicalOffset),
-        value: null
-      })),
+      commands: items.map(({ physicalOffset }) => POSTPONED.put(String(physicalOffset), null)),
       isSet: () => !this.has(items[0]!.physicalOffset)
     })
   }

@@ -12,12 +12,19 @@ import {
 } from '../../../access/index.ts'
 import { type Logger, Mutex } from '../../../platform/index.ts'
 import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
+import { type Store, isApplied, type PutValue, ValueMap } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 
-/** Rooms of the log's values: users by name, policies by subject. */
-const USERS = 'authUsers'
-const ACLS = 'authAcls'
+/** By name. */
+const USERS = new ValueMap<User>('authUsers', {
+  encode: user => String(UserInfo.write(userInfo(user))),
+  decode: text => parseUser(UserInfo.decode(text))
+})
+/** Policies by subject. */
+const ACLS = new ValueMap<AclInfo>('authAcls', {
+  encode: acl => String(AclInfo.write(acl)),
+  decode: text => AclInfo.decode(text)
+})
 
 /** An account with the texts from which it was made. */
 interface Known {
@@ -53,8 +60,8 @@ export class AuthService implements Accounts {
   find(name: string): Account | undefined {
     const known = this.#known.get(name)
     if (known !== undefined && known.change === this.#change) return known.account
-    const user = this.#store.tables.values(USERS).get(name)
-    const acl = this.#store.tables.values(ACLS).get(subjectOf(name))
+    const user = USERS.encoded(this.#store.tables).get(name)
+    const acl = ACLS.encoded(this.#store.tables).get(subjectOf(name))
     if (user === undefined) {
       this.#known.delete(name)
       return undefined
@@ -63,8 +70,8 @@ export class AuthService implements Accounts {
       known.change = this.#change
       return known.account
     }
-    const { password: secretKey, isSuper, enabled } = parseUser(UserInfo.decode(user))
-    const policies = acl === undefined ? null : compilePolicies(AclInfo.decode(acl))
+    const { password: secretKey, isSuper, enabled } = this.user(name)!
+    const policies = acl === undefined ? null : compilePolicies(this.acl(subjectOf(name))!)
     const account = new Account({ name, secretKey, isSuper, enabled, policies })
     this.#known.set(name, { user, acl, account, change: this.#change })
     return account
@@ -81,25 +88,23 @@ export class AuthService implements Accounts {
   }
 
   user(username: string): User | undefined {
-    const text = this.#store.tables.values(USERS).get(username)
-    return text === undefined ? undefined : parseUser(UserInfo.decode(text))
+    return USERS.get(this.#store.tables, username)
   }
 
   /** Returns the users whose names contain the text, sorted by name. */
   users(filter: string): User[] {
-    const names = [...this.#store.tables.values(USERS).keys()].filter(name => name.includes(filter))
+    const names = [...USERS.keys(this.#store.tables)].filter(name => name.includes(filter))
     return names.sort(compareText).map(name => this.user(name)!)
   }
 
   /** Returns a subject's policies as they were given. */
   acl(subject: string): AclInfo | undefined {
-    const text = this.#store.tables.values(ACLS).get(subject)
-    return text === undefined ? undefined : AclInfo.decode(text)
+    return ACLS.get(this.#store.tables, subject)
   }
 
   /** Returns the policies whose subject and resources contain these texts. */
   acls(subjectFilter: string, resourceFilter: string): AclInfo[] {
-    const subjects = [...this.#store.tables.values(ACLS).keys()].sort(compareText)
+    const subjects = [...ACLS.keys(this.#store.tables)].sort(compareText)
     return subjects
       .filter(subject => subject.includes(subjectFilter))
       .map(subject =>
@@ -115,15 +120,15 @@ export class AuthService implements Accounts {
   putUser(username: string, change: (old: User | undefined) => UserInfo): Promise<void> {
     return this.#mutex.run(async () => {
       const user = parseUser(change(this.user(username)))
-      await this.#put(USERS, username, String(UserInfo.write(userInfo(user))))
+      await this.#put(USERS.put(username, user))
     })
   }
 
   /** Deletes a user and its policies. An unknown one is no error. */
   deleteUser(username: string): Promise<void> {
     return this.#mutex.run(async () => {
-      await this.#put(USERS, username, null)
-      await this.#put(ACLS, subjectOf(username), null)
+      await this.#put(USERS.put(username, null))
+      await this.#put(ACLS.put(subjectOf(username), null))
     })
   }
 
@@ -133,7 +138,7 @@ export class AuthService implements Accounts {
       const key = this.#subjectKey(subject)
       const { policies } = checkedAcl(given)
       const merged = (this.acl(key)?.policies ?? []).concat(policies).reduce(mergePolicy, [])
-      await this.#put(ACLS, key, String(AclInfo.write({ subject: key, policies: merged })))
+      await this.#put(ACLS.put(key, { subject: key, policies: merged }))
     })
   }
 
@@ -152,7 +157,7 @@ export class AuthService implements Accounts {
         (entry, policy) =>
           resource !== '' && (policy.policyType !== type || entry.resource !== resource)
       )
-      await this.#put(ACLS, key, left.policies.length === 0 ? null : String(AclInfo.write(left)))
+      await this.#put(ACLS.put(key, left.policies.length === 0 ? null : left))
     })
   }
 
@@ -174,9 +179,8 @@ export class AuthService implements Accounts {
       this.#logger.warn('There are no users: all clients are refused; set initAuthenticationUser')
   }
 
-  async #put(room: string, key: string, value: string | null): Promise<void> {
-    if ((this.#store.tables.values(room).get(key) ?? null) === value) return
-    await this.#store.execute({ type: 'putValue', room, key, value })
+  async #put(command: PutValue): Promise<void> {
+    if (!isApplied(this.#store.tables, command)) await this.#store.execute(command)
   }
 }
 
