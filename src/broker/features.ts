@@ -1,4 +1,4 @@
-import { CarryService } from './admin/carry/index.ts'
+import { CarryService, pinnedLastValues } from './admin/carry/index.ts'
 import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
@@ -13,7 +13,7 @@ import { DeliveryModes, PopService } from './consume/delivery/index.ts'
 import { gatewayHandlers } from './consume/gateways/index.ts'
 import { KeyedMode } from './consume/keyed/index.ts'
 import { LiteService } from './consume/lite/index.ts'
-import { ConcurrentMode, OrderedMode } from './consume/pop/index.ts'
+import { ConcurrentMode, OrderedMode, pinnedPops } from './consume/pop/index.ts'
 import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
 import { consumerSendBack } from './consume/retry/index.ts'
 import { PermitService, ReportService } from './consume/workers/index.ts'
@@ -102,6 +102,7 @@ export function createFeatures(
     keyed,
     lite,
     requests(consumerSendBack(sends.intake)),
+    { pinned: pinnedPops(broker) },
     new PermitService(broker),
     new ReportService(broker),
     requests(
@@ -110,7 +111,8 @@ export function createFeatures(
     // admin
     requests(...adminHandlers),
     requests(...trackingHandlers(pops)),
-    new CarryService(broker, timers),
+    { pinned: pinnedLastValues(broker) },
+    new CarryService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     new ConditionLog(broker),
     brokerMetrics(broker),
     // Last: it registers this broker as leader, and clients come then.

@@ -1,3 +1,4 @@
+import { type PinnedMessages } from './pinned.ts'
 import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { CoreContext } from './context.ts'
@@ -25,6 +26,8 @@ export interface Feature<Context = CoreContext> {
   roleChanged?(status: RaftStatus): void
   /** Forgets a client's connection. */
   closed?(connection: Connection): void
+  /** Its messages that keep old segments of the log. */
+  readonly pinned?: PinnedMessages
   /** Adds its metrics to a scrape. */
   metrics?(families: Families): void | Promise<void>
 }

@@ -1,1 +1,2 @@
 export { CarryService } from './carryService.ts'
+export { pinnedLastValues } from './lastValues.ts'

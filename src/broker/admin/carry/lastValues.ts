@@ -1,3 +1,5 @@
+import { compactedBytesSpare } from '../../produce/intake/index.ts'
+import { type PinnedMessages } from '../../core/pinned.ts'
 import { getQueueId, getQueueOffset, getStoreTimestamp } from '../../../protocol/index.ts'
 import {
   COPY_BYTES,
@@ -16,6 +18,25 @@ const PLACES_MAX = 8_192
 const FORGOTTEN_MAX = 128
 /** Longest time for which a tombstone waits for a consumer group, from its store time, ms. */
 const TOMBSTONE_MS_MAX = 7 * 86_400_000
+
+/** Last messages of the keys in compacted topics. Each gets a copy, which its key refers to. */
+export function pinnedLastValues(broker: CoreContext): PinnedMessages {
+  const { store } = broker
+  return {
+    name: 'ofCompactedTopics',
+    async settle() {
+      // Only a checkpoint changes the table of keys.
+      if (store.tables.compacted.topics().length > 0) await store.checkpoint()
+    },
+    bytes: async () => store.tables.compacted.shares.total - store.tables.waitingValues.bytes,
+    async relocate(before, append) {
+      let copies = 0
+      for (const topic of store.tables.compacted.topics())
+        copies += await append(lastCopies(broker, topic, before, compactedBytesSpare(broker, topic)))
+      return copies
+    }
+  }
+}
 
 /**
  * Yields copies of the last messages of a compacted topic that lie before a log position.

@@ -1,3 +1,3 @@
 export { ConcurrentMode } from './concurrentMode.ts'
-export { placeOf } from './inFlight.ts'
 export { OrderedMode } from './orderedMode.ts'
+export { pinnedPops } from './pinned.ts'

@@ -1,3 +1,4 @@
+import { pinnedHalves } from './pinned.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { ProduceContext } from '../context.ts'
 import { Endings } from './endings.ts'
@@ -16,6 +17,7 @@ export function transactions(broker: ProduceContext): Feature<ProduceContext> {
   return {
     handlers: () => [endTransaction(endings), resumeCheck],
     lead: term => term.hold(new TransactionChecks(broker, term, endings)),
+    pinned: pinnedHalves(broker),
     metrics: families => transactionMetrics(broker, families)
   }
 }

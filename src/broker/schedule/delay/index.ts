@@ -1,3 +1,4 @@
+import { pinnedDelays } from './pinned.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from './delayLevels.ts'
@@ -6,5 +7,5 @@ export { DelayLevels }
 
 /** Messages that wait in RocketMQ's delay levels. */
 export function delayedMessages(broker: ScheduleContext): Feature {
-  return { lead: term => term.hold(new DelayLevels(broker, term)) }
+  return { lead: term => term.hold(new DelayLevels(broker, term)), pinned: pinnedDelays(broker) }
 }

@@ -1,3 +1,4 @@
+import { pinnedTimers } from './pinned.ts'
 import { ON_DISK } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { ScheduleContext } from '../context.ts'
@@ -9,15 +10,16 @@ export { TimerService }
 
 /** Messages that wait for a time of their own. */
 export function timedMessages(
-  { store }: ScheduleContext,
+  broker: ScheduleContext,
   timers: TimerService
 ): Feature<ScheduleContext> {
   return {
     handlers: () => [recallMessage(timers), switchTimerEngine],
     lead: term => timers.lead(term),
+    pinned: pinnedTimers(broker, timers),
     metrics: families =>
       families.gauge('rocketmq_timing_messages', 'Messages that wait for a time', [
-        [ON_DISK, store.tables.timers.count]
+        [ON_DISK, broker.store.tables.timers.count]
       ])
   }
 }

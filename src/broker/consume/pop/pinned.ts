@@ -1,0 +1,48 @@
+import { carriedCopy, type MessageInput } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
+import { placeOf } from './inFlight.ts'
+
+/** Messages in flight. Each gets a copy, which its checkpoint refers to from then on. */
+export function pinnedPops(broker: CoreContext): PinnedMessages {
+  const { store } = broker
+  return {
+    name: 'popped',
+    async bytes() {
+      let popped = 0
+      const positions: number[] = []
+      for (const checkpoint of store.tables.pops.all()) {
+        popped += checkpoint.remaining
+        const [offset] = positions.length < SIZE_SAMPLES ? checkpoint.remainingOffsets() : []
+        const position = offset === undefined ? null : await placeOf(store, checkpoint, offset)
+        if (position !== null) positions.push(position)
+      }
+      return popped * (await meanSize(store, positions))
+    },
+    relocate: (before, append) => append(copiesBefore(broker, before))
+  }
+}
+
+/** A message that cannot be read now stays where it is. */
+async function* copiesBefore(
+  { store, storeHost }: CoreContext,
+  before: number
+): AsyncGenerator<MessageInput> {
+  const { pops, history, trim } = store.tables
+  // Messages in the bucket are in the way of its expiry only.
+  const from = history.isOn && before > trim.position ? trim.position : 0
+  const inTheWay = [...pops.all()]
+    .filter(({ oldestPosition }) => oldestPosition >= from && oldestPosition < before)
+    .flatMap(checkpoint => checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset })))
+  for (const { checkpoint, offset } of inTheWay) {
+    const position = await placeOf(store, checkpoint, offset)
+    const stored = position === null ? null : await store.lookups.messageAt(position)
+    if (stored !== null) yield carriedCopy(stored, checkpoint, storeHost)
+    else if (position === null && store.tables.compacted.has(checkpoint.topic)) {
+      // A newer message of its key has replaced it, and the group gets that one.
+      const { group, topic, queueId, startOffset, popTime } = checkpoint
+      const ack = { group, topic, queueId, startOffset, popTime, offsets: [offset] }
+      await store.execute({ type: 'popAcks', acks: [ack] })
+    }
+  }
+}

@@ -1,0 +1,32 @@
+import type { MessageInput, Store } from '../../store/index.ts'
+
+/** Pause between two entries of a relocation, ms, so that sends and deliveries go on. */
+export const RELOCATION_PAUSE_MS = 20
+/** Number of messages whose sizes are taken as typical. */
+export const SIZE_SAMPLES = 16
+
+/** Appends copies that may be stored twice. Resolves to their number. */
+export type AppendCopies = (copies: AsyncIterable<MessageInput>) => Promise<number>
+
+/**
+ * Messages that a feature needs for longer than the log is kept. Its table pins them
+ * (`Table.pinned`), and the leader relocates those that are in the way of the retention.
+ */
+export interface PinnedMessages {
+  /** Names them in log lines. */
+  readonly name: string
+  /** Brings their table up to date. Called before and after a relocation. */
+  settle?(): Promise<void>
+  /** Estimates the size of all of them. */
+  bytes(): Promise<number>
+  /** Stores those before a log position anew at the end of the log. Resolves to their number. */
+  relocate(before: number, append: AppendCopies): Promise<number>
+}
+
+/** Returns the mean size of the messages at these positions; 0 if there are none. */
+export async function meanSize({ lookups }: Store, positions: readonly number[]): Promise<number> {
+  const wait = lookups.bucketWait()
+  let bytes = 0
+  for (const position of positions) bytes += (await lookups.messageAt(position, wait))?.length ?? 0
+  return bytes / Math.max(1, positions.length)
+}

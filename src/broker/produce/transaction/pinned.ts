@@ -1,0 +1,26 @@
+import { carriedCopy, type MessageInput } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
+
+/** Half messages in doubt. Each gets a copy, which its transaction refers to from then on. */
+export function pinnedHalves({ store, storeHost }: CoreContext): PinnedMessages {
+  async function* copiesBefore(before: number): AsyncGenerator<MessageInput> {
+    const inTheWay = [...store.tables.transactions.values()].filter(
+      ({ physicalOffset, place = physicalOffset }) => place < before
+    )
+    for (const { physicalOffset } of inTheWay) {
+      const stored = await store.lookups.messageAt(physicalOffset)
+      // A message that cannot be read now stays where it is.
+      if (stored !== null) yield carriedCopy(stored, null, storeHost)
+    }
+  }
+  return {
+    name: 'halfMessages',
+    async bytes() {
+      const { transactions } = store.tables
+      const samples = [...transactions.keys()].slice(0, SIZE_SAMPLES)
+      return transactions.size * (await meanSize(store, samples))
+    },
+    relocate: (before, append) => append(copiesBefore(before))
+  }
+}
