@@ -22,10 +22,7 @@ export const StatName = {
   BROKER_ACK_NUMS: 'BROKER_ACK_NUMS',
   BROKER_CK_NUMS: 'BROKER_CK_NUMS',
   BROKER_PUT_NUMS: 'BROKER_PUT_NUMS',
-  BROKER_GET_NUMS: 'BROKER_GET_NUMS',
-  /** By topic: transactions ended by their producers. RocketMQ has no such item. */
-  TRANSACTION_COMMIT_NUMS: 'TRANSACTION_COMMIT_NUMS',
-  TRANSACTION_ROLLBACK_NUMS: 'TRANSACTION_ROLLBACK_NUMS'
+  BROKER_GET_NUMS: 'BROKER_GET_NUMS'
 } as const
 export type StatName = (typeof StatName)[keyof typeof StatName]
 
@@ -154,7 +151,6 @@ export class BrokerStats {
     this.#clock = clock
     this.#dates = dates
     this.#cluster = clusterName
-    for (const name of Object.values(StatName)) this.#items.set(name, new Map())
     this.#brokerPut = this.item(StatName.BROKER_PUT_NUMS, clusterName)
     this.#brokerGet = this.item(StatName.BROKER_GET_NUMS, clusterName)
     this.#day = this.#localDay()
@@ -215,8 +211,12 @@ export class BrokerStats {
   }
 
   /** Returns a key's counter, created if missing. */
-  item(name: StatName, key: string): StatItem {
-    const items = this.#items.get(name)!
+  item(name: string, key: string): StatItem {
+    let items = this.#items.get(name)
+    if (items === undefined) {
+      items = new Map()
+      this.#items.set(name, items)
+    }
     let item = items.get(key)
     if (item === undefined) {
       const max = OF_QUEUES.includes(name) ? QUEUE_ITEMS_END : ITEMS_MAX
@@ -228,8 +228,8 @@ export class BrokerStats {
     return item
   }
 
-  items(name: StatName): ReadonlyMap<string, StatItem> {
-    return this.#items.get(name)!
+  items(name: string): ReadonlyMap<string, StatItem> {
+    return this.#items.get(name) ?? new Map()
   }
 
   /** Returns the item for 315; null if nothing was counted under this name and key. */
@@ -378,11 +378,6 @@ export class BrokerStats {
     const named = owner === undefined || owner.length > OWNER_LENGTH_MAX ? NO_OWNER : owner
     const key = `${named}@${topic}@${group}@${DEAD_LETTER_KIND}`
     this.item(StatName.SNDBCK2DLQ_TIMES, key).add(1, 1)
-  }
-
-  transactionEnded(topic: string, commits: boolean): void {
-    const name = commits ? StatName.TRANSACTION_COMMIT_NUMS : StatName.TRANSACTION_ROLLBACK_NUMS
-    this.item(name, topic).add(1, 1)
   }
 
   /** Counts a batch delivered by a pop. */

@@ -1,4 +1,3 @@
-export { isHalf } from '../transaction/half.ts'
 export { compactedBytesMax, compactedBytesSpare } from './compaction.ts'
 export { AT_ONCE, IN_BATCH, IN_PLACE, Intake, type NewTopic, noTopic, SENT } from './intake.ts'
 export { LIGHT_OFF, LightNames } from './lightQueues.ts'

@@ -106,6 +106,11 @@ export class PropertyScan {
   /** Timer properties by name; null if there are none. */
   timers: Map<string, string> | null = null
 
+  /** Whether the message asks to wait before it reaches its queue, for whatever reason. */
+  get isDeferred(): boolean {
+    return this.isTransaction || this.isTimer || !(this.delayLevel <= 0)
+  }
+
   /** Returns false if the properties exceed a stored message's limit. */
   scan(source: Buffer, from: number, length: number, keepsWait: boolean = false): boolean {
     this.length = 0

@@ -143,7 +143,7 @@ function readBatch(
       return illegal(
         `message ${messages.length + 1} of the batch has properties longer than ${PROPERTIES_BYTES_MAX} bytes`
       )
-    if (properties.isTransaction || properties.isTimer || !(properties.delayLevel <= 0))
+    if (properties.isDeferred)
       return illegal(
         `message ${messages.length + 1} of the batch is delayed or transactional, which batches can not be`
       )

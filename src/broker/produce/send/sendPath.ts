@@ -1,3 +1,4 @@
+import { isHalf } from '../transaction/half.ts'
 import type { Stalls } from '../../../platform/index.ts'
 import {
   CommandFlag,
@@ -17,7 +18,7 @@ import { SlaveCopies } from '../../cluster/slaves/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { AT_ONCE, Intake, isHalf, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts'
+import { AT_ONCE, Intake, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { keptRemark, SendAnswers } from './answers.ts'
 import { type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'

@@ -1,3 +1,4 @@
+import { countEnded } from './metrics.ts'
 import { PUB, type Sender, topicNeed } from '../../../access/index.ts'
 import {
   MessageProperty,
@@ -92,7 +93,7 @@ async function carryOut(
       `topic[${half.realTopic}] was deleted, and the transaction's message with it`
     )
   if (ending === 'ended') {
-    broker.stats.transactionEnded(half.realTopic, end.commits)
+    countEnded(broker, half.realTopic, end.commits)
     return response(ResponseCode.SUCCESS)
   }
   if (ending === 'notInDoubt') return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)

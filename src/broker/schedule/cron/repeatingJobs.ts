@@ -216,8 +216,8 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     ])
     const properties = Buffer.from(job.properties + own)
     if (!intake.scan(properties, 0, properties.length, body.length)) return ILLEGAL
-    const { delayLevel, isTimer, isTransaction, isLite, dispatch } = intake.properties
-    if (delayLevel !== 0 || isTimer || isTransaction || isLite || dispatch !== '')
+    const { delayLevel, isDeferred, isLite, dispatch } = intake.properties
+    if (delayLevel !== 0 || isDeferred || isLite || dispatch !== '')
       return illegal('a repeating job has no delay, transaction, lite topic or light queue')
     const anyQueue = topicTypeOf(topic) === 'PRIORITY' ? 0 : platform.random.below(1_024)
     const queueId = topics.queueFor(topic, job.queueId < 0 ? anyQueue : job.queueId)

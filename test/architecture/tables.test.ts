@@ -1,0 +1,75 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import t from 'tap'
+import { RecordKind } from '../../src/store/checkpoint/tablesCodec.ts'
+import { COMMAND_TYPES } from '../../src/store/state/commands.ts'
+import type { Table } from '../../src/store/state/table.ts'
+import { TABLES } from '../../src/store/state/tableList.ts'
+
+/** Old logs contain these numbers: add to the list, but never change it. */
+const COMMAND_NUMBERS = `
+  putTopic=1 deleteTopic=2 putGroup=3 deleteGroup=4 commitOffsets=5 setOffsets=6 deleteOffsets=7
+  delayProgress=8 lockQueues=9 unlockQueues=10 putBrokerConfig=11 putValue=12 trimPrefix=13
+  beginQueues=14 checkTransactions=20 closeTransaction=21 timersDone=30 popTake=40 popAcks=41
+  popChange=42 popOrderTake=43 popOrderAck=44 popOrderChange=45 keyedChange=46 beginLight=50
+  lightSubscribe=51 lightDrop=52 forgetKeys=60 history=70 beginEpoch=80`
+const TRANSACTION_FILES_MAX = 19
+
+/** Code without comments and without sentences in strings, by path below src. */
+const sources = new Map(
+  readdirSync('src', { recursive: true, encoding: 'utf8' })
+    .filter(path => /^(?:store|broker|migration|history)\/.*\.ts$/.test(path))
+    .map(path => [
+      path,
+      readFileSync(`src/${path}`, 'utf8')
+        .replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*/g, '')
+        .replaceAll(/'[^'\n]*'|`[^`]*`/g, text => (text.includes(' ') ? "''" : text))
+    ])
+)
+
+function filesWith(pattern: RegExp, paths = /./): string[] {
+  return [...sources]
+    .flatMap(([path, text]) => (paths.test(path) && pattern.test(text) ? path : []))
+    .sort()
+}
+
+t.test('no two tables share a command, a type number or a kind of record', async t => {
+  const tables: readonly Table<never, never>[] = TABLES
+  const names = tables.flatMap(({ commands = {} }) => Object.keys(commands))
+  const numbers = Array.from(COMMAND_TYPES.values(), ({ number }) => number)
+  const kinds = tables.flatMap(({ records = {} }) => Object.keys(records))
+  for (const list of [names, numbers, [...kinds, ...Object.values(RecordKind)]])
+    t.equal(new Set<unknown>(list).size, list.length, list.join())
+  for (const pair of COMMAND_NUMBERS.trim().split(/\s+/)) {
+    const [name, number] = pair.split('=')
+    t.equal(COMMAND_TYPES.get(name!)?.number, Number(number), pair)
+  }
+})
+
+t.test('the code that all tables share names no feature', async t => {
+  const shared =
+    /\/(?:state\/(?:table|tables|commands|commandCodec|trims)|tablesCodec|retention|carryService)\.ts$/
+  t.equal(filesWith(/./, shared).length, 8)
+  const feature =
+    /transaction|inDoubt|\bpop|keyed|\btimers|\bdelay|SCHEDULE|\blocks?\b|\blight|\bcompacted\b[^/]|lastMessages/i
+  t.strictSame(filesWith(feature, shared), [])
+})
+
+t.test('values are read and written through typed maps', async t => {
+  t.strictSame(filesWith(/type: 'putValue'|tables\.values\(/), ['store/values/valueMap.ts'])
+})
+
+t.test('a feature stays in its folders', async t => {
+  t.strictSame(filesWith(/lockTable|lockRecords|LOCK_LIVE/, /^store\/(?!locks\/)/), [
+    'store/state/tableList.ts'
+  ])
+  t.strictSame(filesWith(/keyed|OrderedByKey/i, /^store\/(?!keyed\/)/), [
+    'store/index.ts',
+    'store/state/tableList.ts'
+  ])
+  // The sysFlag and the prepared offset are fields of every stored message.
+  const files = filesWith(
+    /(?<!prepared|sysFlag\.|const |return |&& )transaction|isHalf|TRANS_HALF|tables\.inDoubt/i,
+    /^(?:store\/(?!transactions\/|state\/carried)|broker\/(?!produce\/transaction\/|consume\/gateways\/))/
+  )
+  t.ok(files.length <= TRANSACTION_FILES_MAX, files.join(' '))
+})
