@@ -81,5 +81,14 @@ export { passesFilter } from './tagsCode.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'
 export type { TransactionInDoubt } from './transactions/transactions.ts'
 export { REQUEST_MODES, type RequestMode } from './values/requestModes.ts'
-export { FLAG_VALUES, isApplied, jsonValues, NUMBER_VALUES, numberLists, type PutValue, TEXT_VALUES, ValueMap } from './values/valueMap.ts'
+export {
+  FLAG_VALUES,
+  isApplied,
+  jsonValues,
+  NUMBER_VALUES,
+  numberLists,
+  type PutValue,
+  TEXT_VALUES,
+  ValueMap
+} from './values/valueMap.ts'
 export { isWithdrawn, WITHDRAWN, withdrawnOf } from './values/withdrawn.ts'

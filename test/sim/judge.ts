@@ -445,7 +445,7 @@ function plain(value: unknown, top = false): unknown {
   if (typeof value !== 'object' || value === null) return value
   const pairs = Object.entries(value)
     // Not state, but what the next checkpoint writes, and when.
-    .filter(([key]) => !(top ? key === 'dirty' : key === 'flushes'))
+    .filter(([key]) => !(top ? key.startsWith('dirty') : key === 'flushes'))
     .map(([key, inner]) => [key, plain(inner)] as const)
   return pairs.sort(([a], [b]) => (a < b ? -1 : 1))
 }

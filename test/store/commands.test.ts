@@ -1,8 +1,8 @@
-import { createTables } from '../../src/store/state/tables.ts'
 import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, NotLeaderError } from '../../src/raft/index.ts'
 import type { Command, GroupSettings, Store, TopicSettings } from '../../src/store/index.ts'
+import { createTables } from '../../src/store/state/tables.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { openFake, openLeader } from './helpers.ts'
 

@@ -1,7 +1,7 @@
-import { decodeCheckpointRecord, encodeCheckpointRecord } from '../../src/store/pop/popCodec.ts'
 import { join } from 'node:path'
 import t from 'tap'
 import type { PopAck, Store, TopicSettings } from '../../src/store/index.ts'
+import { decodeCheckpointRecord, encodeCheckpointRecord } from '../../src/store/pop/popCodec.ts'
 import type { PopTake } from '../../src/store/pop/popTypes.ts'
 import { message, openFake, openLeader, send } from './helpers.ts'
 

@@ -1,6 +1,6 @@
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
-import { type Store, NUMBER_VALUES, TEXT_VALUES, ValueMap } from '../../store/index.ts'
+import { NUMBER_VALUES, type Store, TEXT_VALUES, ValueMap } from '../../store/index.ts'
 import type { Caller, Handler } from '../core/handler.ts'
 import type { ClusterContext } from './context.ts'
 import type { CopiedMaster } from './copiedMaster.ts'

@@ -1,10 +1,10 @@
-import { type PinnedMessages } from './pinned.ts'
 import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { CoreContext } from './context.ts'
 import type { Families } from './families.ts'
 import type { Handler } from './handler.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
+import type { PinnedMessages } from './pinned.ts'
 
 /**
  * What a feature gives the broker. All parts are optional. `Context` is the context of the

@@ -162,8 +162,7 @@ function* settingsCommands(
   for (const topic of settings.topics.values())
     if (!isOwnTopic(topic.topicName)) yield { type: 'putTopic', topic }
   for (const group of settings.groups) yield { type: 'putGroup', group }
-  for (const [key, value] of settings.modes)
-    yield REQUEST_MODES.put(key, value)
+  for (const [key, value] of settings.modes) yield REQUEST_MODES.put(key, value)
   const queues = [...begins].flatMap(([topic, offsets]) =>
     [...offsets].map(([queueId, offset]) => ({ topic, queueId, offset }))
   )

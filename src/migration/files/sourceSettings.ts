@@ -20,11 +20,11 @@ import {
   type TopicQueueMappingDetail,
   TopicQueueMappingSerializeWrapper
 } from '../../protocol/index.ts'
-import {
-  type ConsumerOffset,
-  type GroupSettings,
-  type RequestMode,
-  type TopicSettings
+import type {
+  ConsumerOffset,
+  GroupSettings,
+  RequestMode,
+  TopicSettings
 } from '../../store/index.ts'
 import { QUEUE_FILE_NAME, UNIT_BYTES } from '../../store/parts.ts'
 import { NOTHING, readSettingsFiles, type SettingsFiles } from './sourceFiles.ts'

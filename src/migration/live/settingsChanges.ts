@@ -1,5 +1,11 @@
 import { isLightQueue, SYSTEM_GROUP_PREFIX } from '../../protocol/index.ts'
-import { type Command, type ConsumerOffset, REQUEST_MODES, type Store, isApplied } from '../../store/index.ts'
+import {
+  type Command,
+  type ConsumerOffset,
+  isApplied,
+  REQUEST_MODES,
+  type Store
+} from '../../store/index.ts'
 import { SCHEDULE_TOPIC } from '../../store/parts.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { isOwnTopic } from '../files/survey.ts'

@@ -1,5 +1,5 @@
 import { MigrationValue } from '../../broker/index.ts'
-import { type Command, type Store, jsonValues, ValueMap } from '../../store/index.ts'
+import { type Command, jsonValues, type Store, ValueMap } from '../../store/index.ts'
 
 const { NAMESPACE, NUMBERS, POSITION, ADDRESSES, TAKEN } = MigrationValue
 const SETTINGS = new ValueMap(NAMESPACE, jsonValues<ChangedSettings>())

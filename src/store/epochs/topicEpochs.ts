@@ -4,9 +4,9 @@
  * snapshots include it.
  */
 
-import { jsonValues, ValueMap } from '../values/valueMap.ts'
 import { compareText, isLightQueue, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
-import { type ValueTables, type ValueChange } from '../values/table.ts'
+import type { ValueChange, ValueTables } from '../values/table.ts'
+import { jsonValues, ValueMap } from '../values/valueMap.ts'
 
 /** By topic. */
 const EPOCHS = new ValueMap('topicEpochs', jsonValues<Epoch>())

@@ -8,10 +8,11 @@
  * A gap is a range that was deleted from the disks before the bucket had it. The record is saved as
  * values of `putValue`, so checkpoints and snapshots include it.
  */
-import { jsonValues, NUMBER_VALUES, ValueMap } from '../values/valueMap.ts'
+
 import { isLightQueue, isSystemTopic } from '../../protocol/index.ts'
 import type { CopiedSegment } from '../../raft/index.ts'
 import type { TopicRecords } from '../epochs/topicEpochs.ts'
+import { jsonValues, NUMBER_VALUES, ValueMap } from '../values/valueMap.ts'
 
 const HEAD = new ValueMap('history', jsonValues<HistoryHead>())
 const HEAD_KEY = 'head'
@@ -116,7 +117,9 @@ export class HistoryTable {
   loaded(): void {
     this.head = HEAD.get(this.#values, HEAD_KEY) ?? null
     this.isOn = this.head !== null
-    this.segments = Array.from(SEGMENTS.entries(this.#values), ([, segment]) => segment).sort((a, b) => a.firstPosition - b.firstPosition)
+    this.segments = Array.from(SEGMENTS.entries(this.#values), ([, segment]) => segment).sort(
+      (a, b) => a.firstPosition - b.firstPosition
+    )
   }
 
   endOf(segment: StoredSegment): number {
@@ -180,7 +183,9 @@ export class HistoryTable {
   /** Drops the oldest records above the limit: a history may never expire. */
   #forgetOldest(): void {
     if (DELETED.size(this.#values) <= DELETED_NAMES_MAX) return
-    const unused = [...DELETED.entries(this.#values)].filter(([topic]) => !this.#values.hasTopic(topic))
+    const unused = [...DELETED.entries(this.#values)].filter(
+      ([topic]) => !this.#values.hasTopic(topic)
+    )
     if (unused.length <= DELETED_NAMES_MAX) return
     // By position: the order of the map differs between members.
     const oldest = unused.reduce((min, [, at]) => Math.min(min, at), Infinity)

@@ -12,7 +12,6 @@ import { LIGHT_JOURNAL_RECORD } from './lightJournal.ts'
 import { LightTable, type LightView } from './lightTable.ts'
 
 export interface Needs extends OffsetTables, TopicsView, GroupsView, TrimView {
-  readonly secret: string
   readonly gaps: GapTable
   readonly orders: PopOrderTable
 }
@@ -44,7 +43,7 @@ function drop({ light, orders }: Needs, { drops }: { drops: readonly LightDrop[]
 }
 
 export const lightTable = {
-  create: ({ secret, gaps }): { readonly light: LightTable } => ({
+  create: ({ gaps }, secret): { readonly light: LightTable } => ({
     light: new LightTable(secret, gaps)
   }),
   view: ({ light }): { readonly light: LightView } => ({ light }),

@@ -3,9 +3,10 @@
  * `historyReservedTime` say. They give records that live in the log, such as deduplication keys, a
  * lifetime of their own. A full disk overrides them.
  */
-import { TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
+
 import type { Command } from '../state/commands.ts'
 import type { StoreTables } from '../state/tables.ts'
+import { TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
 
 /** Keys are `untilMs position`; values are empty. */
 const HOLDS = new ValueMap('logHolds', TEXT_VALUES)

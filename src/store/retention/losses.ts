@@ -3,11 +3,11 @@
  * their time. It writes the WARN lines, and keeps the numbers in the log, so that every member
  * knows them after a restart or a failover. Conditions and metrics read them from here.
  */
-import { Mutex, reasonOf, type Logger } from '../../platform/index.ts'
-import { type Command } from '../state/commands.ts'
-import { ValueMap, jsonValues } from '../values/valueMap.ts'
+import { type Logger, Mutex, reasonOf } from '../../platform/index.ts'
+import type { Command } from '../state/commands.ts'
 import type { Tables } from '../state/tables.ts'
 import type { CommandResult } from '../state/types.ts'
+import { jsonValues, ValueMap } from '../values/valueMap.ts'
 
 /** By cause. */
 const ACCOUNTS = new ValueMap('losses', jsonValues<LossAccount>())

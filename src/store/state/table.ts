@@ -122,8 +122,11 @@ type Hooks<T> = {
 
 /** `Log`: what `pinned` needs of the `PinReader` in retention.ts. */
 export interface Table<T, Log = unknown> extends Hooks<T> {
-  /** Returns its members of `Tables`. Only members of earlier tables exist yet. */
-  create(tables: T): object
+  /**
+   * Returns its members of `Tables`. Only members of earlier tables exist yet. `secret` differs
+   * between members, and seeds hash tables whose keys clients choose.
+   */
+  create(tables: T, secret: string): object
   /** Returns its members of `StoreTables`, through which the broker reads. Called once. */
   view?(tables: T): object
   /** Its commands, by their `type`. */

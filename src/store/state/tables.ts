@@ -18,8 +18,6 @@ interface Progress {
 }
 
 interface Core extends Dispatcher, Progress {
-  /** Seeds hash tables whose keys clients choose. */
-  readonly secret: string
   /**
    * Applies a command. `timeMs`, `position` and `end` are those of its entry. Throws if that breaks
    * an invariant. The caller removes the queues of a deleted topic and the files below a trim.
@@ -72,10 +70,9 @@ function hooksOf(name: keyof TableHooks): readonly AnyHook[] {
   return hooks
 }
 
-/** Returns empty tables. */
+/** Returns empty tables. `secret`: see `Table.create`. */
 export function createTables(secret = ''): Tables {
   const core: Core = {
-    secret,
     timeMs: 0,
     stored: { storeMs: 0, logMs: 0 },
     apply(command, timeMs, position = 0, end = position) {
@@ -99,9 +96,13 @@ export function createTables(secret = ''): Tables {
     }
   }
   const tables = core as Tables
+  // With Object.assign, V8 would turn this object, which every send reads, into a hash table.
+  const add = (members: object): void => {
+    Object.defineProperties(tables, Object.getOwnPropertyDescriptors(members))
+  }
   for (const table of ALL) {
-    Object.assign(tables, table.create(tables))
-    Object.assign(tables, table.view?.(tables))
+    add(table.create(tables, secret))
+    add(table.view?.(tables) ?? {})
   }
   return tables
 }

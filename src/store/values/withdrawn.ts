@@ -17,7 +17,11 @@ export function withdrawnOf(topic: string): ValueMap<Mark> {
 }
 
 /** `position` is that of the message in the log. */
-export function isWithdrawn(tables: Pick<ValuesView, 'values'>, topic: string, position: number): boolean {
+export function isWithdrawn(
+  tables: Pick<ValuesView, 'values'>,
+  topic: string,
+  position: number
+): boolean {
   const marks = withdrawnOf(topic).encoded(tables)
   return marks.size > 0 && marks.has(String(position))
 }

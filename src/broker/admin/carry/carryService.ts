@@ -1,14 +1,8 @@
-import { type PinnedMessages, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
 import { pause, reasonOf } from '../../../platform/index.ts'
-import { SystemTopic } from '../../../protocol/index.ts'
-import { carriedCopy, type MessageInput, type PopCheckpoint } from '../../../store/index.ts'
-import { placeOf } from '../../consume/pop/index.ts'
+import type { MessageInput } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import { type PinnedMessages, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import { compactedBytesSpare } from '../../produce/intake/index.ts'
-import { DelayLevels } from '../../schedule/delay/index.ts'
-import type { TimerService } from '../../schedule/timer/index.ts'
-import { lastCopies } from './lastValues.ts'
 
 type Needs = Pick<CoreContext, 'platform' | 'logger' | 'store' | 'term'>
 
@@ -80,7 +74,10 @@ export class CarryService {
     const counts: Record<string, number> = {}
     for (const kind of this.#kinds())
       counts[kind.name] = await kind.relocate(before, copies => this.#appendAll(copies))
-    this.#broker.logger.info('Old messages that are still needed were carried on', { before, ...counts })
+    this.#broker.logger.info('Old messages that are still needed were carried on', {
+      before,
+      ...counts
+    })
   }
 
   /** Resolves to the number of copies. */

@@ -1,5 +1,3 @@
-import { compactedBytesSpare } from '../../produce/intake/index.ts'
-import { type PinnedMessages } from '../../core/pinned.ts'
 import { getQueueId, getQueueOffset, getStoreTimestamp } from '../../../protocol/index.ts'
 import {
   COPY_BYTES,
@@ -9,6 +7,8 @@ import {
   type MessageInput
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import type { PinnedMessages } from '../../core/pinned.ts'
+import { compactedBytesSpare } from '../../produce/intake/index.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'storeHost'>
 
@@ -32,7 +32,9 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
     async relocate(before, append) {
       let copies = 0
       for (const topic of store.tables.compacted.topics())
-        copies += await append(lastCopies(broker, topic, before, compactedBytesSpare(broker, topic)))
+        copies += await append(
+          lastCopies(broker, topic, before, compactedBytesSpare(broker, topic))
+        )
       return copies
     }
   }

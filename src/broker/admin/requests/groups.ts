@@ -1,4 +1,3 @@
-import { gatewayValues } from '../../consume/gateways/rooms.ts'
 import {
   GroupForbidden,
   type GroupRetryPolicy,
@@ -15,6 +14,7 @@ import {
   SubscriptionGroupWrapper
 } from '../../../protocol/index.ts'
 import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
+import { gatewayValues } from '../../consume/gateways/rooms.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { forgetAwaited } from '../../metadata/groups/index.ts'
@@ -127,8 +127,7 @@ export async function removeGroup(
   if (cleanOffsets) broker.resets.forget({ group })
   // Otherwise the next member of a shared subscription would get all messages since its start.
   const shares = gatewayValues(SHARES_SPACE)
-  if (shares.has(broker.store.tables, group))
-    await broker.store.execute(shares.put(group, null))
+  if (shares.has(broker.store.tables, group)) await broker.store.execute(shares.put(group, null))
   await broker.forbidden.forget({ group })
   await forgetAwaited(broker.store, (_, waiting) => waiting === group)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetGroup(group)

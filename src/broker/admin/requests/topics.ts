@@ -1,4 +1,3 @@
-import { gatewayValues } from '../../consume/gateways/rooms.ts'
 import {
   CreateTopicListRequestBody,
   GroupList,
@@ -21,6 +20,7 @@ import {
   TopicStatsTable,
   topicProblemText
 } from '../../../protocol/index.ts'
+import { gatewayValues } from '../../consume/gateways/rooms.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { forgetAwaited } from '../../metadata/groups/index.ts'
@@ -158,9 +158,7 @@ async function deleteRetained(topic: string, { store }: AdminContext): Promise<v
   const keys = [...retained.keys(store.tables)]
   for (let at = 0; at < keys.length; at += RETAINED_PER_ENTRY)
     await Promise.all(
-      keys
-        .slice(at, at + RETAINED_PER_ENTRY)
-        .map(key => store.execute(retained.put(key, null)))
+      keys.slice(at, at + RETAINED_PER_ENTRY).map(key => store.execute(retained.put(key, null)))
     )
 }
 

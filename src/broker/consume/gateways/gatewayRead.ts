@@ -1,4 +1,3 @@
-import { gatewayValues } from './rooms.ts'
 import { crc32 } from 'node:zlib'
 import {
   GATEWAY_READ,
@@ -10,7 +9,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { GatewayPops } from './pops.ts'
+import { type GatewayPops } from './pops.ts'
+import { gatewayValues } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
 /** Size of an answer above which the rest is left for the next one, characters. */

@@ -22,7 +22,15 @@ import {
   topicTypeOf,
   Version
 } from '../../../protocol/index.ts'
-import { type Command, type MessageInput, StoreError, type StoreTables, type TopicSettings, numberLists, ValueMap } from '../../../store/index.ts'
+import {
+  type Command,
+  type MessageInput,
+  numberLists,
+  StoreError,
+  type StoreTables,
+  type TopicSettings,
+  ValueMap
+} from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import {
@@ -44,7 +52,10 @@ type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'to
  * Namespace with the last stored request of each gateway: its number, and the positions of refused
  * messages.
  */
-const SEQUENCES = new ValueMap(`${GATEWAY_SPACE}sequences`, numberLists<[sequence: number, ...refused: number[]]>())
+const SEQUENCES = new ValueMap(
+  `${GATEWAY_SPACE}sequences`,
+  numberLists<[sequence: number, ...refused: number[]]>()
+)
 /** Present values in one answer, above which further changes are left, characters. */
 const CONFLICTS_LENGTH = 1024 * 1024
 /** Time for which a client may look for another gateway until its message is stored again, ms. */
@@ -155,7 +166,9 @@ async function change(
     }
     const { space, key, version } = wanted
     const place = `${space}\0${key}`
-    const value = changed.has(place) ? changed.get(place) : gatewayValues(space).get(store.tables, key)
+    const value = changed.has(place)
+      ? changed.get(place)
+      : gatewayValues(space).get(store.tables, key)
     // Stored already: the answer to the first request was lost.
     if (value === wanted.value) continue
     if (version === undefined || version === versionOf(value)) {

@@ -47,7 +47,8 @@ export class Rooms {
   /** Returns whether the change fits. A retained message may always replace one of its size. */
   admits({ space, key, value }: GatewayChange): boolean {
     if (value === undefined || !space.startsWith(RETAINED_SPACES)) return true
-    const more = value.length - (gatewayValues(space).get(this.#broker.store.tables, key)?.length ?? 0)
+    const more =
+      value.length - (gatewayValues(space).get(this.#broker.store.tables, key)?.length ?? 0)
     return more <= 0 || this.#retained.admits(space.slice(RETAINED_SPACES.length), more)
   }
 }

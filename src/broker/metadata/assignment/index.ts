@@ -10,7 +10,7 @@ import {
   SetMessageRequestModeRequestBody,
   topicTypeOf
 } from '../../../protocol/index.ts'
-import { REQUEST_MODES, type RequestMode, requestModeText } from '../../../store/index.ts'
+import { REQUEST_MODES, type RequestMode } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 // From its file: the index.ts of that folder exports handlers, which need the context.
 import { consumerIds } from '../clients/consumerIds.ts'

@@ -4,7 +4,7 @@
  * only while the first message of a queue is in memory.
  */
 import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
-import { type Store, FLAG_VALUES, ValueMap } from '../../../store/index.ts'
+import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
 
 /** Keys are `topic@group`, as those of offsets. */
 const AWAITED = new ValueMap('awaitedTopics', FLAG_VALUES)
@@ -31,7 +31,9 @@ export async function awaitTopics(store: Store, group: string, topics: string[])
       !isAwaited(store, group, topic)
   )
   const free = Math.max(0, AWAITED_MAX - AWAITED.size(store.tables))
-  await Promise.all(missing.slice(0, free).map(topic => store.execute(AWAITED.put(`${topic}@${group}`, true))))
+  await Promise.all(
+    missing.slice(0, free).map(topic => store.execute(AWAITED.put(`${topic}@${group}`, true)))
+  )
 }
 
 /** Removes the pairs of deleted topics or groups. Rejects as `Store.execute`. */

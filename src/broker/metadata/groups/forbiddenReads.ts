@@ -1,4 +1,4 @@
-import { type Store, FLAG_VALUES, ValueMap } from '../../../store/index.ts'
+import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
 
 /** By `keyOf`. */
 const BANS = new ValueMap('forbiddenReads', FLAG_VALUES)

@@ -1,5 +1,5 @@
 import { type Logger, reasonOf } from '../../../platform/index.ts'
-import { type Store, NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
+import { NUMBER_VALUES, type Store, ValueMap } from '../../../store/index.ts'
 
 /** Offsets by `keyOf`. */
 const RESETS = new ValueMap('resetOffsets', NUMBER_VALUES)

@@ -1,4 +1,3 @@
-import { isHalf } from '../transaction/half.ts'
 import type { Stalls } from '../../../platform/index.ts'
 import {
   CommandFlag,
@@ -20,6 +19,7 @@ import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.
 import type { ProduceContext } from '../context.ts'
 import { AT_ONCE, Intake, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
+import { isHalf } from '../transaction/half.ts'
 import { keptRemark, SendAnswers } from './answers.ts'
 import { type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
 import { hasLowestPriority } from './lowestPriority.ts'

@@ -1,4 +1,3 @@
-import { countEnded } from './metrics.ts'
 import { PUB, type Sender, topicNeed } from '../../../access/index.ts'
 import {
   MessageProperty,
@@ -20,6 +19,7 @@ import { storedElsewhere } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
 import type { Endings } from './endings.ts'
 import { committedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
+import { countEnded } from './metrics.ts'
 
 const NOT_FOUND = 'Find prepared transaction message failed'
 

@@ -1,9 +1,9 @@
-import { pinnedHalves } from './pinned.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { ProduceContext } from '../context.ts'
 import { Endings } from './endings.ts'
 import { endTransaction } from './endTransaction.ts'
 import { transactionMetrics } from './metrics.ts'
+import { pinnedHalves } from './pinned.ts'
 import { resumeCheck } from './resumeCheck.ts'
 import { TransactionChecks } from './transactionChecks.ts'
 

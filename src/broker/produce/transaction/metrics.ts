@@ -1,6 +1,5 @@
 import type { CoreContext } from '../../core/context.ts'
 import type { Families, Values } from '../../core/families.ts'
-import { StatName } from '../../core/stats/index.ts'
 
 /** Statistics by topic. RocketMQ has no such items. */
 const COMMITS = 'TRANSACTION_COMMIT_NUMS'

@@ -89,9 +89,13 @@ export class Withdrawals {
     const { store } = this.#broker
     const [first] = copies
     return {
-      commands: copies.map(({ topic, physicalOffset, stored }) => 
+      commands: copies.map(({ topic, physicalOffset, stored }) =>
         // The mark can go when its delay level has passed this offset.
-        withdrawnOf(topic).put(String(physicalOffset), stored.topic === SystemTopic.SCHEDULE ? [stored.queueId + 1, stored.queueOffset] : [])),
+        withdrawnOf(topic).put(
+          String(physicalOffset),
+          stored.topic === SystemTopic.SCHEDULE ? [stored.queueId + 1, stored.queueOffset] : []
+        )
+      ),
       isSet: () => isWithdrawn(store.tables, first!.topic, first!.physicalOffset)
     }
   }
@@ -184,9 +188,7 @@ export class Withdrawals {
         const hasLeft = level !== undefined && tables.delayProgress(level) > offset!
         const isGone = Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
         if (removed.length < SWEEP_MAX && (hasLeft || isGone))
-          removed.push(
-            store.execute(withdrawnOf(topic).put(key, null))
-          )
+          removed.push(store.execute(withdrawnOf(topic).put(key, null)))
       }
     await Promise.all(removed)
     if (removed.length === SWEEP_MAX) this.#sweepMs = 0

@@ -3,7 +3,14 @@
  * name `topic key`: its definition, and the times of its last and next tick, which each tick
  * replaces.
  */
-import { type Command, type StoreTables, isApplied, jsonValues, NUMBER_VALUES, type PutValue, ValueMap } from '../../../store/index.ts'
+import {
+  isApplied,
+  jsonValues,
+  NUMBER_VALUES,
+  type PutValue,
+  type StoreTables,
+  ValueMap
+} from '../../../store/index.ts'
 
 const DEFINITIONS = new ValueMap('repeatingJobs', jsonValues<JobDefinition>())
 const TIMES = new ValueMap('repeatingTimes', NUMBER_VALUES)

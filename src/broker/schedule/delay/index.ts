@@ -1,7 +1,7 @@
-import { pinnedDelays } from './pinned.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from './delayLevels.ts'
+import { pinnedDelays } from './pinned.ts'
 
 export { DelayLevels }
 

@@ -34,7 +34,10 @@ function passedCount(store: Store): number {
 }
 
 function nextOf({ tables, queues }: Store, queueId: number): number {
-  return Math.max(tables.delayProgress(queueId + 1), queues.minOffset(SystemTopic.SCHEDULE, queueId))
+  return Math.max(
+    tables.delayProgress(queueId + 1),
+    queues.minOffset(SystemTopic.SCHEDULE, queueId)
+  )
 }
 
 /** Returns the first position of each delay level, and roughly how many bytes wait there. */

@@ -1,7 +1,7 @@
-import { pinnedTimers } from './pinned.ts'
 import { ON_DISK } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { ScheduleContext } from '../context.ts'
+import { pinnedTimers } from './pinned.ts'
 import { recallMessage } from './recall.ts'
 import { switchTimerEngine } from './switchEngine.ts'
 import { TimerService } from './timerService.ts'

@@ -1,5 +1,10 @@
 import { pause } from '../../../platform/index.ts'
-import { meanSize, type PinnedMessages, RELOCATION_PAUSE_MS, SIZE_SAMPLES } from '../../core/pinned.ts'
+import {
+  meanSize,
+  type PinnedMessages,
+  RELOCATION_PAUSE_MS,
+  SIZE_SAMPLES
+} from '../../core/pinned.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { TimerService } from './timerService.ts'
 
@@ -7,7 +12,10 @@ import type { TimerService } from './timerService.ts'
 const TIMERS_MAX = 16_384
 
 /** Timed messages. Each is stored anew, in the entry that marks the old one as done. */
-export function pinnedTimers({ store, platform }: ScheduleContext, service: TimerService): PinnedMessages {
+export function pinnedTimers(
+  { store, platform }: ScheduleContext,
+  service: TimerService
+): PinnedMessages {
   return {
     name: 'timed',
     async bytes() {

@@ -12,7 +12,7 @@ import {
 } from '../../../access/index.ts'
 import { type Logger, Mutex } from '../../../platform/index.ts'
 import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../protocol/index.ts'
-import { type Store, isApplied, type PutValue, ValueMap } from '../../../store/index.ts'
+import { isApplied, type PutValue, type Store, ValueMap } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 
 /** By name. */
