@@ -1,22 +1,8 @@
 /** Changes made by committed entries, as the broker is told after each apply. */
 
 import type { LightArrival } from './light/lightChanges.ts'
+import type { Arrival } from './queues/arrival.ts'
 import { CHANGE_LISTS, type TableChanges, type Tables } from './state/tables.ts'
-
-/**
- * A queue that got messages in one apply. Valid during the call only. Its offsets are unit numbers,
- * which are lower than those of the messages if the queue has gaps.
- */
-export interface Arrival {
-  readonly topic: string
-  readonly queueId: number
-  /** First new queue offset of this batch. */
-  readonly arrivedFrom: number
-  /** End of the queue: one past its last message. */
-  readonly maxOffset: number
-  /** Whether any of the new messages has one of these tag hashes. */
-  arrivedMatches(tagHashes: ReadonlySet<number>): boolean
-}
 
 /**
  * A message with a UNIQ_KEY that an earlier leader appended and may not have acknowledged. Valid

@@ -10,7 +10,7 @@ export {
 } from './append/append.ts'
 export { StoreError } from './append/failures.ts'
 export { TOPIC_NAME_BYTES_MAX } from './append/messageChecks.ts'
-export type { Applied, Arrival, InheritedMessage } from './applied.ts'
+export type { Applied, InheritedMessage } from './applied.ts'
 export type { BackupSource } from './backup/backupCopy.ts'
 export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'
 export { type BackupPlan, planBackupRestore, restoreBackup } from './backup/restoreBackup.ts'
@@ -49,6 +49,7 @@ export {
   type PopCheckpointRef,
   type PopQueueRef
 } from './pop/popTypes.ts'
+export type { Arrival } from './queues/arrival.ts'
 export type { QueueUnit } from './queues/consumeQueue.ts'
 export type { BucketWait } from './read/bucketWait.ts'
 export { findTimers } from './read/findTimers.ts'

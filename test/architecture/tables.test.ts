@@ -66,10 +66,11 @@ t.test('a feature stays in its folders', async t => {
     'store/index.ts',
     'store/state/tableList.ts'
   ])
-  // The sysFlag and the prepared offset are fields of every stored message.
+  // The sysFlag and the prepared offset are fields of every stored message. Gateways have
+  // transactions of another kind, and ignored keys belong to no feature.
   const files = filesWith(
     /(?<!prepared|sysFlag\.|const |return |&& )transaction|isHalf|TRANS_HALF|tables\.inDoubt/i,
-    /^(?:store\/(?!transactions\/|state\/carried)|broker\/(?!produce\/transaction\/|consume\/gateways\/))/
+    /^(?:store\/(?!transactions\/|state\/carried)|broker\/(?!produce\/transaction\/|consume\/gateways\/|config\/ignored))/
   )
   t.ok(files.length <= TRANSACTION_FILES_MAX, files.join(' '))
 })

@@ -14,7 +14,7 @@
  */
 
 import { getInt32, getInt64, putInt32, putInt64 } from '../../protocol/index.ts'
-import type { Arrival } from '../applied.ts'
+import type { Arrival } from './arrival.ts'
 
 /** A unit of a consume queue. */
 export interface QueueUnit {

@@ -3,7 +3,7 @@
  * messages of an entry as one view. Answers at once if everything is in memory, or else with a
  * promise.
  */
-import type { Arrival } from '../applied.ts'
+import type { Arrival } from '../queues/arrival.ts'
 import {
   UNIT_BYTES,
   UnitSpan,

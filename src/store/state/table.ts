@@ -66,7 +66,7 @@ export interface TableHooks {
   groupDeleted(group: string): void
   /** undefined stands for all groups, or all topics. */
   offsetsDeleted(group: string | undefined, topic: string | undefined): void
-  /** Called when an offset is overwritten with another value. Returns whether that ended a batch. */
+  /** Called when an offset is overwritten with another. Returns whether that ended a batch. */
   offsetReset(queue: GroupQueue): boolean
   /**
    * Called when a group consumes a topic by its offsets or under locks, or is reset. A table that

@@ -55,7 +55,7 @@ export const timerTable = {
     }
   },
   commands: {
-    /** Ends the wait of timed messages: delivered in the same entry, recalled or lost. Once each. */
+    /** Ends the wait of timed messages: delivered in the same entry, recalled or lost. */
     timersDone: command({
       number: 30,
       apply: done,
