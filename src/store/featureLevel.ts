@@ -3,13 +3,16 @@
  * used. It rises when a feature is first used and never falls, so a group that uses nothing new can
  * go back to an older version (docs/upgrades.md).
  */
+
 import type { Logger } from '../platform/index.ts'
 import { Capability, type RaftStatus } from '../raft/index.ts'
-import type { Command, CommandResult } from './state/commands.ts'
+import type { Command } from './state/commands.ts'
 import type { StoreTables } from './state/tables.ts'
+import type { CommandResult } from './state/types.ts'
+import { TEXT_VALUES, ValueMap } from './values/valueMap.ts'
 
 /** Has one key for each level that was raised to, so the order of two raises does not matter. */
-const NAMESPACE = 'featureLevel'
+const RAISED = new ValueMap('featureLevel', TEXT_VALUES)
 
 interface Level {
   /** What the level brings: the names that `require` takes, and their descriptions. */
@@ -86,7 +89,7 @@ export class FeatureLevel {
   get current(): number {
     const { tables } = this.#host
     const implied = LEVELS.findLastIndex(level => level.isImplied(tables)) + 1
-    return Math.max(implied, ...Array.from(tables.values(NAMESPACE).keys(), Number))
+    return Math.max(implied, ...Array.from(RAISED.keys(tables), Number))
   }
 
   /** The highest level that all members support, as far as this one has heard from them. */
@@ -127,7 +130,7 @@ export class FeatureLevel {
 
   /** @throws Error if a newer version has raised the level beyond what this one supports. */
   throwIfUnsupported(): void {
-    for (const level of this.#host.tables.values(NAMESPACE).keys())
+    for (const level of RAISED.keys(this.#host.tables))
       if (Number(level) > FEATURE_LEVEL_MAX)
         throw new Error(
           `the log has feature level ${level}, and this version supports ${FEATURE_LEVEL_MAX}: upgrade this broker`
@@ -136,9 +139,7 @@ export class FeatureLevel {
 
   async #raise(feature: GatedFeature): Promise<void> {
     const { level, command } = levelOf(feature)
-    await this.#host.execute(
-      command ?? { type: 'putValue', room: NAMESPACE, key: String(level), value: '' }
-    )
+    await this.#host.execute(command ?? RAISED.put(String(level), ''))
     this.#host.logger.info('Feature enabled', { feature, featureLevel: this.current })
   }
 }

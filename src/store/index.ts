@@ -23,9 +23,19 @@ export {
   type KeyValueStore,
   StateOpenError
 } from './database/keyValueStore.ts'
-export { UpgradeRequiredError, type GatedFeature } from './featureLevel.ts'
-export { type HistoryStatus, type OpenHistory } from './history/service.ts'
-export { SHORT_REASON, failureBytes, firstOpen, openMessages, type KeyMessage, type KeyOut, type KeyState, type KeyedChange, type KeyedProgress } from './keyed/keyed.ts'
+export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
+export type { HistoryStatus, OpenHistory } from './history/service.ts'
+export {
+  failureBytes,
+  firstOpen,
+  type KeyedChange,
+  type KeyedProgress,
+  type KeyMessage,
+  type KeyOut,
+  type KeyState,
+  openMessages,
+  SHORT_REASON
+} from './keyed/keyed.ts'
 export type { TakenOver } from './light/lightChanges.ts'
 export type { LightQueue } from './light/lightQueue.ts'
 export { hasClients } from './light/lightTable.ts'

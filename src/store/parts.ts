@@ -29,6 +29,7 @@ export {
 } from './backup/backupPoints.ts'
 export { damageOf, differenceFrom, isMissing, readIfThere, writeVerified } from './backup/verify.ts'
 export { encodeNumber } from './checkpoint/tablesCodec.ts'
+export { isEpochOffset } from './epochs/epochs.ts'
 export type {
   HistoryChange,
   HistoryHead,
@@ -47,7 +48,6 @@ export { scanMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
 export type { TrimVerdict, TrimVerifier } from './retention/historyRetention.ts'
 export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
-export { isEpochOffset } from './epochs/epochs.ts'
 export {
   belongsToQueue,
   PAIR_END,

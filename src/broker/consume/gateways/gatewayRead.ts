@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type GatewayPops } from './pops.ts'
+import type { GatewayPops } from './pops.ts'
 import { gatewayValues } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 

@@ -42,8 +42,8 @@ import {
 } from '../../produce/intake/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type GatewayPops } from './pops.ts'
-import { gatewayValues, roomForSessions, type Rooms } from './rooms.ts'
+import type { GatewayPops } from './pops.ts'
+import { gatewayValues, type Rooms, roomForSessions } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats'>

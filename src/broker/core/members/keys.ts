@@ -1,5 +1,5 @@
 import { Capability } from '../../../raft/index.ts'
-import { TEXT_VALUES, ValueMap, type Store } from '../../../store/index.ts'
+import { type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 
 const KEYS = new ValueMap('broker', TEXT_VALUES)
 const KEY = 'memberKey'
