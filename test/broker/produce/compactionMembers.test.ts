@@ -88,5 +88,6 @@ t.test('last values survive a backup, and the loss of all queue files', async t 
   t.equal(await client.table('T'), '1:b=1 2:a=2 3:c=1')
   await client.put('T', 'b=2')
   await client.turnOver(restored)
-  t.equal(await client.table('T'), '2:a=2 3:c=1 4:b=2')
+  // Offsets leap at a restore (R-F2).
+  t.match(await client.table('T'), /^2:a=2 3:c=1 \d{10,}:b=2$/)
 })
