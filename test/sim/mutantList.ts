@@ -242,8 +242,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'store/append/appender.js',
-        from: "this.failAll('notLeader');\n        this.#cursors.clear();",
-        to: 'this.#cursors.clear();'
+        from: "this.failAll('notLeader');\n        this.#host.gate.emptied();",
+        to: 'this.#host.gate.emptied();'
       },
       {
         file: 'store/append/pendingBatches.js',
@@ -304,8 +304,8 @@ export const MUTANTS: readonly Mutant[] = [
     'the table of queue offsets is kept over a lost leadership',
     'cluster',
     'store/append/appender.js',
-    'this.#cursors.clear();\n        if (ready)\n            this.#host.dates',
-    'if (ready)\n            this.#host.dates',
+    'this.#host.gate.emptied();\n        this.#cursors.clear();',
+    'this.#host.gate.emptied();',
     { with: ['isolate', 'transfer', 'restart'] }
   ),
   one(
@@ -560,8 +560,8 @@ export const MUTANTS: readonly Mutant[] = [
     'a member that was never founded is waited for as a whole one',
     'golden',
     `${CORE}/votes.js`,
-    's.recovering || s.configuration === null,',
-    's.recovering,'
+    'givesUp : s.configuration === null),',
+    'givesUp : false),'
   ),
   one(
     'R-L2',
