@@ -882,7 +882,7 @@ export const MUTANTS: readonly Mutant[] = [
     'F3',
     'an epoch takes its offsets from the log, so two restores of a backup use the same',
     'forks',
-    'store/state/epochs.js',
+    'store/epochs/epochs.js',
     'export function nextEpoch(timeMs, highest) {',
     'export function nextEpoch(timeMs, highest) { return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + BLIND_LEAP_MIN, timeMs };',
     { with: ['restore'] }
@@ -900,7 +900,7 @@ export const MUTANTS: readonly Mutant[] = [
     'F5',
     'waiting messages of a deleted topic go to its successor',
     'forks',
-    'store/state/topicEpochs.js',
+    'store/epochs/topicEpochs.js',
     'if (position < this.#epochOf(topic).position)',
     'if (false)',
     { with: ['recreate'] }

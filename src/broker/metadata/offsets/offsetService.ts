@@ -98,7 +98,7 @@ export class OffsetService {
 
   /**
    * Returns the group's stored offset if a reader from another branch of the log must go back to
-   * it; else null. That branch may have forked earlier, and lacked messages that this log has (R-F3).
+   * it; else null. That branch may have forked earlier, and lacked messages of this log (R-F3).
    */
   fallback({ group, topic, queueId, offset }: ConsumerOffset): number | null {
     const { queues } = this.#store
