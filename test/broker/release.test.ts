@@ -47,6 +47,11 @@ for (const name of releases) {
       again = (await client.popped('Popped', { pollMs: 1_000 })).map(({ body }) => body)
     t.strictSame(again, ['popped'])
     t.equal((await client.send('Plain', 'new')).code, 0)
-    t.equal(store.featureLevel.current, 0, 'nothing keeps it from going back')
+    // test/launch/upgrade.ts upgrades in place, which raises no level, and goes back.
+    t.equal(
+      store.featureLevel.current,
+      3,
+      'an unpacked store is a copy, and begins an epoch (R-F1)'
+    )
   })
 }
