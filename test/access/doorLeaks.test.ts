@@ -4,6 +4,7 @@ import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import { Clients } from '../../src/proxy/clients/clients.ts'
 import { Code } from '../../src/proxy/wire/index.ts'
 import { JMS, next, send } from '../amqp/amqpClient.ts'
+import { setValue } from '../broker/values.ts'
 import { twoTeams } from './twoTeams.ts'
 
 const teams = await twoTeams(t)
@@ -79,10 +80,8 @@ t.test('retained messages that wait are not sent after their topic is lost', asy
 
 t.test("one user's sessions and subscriptions leave room for those of others", async t => {
   const tables = cluster.leader().store.tables
-  // Without the log, and as one shared string.
   const fill = (value: string | null): void => {
-    const inner = tables as unknown as { setValue(room: string, key: string, value: unknown): void }
-    for (let at = 0; at < 256; at++) inner.setValue('gateway:filler', String(at), value)
+    for (let at = 0; at < 256; at++) setValue(tables, 'gateway:filler', String(at), value)
   }
   fill('x'.repeat(1024 * 1024 - 1024))
   t.teardown(() => fill(null))

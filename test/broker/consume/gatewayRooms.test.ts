@@ -10,6 +10,7 @@ import { FairLimits } from '../../../src/broker/core/limits/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { retainedSpace } from '../../../src/protocol/index.ts'
 import { platform, startBroker } from '../helpers.ts'
+import { setValue } from '../values.ts'
 
 const picture = 'x'.repeat(4 * 1024 * 1024)
 
@@ -17,9 +18,7 @@ t.test(
   'retained messages of a topic, of other topics, and sessions have rooms of their own',
   async t => {
     const { tables } = (await startBroker(t, {})).store
-    // Without the log, all values share one string.
-    const set = (room: string, key: string, value: string | null): boolean =>
-      (tables as unknown as { setValue: typeof set }).setValue(room, key, value)
+    const set = setValue.bind(null, tables)
     const limits = new FairLimits(platform.clock, silentLogger)
     const rooms = new Rooms({ limits, store: { tables } } as unknown as AdminContext)
     const space = retainedSpace('cameras')
