@@ -153,10 +153,15 @@ t.test('a search that lacks the history says so, also if it finds newer messages
     mqadmin(...line.split(' '), '-n', cluster.nameServer, '-t', 'Parts')
   bucket.isAway = true
 
+  // The background check of objects reads too, now and then: the lowest count is the search's own.
   const failedReads = async (key: string): Promise<number> => {
-    const before = bucket.failedReads
-    await new CopyReader({ store: leader.store, platform }).withKey('Parts', key, 9)
-    return bucket.failedReads - before
+    const counts: number[] = []
+    for (let round = 0; round < 4; round++) {
+      const before = bucket.failedReads
+      await new CopyReader({ store: leader.store, platform }).withKey('Parts', key, 9)
+      counts.push(bucket.failedReads - before)
+    }
+    return Math.min(...counts)
   }
   t.equal(await failedReads('both'), await failedReads('later'), 'each one may take seconds')
   t.match(await web.json('/find?q=both'), {
