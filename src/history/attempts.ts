@@ -1,3 +1,8 @@
+/**
+ * Chooses object names, so that no name of a part is written twice (R-H9). An upload that has timed
+ * out may still be open in the store. When it ends, some stores delete or cut the object of that
+ * name, although a later upload has completed it.
+ */
 import type { HistoryHost, StoredSegment } from '../store/parts.ts'
 import { PART_BYTES, type Range } from './layout.ts'
 

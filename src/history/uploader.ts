@@ -1,3 +1,10 @@
+/**
+ * The leader's side of a history: uploads sealed segments, records them in the log, and writes a
+ * point now and then, to which `mqadmin restore` can return.
+ *
+ * A deposed leader may go on without harm (R-H3): it uploads committed bytes only, under names that
+ * determine them, and the log takes no more records from it.
+ */
 import {
   type HistoryChange,
   type HistoryHead,
