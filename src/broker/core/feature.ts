@@ -13,7 +13,10 @@ import type { PinnedMessages } from './pinned.ts'
 export interface Feature<Context = CoreContext> {
   /** Returns the handlers of its request codes. Called once, before the start. */
   handlers?(): readonly Handler<Context>[]
-  /** Begins work that every member does. Called once, before the server accepts clients. */
+  /**
+   * Begins work that every member does. Called once, before the server accepts clients. The Raft
+   * node runs already, so `roleChanged` and `lead` may have been called.
+   */
   start?(): void
   /** Ends what `start` began. Called after the last term has ended. */
   stop?(): void
