@@ -19,10 +19,10 @@ function filesWith(pattern: RegExp, within = /^/): string[] {
 
 t.test('requests reach a delivery mode only through its interface', async t => {
   const fronts =
-    /^(?:consume\/(?:delivery|retry|gateways)\/|admin\/(?:tracking\/(?:states|find)|metrics\/lag|requests\/(?:offsets|consumption))\.ts)/
+    /^(?:consume\/(?:delivery|retry|gateways)\/|admin\/(?:tracking\/\w+|metrics\/lag|requests\/(?:offsets|consumption))\.ts)/
   t.ok(filesWith(/\bmodes\b/, fronts).length >= 10, 'the fronts were found')
   const mode =
-    /from '[^']*\/(?:pop|keyed|lite)\/|tables\.keyed|ByKey\b|isLightQueue|\w(?<!Delivery)Mode\(/
+    /from '[^']*\/(?:pop|keyed|lite)\/|tables\.keyed|ByKey\b|isLightQueue|lightQueueOf|\w(?<!Delivery)Mode\(/
   t.strictSame(filesWith(mode, fronts), [])
 })
 

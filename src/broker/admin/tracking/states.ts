@@ -4,13 +4,12 @@ import {
   dlqTopic,
   encodeProperties,
   holdsWaitingMessages,
-  lightQueueOf,
   MessageProperty,
   SystemTopic
 } from '../../../protocol/index.ts'
 import { isWithdrawn } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import { isPassed, type MessageState, type QueuePosition } from '../../consume/delivery/index.ts'
+import { isPassed, type MessageState } from '../../consume/delivery/index.ts'
 import type { Copy } from './copies.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'consumers' | 'modes'>
@@ -28,7 +27,7 @@ const UNLESS_LEFT_OUT: readonly MessageState['state'][] = [
 export async function stateOf(copy: Copy, group: string, broker: Needs): Promise<MessageState> {
   if (holdsWaitingMessages(copy.topic)) return await ofWaiting(copy, broker)
   if (group === '') return { state: 'STORED' }
-  const place = placeOf(copy, group)
+  const place = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
   if (copy.topic === dlqTopic(group)) return { state: isPassed(place, broker) ? 'SETTLED' : 'DEAD' }
   const found = await broker.modes.forGroup(copy.topic, group).stateOf(copy, place)
   if (!UNLESS_LEFT_OUT.includes(found.state)) return found
@@ -59,16 +58,6 @@ async function ofWaiting(copy: Copy, { store }: Needs): Promise<MessageState> {
   return timer?.position === position
     ? { state: 'DELAYED', dueTimestamp: dueMs }
     : { state: 'ENDED' }
-}
-
-/** Returns where the group reads a copy: in the queue of its lite topic, if it has one. */
-function placeOf({ topic, queueId, queueOffset, properties }: Copy, group: string): QueuePosition {
-  const lite = lightQueueOf(topic, properties.get(MessageProperty.LITE_TOPIC) ?? '')
-  const at = properties.get(MessageProperty.INNER_MULTI_DISPATCH)?.split(',').indexOf(lite) ?? -1
-  const offset = properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET)?.split(',')[at]
-  return offset === undefined
-    ? { group, topic, queueId, offset: queueOffset }
-    : { group, topic: lite, queueId: 0, offset: Number(offset) }
 }
 
 function isFiltered(copy: Copy, group: string, { consumers }: Needs): boolean {

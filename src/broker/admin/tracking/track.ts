@@ -22,7 +22,6 @@ import {
 } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { PopService } from '../../consume/delivery/index.ts'
-import { liteGroupOf } from '../../consume/lite/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
@@ -118,12 +117,11 @@ async function wantedOf(
   return refusal ?? { topic: named.origin, uniqueKey: named.uniqueKey, named }
 }
 
-function groupsOf(topic: string, { consumers, store }: ConsumeContext): string[] {
-  const lite = [...store.tables.groups.values()].filter(each => liteGroupOf(each)?.parent === topic)
+function groupsOf(topic: string, { consumers, store, modes }: ConsumeContext): string[] {
   return [
     ...consumers.groupsOfTopic(topic),
     ...store.tables.groupsOf(topic),
-    ...lite.map(({ groupName }) => groupName)
+    ...modes.all.flatMap(mode => mode.groupsOf?.(topic) ?? [])
   ]
     .filter(group => !isSystemGroup(group))
     .sort(compareText)

@@ -66,6 +66,8 @@ export interface DeliveryMode extends GroupProgress {
   /** Changes the invisible time of a message, and resolves to the response. */
   extend(change: InvisibleChange): Promise<RemotingCommand>
 
+  /** Returns the groups that read a topic although they have no offsets in it. */
+  groupsOf?(topic: string): string[]
   /** Returns the gateways that have messages in flight. */
   gateways?(): Iterable<number>
   /** Redelivers at once what a dead gateway has. */

@@ -1,6 +1,7 @@
 import {
   isLightQueue,
   lightQueueOf,
+  MessageProperty,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -11,7 +12,15 @@ import type { Caller } from '../../core/handler.ts'
 import type { Pace } from '../../core/largeAnswers.ts'
 import { LongPolls } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { DeliveryMode, InvisibleChange, Lag, Reset } from '../delivery/mode.ts'
+import type {
+  DeliveryMode,
+  InvisibleChange,
+  Lag,
+  MessageState,
+  QueuePosition,
+  Reset,
+  Tracked
+} from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { POLL_LOOK_MS, type PopRequest } from '../delivery/popRequest.ts'
 import {
@@ -62,6 +71,20 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   override serves(topic: string, group: string): boolean {
     return liteGroupOf(this.broker.groups.find(group))?.parent === topic
+  }
+
+  groupsOf(topic: string): string[] {
+    return [...this.broker.store.tables.groups.keys()].filter(group => this.serves(topic, group))
+  }
+
+  /** Looks in the queue of the message's lite topic, where the group reads it. */
+  override stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
+    const { properties } = message
+    const topic = lightQueueOf(at.topic, properties.get(MessageProperty.LITE_TOPIC) ?? '')
+    const index = properties.get(MessageProperty.INNER_MULTI_DISPATCH)?.split(',').indexOf(topic)
+    const offset = properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET)?.split(',')[index ?? -1]
+    if (offset === undefined) return super.stateOf(message, at)
+    return super.stateOf(message, { group: at.group, topic, queueId: 0, offset: Number(offset) })
   }
 
   /** Parses POP_LITE_MESSAGE, and the NOTIFICATION of a lite consumer (5.5.1). */
