@@ -80,7 +80,7 @@ LEDGERMQ_LOG_DIR=/dev/null
 ROCKETMQ_HOME=/var/lib/ledgermq
 END
 keep broker.conf <<'END'
-# All keys: /opt/ledgermq/docs/configuration.md
+# All keys: /opt/ledgermq/docs/reference/configuration.md
 brokerClusterName=DefaultCluster
 brokerName=broker-a
 storePathRootDir=/var/lib/ledgermq/store

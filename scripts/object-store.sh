@@ -1,5 +1,5 @@
 #!/bin/sh
-# A real S3-compatible store on this machine, to try and test the history (docs/history.md).
+# A real S3-compatible store on this machine, to try and test the history (docs/operating/tiered-storage.md).
 #   object-store.sh install NAME ...                prints the folders of these programs, for PATH
 #   object-store.sh NAME KEYS PORT                  runs it; its data lie beside the file KEYS
 # NAME is seaweedfs, minio, garage or rclone. Each has the bucket "history".

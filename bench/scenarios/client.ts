@@ -153,7 +153,7 @@ async function asks(ask: () => Promise<unknown>): Promise<number> {
   return count
 }
 
-/** The tasks that both clients can do; for retries with growing waits and transactions see docs/node.md. */
+/** The tasks that both clients can do; for retries with growing waits and transactions see docs/guides/node.md. */
 async function besideNats(mq: Client, directory: string): Promise<void> {
   const nats = await startNatsTasks(directory)
   if (nats === null) throw new Error('nats-server is not installed: set NATS_SERVER')

@@ -10,7 +10,7 @@
  * median one. `--machine`: the broker's parent dies with it, and both are started again after the pause. `--rocketmq`: RocketMQ's own
  * DLedger group, whose leader is killed once and stays away. `--address`: three machines (network namespaces) behind an address that
  * follows the leader; all processes of the leader are killed, or with `--cut` its network is cut. `--replace`: nothing is killed; a group
- * takes the place of a running RocketMQ master, or of a DLedger group, (docs/migration.md) that has stored so many MB before; a master gets
+ * takes the place of a running RocketMQ master, or of a DLedger group, (docs/start/migration.md) that has stored so many MB before; a master gets
  * its place back. `--elect`: the DLedger group loses its leader while it is copied. Exits 1 if an acknowledged
  * message is missing. Needs a JDK 17 and Maven.
  */

@@ -5,7 +5,7 @@
  *
  * Each group has three members. Load and brokers share the cores. The same load processes with the same number of open requests send to
  * one group and to three. All groups take a load before: V8 optimizes a leader later that gets a third of the messages.
- * Prints medians, and the ratios that docs/scaling.md has. Linux only (taskset).
+ * Prints medians, and the ratios that docs/operating/scaling.md has. Linux only (taskset).
  */
 import { execFileSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'

@@ -1,5 +1,5 @@
 /**
- * The history in SeaweedFS, with three brokers on this machine (docs/history.md has the figures).
+ * The history in SeaweedFS, with three brokers on this machine (docs/operating/tiered-storage.md has the figures).
  *
  *   node build/bench/scenarios/history.js disk|disk-rocketmq|read|sends [--day 16] [--rounds 9]
  *        [--rate 2000] [--seconds 3] [--set KEY=VALUE]

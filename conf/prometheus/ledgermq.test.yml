@@ -75,7 +75,7 @@ tests:
           - exp_labels: { severity: critical, cluster: C, node_id: b }
             exp_annotations:
               summary: 'Group b refuses more than 1 % of all sends'
-              action: 'The label response_code of rocketmq_rpc_latency_milliseconds_count says why; see "Failed sends" in docs/raft.md.'
+              action: 'The label response_code of rocketmq_rpc_latency_milliseconds_count says why; see "Failed sends" in docs/operating/raft.md.'
 
   - name: full disks, lost messages and a shared broker name alert until they are over
     interval: 15s
@@ -97,7 +97,7 @@ tests:
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: otherFilesFillDisk, says: 'Files of other programs fill the disk, and no message is deleted for them' }
             exp_annotations:
               summary: 'n0: Files of other programs fill the disk, and no message is deleted for them'
-              action: &remedy 'mqadmin check has the details, docs/production.md the remedy.'
+              action: &remedy 'mqadmin check has the details, docs/operating/production.md the remedy.'
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: diskTooSmall, says: 'The disk is smaller than the others'', and too small for the group''s log' }
             exp_annotations:
               summary: 'n0: The disk is smaller than the others'', and too small for the group''s log'
@@ -143,7 +143,7 @@ tests:
           - exp_labels: { severity: critical, cluster: C, node_id: b, instance: n0, condition: diskFull, says: The disk is full }
             exp_annotations:
               summary: 'n0: The disk is full'
-              action: 'mqadmin check has the details, docs/production.md the remedy.'
+              action: 'mqadmin check has the details, docs/operating/production.md the remedy.'
       - { eval_time: 9m, alertname: LedgerMQCondition, exp_alerts: [] }
 
   - name: all brokers of one group die, and come back

@@ -18,7 +18,7 @@ import terminus from 'rhea/lib/terminus.js'
 // @ts-expect-error: without types
 import types from 'rhea/lib/types.js'
 
-/** Fingerprints of rhea 3.0.5. docs/dependencies.md says how to take another release. */
+/** Fingerprints of rhea 3.0.5. docs/internals/dependencies.md says how to take another release. */
 const REVIEWED: Readonly<Record<string, string>> = {
   connection: 'a11b3be9',
   session: '03ac06ee',

@@ -118,7 +118,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     if (isPrivate && !LOOPBACK.test(new URL(context.req.url).hostname))
       return Promise.resolve(
         context.text(
-          'Without accounts, access is limited to this machine: use http://127.0.0.1 or http://localhost. docs/console.md says how to log in by way of a proxy.',
+          'Without accounts, access is limited to this machine: use http://127.0.0.1 or http://localhost. docs/operating/console.md says how to log in by way of a proxy.',
           421
         )
       )

@@ -12,7 +12,7 @@
  *   tell other gateways                Engine.notices
  *   take over from a dead gateway      Peers
  *
- * docs/architecture.md has a picture, and the steps that add a protocol.
+ * docs/internals/architecture.md has a picture, and the steps that add a protocol.
  */
 export { AccessCheck, AccessPass, type AccessWatcher, type Claimant } from './access.ts'
 export { Engine, type GatewayOptions, NO_HOST } from './engine.ts'

@@ -1,4 +1,4 @@
-/** Checks that an object store is fit for a history and for backups (docs/object-stores.md). */
+/** Checks that an object store is fit for a history and for backups (docs/operating/object-stores.md). */
 import { type Random, reasonOf } from '../platform/index.ts'
 import { type HistoryHost, readIfThere, writeVerified } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'

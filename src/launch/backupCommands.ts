@@ -1,4 +1,4 @@
-/** mqadmin backup and restore (docs/backup.md). */
+/** mqadmin backup and restore (docs/operating/backup.md). */
 import { join } from 'node:path'
 import {
   type Command,
@@ -154,7 +154,7 @@ async function backUp(
 const restore: Command = {
   name: 'restore',
   description:
-    'Make a new broker from a backup. It is the first member of a new group: see docs/backup.md.',
+    'Make a new broker from a backup. It is the first member of a new group: see docs/operating/backup.md.',
   options: [
     required('d', 'directory', `where backup has written, or historyBucket: ${PLACE}`),
     required(

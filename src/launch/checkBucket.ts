@@ -1,4 +1,4 @@
-/** mqadmin checkBucket (docs/object-stores.md). */
+/** mqadmin checkBucket (docs/operating/object-stores.md). */
 import { type Command, type CommandContext, CommandError, value } from '../admin/index.ts'
 import type { S3Options } from '../history/index.ts'
 import { readEnvironment } from './environment.ts'

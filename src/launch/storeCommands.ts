@@ -81,7 +81,7 @@ const checkStoreCommand: Command = {
 const raftRestoreCommand: Command = {
   name: 'raftRestore',
   description:
-    'Create a new group from one stopped broker of a group whose other disks are lost. Last resort: see docs/raft.md.',
+    'Create a new group from one stopped broker of a group whose other disks are lost. Last resort: see docs/operating/raft.md.',
   options: [
     path,
     required('i', 'selfId', 'Id of this broker in the group (dLegerSelfId).'),
@@ -121,7 +121,7 @@ const raftRestoreCommand: Command = {
 const importStoreCommand: Command = {
   name: 'importStore',
   description:
-    'Import messages, topics, groups and offsets of a stopped RocketMQ broker into the store of a new one: see docs/migration.md.',
+    'Import messages, topics, groups and offsets of a stopped RocketMQ broker into the store of a new one: see docs/start/migration.md.',
   options: [
     required('s', 'source', 'storePathRootDir of the RocketMQ broker. It is not modified.'),
     value(
@@ -171,7 +171,7 @@ const importStoreCommand: Command = {
 const exportStoreCommand: Command = {
   name: 'exportStore',
   description:
-    'Add what a group has stored to the RocketMQ broker whose place it took, so that this one can start again: see docs/migration.md.',
+    'Add what a group has stored to the RocketMQ broker whose place it took, so that this one can start again: see docs/start/migration.md.',
   options: [
     required('s', 'source', 'storePathRootDir of the RocketMQ broker, which must be stopped.'),
     value(

@@ -1,6 +1,6 @@
 /**
  * The parent of a broker: `supervisor.js COMMAND [ARGUMENT …]`. It owns the ports of the broker's
- * clients and starts the broker again if it dies (docs/failover.md). It stays small: it imports
+ * clients and starts the broker again if it dies (docs/operating/failover.md). It stays small: it imports
  * single files, not modules.
  */
 import process from 'node:process'

@@ -53,7 +53,7 @@ export interface ListenOptions {
   resetOnDeath?: boolean
   /**
    * Whether the port is held by the process' supervisor, if there is one, so that it outlives the
-   * process (docs/failover.md).
+   * process (docs/operating/failover.md).
    */
   supervised?: boolean
   /**

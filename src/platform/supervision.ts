@@ -1,6 +1,6 @@
 /**
  * Messages between a broker and its supervisor, the parent process that owns the ports of the
- * broker's clients, so that they outlive the broker (docs/failover.md). The supervisor starts with
+ * broker's clients, so that they outlive the broker (docs/operating/failover.md). The supervisor starts with
  * every broker and imports few modules.
  */
 import type net from 'node:net'

@@ -1,4 +1,4 @@
-/** Topics that keep the last value of each key (docs/compaction.md). */
+/** Topics that keep the last value of each key (docs/guides/compaction.md). */
 
 /** Attribute of topics: `DELETE`, the default, or `COMPACTION`. */
 export const CLEANUP_POLICY = 'cleanup.policy'

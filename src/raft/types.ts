@@ -88,7 +88,7 @@ export interface SavedState {
   readonly crc: number
 }
 
-/** Timings of the core and of connections, in ms (docs/raft-design.md, Timing). */
+/** Timings of the core and of connections, in ms (docs/internals/raft-design.md, Timing). */
 export interface RaftTimings extends Timings {
   /** Shortest delay before reconnecting. Default 20. */
   readonly reconnectMinMs: number

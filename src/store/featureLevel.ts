@@ -1,7 +1,7 @@
 /**
  * The feature level of a group, as Kafka's `metadata.version`: the highest level that its log has
  * used. It rises when a feature is first used and never falls, so a group that uses nothing new can
- * go back to an older version (docs/upgrades.md).
+ * go back to an older version (docs/operating/upgrades.md).
  */
 
 import type { Logger } from '../platform/index.ts'

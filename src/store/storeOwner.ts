@@ -41,7 +41,7 @@ export async function mustNotBeForeign(disk: Disk, directory: string): Promise<v
   }
   if ((await find(name => ROCKETMQ.test(name))) !== null) {
     throw new StateOpenError(
-      `${directory} holds the store of a RocketMQ broker, which is left unchanged: set another storePathRootDir. To import its messages, run "mqadmin importStore" (docs/migration.md)`
+      `${directory} holds the store of a RocketMQ broker, which is left unchanged: set another storePathRootDir. To import its messages, run "mqadmin importStore" (docs/start/migration.md)`
     )
   }
   const name = await find(name => WRITTEN.includes(name))

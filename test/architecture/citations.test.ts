@@ -57,8 +57,8 @@ t.test('a document that a comment or a message names is in the repository', asyn
   }
 })
 
-t.test('docs/raft-design.md defines each rule R-… that is cited', async t => {
-  const design = texts.get(join('docs', 'raft-design.md')) ?? ''
+t.test('docs/internals/raft-design.md defines each rule R-… that is cited', async t => {
+  const design = texts.get(join('docs', 'internals', 'raft-design.md')) ?? ''
   const defined = new Set([...design.matchAll(/^\| (R-\w+) \|/gm)].map(([, rule]) => rule))
   t.ok(defined.size > 40, 'the rules were found')
   for (const [path, text] of texts) {

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import t from 'tap'
 
-/** Each layer imports only from those before it; docs/architecture.md draws them. */
+/** Each layer imports only from those before it; docs/internals/architecture.md draws them. */
 const LAYERS = [
   'config',
   'core',

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize, relative, sep } from 'node:path'
 import t from 'tap'
 
-/** Modules that each module may import, besides itself; docs/architecture.md draws them. */
+/** Modules that each module may import, besides itself; docs/internals/architecture.md draws them. */
 const MAY_IMPORT: Record<string, readonly string[]> = {
   platform: [],
   protocol: [],

@@ -2,7 +2,7 @@ import { committedBeyondDelivery, orderedDelivery, registers, resolverOf } from 
 import type { HistoryEvent, OffsetEvent, PlaceEvent, SendEvent } from './events.ts'
 import { isLeap } from './history.ts'
 
-/** Checks a history of sends and deliveries (docs/durability.md). */
+/** Checks a history of sends and deliveries (docs/internals/durability.md). */
 export interface Rules {
   /** Senders that wait for each answer before the next send, each to one queue: their messages' first copies rise. */
   inOrder: (sender: string) => boolean

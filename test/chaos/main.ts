@@ -1,5 +1,5 @@
 /**
- * Real processes on real disks and sockets are disturbed while clients work; then what the clients saw is judged (docs/durability.md).
+ * Real processes on real disks and sockets are disturbed while clients work; then what the clients saw is judged (docs/internals/durability.md).
  * `npm run chaos -- --help` shows the options.
  *
  * Leaves histories and report.html in the directory. Ends with status 1 when something does not hold, with 2 when it cannot run here.
@@ -63,7 +63,7 @@ const values = new Command('chaos')
   )
   .option('--java', "with RocketMQ's Java clients too, in default settings (JDK 17, Maven)")
   .addOption(
-    new Option('--secure', 'with TLS and accounts, as docs/production.md builds it').conflicts([
+    new Option('--secure', 'with TLS and accounts, as docs/operating/production.md builds it').conflicts([
       'java',
       'system'
     ])

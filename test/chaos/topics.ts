@@ -34,7 +34,7 @@ export const RULES: Rules = {
   orderlyGroups: new Set<string>([ORDERLY_GROUP, ...JAVA_CLIENTS.map(({ group }) => group)])
 }
 
-/** Whether the cluster has TLS and accounts, as in docs/production.md. */
+/** Whether the cluster has TLS and accounts, as in docs/operating/production.md. */
 export const IS_SECURE = process.env['LEDGERMQ_CHAOS_SECURE'] === '1'
 /** Whether the group has a history, and keeps next to nothing on its disks. */
 export const HAS_BUCKET = process.env['LEDGERMQ_CHAOS_BUCKET'] !== undefined

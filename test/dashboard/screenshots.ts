@@ -1,5 +1,5 @@
 /**
- * Makes the screenshots of docs/console.md from a small shop of its own:
+ * Makes the screenshots of docs/operating/console.md from a small shop of its own:
  *
  *   scripts/build.sh --all && node build/test/dashboard/screenshots.js
  *

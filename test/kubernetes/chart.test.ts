@@ -58,7 +58,7 @@ t.test("the chart's copies equal their sources: scripts/check-chart.sh writes th
   for (const name of ['grafana.json', 'ledgermq.rules.yml'])
     t.ok(read(`${CHART}/files/${name}`) === read(`conf/prometheus/${name}`), name)
   for (const name of ['kind', 'company', 'cloud'])
-    t.ok(read('docs/production.md').includes(read(`conf/kubernetes/examples/${name}.yaml`)), name)
+    t.ok(read('docs/operating/production.md').includes(read(`conf/kubernetes/examples/${name}.yaml`)), name)
   const { version } = JSON.parse(read('package.json'))
   t.equal(parse(read(`${CHART}/Chart.yaml`)).appVersion, version)
 })

@@ -1,5 +1,5 @@
 /**
- * Bugs planted on purpose (docs/durability.md): each changes one or two places of the compiled program, in a copy of it, and has to
+ * Bugs planted on purpose (docs/internals/durability.md): each changes one or two places of the compiled program, in a copy of it, and has to
  * be found. `with` are faults that every run of the hunt has, where a seed of the usual mix would meet them seldom; for the
  * fork simulation, the kinds of forks.
  */

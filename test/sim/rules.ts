@@ -9,7 +9,7 @@ const LOG = 'raft/log'
 const NODE = 'raft/node'
 
 /**
- * Counts the protocol rules (docs/raft-design.md) that a campaign has really reached: V8 counts the
+ * Counts the protocol rules (docs/internals/raft-design.md) that a campaign has really reached: V8 counts the
  * blocks of the program under test, and each rule names a place in it that is reached only when the
  * rule decides something. The program itself contains no counters.
  */

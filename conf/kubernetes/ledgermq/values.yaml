@@ -67,7 +67,7 @@ brokers:
   resources:
     requests: { cpu: 500m, memory: 1Gi }
     limits: { memory: 2Gi }
-  # More lines of broker.conf: docs/configuration.md.
+  # More lines of broker.conf: docs/reference/configuration.md.
   config: ''
   # Keys of broker.conf with values from Secrets, such as { raftSecret: { name: mq, key: raft } }.
   secretConfig: {}
@@ -86,7 +86,7 @@ nameServers:
   storage:
     size: 1Gi
     className: ''
-  # Lines of namesrv.conf: docs/configuration.md.
+  # Lines of namesrv.conf: docs/reference/configuration.md.
   config: ''
   resources:
     requests: { cpu: 50m, memory: 128Mi }
@@ -96,7 +96,7 @@ nameServers:
 proxies:
   # 0: none.
   replicas: 2
-  # Settings of rmq-proxy.json: docs/configuration.md. Clients outside of the cluster that do not
+  # Settings of rmq-proxy.json: docs/reference/configuration.md. Clients outside of the cluster that do not
   # use gRPC need the address of the load balancer: { remotingAccessAddr: mq.example.com }.
   config: {}
   resources:
@@ -107,7 +107,7 @@ proxies:
 mqtt:
   enabled: false
   replicas: 2
-  # Lines of mqtt.conf: docs/mqtt.md.
+  # Lines of mqtt.conf: docs/guides/mqtt.md.
   config: ''
   resources:
     requests: { cpu: 100m, memory: 256Mi }
@@ -117,7 +117,7 @@ mqtt:
 amqp:
   enabled: false
   replicas: 2
-  # Lines of amqp.conf: docs/jms.md.
+  # Lines of amqp.conf: docs/guides/jms.md.
   config: ''
   resources:
     requests: { cpu: 100m, memory: 256Mi }
@@ -127,13 +127,13 @@ console:
   enabled: false
   # false: whoever reaches it reads all messages, and nobody can change anything.
   login: true
-  # Secret with its accounts in users.properties: docs/console.md. Default: auth.adminUser.
+  # Secret with its accounts in users.properties: docs/operating/console.md. Default: auth.adminUser.
   existingSecret: ''
   # Holds its audit log, charts and schemas. An empty size keeps them until the pod ends.
   storage:
     size: 1Gi
     className: ''
-  # Lines of its properties file: docs/console.md.
+  # Lines of its properties file: docs/operating/console.md.
   config: ''
   resources:
     requests: { cpu: 50m, memory: 128Mi }
@@ -229,7 +229,7 @@ monitoring:
   # scrapeTimeout, relabelings and metricRelabelings.
   serviceMonitor: { enabled: false, labels: {} }
   podMonitor: { enabled: false, labels: {} }
-  # The alerts of docs/production.md; `without` names some to leave out. They cover all releases.
+  # The alerts of docs/operating/production.md; `without` names some to leave out. They cover all releases.
   prometheusRule: { enabled: false, labels: {}, alertLabels: {}, without: [] }
   # A ConfigMap for Grafana's sidecar.
   grafanaDashboard: { enabled: false, labels: { grafana_dashboard: '1' }, annotations: {} }

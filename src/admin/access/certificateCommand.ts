@@ -7,7 +7,7 @@ const ID = /^\w{1,32}$/
 export const raftCertificates: Command = {
   name: 'raftCertificates',
   description:
-    'Make or renew the certificates by which members of a Raft group know each other (docs/security.md)',
+    'Make or renew the certificates by which members of a Raft group know each other (docs/operating/security.md)',
   options: [
     required('d', 'directory', 'for the files; keep its ca.key secret and off the brokers'),
     required('i', 'nodeIds', 'dLegerSelfId of the members, separated by commas'),

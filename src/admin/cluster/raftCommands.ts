@@ -21,7 +21,7 @@ import { inRounds } from '../cli/rounds.ts'
 import { format } from '../text/format.ts'
 
 /**
- * Commands that show and change the members of a broker's Raft group (docs/raft.md). RocketMQ has
+ * Commands that show and change the members of a broker's Raft group (docs/operating/raft.md). RocketMQ has
  * no equivalent.
  */
 

@@ -1,4 +1,4 @@
-/** Commands that move the leadership of broker groups between sites (docs/second-site.md). */
+/** Commands that move the leadership of broker groups between sites (docs/operating/second-site.md). */
 import { type BrokerData, isRefusal, type RaftStatus } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import {

@@ -1,4 +1,4 @@
-/** Keys of topics that are ordered by key (docs/order-by-key.md). */
+/** Keys of topics that are ordered by key (docs/guides/order-by-key.md). */
 import {
   type Admin,
   isRefusal,

@@ -1,4 +1,4 @@
-/** Repeating jobs, and messages that wait (docs/node.md). */
+/** Repeating jobs, and messages that wait (docs/guides/node.md). */
 import { type Command, CommandError, required, value } from '../cli/command.ts'
 import { printable, timeText } from '../text/format.ts'
 

@@ -1,6 +1,6 @@
 import { enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
 
-/** Keys of the history in an object store (docs/history.md). RocketMQ does not have them. */
+/** Keys of the history in an object store (docs/operating/tiered-storage.md). RocketMQ does not have them. */
 export const historyKeys = {
   historyBucket: stringKey(
     '',

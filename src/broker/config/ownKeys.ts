@@ -17,7 +17,7 @@ export const ownKeys = {
   rocketmqMaster: stringKey(
     '',
     'start',
-    'listenPort, as host:port, of a running RocketMQ master, or of all members of a DLedger group, separated by ";". This group copies it until raftPromote puts it in that one’s place (docs/migration.md).'
+    'listenPort, as host:port, of a running RocketMQ master, or of all members of a DLedger group, separated by ";". This group copies it until raftPromote puts it in that one’s place (docs/start/migration.md).'
   ),
   httpPort: intKey(
     0,
@@ -44,7 +44,7 @@ export const ownKeys = {
   siteWitness: stringKey(
     '',
     'now',
-    'host:port of a name server that keeps two sites from both taking writes; the same at all members and slaves (docs/second-site.md).'
+    'host:port of a name server that keeps two sites from both taking writes; the same at all members and slaves (docs/operating/second-site.md).'
   ),
   raftSecret: stringKey(
     '',
@@ -59,7 +59,7 @@ export const ownKeys = {
   raftTlsKeyPath: stringKey(
     '',
     'start',
-    'TLS between the members of the group: PEM file with the key of this one; see docs/security.md.'
+    'TLS between the members of the group: PEM file with the key of this one; see docs/operating/security.md.'
   ),
   raftTlsCertPath: stringKey('', 'start', 'PEM file with the certificate for raftTlsKeyPath.'),
   raftTlsCaPath: stringKey(

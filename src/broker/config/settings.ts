@@ -192,7 +192,7 @@ function partOf({ enableDLegerCommitLog, brokerRole }: ConfigValues): BrokerPart
 function checkSlave(values: ConfigValues, problems: string[]): void {
   if (values.brokerId <= 0 && values.enableControllerMode)
     problems.push(
-      'enableControllerMode = true: brokers of one name need no controller, they form a group. Give each of them enableDLegerCommitLog=true, dLegerGroup=<brokerName>, dLegerPeers=n0-host:port;n1-host:port;n2-host:port and its own dLegerSelfId (docs/raft.md)'
+      'enableControllerMode = true: brokers of one name need no controller, they form a group. Give each of them enableDLegerCommitLog=true, dLegerGroup=<brokerName>, dLegerPeers=n0-host:port;n1-host:port;n2-host:port and its own dLegerSelfId (docs/operating/raft.md)'
     )
   else if (values.brokerId <= 0)
     problems.push(

@@ -53,7 +53,7 @@ export type State = (typeof STATES)[number]
 
 export const fateRow = z.object({
   name: z.string().describe('the consumer group; empty if the topic has none yet'),
-  state: z.enum(STATES).describe('see docs/console.md'),
+  state: z.enum(STATES).describe('see docs/operating/console.md'),
   consumed: z.boolean().describe('whether the state is `consumed`'),
   retry: z.int().describe('number of the retry that the state is about; 0 for the first delivery'),
   atMs: z

@@ -207,7 +207,7 @@ async function find(member: LedgerMember, position: number, end: number): Promis
   }
   if (first?.index === 0 && first.pos > position)
     throw new Error(
-      `its log before ${first.pos} is from before it was a DLedger group: docs/migration.md has other ways`
+      `its log before ${first.pos} is from before it was a DLedger group: docs/start/migration.md has other ways`
     )
   return { index: low, position: first?.pos ?? position }
 }

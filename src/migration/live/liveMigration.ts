@@ -29,7 +29,7 @@ interface Work {
 
 /**
  * Makes this group the slave of a running RocketMQ master, or of a DLedger group [rocketmqMaster],
- * until it takes that one's place (docs/migration.md). Meanwhile it passes clients' requests on to
+ * until it takes that one's place (docs/start/migration.md). Meanwhile it passes clients' requests on to
  * the master.
  */
 class LiveMigration implements Migration {

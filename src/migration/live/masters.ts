@@ -83,7 +83,7 @@ function checkMaster({ settings, member }: Master, { config, store }: Needs, nam
   const { values } = config
   if (settings.get('enableControllerMode') === 'true')
     throw new Error(
-      'it runs with a controller, whose slaves speak another protocol: docs/migration.md has other ways'
+      'it runs with a controller, whose slaves speak another protocol: docs/start/migration.md has other ways'
     )
   const members = peersOf(settings).length
   if (member !== null && members !== named)

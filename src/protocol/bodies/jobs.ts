@@ -1,4 +1,4 @@
-/** LedgerMQ's own requests of a job queue (docs/node.md). All but the last are for the leader. */
+/** LedgerMQ's own requests of a job queue (docs/guides/node.md). All but the last are for the leader. */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 

@@ -1,4 +1,4 @@
-/** LedgerMQ's own requests and attributes of order by key (docs/order-by-key.md). */
+/** LedgerMQ's own requests and attributes of order by key (docs/guides/order-by-key.md). */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 

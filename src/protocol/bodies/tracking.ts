@@ -1,4 +1,4 @@
-/** LedgerMQ's own requests that find a message and tell what became of it (docs/console.md). */
+/** LedgerMQ's own requests that find a message and tell what became of it (docs/operating/console.md). */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 

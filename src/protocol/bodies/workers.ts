@@ -1,4 +1,4 @@
-/** LedgerMQ's own requests for rate limits and progress (docs/node.md). All are for the leader. */
+/** LedgerMQ's own requests for rate limits and progress (docs/guides/node.md). All are for the leader. */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { enumeration, integer, list, text } from '../json/schema.ts'
 

@@ -3,7 +3,7 @@ import type { Limits, Timings } from './types.ts'
 const MIB = 1024 * 1024
 
 /**
- * Silence after which followers replace their leader, ms. The section Timing of docs/raft-design.md
+ * Silence after which followers replace their leader, ms. The section Timing of docs/internals/raft-design.md
  * lists what depends on it.
  */
 export const ELECTION_TIMEOUT_MS = 1000

@@ -1,6 +1,6 @@
 /**
  * Events that the consensus core takes, and effects that it asks for. messages.ts has the messages
- * between nodes, options.ts the state that it starts from. docs/raft-design.md explains the rules
+ * between nodes, options.ts the state that it starts from. docs/internals/raft-design.md explains the rules
  * named R-….
  */
 

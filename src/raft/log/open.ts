@@ -30,7 +30,7 @@ export const UNITS_PER_INDEX_FILE = 1_048_576
 
 /**
  * Opens or creates the log in `options.directory`: judges and repairs what it finds
- * (docs/raft-design.md, Recovery of a log), makes everything durable (R-D2), and saves the hard
+ * (docs/internals/raft-design.md, Recovery of a log), makes everything durable (R-D2), and saves the hard
  * state with the next incarnation. Rejects with UnusableLogError if this node must not take part,
  * else with the disk's error.
  */

@@ -59,7 +59,7 @@ interface Record {
 
 /**
  * Scans the log from its start to its end: by index units where the log is trusted (`walk`), else
- * by the entries themselves (`scan`). Judges bad records by the table in docs/raft-design.md,
+ * by the entries themselves (`scan`). Judges bad records by the table in docs/internals/raft-design.md,
  * Recovery of a log.
  */
 export class Scanner {

@@ -298,7 +298,7 @@ export class Node implements RaftNode {
     if (left < (voters.length >> 1) + 1)
       return refused(
         'majorityLost',
-        `${left} of ${voters.length} voters are left, which is no majority: no word can replace it, see "Disaster" in docs/raft.md`
+        `${left} of ${voters.length} voters are left, which is no majority: no word can replace it, see "Disaster" in docs/operating/raft.md`
       )
     this.#driver.deliver({ kind: 'forceRecover', without: withoutIds })
     return {

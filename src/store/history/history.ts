@@ -1,5 +1,5 @@
 /**
- * The group's record of the segments in its bucket (docs/history.md).
+ * The group's record of the segments in its bucket (docs/operating/tiered-storage.md).
  *
  *      start                  trim                stored
  *        ├─────────┤ gap ├──────┼───────────────────┼──────────────▶ log

@@ -1,5 +1,5 @@
 /**
- * Retention of a group with a history (docs/history.md). Segments leave the disks without a loss
+ * Retention of a group with a history (docs/operating/tiered-storage.md). Segments leave the disks without a loss
  * once the bucket has them. Messages go for good when they expire there, or in a gap.
  */
 

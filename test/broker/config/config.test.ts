@@ -446,9 +446,9 @@ t.test('a name in brokerIP1 is published, and an address stands in message ids',
 })
 
 t.test(
-  'docs/configuration.md has every key with an effect, and when a change takes effect',
+  'docs/reference/configuration.md has every key with an effect, and when a change takes effect',
   async t => {
-    const text = readFileSync('docs/configuration.md', 'utf8')
+    const text = readFileSync('docs/reference/configuration.md', 'utf8')
     const rows = text.matchAll(/^\| (`[^|]+) \|[^|]*\| (now|start|first) \|/gm)
     const told = new Map<string, string>()
     for (const [, names, when] of rows)

@@ -27,7 +27,7 @@ import {
   withUsers
 } from './teams.ts'
 
-const PAGE = 'docs/security.md'
+const PAGE = 'docs/operating/security.md'
 /** Codes with which members prove themselves and forward; memberProof.test.ts has them. */
 const OF_MEMBERS = [9_900, CHALLENGE, INTRODUCTION]
 const USERS: Readonly<Record<Level, string | null>> = {

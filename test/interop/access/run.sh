@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts a broker with TLS and accounts as docs/production.md says, with a proxy and both gateways, and runs Access.java against
+# Starts a broker with TLS and accounts as docs/operating/production.md says, with a proxy and both gateways, and runs Access.java against
 # them. Prints TAP. PORT_OFFSET moves the ports. Built into INTEROP_CACHE (or "ledgermq-interop" in the XDG cache folder).
 set -eu
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"

@@ -17,7 +17,7 @@ import { bucketProblem, indexingLeft, uploadLag } from './history.ts'
 /**
  * Something that an operator has to know. One entry in the list below makes it a line in the log, a
  * finding of `mqadmin check`, a value of the metric `ledgermq_condition`, and an alert. Its remedy
- * is a row in docs/production.md, which a test demands.
+ * is a row in docs/operating/production.md, which a test demands.
  */
 export interface Condition {
   /** Label of the metric; in camel case. */

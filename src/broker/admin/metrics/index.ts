@@ -13,7 +13,7 @@ import { stateMetrics } from './state.ts'
 
 /**
  * The metrics that 5.3 exports with `metricsExporterType`, by their Prometheus names;
- * docs/compatibility.md lists those that are missing. Own ones begin with `ledgermq_`.
+ * docs/reference/compatibility.md lists those that are missing. Own ones begin with `ledgermq_`.
  * Features add further ones.
  */
 export function brokerMetrics(broker: ClusterContext & ConsumeContext): Feature {

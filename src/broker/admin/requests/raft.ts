@@ -14,7 +14,7 @@ import { recordBackup } from '../conditions/index.ts'
 import { invalidParameter, success, systemError } from './refusals.ts'
 
 /**
- * Handlers for an operator's requests about the Raft group (docs/raft.md). Codes and fields are in
+ * Handlers for an operator's requests about the Raft group (docs/operating/raft.md). Codes and fields are in
  * protocol/raftCodes.ts.
  */
 

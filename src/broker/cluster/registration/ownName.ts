@@ -56,7 +56,7 @@ export function nameIsHeld({ brokerName, peers, part }: Settings, holder: string
     `  dLegerGroup=${brokerName}`,
     `  dLegerPeers=n0-${first.address}:${first.port + 1};n1-${host}:${port}`,
     '  raftJoin=true',
-    `Add dLegerSelfId=n0 there, and dLegerSelfId=n1 here, with an empty storePathRootDir. Add a third member, so that one may fail (docs/raft.md).`,
+    `Add dLegerSelfId=n0 there, and dLegerSelfId=n1 here, with an empty storePathRootDir. Add a third member, so that one may fail (docs/operating/raft.md).`,
     otherwise
   ].join('\n')
 }

@@ -11,7 +11,7 @@ const PROVISIONAL_MS = 3_600_000
 
 /**
  * A store that `mqadmin restore --ifNeeded` made because its group seemed to be gone. The other
- * members may only have been down, so the store is provisional (docs/backup.md).
+ * members may only have been down, so the store is provisional (docs/operating/backup.md).
  *
  *   takes no writes ── most members join with empty stores ──▶ confirmed
  *      ├─ a member with another log calls ──▶ set aside; this broker joins that group

@@ -38,7 +38,7 @@ const REMEMBERED_MAX = 16
 
 /**
  * Lets a slave take over without its group, and keeps the group from going on beside it
- * (docs/second-site.md).
+ * (docs/operating/second-site.md).
  *
  *   slave    tells the witness ──▶ waits out the lease ──▶ restarts as a new group of one
  *   member   asks its slaves and the witness every second
@@ -259,7 +259,7 @@ export class Sites {
     if (this.#isSuperseded) return 'another slave has taken over'
     const isOwnSlave = members.some(member => member.id === selfId && isSlave(member))
     if (membership !== 'learner' || !isOwnSlave || lacksState || memberKeyOf(store) === '')
-      return `${selfId} is no slave with a whole copy: see "Disaster" in docs/raft.md`
+      return `${selfId} is no slave with a whole copy: see "Disaster" in docs/operating/raft.md`
     const witness = this.#witness
     this.#isTakingOver = true
     try {

@@ -246,7 +246,7 @@ export class MasterLink {
     if (answer.code === ResponseCode.SUCCESS) return answer
     if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
       throw new Error(
-        `${address} is no LedgerMQ broker; docs/migration.md says how to take its data`
+        `${address} is no LedgerMQ broker; docs/start/migration.md says how to take its data`
       )
     throw new Error(`${address} answers with code ${answer.code}: ${answer.remark ?? ''}`)
   }

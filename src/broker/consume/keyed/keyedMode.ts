@@ -45,7 +45,7 @@ const KEYS_MAX = 500_000
 /** Delivers from a retry topic, in no order. Resolves to null if it has nothing. */
 type TakeRetries = (pop: PopRequest, retry: TopicSettings) => Promise<RemotingCommand | null>
 
-/** Order by key (docs/order-by-key.md): a message blocks its key, not its queue. */
+/** Order by key (docs/guides/order-by-key.md): a message blocks its key, not its queue. */
 export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
   readonly #polls: PopPolls

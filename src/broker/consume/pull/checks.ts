@@ -234,7 +234,7 @@ export class PullChecks {
 
   /**
    * Sets the consumer's own SQL92 filter. If it does not compile, RocketMQ lets all messages pass
-   * (docs/compatibility.md).
+   * (docs/reference/compatibility.md).
    */
   #ownProperties(pull: Pull, expression: string, expressionType: string): RemotingCommand | null {
     if (!this.#broker.config.values.enablePropertyFilter) return notSupported(expressionType)
