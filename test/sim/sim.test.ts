@@ -30,6 +30,8 @@ const SHORT_SEED = 10
 const TIMED_SEED = 6
 /** With a client whose offset only grows. */
 const OPERATED_SEED = 64
+/** All machines lose power under ASYNC_FLUSH, and no committed entry is lost. */
+const EPOCH_SEED = 4_002_008
 /** With disks that the log outgrows. */
 const TIGHT_SEED = 4
 
@@ -153,6 +155,16 @@ t.test('a group whose log is trimmed and whose members change is whole in the en
     t.ok((result.faults[`${done} leader`] ?? 0) > 0, done)
   }
   t.ok((result.faults['offset one-way follower'] ?? 0) > 0, 'offsets by way of a follower')
+})
+
+t.test('the checkers of stored offsets hold when a power loss begins an epoch', async t => {
+  const lanes = new Set(['register0', 'register1', 'steps'])
+  const cut = { untilMs: 10_000, faults: new Set(['powerLossAll:1']), lanes }
+  const wanted = { faults: ['transfer'], flush: null } as const
+  const { violations, lines, registerReads } = await runSeed(EPOCH_SEED, undefined, cut, wanted)
+  t.strictSame(violations, [])
+  t.match(lines.join('\n'), /a new epoch begins/)
+  t.ok(registerReads > 0)
 })
 
 t.test('messages that small disks cost are told to the operator', async t => {

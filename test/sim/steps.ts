@@ -4,7 +4,7 @@ import { BROKER_PORT, type SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import type { SimProcess } from './machine.ts'
 import { pause } from './patience.ts'
-import { TOPIC } from './workload.ts'
+import { ARBITRARY_OFFSETS_FROM, TOPIC } from './workload.ts'
 
 const GROUP = 'sim_steps'
 const QUEUE_ID = 1
@@ -24,7 +24,7 @@ export class Steps {
   readonly #client: RemotingClient
   #lane: Promise<void> = Promise.resolve()
   #working = true
-  #tried = 0
+  #tried = ARBITRARY_OFFSETS_FROM
   /** Lower bound of the group's offset. */
   #sure = 0
 

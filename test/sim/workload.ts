@@ -24,6 +24,11 @@ const GROUP = 'sim_group'
 const SHARED_GROUP = 'sim_shared'
 export const SHARED_RETRY_TOPIC = `%RETRY%${SHARED_GROUP}`
 const REGISTER_GROUP = 'sim_register'
+/**
+ * Lowest offset of clients that commit arbitrary numbers and expect to read them back. It lies above
+ * all epochs: after a fork, R-F3 rightly moves a lower offset that names no message.
+ */
+export const ARBITRARY_OFFSETS_FROM = 2 ** 52
 const QUEUES = 3
 const RETRY_MS = 50
 const SAMPLE_MS = 300
@@ -407,7 +412,8 @@ export class Workload {
     for (let next = 1; this.#working; ) {
       if (dice.chance(0.5)) {
         await this.#patiently(async () => {
-          const call: RegisterCall = { kind: 'write', value: 2 * next++ + lane }
+          const value = ARBITRARY_OFFSETS_FROM + 2 * next++ + lane
+          const call: RegisterCall = { kind: 'write', value }
           const callMs = this.#nowMs
           try {
             await consumer.commitOffset(queue, call.value)
