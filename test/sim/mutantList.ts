@@ -556,6 +556,14 @@ export const MUTANTS: readonly Mutant[] = [
     "if (s.onlyFounded && hello.clusterId !== '')"
   ),
   one(
+    'R-D6x',
+    'a slave’s log does not count although a lost entry promoted it',
+    'golden',
+    `${CORE}/powerLossRecovery.js`,
+    "s.lostConfigurations.some(lost => roleIn(lost) === 'voter')",
+    'false'
+  ),
+  one(
     'R-D6w',
     'a member that was never founded is waited for as a whole one',
     'golden',

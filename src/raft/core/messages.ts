@@ -189,6 +189,9 @@ export interface VoteReplyMessage {
   /** Last entry before the first fault that no peer could repair (R-D6w). */
   readonly intactIndex: number
   readonly intactTerm: number
+  /** Entry of the voter's newest configuration (R-D6x); 0 if unknown, and from older members. */
+  readonly configurationIndex: number
+  readonly configurationTerm: number
 }
 
 export interface TimeoutNowMessage {

@@ -1,6 +1,6 @@
 import { becomeFollower } from './roles.ts'
 import type { RaftState, Survey } from './state.ts'
-import type { Member, NodeId, Uid, VoteReplyMessage } from './types.ts'
+import type { Configuration, Member, NodeId, Uid, VoteReplyMessage } from './types.ts'
 
 /**
  * Elections after a power loss of a majority (R-D6w). Once every voter has answered, none hears a
@@ -84,14 +84,35 @@ export function noteSurvey(s: RaftState, m: VoteReplyMessage): void {
     whole: !m.recovering && !m.damaged,
     hearsLeader: m.leaderId !== '',
     intactIndex: m.intactIndex,
-    intactTerm: m.intactTerm
+    intactTerm: m.intactTerm,
+    configurationIndex: m.configurationIndex,
+    configurationTerm: m.configurationTerm
   })
 }
 
 export function ageSurvey(s: RaftState, count: number): void {
   for (const answer of s.survey.values()) answer.ticksAgo += count
   const leaderless = !s.whole && s.heardLeaderId === null && allAnswered(s)
-  s.leaderlessTicks = leaderless ? s.leaderlessTicks + count : 0
+  const before = s.leaderlessTicks
+  s.leaderlessTicks = leaderless ? before + count : 0
+  const limit = PATIENCE_TIMEOUTS * s.ticks.election
+  if (before < limit && s.leaderlessTicks >= limit) reportWaitForLearner(s)
+}
+
+/** Tells the operator if the greatest log is that of a learner, which never campaigns (R-D6x). */
+function reportWaitForLearner(s: RaftState): void {
+  const greatest = greatestLog(s)
+  if (greatest === null || isAtLeast(intactLast(s), greatest)) return
+  const holders = othersToAnswer(s).filter(({ uid }) => {
+    const { intactIndex, intactTerm } = s.survey.get(uid) as Survey
+    return isAtLeast({ index: intactIndex, term: intactTerm }, greatest)
+  })
+  if (holders.some(({ id, uid }) => s.isVoterWith(id, uid))) return
+  const ids = holders.map(({ id }) => id).join(',')
+  s.report(
+    'error',
+    `no leader yet: only ${ids} has the greatest log (last ${greatest.index} of term ${greatest.term}), which may hold acknowledged messages, and is no voter. If this lasts, stop it, keep its directory, and run mqadmin raftForceRecover -i ${ids} on the recovering members`
+  )
 }
 
 /** Whether all answered lately and none of them hears a leader. */
@@ -107,6 +128,28 @@ export function knowsVoters(s: RaftState): boolean {
   return s.configuration !== null || s.lostConfigurations.length > 0
 }
 
+/** Returns the term of an entry; 0 if it is damaged or not in the log. */
+export function certainTermAt({ log }: RaftState, index: number): number {
+  const isSound = index >= log.firstIndex && log.faults.get(index) === null
+  return isSound ? log.terms.termAt(index) : 0
+}
+
+/**
+ * R-D6x: whether the member's log has the entry of this log that took its vote for good. By R-M8
+ * that entry is committed, even if this node has forgotten so, and the member never campaigns.
+ */
+function holdsOwnDemotion(s: RaftState, uid: Uid, answer: Survey): boolean {
+  const roleIn = ({ members }: Configuration) => members.find(member => member.uid === uid)?.role
+  if (s.lostConfigurations.some(lost => roleIn(lost) === 'voter')) return false
+  const known = s.log.configurations
+  const demotion = known[known.findLastIndex(at => roleIn(at.configuration) === 'voter') + 1]
+  if (demotion === undefined || roleIn(demotion.configuration) !== 'learner') return false
+  // Two logs with entries of one term are equal up to the lower of those entries.
+  const shared = Math.min(answer.configurationIndex, s.log.lastIndex)
+  const term = certainTermAt(s, shared)
+  return shared >= demotion.index && term > 0 && term === answer.configurationTerm
+}
+
 /** Returns the last entry of the greatest log if R-D6w applies now, else null. */
 export function greatestLog(s: RaftState): LastEntry | null {
   if (s.whole || s.heardLeaderId !== null || !knowsVoters(s)) return null
@@ -116,6 +159,7 @@ export function greatestLog(s: RaftState): LastEntry | null {
   for (const { uid } of othersToAnswer(s)) {
     const answer = s.survey.get(uid) as Survey
     if (answer.whole) whole.add(uid)
+    if (holdsOwnDemotion(s, uid, answer)) continue
     const last = { index: answer.intactIndex, term: answer.intactTerm }
     if (isAtLeast(last, greatest)) greatest = last
   }

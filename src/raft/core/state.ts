@@ -115,6 +115,8 @@ export interface Survey {
   hearsLeader: boolean
   intactIndex: number
   intactTerm: number
+  configurationIndex: number
+  configurationTerm: number
 }
 
 /** Facts from a peer's Hellos, whoever leads. */

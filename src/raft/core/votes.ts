@@ -1,4 +1,5 @@
 import {
+  certainTermAt,
   greatestLog,
   intactLast,
   isAtLeast,
@@ -205,7 +206,9 @@ function answerVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReason
     recovering: s.recovering || (granted && !m.pre ? givesUp : s.configuration === null),
     damaged: s.damaged,
     intactIndex: intact.index,
-    intactTerm: intact.term
+    intactTerm: intact.term,
+    configurationIndex: s.configurationIndex,
+    configurationTerm: certainTermAt(s, s.configurationIndex)
   }
   // A pre-vote promises nothing, so it need not wait for the hard state.
   if (m.pre) s.send(to, reply)

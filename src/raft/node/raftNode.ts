@@ -279,7 +279,8 @@ export class Node implements RaftNode {
     // A node that lost its whole log knows the members from its stored configurations.
     const members = core.configuration?.members ?? core.possibleMembers
     const voters = members.filter(({ role }) => role === 'voter')
-    const ids = voters.map(({ id }) => id)
+    // A recovering node also waits for the voters of older and lost configurations (R-D6w).
+    const ids = [...new Set(core.possibleMembers.flatMap(m => (m.role === 'voter' ? [m.id] : [])))]
     const unknown = withoutIds.find(id => !ids.includes(id))
     const refused = (refusal: string, text: string): ChangeAnswer => ({ refusal, text, leaderId })
     if (this.#phase !== 'running') return STOPPING

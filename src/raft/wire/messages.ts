@@ -45,7 +45,9 @@ const voteReply = codec('VoteReply', {
   recovering: ['bool', 8],
   damaged: ['bool', 9],
   intactIndex: ['uint64', 10],
-  intactTerm: ['uint64', 11]
+  intactTerm: ['uint64', 11],
+  configurationIndex: ['uint64', 12],
+  configurationTerm: ['uint64', 13]
 })
 
 const timeoutNow = codec('TimeoutNow', {

@@ -10,6 +10,9 @@ const runs = Number(process.env['RAFT_CORE_RUNS'] ?? sized(30, 100))
 const steps = Number(process.env['RAFT_CORE_STEPS'] ?? USUAL_STEPS)
 const replay = process.env['RAFT_CORE_SEED']
 
+/** Seeds that once failed: a slave had the greatest log after a power loss (R-D6x). */
+const REGRESSION_SEEDS = [1_101_917, 1_126_666]
+
 /** Seconds of work; a machine that does much else gives it a small share. */
 t.setTimeout(600_000)
 
@@ -19,7 +22,7 @@ t.test('no schedule of faults breaks an invariant, and health brings progress ba
     Array.from({ length }, (_, at) => first + at)
   const seeds =
     replay === undefined
-      ? [...from(1, runs), ...from(FIRST_DEMOTING_SEED, Math.ceil(runs / 10))]
+      ? [...from(1, runs), ...from(FIRST_DEMOTING_SEED, Math.ceil(runs / 10)), ...REGRESSION_SEEDS]
       : [Number(replay)]
   for (const seed of seeds) {
     const simulation = new Simulation({ seed, steps, traced: replay !== undefined }, coverage)

@@ -127,7 +127,9 @@ const messages: Message[] = [
     recovering: true,
     damaged: true,
     intactIndex: 3,
-    intactTerm: 4
+    intactTerm: 4,
+    configurationIndex: 7,
+    configurationTerm: 3
   },
   { type: 'timeoutNow', term: 8, leaderId: 'n0', lastIndex: 12 },
   { type: 'repair', index: 4, term: 0, headerCrc: -1 },
