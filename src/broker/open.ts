@@ -211,6 +211,8 @@ function openStoreFor(
     openHistory: options.openHistory,
     consumeQueueFileBytes: settings.consumeQueueFileBytes,
     scrubBytesPerSecond: values.scrubBytesPerSecond,
+    // The copy of a RocketMQ master keeps that master's offsets.
+    uniqueQueueOffsets: values.uniqueQueueOffsets && settings.rocketmqMasters.length === 0,
     delayLevelsMs: settings.delayLevelsMs,
     ...storeSettings(config, options)
   })

@@ -262,6 +262,7 @@ async function openOn(
       DELAY_LEVEL_SECONDS.map(seconds => seconds * 1000),
     segmentBytes: options.raft.segmentBytes,
     openHistory: options.openHistory ?? null,
+    uniqueQueueOffsets: options.uniqueQueueOffsets ?? false,
     entryBytesMax: entryBytesMax(options.raft.segmentBytes),
     pullLimits: lasting.pullLimits,
     retention: lasting.retention,

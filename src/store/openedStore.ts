@@ -256,10 +256,16 @@ export class OpenedStore implements StateMachine {
     const wasReady = this.appender.ready
     this.#machine.roleChanged(status)
     this.appender.roleChanged(status.ready, status.term)
-    if (status.ready && this.tables.epochs.isDue) this.#beginEpoch(status.term)
+    if (status.ready && this.#needsEpoch()) this.#beginEpoch(status.term)
     if (wasReady && !status.ready) this.offsets.clear('notLeader')
     if (status.ready) this.#trimmer.look()
     this.#parts.events.roles.tell(status)
+  }
+
+  /** Returns whether the log has forked (R-F2), or is new and must not begin at offset 0 (R-F6). */
+  #needsEpoch(): boolean {
+    if (this.tables.epochs.isDue) return true
+    return this.#parts.uniqueQueueOffsets && this.queues.highestOffset() === 0
   }
 
   /**
@@ -281,6 +287,7 @@ export class OpenedStore implements StateMachine {
 
   #nextEpoch(): Epoch {
     const epoch = nextEpoch(this.dates.wallMs(), this.queues.highestOffset())
+    if (!this.tables.epochs.isDue) return epoch
     this.#parts.logger.warn(
       'The log may have lost acknowledged messages: a new epoch begins, and queue offsets leap ahead so that no consumer skips a new message',
       { firstOffset: epoch.firstOffset }

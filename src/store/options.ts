@@ -54,6 +54,8 @@ export interface StoreOptions {
    * one week.
    */
   scrubIntervalMs?: number
+  /** [uniqueQueueOffsets] A log without messages begins an epoch (R-F6). Default false. */
+  uniqueQueueOffsets?: boolean
   /** [flushIntervalConsumeQueue] Interval between checkpoints. Default 1000. */
   checkpointIntervalMs?: number
   /**

@@ -35,6 +35,7 @@ export interface StoreParts {
   readonly segmentBytes: number
   /** null if this member has no bucket. */
   readonly openHistory: OpenHistory | null
+  readonly uniqueQueueOffsets: boolean
   readonly entryBytesMax: number
   readonly pullLimits: PullLimits
   readonly retention: RetentionSettings

@@ -173,6 +173,11 @@ export const ownKeys = {
     0,
     10_737_418_240
   ),
+  uniqueQueueOffsets: booleanKey(
+    false,
+    'start',
+    'A group without messages takes its first queue offsets from the clock instead of 0, so that consumers of an earlier group of this name skip nothing.'
+  ),
   lossWarningHours: intKey(
     24,
     'now',

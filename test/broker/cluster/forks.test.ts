@@ -66,6 +66,25 @@ async function measuredLag({ broker }: Forking, group: string): Promise<number |
     ?.value
 }
 
+t.test('with uniqueQueueOffsets, a group that starts over skips no reader', async t => {
+  const site = await Forking.start(t, { uniqueQueueOffsets: 'true' })
+  const reader = new Reader(t, site)
+  await site.topic('T')
+  await site.send('T', OLD)
+  t.strictSame(await reader.read(), OLD)
+  const { current } = site.broker.store.tables.epochs
+  await site.restart()
+  t.strictSame(site.broker.store.tables.epochs.current, current, 'a restart begins no epoch')
+
+  await site.restart(() => rm(site.directory, { recursive: true }))
+  await site.topic('T')
+  await site.send('T', NEW)
+  t.strictSame(await reader.read(), NEW)
+  const unforked = new Reader(t, site)
+  unforked.offset = OLD.length
+  t.strictSame(await unforked.read(), NEW, 'the earlier group began at 0')
+})
+
 t.test('readers that keep their own offsets', async t => {
   const { site, copy } = await withTail(t)
   const readers = Array.from({ length: 5 }, () => new Reader(t, site))
