@@ -111,6 +111,12 @@ export class Cluster implements World {
     return found
   }
 
+  /** Returns the configurations in packets that may still arrive, also from a sender that has lost them. */
+  configurationsInFlight(): Configuration[] {
+    const packets = [...this.stale, ...this.connections.flatMap(c => c.requests)]
+    return packets.flatMap(({ entries }) => entries.flatMap(entry => entry.configuration ?? []))
+  }
+
   start(id: NodeId): void {
     const node = this.node(id)
     node.boot(this.bootSeed(node))

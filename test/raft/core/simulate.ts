@@ -620,7 +620,8 @@ export class Simulation {
   #wipe(node: TestNode): boolean {
     const uids = new Set(this.#nodes.filter(n => n !== node).map(n => n.uid))
     if (this.#nodes.some(n => n.recoverNext || n.core?.recovering === true)) return false
-    for (const { members } of this.#cluster.configurations()) {
+    const cluster = this.#cluster
+    for (const { members } of [...cluster.configurations(), ...cluster.configurationsInFlight()]) {
       const voters = members.filter(member => member.role === 'voter')
       const gone = voters.filter(voter => !uids.has(voter.uid)).length
       if (gone > 1 || (gone === 1 && voters.length < 3)) return false

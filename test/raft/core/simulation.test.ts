@@ -10,8 +10,11 @@ const runs = Number(process.env['RAFT_CORE_RUNS'] ?? sized(30, 100))
 const steps = Number(process.env['RAFT_CORE_STEPS'] ?? USUAL_STEPS)
 const replay = process.env['RAFT_CORE_SEED']
 
-/** Seeds that once failed: a slave had the greatest log after a power loss (R-D6x). */
-const REGRESSION_SEEDS = [1_101_917, 1_126_666]
+/**
+ * Seeds that once failed. In the first two, a slave had the greatest log after a power loss (R-D6x).
+ * In the third, the schedule wiped one of the two voters of a configuration that was still in flight.
+ */
+const REGRESSION_SEEDS = [1_101_917, 1_126_666, 1_267_679]
 
 /** Seconds of work; a machine that does much else gives it a small share. */
 t.setTimeout(600_000)
