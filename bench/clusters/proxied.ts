@@ -37,7 +37,7 @@ export async function ours(): Promise<Cluster> {
 
 /** Its proxy writes logs into `directory`. */
 export async function theirs(version: string, directory: string): Promise<Cluster> {
-  // It refuses what waits for 200 ms, which happens on a busy machine.
+  // It rejects what waits for 200 ms, which happens on a busy machine.
   const more = ['waitTimeMillsInSendQueue=10000']
   const system = new RocketMq({ version, heap: '768m', more })
   const reason = await system.start()

@@ -13,7 +13,7 @@
  * `--lites N` gives each send the next of N lite topics of the topic, which must be a LITE one; with `--rotate`.
  * `--keys N` does the same with N message groups.
  * `--security accounts|tls` signs each frame beforehand (security.ts); not with `--lites`.
- * One line of JSON on the standard output; it counts what was refused.
+ * One line of JSON on the standard output; it counts what was rejected.
  */
 import type net from 'node:net'
 import process from 'node:process'

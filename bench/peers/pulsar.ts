@@ -68,7 +68,7 @@ export async function startPulsar(
         headers: { 'content-type': 'application/json' },
         body: String(load.queues)
       })
-      if (!made.ok) throw new Error(`Pulsar refuses the topic: ${await made.text()}`)
+      if (!made.ok) throw new Error(`Pulsar rejects the topic: ${await made.text()}`)
       await tell(`fill ${topic} ${load.keys} ${rounds} ${stuckKeys}`)
       check = given
     },

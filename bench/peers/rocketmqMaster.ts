@@ -84,7 +84,7 @@ export class RocketMqMaster {
       storePathRootDir: store,
       storePathCommitLog: join(store, 'commitlog'),
       mappedFileSizeCommitLog: '67108864',
-      // It refuses what waits for 200 ms, which happens on a busy machine.
+      // It rejects what waits for 200 ms, which happens on a busy machine.
       waitTimeMillsInSendQueue: '10000',
       transactionCheckInterval: '5000',
       ...this.#settings

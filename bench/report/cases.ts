@@ -61,12 +61,12 @@ export function doubt({ row, system, name, reports }: Case): string | null {
   const refused = reports.reduce((sum, report) => sum + (report.refused ?? 0), 0)
   const doubts = [
     ...(late.length > 0 ? [`did not keep up in ${late.length} of ${reports.length} rounds`] : []),
-    ...(refused > 0 ? [`${refused} refused, the last: ${lastRefusal(reports)}`] : [])
+    ...(refused > 0 ? [`${refused} rejected, the last: ${lastRefusal(reports)}`] : [])
   ]
   return doubts.length === 0 ? null : `${system}, ${row}, ${name}: ${doubts.join('; ')}`
 }
 
-/** Returns the refusal of the last report that has one. */
+/** Returns the rejection of the last report that has one. */
 export function lastRefusal(reports: readonly Report[]): string | undefined {
   return reports.findLast(report => report.lastRefusal !== undefined)?.lastRefusal
 }

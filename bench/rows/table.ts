@@ -293,7 +293,7 @@ function printDoubts({ rows, cases }: Result): void {
       const refused = reports.reduce((sum, report) => sum + (report.refused ?? 0), 0)
       const why = lastRefusal(reports)
       if (refused > 0)
-        console.log(`\n${system}, ${load.name}: ${refused} refused, the last: ${why}`)
+        console.log(`\n${system}, ${load.name}: ${refused} rejected, the last: ${why}`)
     }
   }
   for (const each of cases) {

@@ -191,7 +191,7 @@ async function measureSends(ours: LedgerMq): Promise<void> {
   const timing = { seconds: Number(values.seconds), warmupSeconds: 1, rate: Number(values.rate) }
   const p99Ms = async (): Promise<number> => {
     const { p99Ms, refused, lastRefusal } = await ours.measure(SENDS, timing)
-    if (refused !== 0) throw new Error(`${refused} sends were refused: ${lastRefusal}`)
+    if (refused !== 0) throw new Error(`${refused} sends were rejected: ${lastRefusal}`)
     return p99Ms!
   }
   // One process for all rounds: the start of another would slow the sends more than its pulls do.

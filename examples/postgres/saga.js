@@ -1,4 +1,4 @@
-// Saga: an order reserves an article, then charges for it. If that is refused, it releases the
+// Saga: an order reserves an article, then charges for it. If that is rejected, it releases the
 // article again. Each step is a transaction and a message of its own.
 //
 //   node examples/postgres/saga.js 1=30 2=500
@@ -17,7 +17,7 @@ await pool.query(`
   CREATE TABLE IF NOT EXISTS account AS SELECT 100 AS balance`)
 
 /**
- * Each step returns the next one. A refusal is a result; a step that throws is tried again.
+ * Each step returns the next one. A rejection is a result; a step that throws is tried again.
  * @type {Record<string, (db: import('pg').PoolClient, price: number) => Promise<string>>}
  */
 const STEPS = {

@@ -18,7 +18,7 @@ const NOTHING: readonly Action[] = []
 export interface Decision {
   readonly account: Account
   readonly need: Need
-  /** null if no policy is about it, which refuses too. */
+  /** null if no policy is about it, which rejects too. */
   readonly outcome: 'allow' | 'deny' | null
 }
 

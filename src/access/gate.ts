@@ -32,7 +32,7 @@ export interface Sender {
   readonly isDemanded?: boolean
 }
 
-/** Stands for the name of a thing in a refusal that must not reveal it. */
+/** Stands for the name of a thing in a rejection that must not reveal it. */
 const SECRET_NAME = '(that of the message)'
 
 export function senderOf(request: RemotingCommand, place: Place): Sender {
@@ -125,7 +125,7 @@ export class AccessGate {
   }
 
   /**
-   * Returns the answer to a refused request; null if it is allowed. Checks requests where the
+   * Returns the answer to a rejected request; null if it is allowed. Checks requests where the
    * client is connected. `proof` checks its signature by default.
    */
   refusal(
@@ -255,7 +255,7 @@ export class AccessGate {
     return account === null || account?.isClient === true
   }
 
-  /** Returns the answer that refuses a sender for this reason, in the words of this server. */
+  /** Returns the answer that rejects a sender for this reason, in the words of this server. */
   refuse(sender: Sender, reason: string): RemotingCommand {
     return this.#refused(sender, sender.place, reason)
   }

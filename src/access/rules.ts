@@ -18,7 +18,7 @@ export interface Rule {
   readonly all?: Exclude<ResourceType, 'Namespace'>
   /** Reads further names from fields or body. Throws ProtocolError for an unreadable body. */
   readonly more?: (request: RemotingCommand) => readonly Need[]
-  /** Describes the checks of `more` or of the handler, for docs/operating/security.md. */
+  /** Describes the checks of `more` or of the handler, for docs/reference/permissions.md. */
   readonly text?: string
   /** Whether the cluster's reply topic is open to the clients of all topics. */
   readonly replies?: true

@@ -1,7 +1,7 @@
 import { ResponseCode } from '../protocol/index.ts'
 import type { Decision } from './account.ts'
 
-/** A version's refusals, which clients and tools recognize. */
+/** A version's rejections, which clients and tools recognize. */
 export interface Words {
   /** Response code, and what its remark begins with. */
   readonly code: number
@@ -10,13 +10,13 @@ export interface Words {
   unknown(name: string): string
   disabled(name: string): string
   badSignature(name: string): string
-  /** Refuses a request for a permission of an account that does not exist. */
+  /** Rejects a request for a permission of an account that does not exist. */
   unknownSubject(name: string): string
   /** `host`: address from which the account asks. */
   lack(decision: Decision, host: string, code: number): string
 }
 
-/** Refusals of RocketMQ 5.3. */
+/** Rejections of RocketMQ 5.3. */
 export const words5: Words = {
   code: ResponseCode.NO_PERMISSION,
   prefix: '',
@@ -32,7 +32,7 @@ export const words5: Words = {
   }
 }
 
-/** Refusals of RocketMQ 4.9.8, which adds the place in its code to the prefix. */
+/** Rejections of RocketMQ 4.9.8, which adds the place in its code to the prefix. */
 export const words4: Words = {
   code: ResponseCode.SYSTEM_ERROR,
   prefix: 'org.apache.rocketmq.acl.common.AclException: ',

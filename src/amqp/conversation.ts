@@ -201,7 +201,7 @@ export class Conversation {
   #opened(link: Link, opening: Promise<void>): void {
     opening.then(
       () => {
-        // Some clients refuse another mode than theirs.
+        // Some clients reject another mode than theirs.
         link.local.attach.snd_settle_mode = link.snd_settle_mode ?? MIXED
         link.open()
         this.#consumers.get(link)?.consumer.begin()

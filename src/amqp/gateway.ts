@@ -412,7 +412,7 @@ export class AmqpGateway {
   }
 }
 
-/** Refuses a second connection with the same client id, in the way that Qpid JMS understands. */
+/** Rejects a second connection with the same client id, in the way that Qpid JMS understands. */
 function refuseTwin(connection: AmqpConnection): void {
   connection.local.open.properties = { 'amqp:connection-establishment-failed': true }
   const error = types.wrap_error({

@@ -1,5 +1,5 @@
 /**
- * Refuses a `rhea` whose private parts differ from those that the gateway replaces or reaches into.
+ * Rejects a `rhea` whose private parts differ from those that the gateway replaces or reaches into.
  * Another release could otherwise lose acknowledgements without a word.
  */
 import { hash } from 'node:crypto'

@@ -1,4 +1,4 @@
-/** Refusal of a link or message. */
+/** Rejection of a link or message. */
 export class LinkError extends Error {
   /** Symbol for the client, such as `amqp:not-found`. */
   readonly condition: string

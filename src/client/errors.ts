@@ -124,7 +124,7 @@ export function placed(error: ClientError, place: Error): ClientError {
   return error
 }
 
-/** Whether the error is a refusal with this response code. */
+/** Whether the error is a rejection with this response code. */
 export function isRefusal(error: unknown, responseCode: number): error is ClientError {
   return error instanceof ClientError && error.responseCode === responseCode
 }

@@ -54,7 +54,7 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
   readonly choices?: (source: ClusterSource) => Promise<Readonly<Record<string, readonly string[]>>>
   /**
    * Returns the present settings that the form starts with, empty for something new. If they change
-   * before the viewer confirms, the action is refused.
+   * before the viewer confirms, the action is rejected.
    */
   readonly present?: (source: ClusterSource, question: Question) => Promise<Present<z.output<F>>>
   /**

@@ -352,7 +352,7 @@ const checkOrigin = csrf({
 })
 
 /**
- * Refuses changes that another site's page sends by way of a viewer's browser. Browsers always name
+ * Rejects changes that another site's page sends by way of a viewer's browser. Browsers always name
  * the origin of a change; requests without one come from scripts, which have no one's session.
  */
 const sameOrigin: MiddlewareHandler = (context, next) => {
@@ -361,7 +361,7 @@ const sameOrigin: MiddlewareHandler = (context, next) => {
   return isBrowser ? checkOrigin(context, next) : next()
 }
 
-/** Refuses larger bodies, and those that do not say how large they are, before they are read. */
+/** Rejects larger bodies, and those that do not say how large they are, before they are read. */
 function limited(bytesMax: number): MiddlewareHandler {
   return (context, next) => {
     const { req } = context

@@ -1,6 +1,6 @@
 import { speaker, type Text } from './texts/texts.ts'
 
-/** A refusal that is shown in the viewer's language. The message is English. */
+/** A rejection that is shown in the viewer's language. The message is English. */
 export class TextError extends Error {
   override readonly name: string = 'TextError'
   readonly text: Text

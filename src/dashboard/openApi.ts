@@ -90,7 +90,7 @@ function answers(answer: z.ZodType, refusals: Readonly<Record<string, string>>):
   const json = (schema: z.ZodType): Json => ({
     'application/json': { schema: schemaOf(schema, 'output') }
   })
-  const all = { ...refusals, 502: 'A broker or name server refused or did not answer' }
+  const all = { ...refusals, 502: 'A broker or name server rejected or did not answer' }
   return {
     200: { description: 'Success', content: json(answer) },
     ...Object.fromEntries(

@@ -66,7 +66,7 @@ export class AccessCheck {
   }
 
   /**
-   * Resolves to the reason of a refusal; null if the operation is allowed. Rejects with a
+   * Resolves to the reason of a rejection; null if the operation is allowed. Rejects with a
    * ClientError if no broker answers.
    */
   refusal(claimant: Claimant, { kind, topic, group }: RequiredPermission): Promise<string | null> {

@@ -58,7 +58,7 @@ export class Engine {
     this.#topic = topic
   }
 
-  /** Waits until a broker is there. Rejects with a ClientError if it refuses the gateway. */
+  /** Waits until a broker is there. Rejects with a ClientError if it rejects the gateway. */
   async start(): Promise<GatewayStorages> {
     this.#storages = await GatewayStorages.open(this.backend, this.#topic)
     return this.#storages

@@ -132,7 +132,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
       hasReturned = false
       for (const result of results) {
         if (result.status === 'rejected') {
-          // Brokers refuse unordered pops as soon as the topic orders by key.
+          // Brokers reject unordered pops as soon as the topic orders by key.
           lane.checkMs = 0
           continue
         }

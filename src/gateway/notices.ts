@@ -28,7 +28,7 @@ export interface GatewayNoticesOptions {
 
 /**
  * Signs what gateways tell each other through a topic that other clients may read and write. A copy
- * that is stored again is refused: notices of one gateway arrive in their order, each with a later
+ * that is stored again is rejected: notices of one gateway arrive in their order, each with a later
  * time than the one before.
  */
 export class GatewayNotices<Notice extends object> {

@@ -27,7 +27,7 @@ export interface Origin {
   accepted?(item: Item): void
   /** Takes back a message that no consumer here will get. */
   givenBack?(item: Item): void
-  /** Takes a message that failed too often, or that its consumer refused. */
+  /** Takes a message that failed too often, or that its consumer rejected. */
   dead?(item: Item): void
   /** Leaves a message to another gateway. */
   passedOn?(item: Item): void

@@ -34,7 +34,7 @@ const RETRY_MS = 50
 /** Interval of log lines about a broker group that stores nothing, ms. */
 const LOG_INTERVAL_MS = 10_000
 
-/** Reason why brokers refused a message. */
+/** Reason why brokers rejected a message. */
 export interface StoreRefusal {
   readonly code: number
   readonly reason: string
@@ -154,7 +154,7 @@ export class GatewayStorage {
   }
 
   /**
-   * Stores a message, and with it changes that are not made if it is refused. null for changes that
+   * Stores a message, and with it changes that are not made if it is rejected. null for changes that
    * must keep their order with those of messages.
    */
   send(
@@ -430,11 +430,11 @@ export class GatewayStorage {
     }
   }
 
-  /** Logs refusals now and then: a client that waits for no answer does not learn of them. */
+  /** Logs rejections now and then: a client that waits for no answer does not learn of them. */
   #sayRefusal(topic: string, reason: string): void {
     const { logger } = this.#backend
     if (!this.#warnings.isDue('rejected')) return
-    logger.warn('Brokers refuse messages', { topic, reason })
+    logger.warn('Brokers reject messages', { topic, reason })
   }
 
   #failed(error: unknown): void {

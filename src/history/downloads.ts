@@ -51,7 +51,7 @@ export class Downloads {
 
   /**
    * Downloads consecutive blocks of a part in one request, after `delayMs`. Each is held once in
-   * `platform.blocks`. Tries twice: stores refuse a request now and then.
+   * `platform.blocks`. Tries twice: stores reject a request now and then.
    */
   async get(places: readonly Place[], purpose: Purpose, delayMs: number): Promise<Buffer[]> {
     if (delayMs > 0) {

@@ -95,7 +95,7 @@ export class S3Bucket implements Bucket {
   /** Rejects with the code `NOT_ENCRYPTED` if the store does not confirm the encryption. */
   async write(name: string, bytes: Buffer): Promise<void> {
     const { encryption, kmsKeyId, clock } = this.#options
-    // With it the store refuses a body that was damaged on its way.
+    // With it the store rejects a body that was damaged on its way.
     const hash = createHash('md5')
     for (let at = 0; at < bytes.length; at += HASH_BYTES) {
       if (at > 0) await endOfTurn(clock)
@@ -197,5 +197,5 @@ function errorOf(cause: unknown, { request, answer }: Exchange): BucketError {
   const { Code } = cause as { Code?: unknown }
   const code = typeof Code === 'string' && /^\w{1,64}$/.test(Code) ? Code : ''
   const { status } = answer
-  return new BucketError(`${request} was refused: ${status} ${code}`.trim(), status, code)
+  return new BucketError(`${request} was rejected: ${status} ${code}`.trim(), status, code)
 }

@@ -82,7 +82,7 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
       await gateway.start().catch((error: unknown) => {
         if (!isRefusal(error, ResponseCode.NO_PERMISSION)) throw error
         throw new Error(
-          `The brokers refuse this gateway: ${reasonOf(error)} Set accessKey and secretKey in ${file ?? usual}.`,
+          `The brokers reject this gateway: ${reasonOf(error)} Set accessKey and secretKey in ${file ?? usual}.`,
           { cause: error }
         )
       })

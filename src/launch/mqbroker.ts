@@ -20,7 +20,7 @@ import { startProbes } from './probeStart.ts'
 import { programOptions } from './programOptions.ts'
 import { reportStandIns } from './standIns.ts'
 
-/** RocketMQ's exit statuses: -3 for a refused start, -1 for a later failure. */
+/** RocketMQ's exit statuses: -3 for a rejected start, -1 for a later failure. */
 const START_FAILED = 253
 const ENDED_BY_ITSELF = 255
 /**

@@ -22,7 +22,7 @@ import { main, serve } from './lifetime.ts'
 import { chosenBy } from './places.ts'
 import { programOptions } from './programOptions.ts'
 
-/** RocketMQ's exit status for a refused start, -3. */
+/** RocketMQ's exit status for a rejected start, -3. */
 const START_FAILED = 253
 const LISTEN_PORT = 10_811
 /** Time limit for a graceful stop of all brokers, ms: a leader's is 35 s. */

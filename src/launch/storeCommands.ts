@@ -89,7 +89,7 @@ const raftRestoreCommand: Command = {
     flag(
       'g',
       'giveUp',
-      'Discard the first damaged log entry and everything after it. Default: refuse a damaged log.'
+      'Discard the first damaged log entry and everything after it. Default: reject a damaged log.'
     ),
     flag('y', 'confirm', 'Proceed. Default: only report what would be done.')
   ],
@@ -113,7 +113,7 @@ const raftRestoreCommand: Command = {
     const group = await restoreGroup({ platform, directory, logger, selfId, raftAddress, plan })
     context.write(
       `Created group ${group.clusterId} with the single member ${selfId}; its log ends with entry ${group.lastIndex}, term ${group.term}.\n` +
-        'Start this broker, then add the others with empty stores: mqadmin raftAddMember. Brokers with data of the old group are refused.\n'
+        'Start this broker, then add the others with empty stores: mqadmin raftAddMember. Brokers with data of the old group are rejected.\n'
     )
   }
 }

@@ -58,7 +58,7 @@ function isTrue(values: Map<string, string>, key: string): boolean | undefined {
 }
 
 /**
- * Reads one of some words, and refuses others. RocketMQ uses its default for them, which could
+ * Reads one of some words, and rejects others. RocketMQ uses its default for them, which could
  * leave a port open that its owner wanted to protect.
  */
 function oneOf<W extends string>(

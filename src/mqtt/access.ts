@@ -118,7 +118,7 @@ export class Access implements ReadAccess {
     return account.readable.get(rocketTopic) ?? null
   }
 
-  /** Waits for a broker while the client is connected: a refusal would skip its messages. */
+  /** Waits for a broker while the client is connected: a rejection would skip its messages. */
   async ask(session: MqttSession, rocketTopic: string): Promise<boolean> {
     for (;;) {
       const { account } = session

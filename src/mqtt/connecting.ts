@@ -22,7 +22,7 @@ export interface Connected {
   readonly isBridge: boolean
 }
 
-/** Handles CONNECT. Resolves to null if the client was refused. */
+/** Handles CONNECT. Resolves to null if the client was rejected. */
 export async function connect(
   gateway: GatewayContext,
   connection: MqttConnection,
@@ -36,7 +36,7 @@ export async function connect(
     ? `mqtt-${platform.random.bytes(12).toString('hex')}`
     : packet.clientId
   const refuse = (reason: Reason): null => {
-    gateway.logger.info('A client was refused', {
+    gateway.logger.info('A client was rejected', {
       clientId,
       address,
       reason: `0x${reason.toString(16)}`

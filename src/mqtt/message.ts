@@ -69,7 +69,7 @@ export function isStorable(text: string): boolean {
   return !SEPARATOR.test(text)
 }
 
-/** Whether a client's message may have these properties. Strict subscribers refuse wildcards. */
+/** Whether a client's message may have these properties. Strict subscribers reject wildcards. */
 export function areStorable(properties: PublishProperties | undefined): boolean {
   if (properties === undefined) return true
   const { contentType = '', responseTopic = '' } = properties

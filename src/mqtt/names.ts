@@ -13,7 +13,7 @@ import {
  */
 export const GATEWAY_TOPIC = 'MQTT_GATEWAY'
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: MQTT 1.5.4 lets servers refuse them
+// biome-ignore lint/suspicious/noControlCharactersInRegex: MQTT 1.5.4 lets servers reject them
 const CONTROL = /[\u0000-\u001f\u007f-\u009f]/
 /** Stands for bytes that are not UTF-8: with it, different names would be the same. */
 export const NOT_UTF8 = '\ufffd'
@@ -115,7 +115,7 @@ export function isTopicFilter(text: string): boolean {
   )
 }
 
-/** Characters of a refused name that a log line shows. */
+/** Characters of a rejected name that a log line shows. */
 export const LOGGED_LENGTH = 200
 
 /** Whether clients may publish to this topic, or subscribe to this filter. */

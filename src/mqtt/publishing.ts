@@ -20,7 +20,7 @@ export class Publishing {
   readonly #connected: Connected
   readonly #origin: Origin
   readonly #trail = new Trail()
-  /** Reasons of refusals that the log has, one line for each. */
+  /** Reasons of rejections that the log has, one line for each. */
   #rejections: LogOnce | null = null
   #aliases: Map<number, string> | null = null
   /** QoS 1 messages without an answer. */
@@ -155,11 +155,11 @@ export class Publishing {
     else if (qos > 0) this.#connected.client.confirm(id, qos, reason)
   }
 
-  /** Logs a refusal: MQTT 3.1.1 cannot tell the client why its connection ends. */
+  /** Logs a rejection: MQTT 3.1.1 cannot tell the client why its connection ends. */
   #say(reason: Reason, topic: string, why: string): void {
     this.#rejections ??= new LogOnce()
     if (!this.#rejections.isFirst(String(reason))) return
-    this.#gateway.logger.warn('A message was refused', {
+    this.#gateway.logger.warn('A message was rejected', {
       clientId: this.#origin.clientId,
       topic: topic.slice(0, LOGGED_LENGTH),
       reason: `0x${reason.toString(16)}`,

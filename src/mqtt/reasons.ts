@@ -9,7 +9,7 @@ export const Reason = {
   UNSPECIFIED: 0x80,
   MALFORMED: 0x81,
   PROTOCOL_ERROR: 0x82,
-  /** The brokers refuse it. */
+  /** The brokers reject it. */
   IMPLEMENTATION_SPECIFIC: 0x83,
   CLIENT_ID_INVALID: 0x85,
   BAD_USER: 0x86,
@@ -37,7 +37,7 @@ export function returnCode(reason: Reason): number {
   return 3
 }
 
-/** Returns the reason for a message that brokers refused, one of those that PUBACK may have. */
+/** Returns the reason for a message that brokers rejected, one of those that PUBACK may have. */
 export function reasonOfRefusal({ code }: StoreRefusal): Reason {
   if (code === ResponseCode.NO_PERMISSION) return Reason.NOT_AUTHORIZED
   if (code === ResponseCode.SYSTEM_BUSY) return Reason.QUOTA_EXCEEDED

@@ -16,7 +16,7 @@ const form = gatewayForm.extend({
   receiveMaximum: whole(1, 65_535).default(1_000),
   /**
    * Topic aliases that a client may send. Paho's clients repeat messages with aliases of their
-   * former connection (paho.mqtt.java 1.2.5), and are refused again and again.
+   * former connection (paho.mqtt.java 1.2.5), and are rejected again and again.
    */
   topicAliasMaximum: whole(0, 65_535).default(0),
   /** Longest keep alive that MQTT 5 clients get; 0 for their own. */

@@ -47,7 +47,7 @@ export async function subscribe(
     if (typeof subscription === 'number') {
       // One line for each packet: it may have thousands of filters.
       if (granted.every(code => code < Reason.UNSPECIFIED))
-        gateway.logger.warn('A subscription was refused', {
+        gateway.logger.warn('A subscription was rejected', {
           clientId: session.clientId,
           filter: wanted.topic.slice(0, LOGGED_LENGTH),
           reason: `0x${subscription.toString(16)}`,
@@ -96,7 +96,7 @@ export async function subscribe(
     }
 }
 
-/** Returns the subscription, or the reason for refusing it. */
+/** Returns the subscription, or the reason for rejecting it. */
 async function accept(
   { access, settings, sessions }: GatewayContext,
   { session, account, isBridge }: Connected,

@@ -20,7 +20,7 @@ export function configHandlers(context: NameServerContext): [number, RequestHand
     const { entries } = parsePropertiesFile(request.body.toString())
     const refused = config.refusedKey(entries)
     if (refused !== null) {
-      log.warn('Configuration change refused', { key: refused })
+      log.warn('Configuration change rejected', { key: refused })
       return response(ResponseCode.NO_PERMISSION, 'Can not update config in black list.')
     }
     let left: string[]

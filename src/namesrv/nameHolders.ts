@@ -13,7 +13,7 @@ export class NameHolders {
 
   /**
    * Returns the address of the broker whose name this empty one claims, and whether the claim is
-   * refused; null if there is no such conflict. `leader` has id 0 now.
+   * rejected; null if there is no such conflict. `leader` has id 0 now.
    */
   conflict(
     { brokerName, brokerAddr, logId, empty }: Registration,

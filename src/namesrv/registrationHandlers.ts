@@ -30,7 +30,7 @@ const FILTER_SERVERS_MAX = 64
 /** Handles registrations of brokers. */
 export function registrationHandlers(context: NameServerContext): [number, RequestHandler][] {
   const { table, claims, config, log } = context
-  /** A refusal repeats with every registration, so each is logged once until another one occurs. */
+  /** A rejection repeats with every registration, so each is logged once until another one occurs. */
   const rejections = new LogOnce(REFUSALS_MAX)
   const lastTables = new LastTables()
   const holders = new NameHolders()
@@ -61,7 +61,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
       const note = `it is empty, and the name belongs to ${conflict.address}`
       lastTables.forget(brokerAddr)
       if (rejections.hasChanged(note, brokerAddr))
-        log.warn('Broker registration refused', { brokerName, brokerAddr, note })
+        log.warn('Broker registration rejected', { brokerName, brokerAddr, note })
       return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
     }
     const result = table.register(registration, connection, context.nowMs())
@@ -78,7 +78,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
     if (result.outcome === 'refused') {
       lastTables.forget(brokerAddr)
       if (rejections.hasChanged(result.note, brokerAddr))
-        log.warn('Broker registration refused', fields)
+        log.warn('Broker registration rejected', fields)
     } else {
       if (result.outcome === 'new') log.info('Broker registered', fields)
       if (result.outcome === 'changed') log.info('Broker registration changed', fields)

@@ -87,7 +87,7 @@ export function routeHandlers(context: NameServerContext): [number, RequestHandl
     const { queueDatas } = TopicRouteData.decode(request.body)
     if (queueDatas.length === 0) return response(ResponseCode.SUCCESS)
     const added = table.addTopic(topic, queueDatas)
-    log.info(added ? 'topic registered' : 'topic refused: unknown broker, or too many topics', {
+    log.info(added ? 'topic registered' : 'topic rejected: unknown broker, or too many topics', {
       topic
     })
     return response(ResponseCode.SUCCESS)

@@ -68,7 +68,7 @@ export interface BrokerGroup {
   readonly members: Map<number, Member>
   /** Its topics, so that removing the group costs only as much as it has. */
   readonly topics: Set<string>
-  /** Highest term that claimed id 0. Another address with a lower term is refused. */
+  /** Highest term that claimed id 0. Another address with a lower term is rejected. */
   leaderTerm: number
   /** Broker whose table was applied last, and its version. */
   appliedFrom: string | null
@@ -79,7 +79,7 @@ export type RegistrationOutcome = 'new' | 'changed' | 'same' | 'refused'
 
 export interface RegistrationResult {
   readonly outcome: RegistrationOutcome
-  /** Reason of a refusal, or the changes. */
+  /** Reason of a rejection, or the changes. */
   readonly note: string
   /** Number of new topics that were left out because the tables are full. */
   readonly withoutRoom: number

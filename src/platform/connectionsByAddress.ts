@@ -6,7 +6,7 @@ let limit = { max: Number.POSITIVE_INFINITY, logger: silentLogger, exempt: addre
 
 /**
  * Limits the connections that one IP address may have at each port of this process, except for the
- * addresses and ranges in `exempt`. `logger` reports refusals.
+ * addresses and ranges in `exempt`. `logger` reports rejections.
  */
 export function limitConnectionsByAddress(
   max: number,

@@ -16,20 +16,20 @@ const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024
 const HEADER_BYTES_MAX = 64 * 1024
 /** Bytes that an open stream is charged besides its headers. */
 const STREAM_BYTES = 2 * 1024
-/** Most such bytes of one connection; further streams are refused. */
+/** Most such bytes of one connection; further streams are rejected. */
 const CONNECTION_STREAM_BYTES_MAX = 64 * 1024 * 1024
 const REFUSED_STREAM = 0x7
 
 /** Limits of one connection that Node.js and nghttp2 enforce. */
 const SESSION_LIMITS = {
-  /** Megabytes of unsent responses and unfinished headers; further streams are refused. */
+  /** Megabytes of unsent responses and unfinished headers; further streams are rejected. */
   maxSessionMemory: 256,
   maxHeaderListPairs: 128,
   /** Entries of one SETTINGS frame. */
   maxSettings: 32,
   maxOutstandingPings: 10,
   maxSessionInvalidFrames: 1_000,
-  /** Refused streams in a row. */
+  /** Rejected streams in a row. */
   maxSessionRejectedStreams: 100,
   /**
    * Streams that a client may reset at once, and then each second. Node.js 20 ignores both and

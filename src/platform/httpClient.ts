@@ -95,7 +95,7 @@ export class HttpClient {
             headers: answer.headers as Record<string, string>,
             body: Buffer.concat(chunks)
           })
-          // A refusal may come before the body is sent. The server need not read the rest.
+          // A rejection may come before the body is sent. The server need not read the rest.
           if (!request.writableFinished) request.destroy()
         })
       })

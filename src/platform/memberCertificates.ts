@@ -25,7 +25,7 @@ export interface MemberCertificates {
 /**
  * Writes `<id>.key` and `<id>.pem` for each member, and creates or reads the authority's `ca.key`
  * and `ca.pem`. With `renewsAuthority`, a new one signs, and `ca.pem` has the one before too.
- * Rejects without it if only one of these files is there: running members would refuse the result.
+ * Rejects without it if only one of these files is there: running members would reject the result.
  */
 export async function writeMemberCertificates(
   disk: Disk,

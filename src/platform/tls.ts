@@ -45,7 +45,7 @@ export interface MemberTls {
   readonly certPath: string
   /** Certificates of the authorities whose certificates the other members have. */
   readonly caPath: string
-  /** Whether connections without TLS are refused; false while a running group gets it. */
+  /** Whether connections without TLS are rejected; false while a running group gets it. */
   readonly isRequired: boolean
 }
 

@@ -5,7 +5,7 @@ export const CLEANUP_POLICY = 'cleanup.policy'
 
 /**
  * Property with the value `true` in a message that deletes its key. Brokers add it to messages with
- * an empty body. Producers whose clients refuse empty bodies set it themselves.
+ * an empty body. Producers whose clients reject empty bodies set it themselves.
  */
 export const TOMBSTONE = 'TOMBSTONE'
 

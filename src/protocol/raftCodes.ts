@@ -32,7 +32,7 @@ export const RaftRequestCode = {
   RAFT_BACKUP_DONE: 710_008,
   /**
    * Puts the group in the place of the RocketMQ master that it copies. Answered at once: ask again
-   * while the refusal is `running`. To the leader. Answer: RaftAnswerBody.
+   * while the rejection is `running`. To the leader. Answer: RaftAnswerBody.
    */
   RAFT_TAKE_OVER: 710_010,
   /** The asked broker's part in takeovers between sites. Answer: SiteStatusBody. */
@@ -57,7 +57,7 @@ export function isSlaveId(id: string): boolean {
   return /^s\d+$/.test(id)
 }
 
-/** Refusals of membership changes that resolve themselves within moments: ask again. */
+/** Rejections of membership changes that resolve themselves within moments: ask again. */
 export const PASSING_REFUSALS: readonly string[] = [
   'notLeader',
   'notReady',

@@ -13,7 +13,7 @@ interface Naming {
   readonly topic?: Resource | undefined
   readonly group?: Resource | undefined
   readonly messageQueue?: { readonly topic: Resource | undefined } | undefined
-  /** All messages of a call have the same topic, or the call is refused. */
+  /** All messages of a call have the same topic, or the call is rejected. */
   readonly messages?: readonly { readonly topic: Resource | undefined }[]
 }
 

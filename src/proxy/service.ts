@@ -100,7 +100,7 @@ export function implementation(
       } catch (error) {
         const status = failure(name, error)
         if (name !== 'ChangeInvisibleDuration') return { status }
-        // The clients for Java, Go and Python keep the answer's receipt even if it is a refusal.
+        // The clients for Java, Go and Python keep the answer's receipt even if it is a rejection.
         // They need a valid one to acknowledge the message.
         const { receiptHandle } = request as { receiptHandle: string }
         return { status, receiptHandle }

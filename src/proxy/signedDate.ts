@@ -12,7 +12,7 @@ const COMPACT = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
 const EXTENDED = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
 
 /**
- * Returns why the `x-mq-date-time` of a call is refused at `nowMs` (since 1970); null if it is
+ * Returns why the `x-mq-date-time` of a call is rejected at `nowMs` (since 1970); null if it is
  * recent. For a `language` whose client signs local time, the present time of any zone is recent.
  */
 export function dateProblem(text: string, language: string, nowMs: number): string | null {

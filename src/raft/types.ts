@@ -108,7 +108,7 @@ export interface RaftPeer {
 export interface RaftOptions {
   platform: Platform
   logger: Logger
-  /** `dLegerGroup`. Nodes of other groups are refused. */
+  /** `dLegerGroup`. Nodes of other groups are rejected. */
   group: string
   selfId: string
   /** All members, including this node. A single one makes a group of one. */
@@ -168,7 +168,7 @@ export interface RaftOptions {
    */
   onInstall?: () => void
   /**
-   * The node has stopped for good: disk failure, broken invariant or refused identity. `reason` is
+   * The node has stopped for good: disk failure, broken invariant or rejected identity. `reason` is
    * a sentence.
    */
   onFatal?: (reason: string) => void
@@ -235,7 +235,7 @@ export interface GroupAffairs {
    */
   handOver(targetId: string | null): Promise<{ readonly ok: boolean; readonly reason: string }>
   /**
-   * Changes the members; leader only. Resolves when the change is committed, or refused with what
+   * Changes the members; leader only. Resolves when the change is committed, or rejected with what
    * to do.
    */
   changeMembership(change: MembershipChange): Promise<ChangeAnswer>
@@ -274,7 +274,7 @@ export interface RaftNode extends GroupAffairs {
   readonly term: number
   readonly leaderId: string | null
   /**
-   * False if the disk of this node or those of most others have no room for messages. Refuse sends
+   * False if the disk of this node or those of most others have no room for messages. Reject sends
    * then; commands go on.
    */
   readonly diskRoom: boolean

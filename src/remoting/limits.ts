@@ -7,7 +7,7 @@ export interface RemotingLimits {
   /** Largest frame with its length word, in both directions. */
   frameBytesMax: number
   /**
-   * Most connections. A server refuses further ones; a client closes the one that was idle longest.
+   * Most connections. A server rejects further ones; a client closes the one that was idle longest.
    */
   connectionsMax: number
   /** Time after which a connection without traffic is closed, ms. Accurate to a second. */
@@ -15,7 +15,7 @@ export interface RemotingLimits {
   /** Waiting output above which a connection is not read until all of it was written. */
   outputPauseBytes: number
   /**
-   * Waiting output above which a connection is dropped. Above half of it, own requests are refused.
+   * Waiting output above which a connection is dropped. Above half of it, own requests are rejected.
    */
   outputMaxBytes: number
   /**

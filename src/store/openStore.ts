@@ -130,7 +130,7 @@ async function openLocked(
 ): Promise<OpenedStore> {
   const { platform, logger, directory } = wanted
   const { disk, clock } = platform
-  // A newer version may use another format for its state as well. Refuse it here, before that looks
+  // A newer version may use another format for its state as well. Reject it here, before that looks
   // like damage.
   const existing =
     lock === null ? null : await readHardState({ disk, clock, directory: join(directory, 'raft') })
@@ -274,7 +274,7 @@ async function openOn(
     offsetCommitIntervalMs: options.offsetCommitIntervalMs ?? 100
   })
   const raftOptions: RaftOptions = {
-    // Use one threshold for this node's own refusals and for what it reports to the leader.
+    // Use one threshold for this node's own rejections and for what it reports to the leader.
     diskRefuseRatio: () => lasting.retention.diskFullPercent / 100,
     ...options.raft,
     platform,

@@ -30,7 +30,7 @@ export interface StoreOptions {
   diskMaxUsedPercent?: number
   /** [diskSpaceCleanForciblyRatio] Default 85. */
   diskForcePercent?: number
-  /** [diskSpaceWarningLevelRatio] Sends are refused above it. Default 90. */
+  /** [diskSpaceWarningLevelRatio] Sends are rejected above it. Default 90. */
   diskFullPercent?: number
   /** [cleanFileForciblyEnable] Default true. */
   cleanFileForcibly?: boolean

@@ -130,7 +130,7 @@ export class Store {
 
   /**
    * Appends one message. Returns null if it was accepted: the waiter is told when it is committed
-   * and applied, or has failed. After a refusal nothing is stored and the waiter is not told.
+   * and applied, or has failed. After a rejection nothing is stored and the waiter is not told.
    */
   append(message: MessageInput, waiter: AppendWaiter): AppendRefusal | null {
     return this.#current.appender.append(message, waiter)
@@ -192,7 +192,7 @@ export class Store {
     return this.#current.checkpoint()
   }
 
-  /** Whether `execute` would refuse a command as busy. */
+  /** Whether `execute` would reject a command as busy. */
   get isFullOfCommands(): boolean {
     return this.#current.appender.isFullOfCommands
   }

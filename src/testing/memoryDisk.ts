@@ -9,7 +9,7 @@ import {
 } from '../platform/index.ts'
 import { compareText } from '../protocol/index.ts'
 
-/** Size of the disk. A broker refuses messages when it is nearly full. */
+/** Size of the disk. A broker rejects messages when it is nearly full. */
 const CAPACITY_BYTES = 1_073_741_824
 
 interface Content {

@@ -44,7 +44,7 @@ t.test('strangers get nothing of the console, and readers change nothing', async
       if (user !== '' && !changes.has(path) && path !== '/') continue
       const method = given === 'ALL' ? 'POST' : given
       const headers = user === '' ? {} : { authorization: `Basic ${btoa(`${user}:secret`)}` }
-      // The API refuses empty fields; a form might not.
+      // The API rejects empty fields; a form might not.
       if (user === 'admin' && method !== 'GET' && !path.startsWith('/api/')) continue
       const answer = await console.fetch(path.replaceAll(/:\w+/g, 'x'), { method, headers })
       const isRefused =

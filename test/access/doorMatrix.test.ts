@@ -155,7 +155,7 @@ t.test("requests for name servers at the proxy's remoting port", async t => {
 const TOPICS: Naming[] = ['own', 'foreign topic']
 
 t.test('MQTT packets', async t => {
-  // MQTT 5, 2.1.2. AUTH needs a method of authentication, which CONNECT refuses.
+  // MQTT 5, 2.1.2. AUTH needs a method of authentication, which CONNECT rejects.
   const ofClients =
     'connect publish puback pubrec pubrel pubcomp subscribe unsubscribe pingreq disconnect'
   t.strictSame(
@@ -201,7 +201,7 @@ t.test('AMQP links', async t => {
   const connections = new Map<string, rhea.Connection | null>()
   for (const user of USERS) connections.set(user, await teams.amqp(t, user).catch(() => null))
   await row(t, 'open', 'account', async user => connections.get(user) !== null, ['none'])
-  /** A refused link is opened without source and target, and closed. */
+  /** A rejected link is opened without source and target, and closed. */
   const opens =
     (open: (connection: rhea.Connection, topic: string) => rhea.Sender | rhea.Receiver) =>
     async (user: string, { topic }: Names): Promise<boolean> => {

@@ -253,7 +253,7 @@ t.test("a gRPC message's fields cannot hold further properties", async t => {
     t.match(await sendTo(alice, 'A', { [field]: 'a\u0002b' }), { message: /control character/ })
 })
 
-t.test('gRPC refuses a signature that is not of the present', async t => {
+t.test('gRPC rejects a signature that is not of the present', async t => {
   const nowMs = Date.UTC(2026, 5, 1, 12)
   const isRecent = (text: string, language = ''): boolean => !dateProblem(text, language, nowMs)
   t.ok(isRecent('20260601T120459Z', 'NODE_JS'))

@@ -6,7 +6,7 @@ import { RecordedServer } from './recordedServer.ts'
 
 const NOT_SUPPORTED = response(3, ' request type 710001 not supported')
 
-t.test('a check of brokers that refuse says why', async t => {
+t.test('a check of brokers that reject says why', async t => {
   const server = new RecordedServer()
   await server.start()
   t.teardown(() => server.stop())
@@ -33,7 +33,7 @@ t.test('a check of brokers that refuse says why', async t => {
   const refusal = response(16, 'check signature failed.')
   server.on(RaftRequestCode.RAFT_STATUS, () => refusal)
   server.on(RequestCode.GET_BROKER_RUNTIME_INFO, () => refusal)
-  t.equal(await check(), '3 UNKNOWN: RaftNode00 refuses this account: check signature failed.\n')
+  t.equal(await check(), '3 UNKNOWN: RaftNode00 rejects this account: check signature failed.\n')
 
   const busy = response(2, 'too many requests')
   server.on(RaftRequestCode.RAFT_STATUS, () => busy)

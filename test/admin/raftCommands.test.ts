@@ -91,7 +91,7 @@ t.test('a node that was added before the leader died is added', async t => {
   }
 })
 
-t.test('one that was a member before anybody asked is refused', async t => {
+t.test('one that was a member before anybody asked is rejected', async t => {
   const mqadmin = await member(t, [isMember])
   const { code, err } = await mqadmin('raftAddMember -i n3')
   t.equal(code, 1)

@@ -164,7 +164,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     await cluster.set('lossWarningHours', 0)
   },
 
-  async 'sends are refused'({ cluster, fire }) {
+  async 'sends are rejected'({ cluster, fire }) {
     const body = Buffer.alloc(100_000)
     const send = () => cluster.producer.send({ topic: 'T', body }, { withinMs: 1_000 })
     await fire([['SendsFail']], () => cluster.set('maxMessageSize', 65_536), send)

@@ -22,9 +22,9 @@ t.test('every name has a topic of its own', async t => {
   t.equal(topicOf('com%2Eacme'), topicOf('com.acme'), 'also by the name of the topic')
 })
 
-t.test('names without a meaning are refused', async t => {
+t.test('names without a meaning are rejected', async t => {
   for (const name of ['', ' ', 'orders.*', 'orders.>', 'orders.#', 'x.'.repeat(60)])
-    t.match(topicOf(name), /^refused: /, name)
+    t.match(topicOf(name), /^rejected: /, name)
 })
 
 t.test('queues do not share a group', async t => {

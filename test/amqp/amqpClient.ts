@@ -38,7 +38,7 @@ export function next(
   })
 }
 
-/** Connects as a user or as nobody; without a user name, without SASL. Rejects if it is refused. */
+/** Connects as a user or as nobody; without a user name, without SASL. Rejects if it is rejected. */
 export async function connect(
   t: Pick<Test, 'teardown'>,
   port: number,

@@ -7,7 +7,7 @@ import { types } from '../../src/amqp/library.ts'
 import { checkLibrary, checkParts } from '../../src/amqp/libraryGuard.ts'
 import { Unsettled } from '../../src/amqp/unsettled.ts'
 
-t.test('a library with other private parts is refused, and they are named', async t => {
+t.test('a library with other private parts is rejected, and they are named', async t => {
   checkParts({ session: Session })
   const changed = Object.getOwnPropertyDescriptors(Session.prototype)
   changed['on_transfer'] = { value() {} }

@@ -3,7 +3,7 @@ import { endOf, simpleFieldsAt } from '../../src/amqp/values.ts'
 
 const bytesOf = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex')
 
-t.test('malformed values are refused', async t => {
+t.test('malformed values are rejected', async t => {
   const malformed = {
     'a text that is cut': 'a10578',
     'a list with less than it says': 'c00402 404040',

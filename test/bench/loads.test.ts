@@ -142,7 +142,7 @@ t.test('a load of so many messages sends exactly these, to all queues in turn', 
   t.ok([...counts.values()].every(count => count === 20))
 })
 
-t.test('a load of so many messages ends with the first that is refused', async t => {
+t.test('a load of so many messages ends with the first that is rejected', async t => {
   const { at } = await brokerFor(t, () => response(ResponseCode.SYSTEM_ERROR, 'no room'))
   await t.rejects(run('sendLoad.js', ...at, '--messages', '32', '--batch', '32'), /no room/)
 })

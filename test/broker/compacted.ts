@@ -14,7 +14,7 @@ export class TableClient extends PopClient {
     return this.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic, ...queues, attributes })
   }
 
-  /** Sends pairs such as `a=1`; `a=` deletes. Throws if one is refused. */
+  /** Sends pairs such as `a=1`; `a=` deletes. Throws if one is rejected. */
   async put(topic: string, pairs: string, more: Record<string, string> = {}): Promise<void> {
     for (const pair of pairs.split(' ')) {
       const [KEYS = '', value = ''] = pair.split('=')

@@ -71,7 +71,7 @@ export class PopClient extends TestClient {
     )
   }
 
-  /** The messages of a pop; none when it found nothing. Throws when it was refused. */
+  /** The messages of a pop; none when it found nothing. Throws when it was rejected. */
   async popped(topic: string, given: PopGiven = {}): Promise<Popped[]> {
     const answer = await this.pop(topic, given)
     if (answer.code === 210) return []

@@ -60,18 +60,18 @@ const full: Fault[] = [
       began(...BROKERS)
       await fill(scene, 'fill', BROKERS)
       let code: number | null = null
-      await scene.until('a refused send', async () => {
+      await scene.until('a rejected send', async () => {
         code = await scene.refusal()
         return code !== null
       })
       if (code !== ResponseCode.SERVICE_NOT_AVAILABLE)
-        throw new Error(`a full cluster refuses sends with ${code}`)
+        throw new Error(`a full cluster rejects sends with ${code}`)
       await hold(scene)
       const again = await scene.refusal()
       if (again !== ResponseCode.SERVICE_NOT_AVAILABLE)
         throw new Error(`a cluster that is still full answers a send with ${again}`)
       await fill(scene, 'free', BROKERS)
-      return `sends were refused with ${code}`
+      return `sends were rejected with ${code}`
     }
   },
   {

@@ -26,7 +26,7 @@ export function healthyEpisodes(minutes: number): Fault[] {
 
 /**
  * No fault at all: as many sends as the cluster takes (bench/loads/sendLoad.ts) for so many minutes, and every 5 s one node's loop stands
- * still for 500 ms. No node may be elected meanwhile, and none of the sends may be refused.
+ * still for 500 ms. No node may be elected meanwhile, and none of the sends may be rejected.
  */
 function healthy(minutes: number): Fault {
   return {
@@ -48,7 +48,7 @@ function healthy(minutes: number): Fault {
       }
       const { messagesPerSecond, refused, lastRefusal } = await load
       if (refused !== undefined && refused > 0) {
-        throw new Error(`${refused} sends of the full load were refused: ${lastRefusal}`)
+        throw new Error(`${refused} sends of the full load were rejected: ${lastRefusal}`)
       }
       return `${Math.round(messagesPerSecond)} sends of 128 bytes a second for ${seconds} s, ${stalls} stalls of ${STALL_MS} ms`
     }

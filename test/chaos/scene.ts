@@ -172,7 +172,7 @@ export class Scene {
     })
   }
 
-  /** Resolves to the code with which a send is refused now; to null when it is taken. */
+  /** Resolves to the code with which a send is rejected now; to null when it is taken. */
   async refusal(): Promise<number | null> {
     const producer = new Producer({
       nameServers: this.#nameServers,

@@ -163,7 +163,7 @@ class LedgerMq implements System {
     const more = {
       mappedFileSizeCommitLog: this.#segmentBytes,
       flushDiskType: this.#flush,
-      // A full disk is to refuse sends, not to make room by deleting what the checkers look for.
+      // A full disk is to reject sends, not to make room by deleting what the checkers look for.
       cleanFileForciblyEnable: 'false',
       ...(IS_SECURE ? CHECKS : {}),
       ...(HAS_BUCKET ? HISTORY : {}),

@@ -411,7 +411,7 @@ t.test('close() waits for what is in flight and says goodbye', async t => {
   await producer.close()
 })
 
-t.test('wrong arguments are refused before anything is sent', async t => {
+t.test('wrong arguments are rejected before anything is sent', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
   const options = { nameServers: nameServer.address, group: 'G' }
   for (const nameServers of ['', 'host:', 'host:0', 'host:99999', []]) {

@@ -64,7 +64,7 @@ function batchCount(body: Buffer): number {
   return count
 }
 
-/** Refuses with a code and a remark. */
+/** Rejects with a code and a remark. */
 export function refuse(code: number, remark = 'scripted'): Answer {
   return () => response(code, remark)
 }

@@ -218,7 +218,7 @@ async function fill(console: Console, mq: Awaited<ReturnType<typeof connect>>): 
       if (group !== 'billing') return
       billed.add(value)
       const afterMs = attempt < 3 ? 1_500 : 600_000
-      if (id === 17) throw new RetryLater({ afterMs, cause: new Error('card refused') })
+      if (id === 17) throw new RetryLater({ afterMs, cause: new Error('card rejected') })
       if (id % 9 === 4) throw new DeadLetter(`no price for article A-${4_700 + id}`)
     })
   const states = ['new', 'paid', 'sent']

@@ -23,7 +23,7 @@ t.test('a notice reaches the other gateways once', async t => {
   t.match(reader.read(gateway('c').sign({ text: 'z' })), { text: 'z', from: 'c' })
 })
 
-t.test('a notice is refused if it is forged, from elsewhere or old', async t => {
+t.test('a notice is rejected if it is forged, from elsewhere or old', async t => {
   const reader = gateway('b')
   const read = (signed: string) => () => reader.read(signed)
   const signed = gateway('a').sign({ text: 'x' })

@@ -32,7 +32,7 @@ const V8_OPTIONS = [
   '--no-memory-reducer',
   '--no-concurrent-marking',
   '--no-parallel-scavenge',
-  // Later versions count invocations instead, and refuse this option.
+  // Later versions count invocations instead, and reject this option.
   ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : [])
 ]
 /** Parent of tap's test directories. */

@@ -70,7 +70,7 @@ function readerOf(segmentBytes: number, cacheBytes: number) {
 }
 
 t.test(
-  'a flood of lookups neither refuses a consumer nor makes it wait for all of them',
+  'a flood of lookups neither rejects a consumer nor makes it wait for all of them',
   async t => {
     const { reader, requests } = readerOf(64, 0)
     const lookups = Promise.allSettled(

@@ -160,13 +160,13 @@ for (const [program, name] of Object.entries(STORES)) {
     const wrong = objects.bucket({ keys: () => ({ ...KEYS, secretAccessKey: 'wrong' }) })
     const refusal = String(await wrong.write('x', BODY.subarray(0, 9)).catch(error => error))
     wrong.close()
-    t.match(refusal, /was refused: 40[03]/)
+    t.match(refusal, /was rejected: 40[03]/)
     const shown = String((await client.ask(RequestCode.GET_BROKER_CONFIG)).body)
     await halt(broker)
     t.notMatch([refusal, shown, ...lines].join('\n'), /c0ffee/, 'no key is shown')
     await bucket.remove(`${folder}/sums/${parts[0]}`)
     await bucket.remove(`${folder}/sums/${parts[0]}`)
-    await t.rejects(bucket.read(`${folder}/sums/${parts[0]}`), /refused: 404/)
+    await t.rejects(bucket.read(`${folder}/sums/${parts[0]}`), /rejected: 404/)
   })
 }
 

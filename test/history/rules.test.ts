@@ -108,7 +108,7 @@ t.test('the operator may choose sends over unconsumed messages, or history over 
     await commit(scene.store, await outage(scene))
     scene.leader.config.update([['historyWhenDiskFull', 'REFUSE_SENDS']])
     shrinkDisks(scene)
-    await scene.until('it is refused', () => scene.store.history.obstacle !== null)
+    await scene.until('it is rejected', () => scene.store.history.obstacle !== null)
     t.match(scene.store.history.obstacle, /REFUSE_SENDS/)
     t.equal(scene.store.losses.of('gap'), null)
     await commit(scene.store, 0)

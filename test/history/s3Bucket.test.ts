@@ -35,7 +35,7 @@ t.test(
     })
     const bucket = new S3Bucket(bucketOptions(config, platform.clock))
     const refusal = (): Promise<string> => bucket.write('a', Buffer.from('b')).then(String, String)
-    t.match(await refusal(), /history\/mq\/a was refused: 403 InvalidAccessKeyId$/)
+    t.match(await refusal(), /history\/mq\/a was rejected: 403 InvalidAccessKeyId$/)
     t.match(seen[0], {
       authorization: KEYS.accessKeyId,
       'content-md5': createHash('md5').update('b').digest('base64'),
@@ -77,11 +77,11 @@ t.test('a range fills its buffers, however the store answers', async t => {
     t.ok((await read(name, 7)).equals(object.subarray(7, 200_007)), name)
     t.ok((await read(name, 250_000)).equals(object.subarray(250_000)), `${name}, at the end`)
   }
-  await t.rejects(read('missing', 7), /was refused: 404/)
+  await t.rejects(read('missing', 7), /was rejected: 404/)
   bucket.close()
 })
 
-t.test('settings that cannot work are refused at the start', async t => {
+t.test('settings that cannot work are rejected at the start', async t => {
   const keys = historyKeys('http://store')
   t.throws(() => configWith({ historyBucket: 'bucket' }), /use s3:\/\/bucket\/path/)
   t.throws(() => configWith({ ...keys, historySecretKey: '' }), /belong together/)

@@ -58,7 +58,7 @@ t.test("the chart's copies equal their sources: scripts/check-chart.sh writes th
   for (const name of ['grafana.json', 'ledgermq.rules.yml'])
     t.ok(read(`${CHART}/files/${name}`) === read(`conf/prometheus/${name}`), name)
   for (const name of ['kind', 'company', 'cloud'])
-    t.ok(read('docs/operating/production.md').includes(read(`conf/kubernetes/examples/${name}.yaml`)), name)
+    t.ok(read('docs/operating/kubernetes.md').includes(read(`conf/kubernetes/examples/${name}.yaml`)), name)
   const { version } = JSON.parse(read('package.json'))
   t.equal(parse(read(`${CHART}/Chart.yaml`)).appVersion, version)
 })
@@ -175,7 +175,7 @@ t.test("Roles name their objects, and hooks keep the API's authority", HELM, asy
   t.match(env.findLast(({ name }: Manifest) => name === extraEnv[0]!.name).value, /serviceaccount/)
 })
 
-t.test('mistakes in values are refused, and the message names them', HELM, async t => {
+t.test('mistakes in values are rejected, and the message names them', HELM, async t => {
   const mistakes: [Manifest, RegExp][] = [
     [{ brokers: { stroage: { size: '1Ti' } } }, /stroage/],
     [{ extraGroups: { b: { storage: { sise: '1Ti' } } } }, /sise/],

@@ -97,7 +97,7 @@ export class ControlPlane {
   /** Returns the objects of a collection by `namespace/name`, which stay up to date. */
   watch(path: string, changed: (object: Manifest, isGone: boolean) => void): Map<string, Manifest> {
     const objects = new Map<string, Manifest>()
-    // The API refuses a watch while its cache of that kind starts.
+    // The API rejects a watch while its cache of that kind starts.
     const open = async (): Promise<IncomingMessage> => {
       const answer = await this.#open(
         'GET',

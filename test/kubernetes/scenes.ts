@@ -67,7 +67,7 @@ async function kind(stage: Stage): Promise<void> {
     await visitConsole('ledgermq-console.kind.svc', 'Orders', { accessKey: 'admin', secretKey })
     await keepsTable(stage, at)
   })
-  await stage.step('a misspelt value is refused', null, () =>
+  await stage.step('a misspelt value is rejected', null, () =>
     assert.rejects(stage.helm('upgrade', at, CHART, ...set('brokers.stroage.size=1Ti')), /stroage/)
   )
   const load = await new Load('Orders', [{ nameServers: 'ledgermq-namesrv.kind.svc:9876' }]).start()
@@ -106,7 +106,7 @@ async function company(stage: Stage): Promise<void> {
   const shop = { accessKey: 'shop', secretKey: ODD_PASSWORD }
   const tls = { trustCertPath: await stage.trust('company') }
   const nameServers = 'ledgermq-namesrv.company.svc:9876'
-  await stage.step('gateways, console, metrics, refusals', null, async () => {
+  await stage.step('gateways, console, metrics, rejections', null, async () => {
     await stage.settled(at)
     await visitMqtt('ledgermq-mqtt.company.svc', 'Orders/1', shop)
     await visitAmqp('ledgermq-amqp.company.svc', 'Orders', shop)
@@ -135,7 +135,7 @@ async function company(stage: Stage): Promise<void> {
     for (const pod of ['ledgermq-0', 'ledgermq-1', 'ledgermq-2'])
       assert.match(await stage.kubelets.exec(at, pod, 'df', '-h', '/home/rocketmq/store'), /150G/)
   })
-  await stage.step('smaller disks are refused', load, async () => {
+  await stage.step('smaller disks are rejected', load, async () => {
     await assert.rejects(stage.helm('upgrade', at, ...values, ...set('brokers.storage.size=1Gi')))
     assert.match(await stage.output(at, 'ledgermq-prepare'), /cannot shrink to 1Gi/)
   })
@@ -224,7 +224,7 @@ async function cloud(stage: Stage): Promise<void> {
   await stage.step("the leader's zone is lost", load, async () => {
     await stage.kubelets.loseZone(at, zoneOf(await leaderOf(stage, at)), UNNOTICED_MS)
   })
-  await stage.step('an upgrade is refused meanwhile', load, async () => {
+  await stage.step('an upgrade is rejected meanwhile', load, async () => {
     const change = set('image.tag=next', 'hooks.healthySeconds=3')
     await assert.rejects(stage.helm('upgrade', at, ...values, ...change))
     assert.match(await stage.output(at, 'ledgermq-prepare'), /not ready: .*Nothing was changed/)

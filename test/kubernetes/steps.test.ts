@@ -123,7 +123,7 @@ t.test('claims grow one after the other, then the set is replaced, and only once
   t.strictSame(api.changes, [])
 })
 
-t.test('an upgrade refuses smaller volumes; a rollback leaves the claims as they are', async t => {
+t.test('an upgrade rejects smaller volumes; a rollback leaves the claims as they are', async t => {
   const api = new Objects('1Gi')
   await t.rejects(run('prepare', api, { sets: wanted('1G') }), /cannot shrink to 1G:/)
   t.strictSame(api.changes, [])

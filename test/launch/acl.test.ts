@@ -40,7 +40,7 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
   const bodies = ['one', 'two', 'three']
   for (const body of bodies) await group.send(body)
 
-  await t.test('refuses who does not sign, at every member', async t => {
+  await t.test('rejects who does not sign, at every member', async t => {
     const admin = new Admin({ nameServers })
     t.teardown(() => admin.close())
     for (const id of group.ids)

@@ -273,7 +273,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     t.match(lost, { status: 0, out: /^Nothing was restored: b is running at/ })
     t.equal(await platform.disk.exists(join(root, 'lostVolume')), false)
   })
-  t.test('what cannot be done is refused, and says why', async t => {
+  t.test('what cannot be done is rejected, and says why', async t => {
     const file = await configFile(root, 'last')
     const again = await mqadmin('restore', '-d', place, '-c', file, '-y')
     t.match(again, { status: 1, err: /has a store already/ })

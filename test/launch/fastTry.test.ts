@@ -177,7 +177,7 @@ t.test('the life of a cluster', async t => {
   })
 })
 
-t.test('refusals are one sentence and a status', async t => {
+t.test('rejections are one sentence and a status', async t => {
   t.test('a PORT_OFFSET that is none', async t => {
     const sentence = (offset: string): string =>
       `PORT_OFFSET=${offset}: use a whole number from 0 to 24620, for example 1000.`

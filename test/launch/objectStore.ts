@@ -5,7 +5,7 @@ import type { Test } from 'tap'
 /** Few, so that a list has several pages. */
 const PAGE_KEYS = 3
 
-/** As much of an S3-compatible store as backups need. Refuses every fifth request, as busy stores do. */
+/** As much of an S3-compatible store as backups need. Rejects every fifth request, as busy stores do. */
 export async function objectStore(t: Test): Promise<{ url: string; objects: Map<string, Buffer> }> {
   const objects = new Map<string, Buffer>()
   let requests = 0

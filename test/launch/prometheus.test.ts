@@ -56,7 +56,7 @@ t.test(
   async t => {
     const cases = readFileSync('conf/prometheus/ledgermq.test.yml', 'utf8')
     const scenes = readFileSync('test/alerts/scenes.ts', 'utf8')
-    const guide = readFileSync('docs/operating/production.md', 'utf8')
+    const guide = readFileSync('docs/operating/monitoring.md', 'utf8')
     for (const [, name = ''] of readFileSync(RULES, 'utf8').matchAll(/- alert: LedgerMQ(\w+)/g)) {
       t.match(cases, new RegExp(`alertname: LedgerMQ${name}\\s+exp_alerts:\\s+- `), name)
       t.ok(scenes.includes(`'${name}'`), name)

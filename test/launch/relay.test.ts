@@ -215,7 +215,7 @@ t.test('a client without a word, or with a TLS handshake, waits for the broker',
   t.strictSame((await encrypted.handOver()).received, hello)
 })
 
-t.test('a connection that another supervisor relays is refused at once', async t => {
+t.test('a connection that another supervisor relays is rejected at once', async t => {
   const member = await startMember(t)
   const client = await Client.connect(t, [member.address])
   client.send(INTRODUCTION, 0)

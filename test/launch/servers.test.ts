@@ -9,7 +9,7 @@ import { freePort, reserveDefaultPort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
 import { answers, bin, holdPort, mqadmin, Program, runProgram } from './programs.ts'
 
-/** Statuses of the original: -3 for a start that was refused. */
+/** Statuses of the original: -3 for a start that was rejected. */
 const START_FAILED = 253
 
 async function startNamesrv(t: Test): Promise<{ program: Program; port: number; file: string }> {
@@ -238,7 +238,7 @@ t.test('mqbroker', async t => {
       t.match(stdout, option)
   })
 
-  t.test('refuses what it cannot use, with all of the reasons', async t => {
+  t.test('rejects what it cannot use, with all of the reasons', async t => {
     const { file } = await brokerFile(t, 'maxMessageSize=much\nflushDiskType=SOMETIMES\n')
     const bad = await runProgram(t, bin('mqbroker'), ['-c', file])
     t.equal(bad.status, START_FAILED)
@@ -246,7 +246,7 @@ t.test('mqbroker', async t => {
     t.match(bad.stderr, /^flushDiskType = SOMETIMES: use one of SYNC_FLUSH, ASYNC_FLUSH$/m)
   })
 
-  t.test('refuses a missing file, a wrong address and a wrong log level', thorough, async t => {
+  t.test('rejects a missing file, a wrong address and a wrong log level', thorough, async t => {
     const missing = await runProgram(t, bin('mqbroker'), ['-c', '/nowhere/broker.conf'])
     t.equal(missing.status, START_FAILED)
     t.equal(missing.stderr, '/nowhere/broker.conf does not exist.\n')

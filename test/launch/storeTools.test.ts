@@ -144,7 +144,7 @@ t.test('a damaged or lost state database is built again, with everything on requ
   }
 })
 
-t.test('what cannot be done is refused with a sentence', async t => {
+t.test('what cannot be done is rejected with a sentence', async t => {
   const directory = await stopped(t, root, 'refused')
   t.match(await mqadmin('checkStore', '-p', root), { status: 1, err: /is no store/ })
   t.match(await mqadmin('checkStore', '-p', directory, '-a'), { status: 1, err: /give both/ })

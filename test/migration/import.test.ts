@@ -180,7 +180,7 @@ t.test('a damaged log', async t => {
   t.ok(survey.messages > 50 && survey.messages < 120, 'at the end: it ends there, as for RocketMQ')
 })
 
-t.test('refusals, and an import that was interrupted', async t => {
+t.test('rejections, and an import that was interrupted', async t => {
   const root = recorded(t, 'master-4.9.7.tgz')
   const source = { platform, root, logDirectory: join(root, 'commitlog'), progress: () => {} }
   const plan = await planImport(source)

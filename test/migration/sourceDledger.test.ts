@@ -155,5 +155,5 @@ t.test('a log that is deleted before it is copied', async t => {
   group.trim(group.log.records.length - 1)
   const late = await copyOfGroup(t, group, settings)
   await until(() => /has deleted its log/.test(late.migration?.trouble ?? ''))
-  t.pass('a gap is refused')
+  t.pass('a gap is rejected')
 })

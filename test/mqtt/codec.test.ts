@@ -24,7 +24,7 @@ t.test('packets with cut or repeated fields are malformed', async t => {
   t.strictSame(read(5, '82 09 0001 02 0b01 000161 01'), ['subscribe'])
 })
 
-t.test('what MQTT does not allow is refused', async t => {
+t.test('what MQTT does not allow is rejected', async t => {
   const cases: [what: string, versions: readonly (Version | null)[], hex: string][] = [
     ['QoS 3', [4, 5], '36 06 000161 0001 00'],
     ['identifier 0', [4, 5], '32 06 000161 0000 00'],

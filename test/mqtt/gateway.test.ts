@@ -341,7 +341,7 @@ t.test('a client that breaks the rules is told why', async t => {
   t.equal((await modern.next('connack')).returnCode, 1, 'an unknown protocol level')
 })
 
-t.test('a session that is too large for the log is refused, and others go on', async t => {
+t.test('a session that is too large for the log is rejected, and others go on', async t => {
   const { port } = await startGateway(t, cluster.nameServer, { packetBytesMax: 8_000_000 })
   const will = { topic: 'Wills', payload: Buffer.alloc(7_000_000) }
   await t.rejects(new MqttClient(t, port, 4).connect({ clientId: 'large', will }), /ended/)

@@ -6,7 +6,7 @@ import type { MqttConnection } from '../../src/mqtt/connection.ts'
 import type { GatewayContext } from '../../src/mqtt/context.ts'
 import { Publishing } from '../../src/mqtt/publishing.ts'
 
-t.test('refused topics do not let a client send more than it may', async t => {
+t.test('rejected topics do not let a client send more than it may', async t => {
   const waiting: StoreWaiter[] = []
   const publisher = {
     prepare: () => null,

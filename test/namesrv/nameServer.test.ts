@@ -563,7 +563,7 @@ t.test('the order of topics stands in routes when that is enabled', async t => {
 })
 
 t.test(
-  'settings are changed, shown and stored; what may not change or does not fit is refused',
+  'settings are changed, shown and stored; what may not change or does not fit is rejected',
   async t => {
     const logger = new RecordingLogger()
     const { connect, directory } = await startNameServer(t, { logger })
@@ -719,7 +719,7 @@ t.test("every key of the original's name server is known", async t => {
     .split('\n')
   t.ok(names.length > 50)
   const home = { userHome: '/home/me', rocketmqHome: '' }
-  // 0 is a number, a text, and no flag: what is refused for its value is known by its name.
+  // 0 is a number, a text, and no flag: what is rejected for its value is known by its name.
   for (const name of names) {
     try {
       const { warnings } = NamesrvConfig.parse(new Map([[name, '0']]), home)

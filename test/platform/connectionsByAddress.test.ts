@@ -41,7 +41,7 @@ function isServed(socket: net.Socket): Promise<boolean> {
 }
 
 for (const [name, listen] of Object.entries(SERVERS))
-  t.test(`${name}: an address at its limit is refused until a connection ends`, async t => {
+  t.test(`${name}: an address at its limit is rejected until a connection ends`, async t => {
     const warnings: unknown[] = []
     limitConnectionsByAddress(2, { ...silentLogger, warn: (_, fields) => warnings.push(fields) })
     const listener = await listen()

@@ -174,7 +174,7 @@ t.test('many writes at once leave what the same writes leave one after the other
   await file.close()
 })
 
-t.test('where direct writes are refused the page cache takes the appends', async t => {
+t.test('where direct writes are rejected the page cache takes the appends', async t => {
   const file = await realDisk.open(join(t.testdir(), 'file'), { create: true })
   const real = fs.write
   let refused = 0

@@ -111,7 +111,7 @@ t.test('requests at the same time are worked on one after the other', async t =>
   t.equal(most, 1)
 })
 
-t.test('a port that is taken is refused with the reason', async t => {
+t.test('a port that is taken is rejected with the reason', async t => {
   const port = await serve(t, async () => families)
   const second = serveMetrics({
     host: '127.0.0.1',

@@ -142,7 +142,7 @@ function socketSuite(t: Test, network: Network): void {
     t.equal(socket.bufferedBytes, 0)
   })
 
-  t.test('a refused connection is the error of onClose', async t => {
+  t.test('a rejected connection is the error of onClose', async t => {
     const listener = await network.listen({ host: '127.0.0.1', port: 0 }, () => {})
     await listener.close()
     const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 30_000 })

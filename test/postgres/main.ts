@@ -97,7 +97,7 @@ t.test('inbox: each order counts once', { timeout: LIMIT_MS }, async t => {
   t.strictSame(await revenue(), [15])
 })
 
-t.test('saga: a refused charge releases the article, once', { timeout: LIMIT_MS }, async t => {
+t.test('saga: a rejected charge releases the article, once', { timeout: LIMIT_MS }, async t => {
   const { run, killAt, column } = await stage(t, 'ExampleSaga')
   const state = async (): Promise<unknown[]> => [
     ...(await column('SELECT articles FROM stock')),

@@ -121,7 +121,7 @@ async function startRelay({ host, port }: pg.Client, hold: Hold | undefined) {
   return {
     port: (server.address() as AddressInfo).port,
     held,
-    /** Connections that were refused while the database was down. */
+    /** Connections that were rejected while the database was down. */
     refused: () => state.refused,
     setDown(isDown: boolean): void {
       state.isDown = isDown

@@ -6,7 +6,7 @@ import {
   GatewayHead
 } from '../../src/protocol/index.ts'
 
-t.test('messages keep their own topics and hosts, and a cut body is refused', async t => {
+t.test('messages keep their own topics and hosts, and a cut body is rejected', async t => {
   const hosts = ['10.0.0.1', '10.0.0.1', '10.0.0.2', '::1', '10.0.0.2', '10.0.0.2']
   const messages = ['Aa', 'Aa', 'Ab', 'A', '', 'Aa'].map((topic, n) => ({
     topic,

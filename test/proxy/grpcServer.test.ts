@@ -123,7 +123,7 @@ t.test('requests and answers of any size', async t => {
     const message = Buffer.alloc(size, 'some text ')
     const options = { 'grpc.max_receive_message_length': -1 }
     const answer = await call(client, 'Echo', message, options).catch(error => error)
-    if (size > 4_194_304) t.match(answer, { code: status.RESOURCE_EXHAUSTED }, 'the client refuses')
+    if (size > 4_194_304) t.match(answer, { code: status.RESOURCE_EXHAUSTED }, 'the client rejects')
     else t.ok(message.equals(answer), `${size} bytes`)
   }
   const messages = Array.from({ length: 200 }, (_, i) => Buffer.from(`message ${i}`))
@@ -202,7 +202,7 @@ t.test('a text with any characters reaches the client', async t => {
   await t.rejects(failed, { code: status.INTERNAL, details: '100 % ünterwegs\n消息' })
 })
 
-t.test('a stop lets open calls end and refuses new ones', async t => {
+t.test('a stop lets open calls end and rejects new ones', async t => {
   const { server, client, waiting } = await serve(t)
   const last = call(client, 'Wait', Buffer.from('x'))
   await until(() => waiting.length === 1)

@@ -160,7 +160,7 @@ t.test('consumers behind the proxy', async t => {
       const tooLong = await change(handleOf(again), { seconds: 43_201, nanos: 0 })
       t.equal(tooLong.status?.code, Code.ILLEGAL_INVISIBLE_TIME)
       t.comment(
-        "RocketMQ's clients acknowledge with the receipt of the last answer, refused or not"
+        "RocketMQ's clients acknowledge with the receipt of the last answer, rejected or not"
       )
       const ack = { topic: { name: 'Later' }, entries: [{ receiptHandle: tooLong.receiptHandle }] }
       const acked = await client.call('AckMessage', { group: { name: 'G' }, ...ack })

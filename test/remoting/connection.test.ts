@@ -204,7 +204,7 @@ t.test('one-way requests get no answer, whatever happens to them', async t => {
 })
 
 t.test(
-  'a frame handler composes answers in place; what it refuses goes the general way',
+  'a frame handler composes answers in place; what it rejects goes the general way',
   async t => {
     const server = await startServer(t)
     server.handleFrame(HOT, (frame, connection) => {
@@ -546,7 +546,7 @@ t.test('idle connections are closed, those with traffic are not', async t => {
   t.equal(server.connections.size, 1)
 })
 
-t.test('connections above the limit are refused', async t => {
+t.test('connections above the limit are rejected', async t => {
   const server = await startServer(t, { limits: { connectionsMax: 2 } })
   const [first] = [await connect(t, server), await connect(t, server)]
   await until(() => server.connections.size === 2)
@@ -689,7 +689,7 @@ t.test(
   }
 )
 
-t.test('a refused connection fails everything that waits for it, as not sent', async t => {
+t.test('a rejected connection fails everything that waits for it, as not sent', async t => {
   const server = await startServer(t)
   const address = `127.0.0.1:${server.port}`
   await server.stop()

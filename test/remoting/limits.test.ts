@@ -26,7 +26,7 @@ t.test('what clients may take of a small container is a part of its memory', asy
   })
 })
 
-t.test('a connection more than the process can afford is refused, the others stay', async t => {
+t.test('a connection more than the process can afford is rejected, the others stay', async t => {
   const host = { ...platform.host, openFilesMax: () => 160 }
   const server = new RemotingServer({
     ...platform,
@@ -44,7 +44,7 @@ t.test('a connection more than the process can afford is refused, the others sta
   for (let i = 0; i < 23; i++) {
     const socket = net.connect(server.port, '127.0.0.1')
     sockets.push(socket)
-    // One that is refused may be reset before it knows that it stood.
+    // One that is rejected may be reset before it knows that it stood.
     const refused = new Promise(resolve => socket.on('error', () => {}).on('close', resolve))
     await (i < 20 ? once(socket, 'connect') : refused)
   }

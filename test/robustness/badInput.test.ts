@@ -296,7 +296,7 @@ t.test('pulls from places that do not exist', async t => {
   t.equal(await codeOf(client.pull('T', 0, 0, { group: 'g'.repeat(256) })), 26)
 })
 
-t.test('batches that lie are refused whole', async t => {
+t.test('batches that lie are rejected whole', async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   await client.send('T', 'x')

@@ -14,7 +14,7 @@ import { HOSTILE_NAMES, hostileBody, hostileField, twistJson } from './hostile.t
 
 const RECORDED = 'test/vectors/remoting'
 
-/** Valid changes of a server's settings would harm the well-behaved client for good reason: only refused ones are sent. */
+/** Valid changes of a server's settings would harm the well-behaved client for good reason: only rejected ones are sent. */
 const CONFIGURATION_CODES: ReadonlySet<number> = new Set([
   RequestCode.UPDATE_BROKER_CONFIG,
   RequestCode.UPDATE_NAMESRV_CONFIG

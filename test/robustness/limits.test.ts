@@ -57,7 +57,7 @@ t.test('a heartbeat can not fill the tables', async t => {
   t.match(huge.remark, /^the heartbeat has \d+ bytes, limit \d+$/)
   const many = await beat({ clientID: 'c', producerDataSet: groups(5_000) })
   t.equal(many.code, ResponseCode.SYSTEM_ERROR)
-  t.match(many.remark, /4000 groups of this heartbeat were refused/)
+  t.match(many.remark, /4000 groups of this heartbeat were rejected/)
   t.equal(broker.producers.groups().length, 1_000)
   const consumers = await beat({ clientID: 'c', consumerDataSet: groups(5_000) })
   t.equal(consumers.code, ResponseCode.SYSTEM_ERROR)

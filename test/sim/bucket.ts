@@ -17,7 +17,7 @@ const TIMEOUT_MS = 15_000
  *
  *   away    every request fails               slow   requests and answers take up to 20 s
  *   errors  half fail, with or without effect twice  changes take effect again, up to 20 s later
- *   full    writes are refused                rot    half of the reads return a flipped bit
+ *   full    writes are rejected                rot    half of the reads return a flipped bit
  *   busy    every request is answered with 503
  *   hangs   every request times out after 15 s
  *   stalls  half of the writes time out, and delete the object of their name up to 20 s later

@@ -98,7 +98,7 @@ export class Operator {
     })
   }
 
-  /** Asks the current leader. Repeats after a temporary refusal, as the command does. */
+  /** Asks the current leader. Repeats after a temporary rejection, as the command does. */
   #ask(kind: string, change: MembershipChange, times: number, done: Done): void {
     const cluster = this.#cluster
     const again = (text: string): void => {

@@ -43,19 +43,19 @@ export const RULES: readonly Rule[] = [
   rule('R-E1', 'starts with a full timeout', `${CORE}/raft.js`, 's.waitFullTimeout();'),
   rule(
     'R-E2',
-    'a candidate with an older log is refused',
+    'a candidate with an older log is rejected',
     `${CORE}/votes.js`,
     'VoteReason.notUpToDate'
   ),
   rule(
     'R-E3',
-    'a vote is refused while a leader is heard',
+    'a vote is rejected while a leader is heard',
     `${CORE}/votes.js`,
     'return VoteReason.hearsLeader'
   ),
   rule(
     'R-E4',
-    'a second vote in a term is refused',
+    'a second vote in a term is rejected',
     `${CORE}/votes.js`,
     'return VoteReason.votedForAnother'
   ),
@@ -98,7 +98,7 @@ export const RULES: readonly Rule[] = [
   ),
   rule(
     'R-L1',
-    'an append that does not follow is refused',
+    'an append that does not follow is rejected',
     `${CORE}/follower.js`,
     'if (m.prevIndex > s.commitIndex)'
   ),
@@ -228,18 +228,18 @@ export const RULES: readonly Rule[] = [
   ),
   rule(
     'R-D7',
-    'who is no member is refused',
+    'who is no member is rejected',
     `${CORE}/founding.js`,
     'return idIsTaken ? RefuseCode'
   ),
-  rule('R-M1', 'a second change has to wait', `${CORE}/membership.js`, "refusal: 'pending'", [
+  rule('R-M1', 'a second change has to wait', `${CORE}/membership.js`, "rejection: 'pending'", [
     'core'
   ]),
-  rule('R-M2', 'no change before an own commit', `${CORE}/membership.js`, "refusal: 'notReady'", [
+  rule('R-M2', 'no change before an own commit', `${CORE}/membership.js`, "rejection: 'notReady'", [
     'core'
   ]),
   rule('R-M4', 'a learner has caught up', `${CORE}/membership.js`, 'const old = s.voters.find('),
-  rule('R-M5', 'a leader does not remove itself', `${CORE}/membership.js`, "refusal: 'isLeader'", [
+  rule('R-M5', 'a leader does not remove itself', `${CORE}/membership.js`, "rejection: 'isLeader'", [
     'core'
   ]),
   rule(
@@ -256,7 +256,7 @@ export const RULES: readonly Rule[] = [
   ),
   rule(
     'R-S',
-    'a snapshot that is not needed is refused',
+    'a snapshot that is not needed is rejected',
     `${CORE}/snapshots.js`,
     "tellDone(s, from, snapshotId, true, '')",
     CORE_ONLY

@@ -26,7 +26,7 @@ const KIND_NUMBERS: Readonly<Record<EventKind, number>> = {
   sim: 5
 }
 
-/** Taken before a run replaces it by something that refuses. */
+/** Taken before a run replaces it by something that rejects. */
 const realSetImmediate = setImmediate
 /** So many events, then the real loop may turn once: a parent's message, a signal. */
 const EVENTS_A_TURN = 256

@@ -167,7 +167,7 @@ export class Story {
         for (const { body } of this.#trimmed(SHARED_RETRY_TOPIC)) {
           workload.owedAgain.delete(nameOf(body))
         }
-        // A full disk refuses what is sent back, and the original may be deleted meanwhile.
+        // A full disk rejects what is sent back, and the original may be deleted meanwhile.
         const taken = cluster.archive?.messages.filter(m => m.realTopic === SHARED_RETRY_TOPIC)
         const names = new Set(taken?.map(({ body }) => nameOf(body)))
         for (const { body } of trimmed) if (!names.has(body)) workload.owedAgain.delete(body)

@@ -86,7 +86,7 @@ export class TimedClient {
     await Promise.all(this.#closers.map(closer => closer.close()))
   }
 
-  /** Sends a message that is to come in eight seconds. Returns how many ms late it came; infinite: it was refused, or did not come. */
+  /** Sends a message that is to come in eight seconds. Returns how many ms late it came; infinite: it was rejected, or did not come. */
   async lateness(): Promise<number> {
     const { scheduler } = this.#cluster
     const reader = this.#reader!

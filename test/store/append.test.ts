@@ -136,7 +136,7 @@ t.test('an entry ends near 1 MiB, and a larger message has one of its own', asyn
   await store.stop()
 })
 
-t.test('what cannot be stored is refused, and nothing of it is seen', async t => {
+t.test('what cannot be stored is rejected, and nothing of it is seen', async t => {
   const { store, node } = await openFake(t.testdir())
   const waiter = new Waiter()
   t.equal(store.append(message('T', 0, 'x'), waiter), 'notLeader', 'before it leads')
@@ -463,7 +463,7 @@ t.test('a deleted topic begins again at 0, whatever is still on its way', async 
   })
   const deleted = store.execute({ type: 'deleteTopic', topic: 'T' })
   const after = new Waiter()
-  // A message from the broker itself; a producer would be refused.
+  // A message from the broker itself; a producer would be rejected.
   store.appendAtomic([message('T', 0, 'new')], [], after)
   node.commit()
   t.match(await put, { changed: true })
@@ -489,7 +489,7 @@ t.test('a deleted topic begins again at 0, whatever is still on its way', async 
   await store.stop()
 })
 
-t.test('a full disk refuses sends and takes commands', async t => {
+t.test('a full disk rejects sends and takes commands', async t => {
   const platform = createRealPlatform()
   const disk = Object.create(platform.disk) as typeof platform.disk
   let freeBytes = 5
@@ -561,14 +561,14 @@ t.test('one listener call tells all queues that got messages, with their tags', 
   await store.stop()
 })
 
-t.test('a command larger than an entry is refused with a sentence', async t => {
+t.test('a command larger than an entry is rejected with a sentence', async t => {
   const { store } = await openLeader(t.testdir())
   const value = 'v'.repeat(13 * 1024 * 1024)
   await t.rejects(store.execute({ type: 'putValue', room: 'r', key: 'k', value }), StoreError)
   await store.stop()
 })
 
-t.test('what is sent behind a deletion is refused, until the topic is made anew', async t => {
+t.test('what is sent behind a deletion is rejected, until the topic is made anew', async t => {
   const { store, node } = await openFake(t.testdir())
   node.lead()
   const settings = {

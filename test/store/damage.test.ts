@@ -96,7 +96,7 @@ async function until(what: string, holds: () => boolean): Promise<void> {
   }
 }
 
-/** Pulls again until it works; how often it was refused. */
+/** Pulls again until it works; how often it was rejected. */
 async function pullAgain(
   opened: Opened,
   offset: number
@@ -405,7 +405,7 @@ t.test('who reads what could not be built again is not kept waiting for the next
 })
 
 t.test(
-  'a query by key in a damaged run is refused, and answered once it is built again',
+  'a query by key in a damaged run is rejected, and answered once it is built again',
   async t => {
     const directory = t.testdir()
     const first = await openLeader(directory, OPTIONS)

@@ -38,7 +38,7 @@ t.test(
 )
 
 t.test(
-  'a write takes nothing over from one that failed, and is refused after the close',
+  'a write takes nothing over from one that failed, and is rejected after the close',
   async t => {
     const { state } = await opened(t)
     const [a, b] = [Buffer.from('a'), Buffer.from('b')]

@@ -171,7 +171,7 @@ export class Waiter implements BatchAppendWaiter {
   }
 }
 
-/** Appends and waits; throws when refused or failed. */
+/** Appends and waits; throws when rejected or failed. */
 export async function send(store: Store, input: MessageInput): Promise<Waiter> {
   const waiter = new Waiter()
   const refusal = store.append(input, waiter)

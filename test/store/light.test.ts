@@ -73,7 +73,7 @@ t.test('light queues', async t => {
     t.strictSame(await read(store, A), ['late'])
   })
 
-  t.test('take back the offsets of a refused message', async t => {
+  t.test('take back the offsets of a rejected message', async t => {
     const { store } = await openLeader(t.testdir())
     t.teardown(() => store.stop())
     await store.execute({ type: 'beginLight' })

@@ -99,7 +99,7 @@ t.test('old segments go through the log, and a restart keeps the new beginning',
   await again.stop()
 })
 
-t.test('what fills a small segment is taken, what is larger is refused', async t => {
+t.test('what fills a small segment is taken, what is larger is rejected', async t => {
   const store = await open(t.testdir(), { raft: { ...raftOptions(0), segmentBytes: 64 * 1024 } })
   const fixed = message('T', 0, '').body.length + 91 + 1
   const room = 64 * 1024 - 8 - 64 - 4 - fixed

@@ -34,7 +34,7 @@ async function refused(t: Test, directory: string, reason: RegExp): Promise<void
   t.strictSame(contents(directory), before)
 }
 
-t.test('the store of a RocketMQ broker is refused, with the way to take it over', async t => {
+t.test('the store of a RocketMQ broker is rejected, with the way to take it over', async t => {
   const directory = join(t.testdir(), 'store')
   unpack('test/vectors/store/master-4.9.7.tgz', t.testdirName)
   writeFileSync(join(directory, 'lock'), '')
@@ -48,7 +48,7 @@ t.test('that of a DLedger node, and one whose log lies elsewhere, likewise', asy
   await refused(t, elsewhere, /store of a RocketMQ broker/)
 })
 
-t.test('files of another program with the names of ours are refused', async t => {
+t.test('files of another program with the names of ours are rejected', async t => {
   const directory = t.testdir({ raft: { 'raft.db': 'x' } })
   await refused(t, directory, /raft was not written by LedgerMQ.*another storePathRootDir/)
   const check = checkStore({ platform, directory })

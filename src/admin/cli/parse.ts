@@ -47,7 +47,7 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
   return new Arguments(values)
 }
 
-/** Refuses an option as the value of the one before, as `commons-cli` does: `-t $EMPTY -n a:1`. */
+/** Rejects an option as the value of the one before, as `commons-cli` does: `-t $EMPTY -n a:1`. */
 function refuseMissingValues(words: readonly string[], options: Parser['options']): void {
   for (let at = 0; at < words.length; at++) {
     const option = options.find(({ long }) => long === words[at])

@@ -5,7 +5,7 @@ import { type Command, type CommandContext, value } from '../cli/command.ts'
 import { memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
 
 /**
- * Disk usage in per cent. RocketMQ deletes old messages from 85 on and refuses sends from 90 on.
+ * Disk usage in per cent. RocketMQ deletes old messages from 85 on and rejects sends from 90 on.
  */
 const DISK_WARNING = 85
 const DISK_CRITICAL = 90
@@ -156,7 +156,7 @@ function judgeWithoutStatus(
 ): Finding[] {
   const reasons = [...failures.values()]
   if (reasons.every(reason => isRefusal(reason, ResponseCode.NO_PERMISSION))) {
-    const text = `${brokerName} refuses this account: ${reasonOf(reasons[0])}`
+    const text = `${brokerName} rejects this account: ${reasonOf(reasons[0])}`
     return [{ level: UNKNOWN, text }]
   }
   const isRocketmq = (reason: unknown): boolean =>

@@ -26,7 +26,7 @@ import { format } from '../text/format.ts'
  */
 
 const MEMBER_LINE = '%-6s  %-8s  %-13s  %-22s  %-22s  %12s  %10s  %-5s  %-8s%n'
-/** Time for which a change is repeated after a passing refusal, s. */
+/** Time for which a change is repeated after a passing rejection, s. */
 const PASSING_SECONDS = 15
 const CATCH_UP_SECONDS = 60
 
@@ -210,7 +210,7 @@ async function groupNode(context: CommandContext): Promise<string> {
 
 /**
  * Repeats a request that came at a bad moment, during another change or an election. If the leader
- * was lost meanwhile, it may have made the change: the next leader then refuses it with
+ * was lost meanwhile, it may have made the change: the next leader then rejects it with
  * `doneRefusal`, which counts as success.
  */
 async function insist(

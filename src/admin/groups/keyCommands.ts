@@ -12,7 +12,7 @@ import { parseTime, printable, timeText } from '../text/format.ts'
 
 /** Keys that are listed: the stuck ones first, then the oldest. */
 const KEYS_LISTED = 100
-/** Refusals of a broker that has no keys to show to this user, or does not know order by key. */
+/** Rejections of a broker that has no keys to show to this user, or does not know order by key. */
 const WITHOUT_KEYS = [
   ResponseCode.INVALID_PARAMETER,
   ResponseCode.NO_PERMISSION,

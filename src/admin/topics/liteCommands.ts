@@ -34,7 +34,7 @@ interface Asked {
 
 /**
  * Sends a request to each broker group of the parent topic, and calls `show` for each answer. Says
- * which broker refused, and why; the command fails if all did.
+ * which broker rejected, and why; the command fails if all did.
  */
 async function askEach(
   context: CommandContext,

@@ -67,15 +67,15 @@ export const brokerKeys = {
   pullThreadPoolQueueCapacity: intKey(
     100_000,
     'now',
-    'Pulls that may be held at a time (long polling), at least 100000; beyond it they are refused as busy.',
+    'Pulls that may be held at a time (long polling), at least 100000; beyond it they are rejected as busy.',
     1
   ),
   endTransactionPoolQueueCapacity: intKey(
     100_000,
     'now',
-    'Ends of transactions that may be under way; further ones are refused.'
+    'Ends of transactions that may be under way; further ones are rejected.'
   ),
-  rejectTransactionMessage: booleanKey(false, 'now', 'Refuse half messages with NO_PERMISSION.'),
+  rejectTransactionMessage: booleanKey(false, 'now', 'Reject half messages with NO_PERMISSION.'),
   longPollingEnable: booleanKey(
     true,
     'now',
@@ -105,7 +105,7 @@ export const brokerKeys = {
   startAcceptSendRequestTimeStamp: longKey(
     0,
     'now',
-    'Sends are refused before this time, ms since 1970.'
+    'Sends are rejected before this time, ms since 1970.'
   ),
   filterSupportRetry: booleanKey(
     false,
@@ -115,7 +115,7 @@ export const brokerKeys = {
   enablePropertyFilter: booleanKey(
     false,
     'now',
-    'SQL92 subscriptions are served; else they are refused with SYSTEM_ERROR.'
+    'SQL92 subscriptions are served; else they are rejected with SYSTEM_ERROR.'
   ),
   transactionTimeOut: longKey(
     6_000,
@@ -169,7 +169,7 @@ export const brokerKeys = {
   validateSystemTopicWhenUpdateTopic: booleanKey(
     true,
     'now',
-    'Refuse changes and deletion of system topics; false: those in which messages wait are kept all the same.'
+    'Reject changes and deletion of system topics; false: those in which messages wait are kept all the same.'
   ),
   batchDeleteTopicMaxRate: doubleKey(
     10,

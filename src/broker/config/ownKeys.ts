@@ -54,7 +54,7 @@ export const ownKeys = {
   raftSecretRequired: booleanKey(
     true,
     'start',
-    'With raftSecret: members without it are refused. false while a running group gets its secret.'
+    'With raftSecret: members without it are rejected. false while a running group gets its secret.'
   ),
   raftTlsKeyPath: stringKey(
     '',
@@ -70,7 +70,7 @@ export const ownKeys = {
   raftTlsRequired: booleanKey(
     true,
     'start',
-    'With raftTlsKeyPath: members without TLS are refused. false while a running group gets it.'
+    'With raftTlsKeyPath: members without TLS are rejected. false while a running group gets it.'
   ),
   shutdownGraceSeconds: intKey(
     35,
@@ -82,7 +82,7 @@ export const ownKeys = {
   forwardHoldMillis: intKey(
     2 * ELECTION_TIMEOUT_MS,
     'now',
-    'A request waits so long for a leader before it is refused, ms.',
+    'A request waits so long for a leader before it is rejected, ms.',
     0,
     10_000
   ),
@@ -195,13 +195,13 @@ export const ownKeys = {
   maxCompactedBytes: longKey(
     0,
     'now',
-    'Bytes of last values in all compacted topics; 0: a third of the store’s room on the disk. A topic keeps no more than are free; further values are refused.',
+    'Bytes of last values in all compacted topics; 0: a third of the store’s room on the disk. A topic keeps no more than are free; further values are rejected.',
     0
   ),
   maxTransactionsInDoubt: intKey(
     500_000,
     'now',
-    'Half messages without an end. A group has no more than are free; further ones are refused as busy.',
+    'Half messages without an end. A group has no more than are free; further ones are rejected as busy.',
     1,
     100_000_000
   ),

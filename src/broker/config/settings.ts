@@ -74,7 +74,7 @@ export interface Settings {
   readonly diskMaxUsedRatio: number
   /** Disk usage from which the oldest segments are deleted at any age, per cent. */
   readonly diskForcePercent: number
-  /** Disk usage from which sends are refused, per cent. */
+  /** Disk usage from which sends are rejected, per cent. */
   readonly diskFullPercent: number
   /** Delays in ms, level 1 first. */
   readonly delayLevelsMs: readonly number[]

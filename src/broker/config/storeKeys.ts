@@ -50,12 +50,12 @@ export const storeKeys = {
   diskSpaceWarningLevelRatio: intKey(
     90,
     'now',
-    'Above this share of a full disk sends are refused, per cent; taken as 35 to 99.'
+    'Above this share of a full disk sends are rejected, per cent; taken as 35 to 99.'
   ),
   cleanFileForciblyEnable: booleanKey(
     true,
     'now',
-    'When the disk is nearly full the oldest segments go whatever their age; false: sends are refused instead.'
+    'When the disk is nearly full the oldest segments go whatever their age; false: sends are rejected instead.'
   ),
   maxMessageSize: intKey(4_194_304, 'now', 'Largest body, bytes.', 1, 16_000_000),
   maxTransferBytesOnMessageInMemory: intKey(

@@ -11,7 +11,7 @@ const WAITING_MAX = 256
 
 /**
  * Builds answers with tens of thousands of queues, which take seconds and tens of megabytes: one at
- * a time, with a pause for other requests every thousand queues. Refuses those that exceed a frame.
+ * a time, with a pause for other requests every thousand queues. Rejects those that exceed a frame.
  */
 export class LargeAnswers {
   readonly #clock: Clock

@@ -133,7 +133,7 @@ export class BrokerAdmin {
   }
 
   /**
-   * RAFT_CHANGE_MEMBER, to any node of the group. A refusal by the leader is an answer, not an
+   * RAFT_CHANGE_MEMBER, to any node of the group. A rejection by the leader is an answer, not an
    * error.
    */
   async raftChangeMember(
@@ -197,7 +197,7 @@ export class BrokerAdmin {
     return answer.body ?? Buffer.alloc(0)
   }
 
-  /** RAFT_TAKE_OVER, to the leader. The refusal `running` asks to call again. */
+  /** RAFT_TAKE_OVER, to the leader. The rejection `running` asks to call again. */
   raftTakeOver(broker: string): Promise<Answers.RaftAnswer> {
     return this.#raft(broker, RaftRequestCode.RAFT_TAKE_OVER, {})
   }

@@ -82,7 +82,7 @@ type Ask = (code: number, fields: Fields) => Promise<{ answer: RemotingCommand; 
 
 /**
  * Repeating jobs, and messages that wait. Each call asks all broker groups of the topic, and waits
- * up to 10 s for their leaders. RocketMQ's brokers refuse it with response code 3.
+ * up to 10 s for their leaders. RocketMQ's brokers reject it with response code 3.
  */
 export class JobAdmin {
   readonly #instance: ClientInstance

@@ -22,7 +22,7 @@ export class AnyBroker {
   }
 
   /**
-   * Resolves to the answer of the first reachable broker. Rejects if it refuses, or if none is
+   * Resolves to the answer of the first reachable broker. Rejects if it rejects, or if none is
    * reachable.
    */
   async ask(code: number, fields: Fields, options: CallOptions = {}): Promise<RemotingCommand> {

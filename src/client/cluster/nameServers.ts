@@ -67,7 +67,7 @@ export class NameServers {
     return answer
   }
 
-  /** Asks every name server in turn. The first refusal or failure ends it. */
+  /** Asks every name server in turn. The first rejection or failure ends it. */
   async askEach(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<Answer[]> {
     const answers: Answer[] = []
     for (const address of this.addresses) {

@@ -10,7 +10,7 @@ import type { MessageListener } from './listener.ts'
  */
 export type ConsumeFrom = 'last' | 'first' | { readonly timestampMs: number }
 
-/** Options of a push consumer. Invalid values are refused with BAD_ARGUMENT. */
+/** Options of a push consumer. Invalid values are rejected with BAD_ARGUMENT. */
 export interface PushConsumerOptions extends ClientOptions {
   /**
    * Consumer group. Its members share the messages of its topics and must have the same

@@ -16,7 +16,7 @@ export type ConsumeVerdict = 'done' | 'later' | 'hold' | 'rollback' | void
 
 /**
  * Result of an async function that should return one of a few words. TypeScript takes the only word
- * that such a function returns for any text, and would refuse it; another word is reported when it
+ * that such a function returns for any text, and would reject it; another word is reported when it
  * comes.
  */
 export type Promised<Word> = Promise<Word | (string & {})>

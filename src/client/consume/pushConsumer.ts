@@ -332,7 +332,7 @@ export class PushConsumer {
   }
 
   /**
-   * CHECK_CLIENT_CONFIG (46): refuses an SQL92 expression that does not compile, which would never
+   * CHECK_CLIENT_CONFIG (46): rejects an SQL92 expression that does not compile, which would never
    * deliver anything.
    */
   async #checkFilters(): Promise<void> {

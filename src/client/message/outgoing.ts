@@ -23,7 +23,7 @@ export interface Message {
   /** Keys to find the message by, without spaces. */
   readonly keys?: string | readonly string[]
   /**
-   * User properties. Reserved names are refused, except in those of a received message, where they
+   * User properties. Reserved names are rejected, except in those of a received message, where they
    * are left out.
    */
   readonly properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string>
@@ -98,7 +98,7 @@ export function userProperties(
   )
 }
 
-/** Checks and encodes a message. Throws BAD_ARGUMENT for anything that a broker would refuse. */
+/** Checks and encodes a message. Throws BAD_ARGUMENT for anything that a broker would reject. */
 export function prepareMessage(
   message: Message,
   uniqueKey: string,

@@ -22,7 +22,7 @@ export interface ValueOptions extends Omit<Message, 'topic' | 'body'>, SendOptio
 export interface JobOptions extends ValueOptions {
   /**
    * From 0, the default, to one below the topic's number of queues; higher ones are consumed first.
-   * Refused unless the topic has the attribute `message.type=PRIORITY`.
+   * Rejected unless the topic has the attribute `message.type=PRIORITY`.
    */
   readonly priority?: number
   /**

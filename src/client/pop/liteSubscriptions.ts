@@ -47,7 +47,7 @@ export class LiteSubscriptions {
 
   /** Rejects if the parent or the group is not made for lite topics. */
   async start(names: readonly string[]): Promise<void> {
-    // A wildcard group refuses any addition, even an empty one.
+    // A wildcard group rejects any addition, even an empty one.
     if (names.length > 0) await this.add(names)
     else await this.#inTurn(() => this.#tell('COMPLETE_ADD', []))
     if (this.#isClosed) return
@@ -123,7 +123,7 @@ export class LiteSubscriptions {
   }
 }
 
-/** Adds the remedy to the refusal of a group that is missing, or not bound to the topic. */
+/** Adds the remedy to the rejection of a group that is missing, or not bound to the topic. */
 function withAdvice(error: unknown, group: string, topic: string): unknown {
   if (!(error instanceof ClientError)) return error
   const { responseCode, message } = error

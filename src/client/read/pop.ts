@@ -316,7 +316,7 @@ function withBit(bits: Buffer, i: number): Buffer {
 
 /**
  * CHANGE_MESSAGE_INVISIBLETIME (200053). Resolves to the new handle. With `keepsHandle` the given
- * one stays valid too, and a message that is no longer in flight is refused with NO_MESSAGE.
+ * one stays valid too, and a message that is no longer in flight is rejected with NO_MESSAGE.
  * RocketMQ's brokers ignore `keepsHandle`. `suspends` holds up the whole lite topic. `failures`:
  * failed deliveries that the message counts when it comes again; RocketMQ's brokers count one.
  * `failure` is kept with a key.

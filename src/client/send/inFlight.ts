@@ -4,7 +4,7 @@ import { ClientError } from '../errors.ts'
 export interface InFlightLimits {
   readonly inFlightMax: number
   readonly inFlightBytesMax: number
-  /** Whether sends above the limits wait for their turn instead of being refused. */
+  /** Whether sends above the limits wait for their turn instead of being rejected. */
   readonly waitsForRoom: boolean
 }
 

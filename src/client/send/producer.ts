@@ -117,7 +117,7 @@ export class Producer {
   }
 
   /**
-   * Connects. Resolves when a name server has answered; sends are refused before. Rejects with
+   * Connects. Resolves when a name server has answered; sends are rejected before. Rejects with
    * NO_NAME_SERVER if none does within `retryWithinMs`. May be repeated after a failure; `close()`
    * in either case.
    */
@@ -144,7 +144,7 @@ export class Producer {
   }
 
   /**
-   * Sends a message. Rejects with BAD_ARGUMENT, before anything is sent, if brokers would refuse
+   * Sends a message. Rejects with BAD_ARGUMENT, before anything is sent, if brokers would reject
    * it.
    */
   async send(message: Message, options: SendOptions = {}): Promise<SendResult> {

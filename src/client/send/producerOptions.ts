@@ -17,7 +17,7 @@ export interface BatchingOptions {
   lingerMs?: number
 }
 
-/** Options of a producer. Invalid values are refused with BAD_ARGUMENT. */
+/** Options of a producer. Invalid values are rejected with BAD_ARGUMENT. */
 export interface ProducerOptions extends ClientOptions {
   /**
    * Producer group. Brokers ask its members about unfinished transactions, and send them replies.

@@ -50,7 +50,7 @@ export interface TransactionListener {
   checkLocal(message: ReceivedMessage): TransactionVerdict | Promised<TransactionVerdict>
 }
 
-/** Options of a transaction producer. Invalid values are refused with BAD_ARGUMENT. */
+/** Options of a transaction producer. Invalid values are rejected with BAD_ARGUMENT. */
 export interface TransactionProducerOptions extends ProducerOptions {
   /** The application's part of each transaction. */
   listener: TransactionListener

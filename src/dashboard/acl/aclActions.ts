@@ -81,7 +81,7 @@ export const changeUser = action({
   effect: async ({ user, place, password, type, status }, { source, say }) => {
     const found = await knownUser(source, place, user)
     const changes = [
-      ...(password === undefined ? [] : [say('Clients that use the old password are refused.')]),
+      ...(password === undefined ? [] : [say('Clients that use the old password are rejected.')]),
       ...found
         .filter(before => before.type !== type)
         .map(before => `${user}: ${say('Type')} ${before.type} → ${type}`),

@@ -21,7 +21,7 @@ async function askProxy({ admin, clock }: ClusterSource, address: string): Promi
   try {
     await admin.ask(address, RequestCode.GET_BROKER_CLUSTER_INFO)
   } catch (error) {
-    // RocketMQ's own proxies refuse this, and are up.
+    // RocketMQ's own proxies reject this, and are up.
     const isRefusal = error instanceof ClientError && error.code === 'REFUSED'
     if (!isRefusal) return { address, answerMs: null, problem: reasonOf(error) }
   }

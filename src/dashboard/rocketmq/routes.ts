@@ -27,7 +27,7 @@ export const CHANGES: Changes = {
   ...MESSAGE_CHANGES
 }
 
-/** Refuses a change in the form of RocketMQ's dashboard. */
+/** Rejects a change in the form of RocketMQ's dashboard. */
 export const NO_PERMISSION = failure('no permission')
 
 /** A failure, with the status 200 as in RocketMQ's dashboard. */

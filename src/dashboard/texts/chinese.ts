@@ -185,7 +185,7 @@ export const CHINESE = {
   'The user {0} exists already': '用户 {0} 已存在',
   'Creates the user {0} on each broker of {1}.': '将在 {1} 的每个 Broker 上创建用户 {0}。',
   'It may do nothing until it has a policy.': '在授予权限策略之前，该用户没有任何权限。',
-  'Clients that use the old password are refused.': '使用旧密码的客户端将被拒绝。',
+  'Clients that use the old password are rejected.': '使用旧密码的客户端将被拒绝。',
   'Deletes the user {0} with {1} policies.': '将删除用户 {0} 及其 {1} 条权限策略。',
   'No user {0}': '用户 {0} 不存在',
   'Create policy': '新增权限策略',

@@ -51,7 +51,7 @@ export function valuesOf(action: Action, sent: Sent): Record<string, unknown> {
 export interface FormContent {
   readonly values: Readonly<Record<string, unknown>>
   readonly choices: Readonly<Record<string, readonly string[]>>
-  /** Reasons why the values were refused. */
+  /** Reasons why the values were rejected. */
   readonly problems: readonly string[]
 }
 

@@ -34,7 +34,7 @@ const AMQP_PORT = 5_672
 const MQTT_PORTS = { mqttPort: 1_883, mqttTlsPort: 8_883, mqttWebSocketPort: 8_083 } as const
 /**
  * Settings that the interoperability suite of Eclipse Paho expects of a server: a filter that it
- * refuses, and a keep alive of its own.
+ * rejects, and a keep alive of its own.
  */
 const MQTT_SUITE = 'forbiddenFilters=test/nosubscribe\nkeepAliveMaxSeconds=60\ntopicAliasMaximum=32'
 /** The object store takes this port and the next seven. */

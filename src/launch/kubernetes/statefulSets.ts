@@ -170,7 +170,7 @@ async function replaceSet(hook: Hook, set: StatefulSet, claim: ClaimTemplate): P
 
 /**
  * Restarts a pod from before its set had volumes. The set's controller tries to add the volume to
- * the running pod, is refused, and then looks at no higher ordinal.
+ * the running pod, is rejected, and then looks at no higher ordinal.
  */
 async function attachClaim(hook: Hook, wanted: WantedSet, ordinal: number): Promise<void> {
   const { api, context, plan } = hook

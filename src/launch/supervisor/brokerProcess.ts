@@ -22,7 +22,7 @@ const LAST_WORDS_MS = 10
 /** Restarts in a row that may fail with a reason (status 253) before the broker is given up. */
 const REFUSALS_MAX = 6
 
-/** Statuses of a broker that ended on purpose: stopped; refused its start; cannot go on. */
+/** Statuses of a broker that ended on purpose: stopped; rejected its start; cannot go on. */
 const STOPPED = 0
 const START_FAILED = 253
 const CANNOT_GO_ON = 255

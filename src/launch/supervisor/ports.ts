@@ -45,7 +45,7 @@ export class Ports {
   #isReady: boolean = true
   #lastConnection = 0
   readonly #rejection = new LogOnce()
-  /** Reports the first refusal of each outage: this process has no log that limits its lines. */
+  /** Reports the first rejection of each outage: this process has no log that limits its lines. */
   readonly #logger: Logger = {
     ...silentLogger,
     warn: (message, fields) => {

@@ -114,7 +114,7 @@ export class SupervisorRelay {
     }, next)
   }
 
-  /** Resolves when the member at `address` has accepted the client. Rejects if it refuses. */
+  /** Resolves when the member at `address` has accepted the client. Rejects if it rejects. */
   async #introduce(
     plain: net.Socket,
     address: string,
@@ -130,7 +130,7 @@ export class SupervisorRelay {
     return member
   }
 
-  /** Resolves to the answer; rejects if it is a refusal. */
+  /** Resolves to the answer; rejects if it is a rejection. */
   #ask(member: net.Socket, command: RemotingCommand): Promise<RemotingCommand> {
     for (const part of encodeCommand(command)) member.write(part)
     return new Promise((resolve, reject) => {

@@ -43,7 +43,7 @@ const deliveredName = Buffer.from(MessageProperty.TIMER_DEQUEUE_MS)
  * with a stopped one's. Each entry says how far the copy is, so that the next leader continues
  * there. Half messages and POP's records are left out: the master is asked for them at the end.
  *
- * Writes nothing after a leadership has ended, or after a write was refused: every member would
+ * Writes nothing after a leadership has ended, or after a write was rejected: every member would
  * stop at a queue with a gap.
  */
 export class MasterLogCopy {

@@ -45,7 +45,7 @@ const CHANGED = [
  *       │ clients have asked for routes again
  *   alone: the master's DLedger peers have another name, in case they are elected
  *       │
- *   held: no request is answered; the master refuses writes, and its last bytes arrive
+ *   held: no request is answered; the master rejects writes, and its last bytes arrive
  *       │ one entry: half messages in doubt, and the mark that the group has taken over
  *   taken
  */

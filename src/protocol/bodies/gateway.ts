@@ -69,7 +69,7 @@ export const GatewayHead = bean('GatewayHead', {
    */
   repeated: list(integer()),
   /**
-   * Whether all is stored or nothing: a refused message refuses the others, and so does an
+   * Whether all is stored or nothing: a rejected message rejects the others, and so does an
    * acknowledged one that was given out again.
    */
   isTransaction: boolean(),

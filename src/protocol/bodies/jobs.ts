@@ -3,7 +3,7 @@ import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 
 /**
- * They have codes of their own so that other brokers refuse them, instead of ignoring a field. A
+ * They have codes of their own so that other brokers reject them, instead of ignoring a field. A
  * selector is one of the fields `messageId`, `key` and `deduplicationKey`.
  */
 export const JobRequestCode = {

@@ -25,7 +25,7 @@ const raftMemberInfoFields = {
   unlisted: boolean(),
   /** How far its clock is ahead of the group's, ms; missing if unknown. */
   clockAheadMs: optional(integer()),
-  /** Why one of both refuses the connection; empty if there is one, or if it cannot be reached. */
+  /** Why one of both rejects the connection; empty if there is one, or if it cannot be reached. */
   problem: text(),
   /** Whether the leader heard from it recently. Known to the leader only. */
   active: boolean(),
@@ -77,7 +77,7 @@ export interface RaftStatusBody extends BeanOf<typeof raftStatusBodyFields> {}
 export const RaftStatusBody: Bean<RaftStatusBody> = bean('RaftStatusBody', raftStatusBodyFields)
 
 const raftAnswerBodyFields = {
-  /** Code of the refusal; empty on success. */
+  /** Code of the rejection; empty on success. */
   refusal: text(),
   /** The result as a sentence. */
   text: text(),

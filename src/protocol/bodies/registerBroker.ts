@@ -51,7 +51,7 @@ export function encodeRegistration(
 /** Largest registration that fits into a frame beside the header. */
 export const REGISTER_FRAME_BYTES_MAX = FRAME_BYTES_MAX - 65_536
 
-/** Plain size above which a compressed registration is refused: some 500,000 topics. */
+/** Plain size above which a compressed registration is rejected: some 500,000 topics. */
 export const REGISTER_BODY_BYTES_MAX = 64 * 1024 * 1024
 
 /**

@@ -8,7 +8,7 @@ import { enumeration, integer, list, text } from '../json/schema.ts'
  * - `count`, for the group's limit. The answer's `permits` is 0 to `count`. With `waitedMs`, the
  *   time that the member has waited so far, the request is held for a while until there is one.
  * - A body of `PermitKeys`, for the limit of each key. The answer's `waits` has a number for each:
- *   0 for a permit, else the ms after which to ask again. With `inLine=true`, refused messages of
+ *   0 for a permit, else the ms after which to ask again. With `inLine=true`, rejected messages of
  *   one key are told different times.
  */
 export const TAKE_PERMITS = 710_060

@@ -9,7 +9,7 @@ export class ObjectKeyed {
   readonly entries: [key: JsonValue, value: JsonValue][] = []
 }
 
-/** Deeper nesting is refused. No body of the protocol has more than about ten levels. */
+/** Deeper nesting is rejected. No body of the protocol has more than about ten levels. */
 export const JSON_DEPTH_MAX = 64
 
 /**

@@ -93,7 +93,7 @@ function backoffOf(
     : { customizedBackoff: { next } }
 }
 
-/** Returns the delays between retries. Clients refuse an empty list. */
+/** Returns the delays between retries. Clients reject an empty list. */
 function retryDelaysMs(next: readonly number[] | undefined): readonly number[] {
   return next === undefined || next.length === 0 ? DEFAULT_DELAYS_S.map(s => s * 1000) : next
 }

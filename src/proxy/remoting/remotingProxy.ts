@@ -127,7 +127,7 @@ export class RemotingProxy {
       // RocketMQ's brokers do not know the question.
       if (!this.#isGuarded && error.responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         return null
-      return 'the brokers refuse the proxy: set innerClientAuthenticationCredentials in its file'
+      return 'the brokers reject the proxy: set innerClientAuthenticationCredentials in its file'
     }
   }
 

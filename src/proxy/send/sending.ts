@@ -57,7 +57,7 @@ export class Sending {
     this.#sender.close()
   }
 
-  /** One invalid message refuses the whole call. */
+  /** One invalid message rejects the whole call. */
   readonly SendMessage: UnaryHandler<'SendMessage'> = async ({ messages }, call) => {
     const [first] = messages
     if (first === undefined) throw new CallRefusal(Code.MESSAGE_CORRUPTED, 'no message to send')

@@ -23,7 +23,7 @@ export class ProxyTransactions {
     this.#context = context
   }
 
-  /** Answered when the end is stored or refused, unlike in RocketMQ. */
+  /** Answered when the end is stored or rejected, unlike in RocketMQ. */
   readonly EndTransaction: UnaryHandler<'EndTransaction'> = async request => {
     const { resolution, source, messageId } = request
     const topic = topicOf(request.topic)

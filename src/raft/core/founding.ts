@@ -3,10 +3,10 @@ import { becomeFollower } from './roles.ts'
 import { type PeerLink, type RaftState, REMOVED_ADVICE } from './state.ts'
 import { type HelloFacts, type Member, type NodeId, RefuseCode } from './types.ts'
 
-/** Membership at the door: the first start of a group, and whose Hello is refused (R-D7, R-M6). */
+/** Membership at the door: the first start of a group, and whose Hello is rejected (R-D7, R-M6). */
 
 /**
- * Takes the facts of a Hello or HelloReply. Returns false if it is refused; an effect gives the
+ * Takes the facts of a Hello or HelloReply. Returns false if it is rejected; an effect gives the
  * reason.
  */
 export function helloSeen(s: RaftState, peer: NodeId, hello: HelloFacts): boolean {
@@ -92,7 +92,7 @@ function remarkFor(s: RaftState, code: RefuseCode, hello: HelloFacts): string {
     : `${nodeId} comes with other data than the group knows of it; put its own data directory back, or empty it`
 }
 
-/** A peer refused this node: it must wait to be added, or was removed. */
+/** A peer rejected this node: it must wait to be added, or was removed. */
 export function helloRefused(s: RaftState, peer: NodeId, code: number, remark: string): void {
   if (code === RefuseCode.removed) {
     putOut(s, peer, remark)
@@ -100,7 +100,7 @@ export function helloRefused(s: RaftState, peer: NodeId, code: number, remark: s
   }
   const unknown = code === RefuseCode.unknownMember || code === RefuseCode.otherUid
   if (!unknown || s.isVoter) {
-    const sentence = `${peer} refuses this node: ${remark}`
+    const sentence = `${peer} rejects this node: ${remark}`
     // Repeated with each attempt to connect, twice a second.
     if (sentence !== s.saidRefusal) s.report('error', sentence)
     s.saidRefusal = sentence

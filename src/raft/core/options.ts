@@ -49,7 +49,7 @@ export interface Timings {
   readonly repairIntervalMs: number
   /** An unanswered offer is repeated after this time. */
   readonly offerIntervalMs: number
-  /** Wait after a snapshot that could not be made or was refused. */
+  /** Wait after a snapshot that could not be made or was rejected. */
   readonly offerRetryMs: number
 }
 

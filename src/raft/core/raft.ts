@@ -198,7 +198,7 @@ export class Raft implements RaftCore {
     if (s.whole) s.emit({ kind: 'whole' })
   }
 
-  /** Refuses requests to a stopped node. */
+  /** Rejects requests to a stopped node. */
   #refuse(event: Event): void {
     const s = this.#s
     if (event.kind === 'propose') propose(s, event.entryKind, event.sizeBytes, event.token)

@@ -50,7 +50,7 @@ function openFaults({ log }: RaftState): Fault[] {
  */
 export function repairGoesOn(s: RaftState): void {
   const open = openFaults(s)
-  // The first may have been refused until the repaired one was back; the last has not been asked
+  // The first may have been rejected until the repaired one was back; the last has not been asked
   // for yet.
   for (const fault of new Set([open[0], open.at(-1)])) if (fault !== undefined) ask(s, fault)
 }

@@ -100,7 +100,7 @@ const TROUBLE_NAMES: Record<AppendResult, string> = {
 }
 
 /**
- * R-R2: pauses the follower and asks it again with each heartbeat. Entries that it refused are sent
+ * R-R2: pauses the follower and asks it again with each heartbeat. Entries that it rejected are sent
  * again later.
  */
 function trouble(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMessage): void {

@@ -224,7 +224,7 @@ export class RaftState {
   removed: boolean = false
   /** Whether it was logged that this node waits to be added. */
   saidWaiting: boolean = false
-  /** Last refusal by a peer that was logged. */
+  /** Last rejection by a peer that was logged. */
   saidRefusal: string = ''
   readonly applicants = new Map<NodeId, Applicant>()
   /**

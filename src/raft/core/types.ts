@@ -92,14 +92,14 @@ export type Event =
    * `hello()` and serve it.
    */
   | { readonly kind: 'hello'; readonly peer: NodeId; readonly hello: HelloFacts }
-  /** A peer refused our Hello. */
+  /** A peer rejected our Hello. */
   | {
       readonly kind: 'helloRefused'
       readonly peer: NodeId
       readonly code: number
       readonly remark: string
     }
-  /** The peer's process is gone: two reconnects, 20 ms apart, were refused. */
+  /** The peer's process is gone: two reconnects, 20 ms apart, were rejected. */
   | { readonly kind: 'peerGone'; readonly peer: NodeId }
   /**
    * The verified entries that `readEntries` asked for: `firstIndex … firstIndex + sizesBytes.length
@@ -124,7 +124,7 @@ export type Event =
   | { readonly kind: 'readIndex'; readonly id: number }
   /** `target` is null for the best peer. Answered by `transferEnded`. */
   | { readonly kind: 'transfer'; readonly target: NodeId | null }
-  /** Answered by `membershipEnded` with the same id: at once if refused, else when committed. */
+  /** Answered by `membershipEnded` with the same id: at once if rejected, else when committed. */
   | {
       readonly kind: 'changeMembership'
       readonly requestId: number
@@ -431,7 +431,7 @@ export interface RaftCore {
   readonly leaderId: NodeId | null
   /** A leader whose own entry is committed and applied takes proposals (R-E9). */
   readonly ready: boolean
-  /** Whether this leader refuses proposals because a transfer is under way. */
+  /** Whether this leader rejects proposals because a transfer is under way. */
   readonly isHandingOver: boolean
   /** Whether a `tick` of this count may begin a transfer to a better leader. */
   mayHandOverIn(ticks: number): boolean

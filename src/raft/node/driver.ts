@@ -346,7 +346,7 @@ export class Driver {
     this.host.repliesHandled()
   }
 
-  /** Passes a Hello to the core and returns its refusal; null if it is accepted. */
+  /** Passes a Hello to the core and returns its rejection; null if it is accepted. */
   #ask(event: Event): HandshakeRefusal | null {
     if (this.#ended) return { code: WireRefuseCode.protocol, remark: 'the node is stopping' }
     this.#effects.refusal = null

@@ -34,7 +34,7 @@ export class Handshakes {
   /** Latest logged difference in each peer's settings. */
   readonly #saidOf = new Map<string, string>()
 
-  /** `ask` passes a Hello to the core and returns its refusal; null if it is accepted. */
+  /** `ask` passes a Hello to the core and returns its rejection; null if it is accepted. */
   constructor(
     options: RaftOptions,
     core: RaftCore,
@@ -51,7 +51,7 @@ export class Handshakes {
     this.#startedMs = clock.monotonicMs()
     const settings = Object.entries(options.settings ?? {}).map(setting => setting.join('='))
     const text = settings.join('\n')
-    // Peers refuse a Hello with longer strings.
+    // Peers reject a Hello with longer strings.
     this.#settings = text.length > STRING_CHARS_MAX ? '' : text
   }
 
@@ -116,7 +116,7 @@ export class Handshakes {
     return refusal
   }
 
-  /** Refuses members of other groups and other protocols. Comes before all other checks. */
+  /** Rejects members of other groups and other protocols. Comes before all other checks. */
   judgeGroup(hello: Hello): HandshakeRefusal | null {
     if (hello.protocol !== WIRE_PROTOCOL) {
       const remark = `${hello.nodeId} speaks protocol ${hello.protocol}, known is ${WIRE_PROTOCOL}`
@@ -128,7 +128,7 @@ export class Handshakes {
   }
 
   /**
-   * Refuses other segment sizes. Entries never straddle two segments, so the logs would diverge at
+   * Rejects other segment sizes. Entries never straddle two segments, so the logs would diverge at
    * the end of the first one.
    */
   #judgeSegments({ nodeId, segmentBytes }: Hello): HandshakeRefusal | null {

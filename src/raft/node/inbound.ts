@@ -59,7 +59,7 @@ export class Inbound {
   readonly #sockets = new Set<Socket>()
   readonly #ungreeted = new Set<Socket>()
   #listener: Listener | null = null
-  /** When each refusal was last logged: several nodes may be refused in turn. */
+  /** When each rejection was last logged: several nodes may be rejected in turn. */
   readonly #refusalsMs = new Map<string, number>()
   receivedBytes = 0
   sentBytes = 0
@@ -151,7 +151,7 @@ export class Inbound {
     let session: PeerSession | null = null
     let nonces: Nonces | null = null
     let heard = true
-    /** Refused or broken: further bytes are ignored. */
+    /** Rejected or broken: further bytes are ignored. */
     let deaf = false
     let watch: Timer = clock.after(HANDSHAKE_MS, () => socket.destroy(new Error('no Hello came')))
     const received = (bytes: number): void => {
@@ -285,7 +285,7 @@ export class Inbound {
     return session
   }
 
-  /** Logs each sentence at most twice a minute, because a refused node tries twice a second. */
+  /** Logs each sentence at most twice a minute, because a rejected node tries twice a second. */
   #logRefusal(sentence: string, address: string): void {
     const nowMs = this.#platform.clock.monotonicMs()
     const loggedMs = this.#refusalsMs.get(sentence)

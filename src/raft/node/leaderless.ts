@@ -16,7 +16,7 @@ export function whyLeaderless(members: readonly MemberStatus[]): string | null {
   return `${needed} of ${voters.length} voters are needed: ${reasons.join('; ')}`
 }
 
-/** Returns the refusals that keep a group from its first start; null if there are none. */
+/** Returns the rejections that keep a group from its first start; null if there are none. */
 export function whyNotBegun(peers: readonly PeerStatus[]): string | null {
   const refused = peers.filter(({ problem }) => problem !== null)
   return refused.map(({ id, problem }) => `${id} is not connected (${problem})`).join('; ') || null

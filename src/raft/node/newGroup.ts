@@ -65,7 +65,7 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
     await before.close()
     throw new UnusableLogError(`${directory} has no hard state: the node never ran`)
   }
-  // Entries that are given up must not count as committed, or the log would refuse the cut.
+  // Entries that are given up must not count as committed, or the log would reject the cut.
   if (cutFrom !== null) {
     const commit = Math.min(state.commit, cutFrom - 1)
     await before.update({ commit, watermark: Math.min(state.watermark, cutFrom - 1) })

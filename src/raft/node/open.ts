@@ -165,7 +165,7 @@ function checkState({ appliedIndex, selfId, logger }: RaftOptions, core: Raft): 
 }
 
 /**
- * R-D7: refuses a directory of another member, after disks were exchanged or copied. Neither node
+ * R-D7: rejects a directory of another member, after disks were exchanged or copied. Neither node
  * may continue with the other's promises.
  */
 function checkOwner({ selfId, directory, peers, part }: RaftOptions, core: Raft): void {

@@ -33,7 +33,7 @@ import { Traffic } from './traffic.ts'
  * not read.
  */
 const BUFFERED_BYTES_MAX = 48 * 1024 * 1024
-/** Delay between the two refused connections that prove that the process is gone (R-E4). */
+/** Delay between the two rejected connections that prove that the process is gone (R-E4). */
 const PROOF_RETRY_MS = 20
 /** Longer than the limit for TCP, in which a busy member cannot read its files and sign. */
 const TLS_HANDSHAKE_MS = 5000
@@ -42,7 +42,7 @@ const PING_PERIOD_MS = 1000
 const PINGS_MISSED_MAX = 3
 /** A peer that stops closes one or two connections without a reason. */
 const CUTS_MIN = 4
-/** Minimum time before the same refusal is logged again. */
+/** Minimum time before the same rejection is logged again. */
 const REFUSAL_LOG_PERIOD_MS = 30_000
 
 /** Payload after a header: entries, or pieces of a snapshot. */
@@ -65,14 +65,14 @@ export interface PeerStreamEvents {
   /** Returns this node's present Hello. */
   hello(): Hello
   /**
-   * The connection is established and messages may be sent. A returned refusal closes it, if this
+   * The connection is established and messages may be sent. A returned rejection closes it, if this
    * is not the expected peer.
    */
   streamUp(peerId: string, reply: HelloReply): HandshakeRefusal | null
   /** An established connection was lost. */
   streamDown(peerId: string): void
   /**
-   * The peer's process is gone: its port refused two connections in a row. Reported once until the
+   * The peer's process is gone: its port rejected two connections in a row. Reported once until the
    * next connection.
    */
   peerGone(peerId: string): void
@@ -80,7 +80,7 @@ export interface PeerStreamEvents {
   frame(peerId: string, frame: Frame): void
   /** All complete frames of one read were delivered. */
   chunkDone(): void
-  /** The peer refused this node. */
+  /** The peer rejected this node. */
   refusedBy(peerId: string, refusal: HandshakeRefusal): void
 }
 
@@ -350,7 +350,7 @@ export class PeerStream {
     }
     if (reply.refuseCode !== 0) {
       const refusal = { code: reply.refuseCode, remark: reply.remark }
-      this.#logRefusal(`${this.#id} refused this node: ${reply.remark}`)
+      this.#logRefusal(`${this.#id} rejected this node: ${reply.remark}`)
       socket.destroy()
       this.#events.refusedBy(this.#id, refusal)
       return
@@ -417,10 +417,10 @@ export class PeerStream {
     this.#isRefused = false
     const refused = (error as NodeJS.ErrnoException | null)?.code === 'ECONNREFUSED'
     this.#refusedInARow = refused ? this.#refusedInARow + 1 : 0
-    // Reconnect at once after a loss, and again soon after the first refusal: two refusals are the
+    // Reconnect at once after a loss, and again soon after the first rejection: two rejections are the
     // proof.
     let delayMs = 0
-    // A refusal proves nothing at an address that never accepted a connection.
+    // A rejection proves nothing at an address that never accepted a connection.
     const mayProve = this.#addresses.length === 1 || this.#stoodAt === this.#address
     if (refused && mayProve && this.#refusedInARow === 1 && !this.#proofGiven)
       delayMs = PROOF_RETRY_MS

@@ -54,9 +54,9 @@ export class Proposer {
   /** Whether the source must hold nothing back. */
   #atOnce = false
   #pulledBytes = 0
-  /** Offered to the core or refused for now; offered again first. */
+  /** Offered to the core or rejected for now; offered again first. */
   #held: Proposal | null = null
-  /** The held proposal was refused for lack of space and is offered like a command. */
+  /** The held proposal was rejected for lack of space and is offered like a command. */
   #fromReserve = false
   #token = 0
   #tokenOffered = 0
@@ -110,7 +110,7 @@ export class Proposer {
     this.#atOnce = true
   }
 
-  /** Whether a refused proposal waits for space. */
+  /** Whether a rejected proposal waits for space. */
   get holds(): boolean {
     return this.#held !== null
   }
@@ -138,11 +138,11 @@ export class Proposer {
     return { entryKind, sizeBytes, token: this.#token }
   }
 
-  /** Keeps the proposal that the core refused, to offer it again. */
+  /** Keeps the proposal that the core rejected, to offer it again. */
   refused(token: number, reason: ProposalRefusal): void {
     const proposal = this.#held
     if (proposal === null || token !== this.#tokenOffered) return
-    // New messages are refused by the store as soon as `diskRoom` turns false. Those accepted
+    // New messages are rejected by the store as soon as `diskRoom` turns false. Those accepted
     // before use the disk's reserve like commands: they have their queue offsets, and commands
     // would wait behind them.
     if (reason === 'diskFull' && !this.#fromReserve) this.#fromReserve = true

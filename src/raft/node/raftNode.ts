@@ -483,7 +483,7 @@ export class Node implements RaftNode {
   }
 
   /**
-   * Closes the listener last, because peers take a refused connection as proof that the process is
+   * Closes the listener last, because peers take a rejected connection as proof that the process is
    * gone.
    */
   #close(reason: string, orderly: boolean): Promise<void> {

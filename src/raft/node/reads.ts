@@ -1,7 +1,7 @@
 import type { Clock } from '../../platform/index.ts'
 import { NotLeaderError } from '../types.ts'
 
-/** Callers of one turn share a confirmation. Further callers are refused. */
+/** Callers of one turn share a confirmation. Further callers are rejected. */
 const WAITING_MAX = 10_000
 
 interface Waiter {

@@ -92,7 +92,7 @@ export class Transport {
   }
 
   /**
-   * Refuses the younger of two processes with the same id, such as copies of one machine. If this
+   * Rejects the younger of two processes with the same id, such as copies of one machine. If this
    * one is the older, closes the other's connections. Returns null if there is no other running
    * process.
    */
@@ -185,7 +185,7 @@ export class Transport {
 
   /**
    * Sends what is buffered and closes the own streams. The port stays open, because peers take a
-   * refused connection as proof that the process is gone.
+   * rejected connection as proof that the process is gone.
    */
   disconnect(): void {
     this.#inbound.flush()

@@ -72,7 +72,7 @@ export class PeerFrameReader implements Reception {
   }
 
   room(): Buffer {
-    // `next` refuses a length above the limit; do not allocate for it.
+    // `next` rejects a length above the limit; do not allocate for it.
     const frameBytes = Math.min(this.#frameBytes(), this.#frameBytesMax)
     if (
       this.#block.length - this.#end < ROOM_BYTES_MIN ||

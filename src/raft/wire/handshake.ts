@@ -13,7 +13,7 @@ export const Capability = {
 } as const
 export const OWN_CAPABILITIES: number = Object.values(Capability).reduce((all, bit) => all | bit, 0)
 
-/** Refusals by the wire protocol itself. Lower codes are the core's (`RefuseCode`). */
+/** Rejections by the wire protocol itself. Lower codes are the core's (`RefuseCode`). */
 export const WireRefuseCode = {
   /** The node belongs to another group (`dLegerGroup`). */
   group: 64,
@@ -28,7 +28,7 @@ export const WireRefuseCode = {
 } as const
 
 /**
- * Reason to refuse a Hello: a code of the core or of `WireRefuseCode`, and a sentence for the other
+ * Reason to reject a Hello: a code of the core or of `WireRefuseCode`, and a sentence for the other
  * side's log.
  */
 export interface HandshakeRefusal {
@@ -81,7 +81,7 @@ const helloTable = {
 
 /**
  * First message of each connection, from the side that opened it. In a group with a secret it is
- * refused with `WireRefuseCode.secret` and the other side's nonce, and repeated with a proof.
+ * rejected with `WireRefuseCode.secret` and the other side's nonce, and repeated with a proof.
  */
 export type Hello = MessageOf<typeof helloTable>
 export const helloCodec = codec('Hello', helloTable)
@@ -90,7 +90,7 @@ const helloReplyTable = {
   ...helloTable,
   /** 0 if accepted. */
   refuseCode: ['uint64', 15],
-  /** The refusal in words, for the other side's log. */
+  /** The rejection in words, for the other side's log. */
   remark: ['string', 16]
 } as const
 

@@ -81,7 +81,7 @@ export interface BatchAppendWaiter extends AppendWaiter {
 export type AppendFailure = 'timeout' | 'notLeader' | 'notStarted'
 
 /**
- * Reason why an append was refused. Nothing is stored, and the waiter is not told.
+ * Reason why an append was rejected. Nothing is stored, and the waiter is not told.
  * `notLeader`: this node is not the leader, or not ready yet (R-E9).
  * `busy`: 64 MiB or 10 000 sends are pending, derived state lags behind, or the `WriteGate` is
  * closed.

@@ -59,7 +59,7 @@ const ENOUGH_BYTES = 64 * 1024
 const CURSORS_MAX = 20_000
 /**
  * Commands have a limit of their own, so that offsets and admin commands continue while sends are
- * refused.
+ * rejected.
  */
 const PENDING_COMMANDS_MAX = 10_000
 
@@ -79,7 +79,7 @@ export interface AppenderHost {
   /** See `Store.guardWrites`. */
   readonly gate: WriteGate
   /**
-   * Returns the reason to refuse writes apart from leadership and limits, or null. `makesRoom`: see
+   * Returns the reason to reject writes apart from leadership and limits, or null. `makesRoom`: see
    * `Store.appendAtomic`.
    */
   intakeRefusal(makesRoom: boolean): AppendRefusal | null
@@ -356,7 +356,7 @@ export class Appender implements ProposalSource {
     if (this.#open !== null) visit(this.#open, visitor)
   }
 
-  /** Refuses new writes. Accepted ones continue. */
+  /** Rejects new writes. Accepted ones continue. */
   refuseAll(): void {
     this.#stopped = true
     this.#gathering.end()

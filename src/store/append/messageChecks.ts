@@ -9,7 +9,7 @@ import { type AppendRefusal, type MessageInput, QUEUE_ID_MAX } from './append.ts
 export const TOPIC_NAME_BYTES_MAX = 255
 
 /**
- * Returns the reason to refuse a message, or null. `topicRefusal` checks its topic, once per topic.
+ * Returns the reason to reject a message, or null. `topicRefusal` checks its topic, once per topic.
  */
 export function messageRefusal(
   message: MessageInput,
@@ -21,7 +21,7 @@ export function messageRefusal(
   return isHost(message.bornHost) && isHost(message.storeHost) ? null : 'illegal'
 }
 
-/** Returns the reason to refuse a topic name, which must be valid as a directory name, or null. */
+/** Returns the reason to reject a topic name, which must be valid as a directory name, or null. */
 export function topicRefusal(topic: string, topicBytes: number): AppendRefusal | null {
   if (topicBytes > TOPIC_NAME_BYTES_MAX) return 'tooLarge'
   if (topic === '' || topic === '.' || topic === '..') return 'illegal'

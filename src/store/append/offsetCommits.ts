@@ -136,7 +136,7 @@ export class OffsetCommits {
     return true
   }
 
-  /** Proposes the collected offsets. If refused as busy, they stay for the next flush. */
+  /** Proposes the collected offsets. If rejected as busy, they stay for the next flush. */
   flush(): void {
     this.#timer?.cancel()
     this.#timer = null

@@ -14,9 +14,9 @@ import { firstKey, idOf, keyName, topicKey } from './records.ts'
 /** Unwritten changes, or their values' bytes, from which checkpoints do not rest. */
 const URGENT_CHANGES = 10_000
 const URGENT_BYTES = 4 * 1024 * 1024
-/** Above this many unwritten changes, sends to compacted topics are refused as busy. */
+/** Above this many unwritten changes, sends to compacted topics are rejected as busy. */
 const UNWRITTEN_MAX = 100_000
-/** Above this many, entries wait to be applied: nobody refuses sends for a follower. */
+/** Above this many, entries wait to be applied: nobody rejects sends for a follower. */
 const UNWRITTEN_APPLY_MAX = 2 * UNWRITTEN_MAX
 /** Records of a deleted topic that one checkpoint removes. */
 const CLEARED_AT_ONCE = 20_000

@@ -1,6 +1,6 @@
 /**
  * Reserves room for delayed, timed and transactional values of compacted topics: once accepted,
- * they cannot be refused at their delivery. Each has a value of `putValue` until its wait ends:
+ * they cannot be rejected at their delivery. Each has a value of `putValue` until its wait ends:
  *
  *   key     its log position, or `level/offset` in a delay level
  *   value   `bytes topic`

@@ -218,7 +218,7 @@ class LevelStore implements KeyValueStore {
 
   /**
    * Reopens the database. A failed write, as on a full disk, may leave half a record in LevelDB's
-   * log: a start would lose everything after it. Also, LevelDB refuses all writes after a failed
+   * log: a start would lose everything after it. Also, LevelDB rejects all writes after a failed
    * sync or compaction. A reopened database turns its log into a table and starts a new log.
    */
   async #openAnew(): Promise<void> {

@@ -39,7 +39,7 @@ const LEVEL_MAX = 3
  * start has to index again.
  */
 const RUN_LOG_BYTES = 256 * 1024 * 1024
-/** Above this limit the disk is too slow, and sends are refused. */
+/** Above this limit the disk is too slow, and sends are rejected. */
 const SORTED_CHUNKS_MAX = 64
 const OPEN_RUNS_MAX = 32
 

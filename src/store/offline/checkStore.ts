@@ -41,7 +41,7 @@ export interface QueueReport {
 export interface StoreReport {
   /** null if there is a `logProblem`. */
   readonly log: LogInspection | null
-  /** Reason why a start would refuse the log; null if it would not. */
+  /** Reason why a start would reject the log; null if it would not. */
   readonly logProblem: string | null
   readonly state: LevelReport
   /** null if the state database is damaged: it is rebuilt together with these files. */

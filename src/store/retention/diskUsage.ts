@@ -39,7 +39,7 @@ export interface DiskUsageHost {
 
 /** State of this member's disk, at most a few seconds old. */
 export interface DiskUsageView {
-  /** Bytes that the store may take before sends are refused; infinite if that is unknown. */
+  /** Bytes that the store may take before sends are rejected; infinite if that is unknown. */
   readonly roomBytes: number
   /** Used share in percent, rounded up as in RocketMQ. */
   readonly usedPercent: number
@@ -115,7 +115,7 @@ export class DiskUsage implements DiskUsageView {
     const isFull = percent > diskFullPercent || (this.isFull && this.#isTight && !staysTight)
     if (isFull === this.isFull) return
     this.isFull = isFull
-    if (isFull) logger.error('The disk is full: sends are refused', { directory, percent })
+    if (isFull) logger.error('The disk is full: sends are rejected', { directory, percent })
     else logger.info('The disk has room again: sends are accepted', { percent })
   }
 

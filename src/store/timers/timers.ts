@@ -32,7 +32,7 @@ const TIMER_BYTES = 16
  * scanning all.
  */
 export const TIMER_REGION_BYTES = 1_048_576
-/** Limit of changes that no checkpoint has written. Above it sends are refused as busy. */
+/** Limit of changes that no checkpoint has written. Above it sends are rejected as busy. */
 const UNWRITTEN_MAX = 500_000
 /**
  * Number of deleted records that triggers a compaction. Readers at the start of the range skip

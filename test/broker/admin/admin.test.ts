@@ -91,7 +91,7 @@ t.test('topics', async t => {
     t.equal((await client.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'None' })).code, 17)
   })
 
-  t.test('what cannot be is refused with the code of the client’s time', async t => {
+  t.test('what cannot be is rejected with the code of the client’s time', async t => {
     const refusals: [
       topic: string,
       given: Record<string, string | number | boolean>,
@@ -395,7 +395,7 @@ t.test('groups', async t => {
     t.equal(await ask(), true, 'it goes with the group')
   })
 
-  t.test('bad names and numbers are refused', async t => {
+  t.test('bad names and numbers are rejected', async t => {
     for (const bad of [
       { groupName: '' },
       { groupName: 'a@b' },

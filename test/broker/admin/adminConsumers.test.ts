@@ -326,7 +326,7 @@ t.test('offsets are reset', async t => {
   const offsets = (answer: RemotingCommand): number[] =>
     ResetOffsetBody.decode(answer.body).offsetTable.map(([, offset]) => offset)
 
-  t.test('refused with the codes that tools decide by', async t => {
+  t.test('rejected with the codes that tools decide by', async t => {
     t.match(await reset({ topic: 'None' }), { code: 1, remark: /no topic in this broker/ })
     tool.version = 479
     t.equal((await reset({ topic: 'None' })).code, ResponseCode.TOPIC_NOT_EXIST)

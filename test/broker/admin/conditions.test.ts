@@ -52,8 +52,8 @@ async function threeMembers(): Promise<Settings[]> {
   return ports.map((_, i) => ({ ...group, dLegerSelfId: `n${i}` }))
 }
 
-t.test('each condition has a row with its remedy in docs/operating/production.md', async t => {
-  const rows = readFileSync('docs/operating/production.md', 'utf8')
+t.test('each condition has a row with its remedy in docs/operating/monitoring.md', async t => {
+  const rows = readFileSync('docs/operating/monitoring.md', 'utf8')
     .split('\n')
     .map(line => line.split(' | '))
   for (const { name, says } of conditions) {

@@ -177,7 +177,7 @@ t.test('a dead letter counts also if it was sent to the retry topic', async t =>
   t.equal(valueWith(families, 'rocketmq_send_to_dlq_messages_total', { consumer_group: 'G' }), 1)
 })
 
-t.test('refused sends count, for the alert about them', async t => {
+t.test('rejected sends count, for the alert about them', async t => {
   const broker = await startBroker(t, { ...on, maxMessageSize: '65536' })
   await serving(broker)
   const client = new TestClient(t, broker.address)

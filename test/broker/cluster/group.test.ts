@@ -139,7 +139,7 @@ t.test('a follower does what it may and forwards what only the leader may do', a
 })
 
 t.test(
-  'without a leader requests wait, and are refused or left unanswered when their time is over',
+  'without a leader requests wait, and are rejected or left unanswered when their time is over',
   async t => {
     const group = await Group.start(t, { forwardHoldMillis: '700', forwardHoldMaxRequests: '6' })
     const { leader, followers } = await group.settled()
@@ -185,7 +185,7 @@ t.test(
       t.strictSame(order, ['large', 'small'])
     })
 
-    t.test('what does not fit is refused at once', async t => {
+    t.test('what does not fit is rejected at once', async t => {
       survivor.config.update([['forwardHoldMillis', '10000']])
       const order: number[] = []
       const sends = Array.from({ length: 5 }, async (_, i) => {

@@ -29,7 +29,7 @@ async function withFirst(t: Parameters<typeof startBroker>[0], own: Settings = {
   return { settings, first }
 }
 
-t.test('the second broker is refused, with lines that make both one group', async t => {
+t.test('the second broker is rejected, with lines that make both one group', async t => {
   const [port = 0, otherPort = 0] = await freePorts(2)
   const own = { storePathRootDir: newDirectory(), listenPort: String(port) }
   const other = { storePathRootDir: newDirectory(), haListenPort: String(otherPort) }

@@ -139,7 +139,7 @@ t.test('a second broker of a name leaves the first its clients, and is told so',
   await serving(first)
   await routes.wait('TBW102')
   const logger = new RecordingLogger()
-  // An empty one would be refused: ownName.test.ts.
+  // An empty one would be rejected: ownName.test.ts.
   const second = await startBroker(t, {}, logger)
   await serving(second)
   await new TestClient(t, second.address).send('Orders', 'm')
@@ -269,7 +269,7 @@ t.test('names that are too long for a route cost the other topics nothing', asyn
     t.ok(await routes.find('After'))
   })
 
-  t.test('of a log that was written before they were refused', async t => {
+  t.test('of a log that was written before they were rejected', async t => {
     const topic = newTopic(`%RETRY%${group}`, 1)
     await broker.store.execute({ type: 'putTopic', topic })
     await client.send('Later', 'x')

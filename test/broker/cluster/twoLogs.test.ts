@@ -119,7 +119,7 @@ t.test('without a number of members, a restored store takes writes after a while
   t.equal(await send(0, 'alone'), 0)
 })
 
-t.test('a restore beside its running group is refused; if forced, both are critical', async t => {
+t.test('a restore beside its running group is rejected; if forced, both are critical', async t => {
   const { old, mqadmin, start, restore } = await release(t)
   await eventually(async () => (await mqadmin('check')).status === 0)
   t.match(await restore(), { status: 1, text: /b is running at/ })

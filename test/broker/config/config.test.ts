@@ -102,7 +102,7 @@ sendMessageThreadPoolNums=16
   t.strictSame(settings.nameServers, ['127.0.0.1:9876'])
 })
 
-t.test('a bad value is refused with the key, the value and what is allowed', async t => {
+t.test('a bad value is rejected with the key, the value and what is allowed', async t => {
   t.strictSame(problemsOf([['flushDiskType', 'SYNC']]), [
     'flushDiskType = SYNC: use one of SYNC_FLUSH, ASYNC_FLUSH'
   ])
@@ -187,7 +187,7 @@ t.test('what reads otherwise than it is here is told at the start', async t => {
   ])
 })
 
-t.test('contradictions are refused in words', async t => {
+t.test('contradictions are rejected in words', async t => {
   t.match(problemsOf([['brokerRole', 'SLAVE']]), [
     /brokerId = 0: a SLAVE needs a number above 0/,
     /brokerName is missing/

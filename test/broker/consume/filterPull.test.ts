@@ -78,7 +78,7 @@ t.test('expressions in pulls and of groups', async t => {
     t.strictSame(numbers(lite), ['m7'])
   })
 
-  t.test('what does not compile is refused, not let through', async t => {
+  t.test('what does not compile is rejected, not let through', async t => {
     const code = async (subscription: string, expressionType = SQL92) =>
       (await client.pull('F', 0, 0, { subscription, expressionType })).code
     t.equal(await code('n >'), ResponseCode.SUBSCRIPTION_PARSE_FAILED)
@@ -146,7 +146,7 @@ t.test('expressions in pulls and of groups', async t => {
     t.equal((await shown()).filterData, 'null')
   })
 
-  t.test('class filters are refused', async t => {
+  t.test('class filters are rejected', async t => {
     const flagged = await client.pull('F', 0, 0, { sysFlag: classFilterFlag })
     t.equal(flagged.code, ResponseCode.SYSTEM_ERROR)
     t.match(flagged.remark, /does not support consumer to filter message by class/)
@@ -154,7 +154,7 @@ t.test('expressions in pulls and of groups', async t => {
       t.equal((await client.ask(code)).code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   })
 
-  t.test('without enablePropertyFilter the original refuses, and so do we', async t => {
+  t.test('without enablePropertyFilter the original rejects, and so do we', async t => {
     const member = new TestClient(t, broker.address, 'off')
     await member.heartbeat('GO', { F: { expression: 'n < 2', type: SQL92 } })
     broker.config.update([['enablePropertyFilter', 'false']])

@@ -182,7 +182,7 @@ t.test('lite topics', async t => {
     t.equal((await waiting)[0]?.body, 'new')
   })
 
-  t.test('are refused with the reason', async t => {
+  t.test('are rejected with the reason', async t => {
     const one = await join()
     await t.rejects(one.sendLite('no/slash', 'x'), /13 the lite topic/)
     one.group = 'Unknown'

@@ -385,7 +385,7 @@ t.test('pop, acknowledge, and what comes back', async t => {
     t.equal((await client.popped('Peek')).length, 3)
   })
 
-  t.test('what is not as it should be is refused with the original’s codes', async t => {
+  t.test('what is not as it should be is rejected with the original’s codes', async t => {
     await topic(client, 'Bad')
     await sendAll(client, 'Bad', ['0'])
     const code = async (given: Parameters<PopClient['pop']>[1], name = 'Bad'): Promise<number> =>
@@ -530,7 +530,7 @@ t.test('pops in order', async t => {
     t.strictSame(bodies(await client.popped('Reset', order)), ['0', '1', '2'])
   })
 
-  t.test('an offset that the batch does not have is refused', async t => {
+  t.test('an offset that the batch does not have is rejected', async t => {
     await topic(client, 'Illegal')
     await sendAll(client, 'Illegal', ['0', '1'])
     const [popped] = await client.popped('Illegal', { ...order, max: 1 })

@@ -40,7 +40,7 @@ t.test('pulls', async t => {
     t.strictSame(await bodies(' b || c '), ['m1', 'm3'])
   })
 
-  t.test('refusals have the codes of the original', async t => {
+  t.test('rejections have the codes of the original', async t => {
     const code = async (given: Parameters<TestClient['pull']>[3], topic = 'P', queueId = 0) =>
       (await client.pull(topic, queueId, 0, given)).code
     t.equal(await code({}, 'NoSuchTopic'), ResponseCode.TOPIC_NOT_EXIST)

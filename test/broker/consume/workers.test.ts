@@ -140,7 +140,7 @@ t.test('groups that fill the table of keys stop no other one', async t => {
   const { shares } = limits.all[0]!
   for (let i = 0; i < 20; i++) while (waitsOfNew(`big${i}`, 256)!.endsWith(',0'));
   t.equal(shares.of('big0'), 10_000)
-  t.equal(waitsOfNew('big0', 1), '1000000', 'a refused message is not stored anew every second')
+  t.equal(waitsOfNew('big0', 1), '1000000', 'a rejected message is not stored anew every second')
   t.equal(waitsOfNew('other', 3), '0,0,0')
 
   unstored.add('big0')

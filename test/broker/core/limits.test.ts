@@ -64,7 +64,7 @@ t.test('a client that uses up its topics', async t => {
   await client.send('T', 'first')
   for (let n = 0; n < 40; n++) await client.send(`Order-${n}`, 'x')
 
-  t.test('is refused, and there is room for others', async t => {
+  t.test('is rejected, and there is room for others', async t => {
     t.match(await client.send('One-more', 'x'), { code: 1, remark: /maxTopics is 40/ })
     const { topics, groupTopics } = broker.store.tables
     t.ok(topics.size - groupTopics < 30, `${topics.size}`)
@@ -116,7 +116,7 @@ t.test('groups that nobody uses make room for new ones', async t => {
   t.ok(groups.has('InFlight'))
   t.equal(broker.store.tables.consumerOffset('Former', 'T', 0), 1, 'offsets stay in any case')
 
-  t.test('and are refused when all are in use', async t => {
+  t.test('and are rejected when all are in use', async t => {
     const refused = await Promise.all(
       Array.from({ length: 16 }, async (_, n) => {
         const group = `Pop-${n}`

@@ -33,7 +33,7 @@ t.test('groups of clients', async t => {
     t.equal(await list(one, 'CG'), ResponseCode.SYSTEM_ERROR, 'nobody yet')
     const answer = await one.heartbeat('CG', { T: {} }, { producers: ['PG'] })
     t.equal(answer.code, 0)
-    t.ok(answer.version >= 232, 'or Java clients refuse filters')
+    t.ok(answer.version >= 232, 'or Java clients reject filters')
     t.equal(broker.topics.find('%RETRY%CG')?.perm, 6)
     t.ok(broker.groups.find('CG'))
     t.equal(broker.producers.members('PG')[0]?.clientId, 'one')
@@ -77,7 +77,7 @@ t.test('groups of clients', async t => {
     await one.heartbeat('Small', { T: {} })
     const refused = await two.heartbeat('Small', { T: {} })
     t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
-    t.match(refused.remark, /1 groups of this heartbeat were refused/)
+    t.match(refused.remark, /1 groups of this heartbeat were rejected/)
     t.strictSame(await list(one, 'Small'), ['one'])
     broker.config.update([['maxClientsPerGroup', '100']])
   })
@@ -169,7 +169,7 @@ t.test('consumer offsets', async t => {
     t.equal((await query()).extFields?.['offset'], '4')
   })
 
-  t.test('senseless offsets and missing fields are refused by name', async t => {
+  t.test('senseless offsets and missing fields are rejected by name', async t => {
     const bad = await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
       ...update,
       commitOffset: -5

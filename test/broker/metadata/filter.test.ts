@@ -256,7 +256,7 @@ table('chains are taken from the left', [
   ['a IS NULL IS NOT NULL', {}, true]
 ])
 
-t.test('expressions that do not compile are refused with the words of the original', async t => {
+t.test('expressions that do not compile are rejected with the words of the original', async t => {
   const parse = 'org.apache.rocketmq.filter.parser.ParseException: '
   const runtime = 'java.lang.RuntimeException: '
   const token = 'org.apache.rocketmq.filter.parser.TokenMgrError: '
@@ -324,7 +324,7 @@ t.test('expressions that do not compile are refused with the words of the origin
   }
 })
 
-t.test('the recorded refusal comes out byte for byte', async t => {
+t.test('the recorded rejection comes out byte for byte', async t => {
   const recorded = JSON.parse(
     readFileSync('test/vectors/remoting/0046-CHECK_CLIENT_CONFIG.json', 'utf8')
   ) as { request: { bodyText: string }; response: { header: { code: number; remark?: string } } }[]
@@ -374,7 +374,7 @@ t.test('limits of one expression', async t => {
   const list = Array.from({ length: 8_000 }, (_, i) => `'${i}'`).join(',')
   t.equal(matches(`a IN (${list})`, { a: '7999' }), true)
   t.ok(refusal(`${'x'.repeat(60_000)} (`.repeat(1)).length <= 1_000)
-  t.ok(refusal(`a > '${'y'.repeat(60_000)}'`).length <= 1_000, 'a refusal is short')
+  t.ok(refusal(`a > '${'y'.repeat(60_000)}'`).length <= 1_000, 'a rejection is short')
 })
 
 t.test('properties are found as they lie in the store', async t => {
@@ -573,7 +573,7 @@ function randomExpression(dice: Dice, depth: number): string {
 }
 
 t.test(
-  'random expressions compile or are refused, and never throw or hang when evaluated',
+  'random expressions compile or are rejected, and never throw or hang when evaluated',
   async t => {
     const dice = new Dice(1_992)
     const soup = [
@@ -651,7 +651,7 @@ t.test('NOT of a condition never matches together with it', async t => {
   t.ok(compared > 500, `${compared} compared`)
 })
 
-t.test('compiled expressions are kept within limits, refusals are logged once', async t => {
+t.test('compiled expressions are kept within limits, rejections are logged once', async t => {
   const logger = new RecordingLogger()
   const cache = new FilterCache(logger)
   const first = cache.compile('a = 1')

@@ -367,7 +367,7 @@ t.test('a message that waits for a removed part of its queue reaches consumers',
   await got.reach(1)
 })
 
-t.test('mqadmin refuses what would break a static topic, and finishes what was begun', async t => {
+t.test('mqadmin rejects what would break a static topic, and finishes what was begun', async t => {
   const { a, b } = await twoGroups(t)
   t.testdir()
   const run = (line: string): Promise<string> => mqadmin(t, a, line)

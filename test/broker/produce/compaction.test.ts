@@ -140,7 +140,7 @@ t.test('compacted topics', async t => {
     t.equal(await client.table('Cancelled'), '0:a=1')
   })
 
-  await t.test('refuse what they could not keep', async t => {
+  await t.test('reject what they could not keep', async t => {
     const noKey = { code: ResponseCode.MESSAGE_ILLEGAL, remark: 'Required message key is missing' }
     t.match(await client.send('Prices', 'v'), noKey)
     t.match(await client.send('Prices', 'v', { props: { KEYS: ' ' } }), noKey)
@@ -223,7 +223,7 @@ t.test('compacted topics', async t => {
     broker.config.update([['maxCompactedBytes', '0']])
   })
 
-  await t.test('refuse a value that would wait beside too many of its topic', async t => {
+  await t.test('reject a value that would wait beside too many of its topic', async t => {
     const counts = broker.store.tables.waitingValues.counts as Shares
     const later = { DELAY: '17' }
     for (const topic of ['Crowded', 'Calm']) await client.create(topic)

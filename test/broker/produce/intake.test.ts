@@ -46,7 +46,7 @@ async function inAllWays(
   }
 }
 
-t.test('every way into the log refuses a topic for the same reason', async t => {
+t.test('every way into the log rejects a topic for the same reason', async t => {
   const broker = await startBroker(t, { autoCreateTopicEnable: 'false' })
   await until(() => broker.topics.find('BenchmarkTest') !== undefined)
   const client = new TestClient(t, broker.address)

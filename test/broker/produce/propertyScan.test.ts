@@ -69,7 +69,7 @@ t.test('properties of a send', async t => {
     t.equal(scan.isTransaction || scan.isTimer, false)
   })
 
-  t.test('more than a stored message can hold is refused', async t => {
+  t.test('more than a stored message can hold is rejected', async t => {
     t.equal(take(`K=${'x'.repeat(32_764)};`), true)
     t.equal(scan.length, 32_767)
     t.equal(scan.append(encodePair('A', 'b')), false)

@@ -23,7 +23,7 @@ async function registered(client: TestClient, group = 'askers'): Promise<void> {
     producerDataSet: [{ groupName: group }]
   })
   const answer = await client.ask(RequestCode.HEART_BEAT, null, HeartbeatData.encode(heartbeat))
-  if (answer.code !== 0) throw new Error(answer.remark ?? 'heartbeat refused')
+  if (answer.code !== 0) throw new Error(answer.remark ?? 'heartbeat rejected')
 }
 
 /** Notes what is pushed to the client, and answers it with `code`. */
@@ -241,7 +241,7 @@ t.test('in a group the reply finds the member that has the asker', async t => {
     t.equal(leader.store.queues.maxOffset(replyTopic, 0), 3)
   })
 
-  t.test('a refusal of the client comes back through the member', async t => {
+  t.test('a rejection of the client comes back through the member', async t => {
     const asker = new TestClient(t, near.address, 'asker@grumpy')
     pushes(asker, 1)
     await registered(asker)

@@ -172,7 +172,7 @@ t.test('sends', async t => {
     t.equal((await client.read('OneWay', 0))[1]?.body.toString(), 'second')
   })
 
-  t.test('refusals have the codes and remarks of the original', async t => {
+  t.test('rejections have the codes and remarks of the original', async t => {
     await client.send('Known', 'x')
     const code = async (
       topic: string,

@@ -181,7 +181,7 @@ t.test('half messages and their ends', async t => {
     t.strictSame(await client.bodies('OneWay'), ['U-4'])
   })
 
-  t.test('an end that does not fit is refused with the remarks of the original', async t => {
+  t.test('an end that does not fit is rejected with the remarks of the original', async t => {
     const half = await client.half('Tx', 'U-5')
     const cases: [Record<string, string>, string][] = [
       [{ producerGroup: 'Other' }, 'The producer group wrong'],

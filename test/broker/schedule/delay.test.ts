@@ -54,7 +54,7 @@ t.test('delays and retries', async t => {
     t.equal(broker.store.queues.maxOffset('SCHEDULE_TOPIC_XXXX', 3), 1)
   })
 
-  t.test('a level that is no number is refused, not delivered at once', async t => {
+  t.test('a level that is no number is rejected, not delivered at once', async t => {
     const before = broker.store.queues.maxOffset('D', 3)
     for (const DELAY of ['5s', '1.5', '2147483648']) {
       const refused = await client.send('D', 'x', { queueId: 3, props: { DELAY } })

@@ -179,7 +179,7 @@ t.test('retries and dead letters belong to their group', async t => {
   }
 })
 
-t.test('a name that is longer than any is refused, and not repeated', async t => {
+t.test('a name that is longer than any is rejected, and not repeated', async t => {
   const { broker, as } = await teams(t)
   await grant(broker, 'all', ['Topic:*'])
   const answer = await as('all').ask(RequestCode.GET_MAX_OFFSET, {

@@ -27,7 +27,7 @@ import {
   withUsers
 } from './teams.ts'
 
-const PAGE = 'docs/operating/security.md'
+const PAGE = 'docs/reference/permissions.md'
 /** Codes with which members prove themselves and forward; memberProof.test.ts has them. */
 const OF_MEMBERS = [9_900, CHALLENGE, INTRODUCTION]
 const USERS: Readonly<Record<Level, string | null>> = {
@@ -175,7 +175,7 @@ t.test('a broker decides each request for each user and each kind of name', asyn
         const isOwnId = foreign.includes('id') && BY_CLIENT_ID.includes(code)
         const isForeign =
           level === 'operator' ? isOwnId : foreign.some(one => touches.includes(one))
-        // Without names, a handler may refuse an operator's request as malformed first.
+        // Without names, a handler may reject an operator's request as malformed first.
         if (level === 'operator' && isOwnId && kind === 'no names') continue
         logger.lines.length = 0
         const answer = await client.ask(code, fields.get(kind)!, bodyOf(code, named))
@@ -197,7 +197,7 @@ t.test('a broker decides each request for each user and each kind of name', asyn
   ])
 })
 
-t.test('an account of 4.x with DENY for everything is refused every request', async t => {
+t.test('an account of 4.x with DENY for everything is rejected every request', async t => {
   const rocketmqHome = homeWithAccounts({
     nothing: 'defaultTopicPerm: DENY, defaultGroupPerm: DENY',
     operator: 'admin: true'

@@ -90,7 +90,7 @@ accounts:
 `
 const secrets = { manager: '0123456', limited: 'abcdefg', worker7: '12345678' }
 
-t.test('requests are refused in the original’s order and words', async t => {
+t.test('requests are rejected in the original’s order and words', async t => {
   const file = parseAclFile(ACCOUNTS, yaml)!
   const gate = gateOf({
     find: name => file.accounts.find(account => account.name === name),
@@ -211,7 +211,7 @@ t.test('requests are refused in the original’s order and words', async t => {
   t.match(change('worker7', secrets.manager), /Check signature failed/)
 })
 
-t.test('a file that the original would not take is refused with the reason', async t => {
+t.test('a file that the original would not take is rejected with the reason', async t => {
   for (const [text, reason] of [
     [
       'accounts:\n- {accessKey: short, secretKey: 12345678}',
@@ -275,7 +275,7 @@ class Member {
     return new Member(control, clock, logger)
   }
 
-  /** Returns the reason why a client with these keys is refused, or null. */
+  /** Returns the reason why a client with these keys is rejected, or null. */
   asks(accessKey: string, secretKey = accessKey): string | null {
     const command = request(RequestCode.CHECK_CLIENT_CONFIG, {}, null)
     signRequest(command, { accessKey, secretKey })
@@ -405,7 +405,7 @@ t.test(
   }
 )
 
-t.test('a change that cannot be is refused, and changes nothing', async t => {
+t.test('a change that cannot be is rejected, and changes nothing', async t => {
   const home = t.testdir({ conf: { 'plain_acl.yml': ACCOUNTS } })
   const { control } = await Member.start(t, home)
   const put = (fields: object): Promise<void> => {

@@ -75,7 +75,7 @@ t.test('with one broker', async t => {
     t.strictSame(first, [1, 2, 3, 0, 0], 'as by hash codes in Java')
   })
 
-  t.test('a value that does not fit is refused before anything is sent', async t => {
+  t.test('a value that does not fit is rejected before anything is sent', async t => {
     const Orders = topic('Strict', Order)
     const wrong = { id: 1, total: 'much' } as unknown as Order
     await t.rejects(mq.send(Orders, wrong), {
@@ -87,7 +87,7 @@ t.test('with one broker', async t => {
     await t.rejects(mq.send('Strict', 1n), { code: 'BAD_ARGUMENT', message: /BigInt/ })
   })
 
-  t.test('a value that its receiver could not read is refused', async t => {
+  t.test('a value that its receiver could not read is rejected', async t => {
     const Dated = topic('Dated', z.object({ at: z.date() }))
     await t.rejects(mq.send(Dated, { at: new Date(0) }), {
       code: 'BAD_ARGUMENT',
@@ -526,7 +526,7 @@ t.test('with one broker', async t => {
     )
   })
 
-  t.test('unknown options are refused with the right name', async t => {
+  t.test('unknown options are rejected with the right name', async t => {
     const wrong: [() => Promise<unknown>, RegExp][] = [
       [
         () => mq.send('T', 1, { delay: 1_000 } as never),

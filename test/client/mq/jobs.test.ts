@@ -79,7 +79,7 @@ t.test('jobs in the cluster for tests', async t => {
     await eventually(async () => (await mq.repeatingJobs()).length === 0)
   })
 
-  t.test('jobs are refused with the reason, and one topic leaves room for others', async t => {
+  t.test('jobs are rejected with the reason, and one topic leaves room for others', async t => {
     await t.rejects(mq.every('0 25 * * *', 'Bad', 1), { code: 'REFUSED', message: /no cron line/ })
     await t.rejects(mq.every('@daily', 'Bad', 1, { timeZone: 'Nowhere' }), /no time zone/)
     await t.rejects(mq.every('@daily', 'Bad', 'x'.repeat(65_536)), /takes 65536/)
@@ -204,7 +204,7 @@ t.test('jobs in the cluster for tests', async t => {
     t.strictSame(await got.reach(3), ['held', 'Handed 1', 'Handed 2'])
   })
 
-  t.test('a priority that would not count is refused', async t => {
+  t.test('a priority that would not count is rejected', async t => {
     await t.rejects(mq.send('Once', 1, { priority: 1 }), /Once has no priorities.*updateTopic/)
     await t.rejects(mq.every('@daily', 'Missing', 1, { priority: 1 }), /has no priorities/)
     await t.rejects(mq.send('Ranked', 1, { priority: 4 }), /priorities 0 to 3, not 4/)

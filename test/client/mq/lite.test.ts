@@ -72,7 +72,7 @@ t.test('lite topics', async t => {
     t.strictSame([first.got.items, first.consumer.liteTopics], [[], []])
   })
 
-  t.test('are refused with the remedy', async t => {
+  t.test('are rejected with the remedy', async t => {
     await t.rejects(listen('unbound', []), { code: 'REFUSED', message: /\+lite.bind.topic=Chats/ })
     const nowhere = mq.consume('Nowhere', { group: 'lost', liteTopics: [] }, () => {})
     await t.rejects(nowhere, { code: 'NO_ROUTE', message: /message.type=LITE/ })

@@ -9,7 +9,7 @@ import {
 } from '../../../src/client/index.ts'
 
 /**
- * Forms that users write. The compiler is the test: it refuses a form that does not compile, and an
+ * Forms that users write. The compiler is the test: it rejects a form that does not compile, and an
  * expected error that does not come.
  */
 interface Order {

@@ -172,7 +172,7 @@ t.test('workers of the test cluster', async t => {
     t.equal((await cluster.advanceUntil(got.reach(2), 1)).length, 2)
   })
 
-  t.test('rates that cannot work are refused', async t => {
+  t.test('rates that cannot work are rejected', async t => {
     for (const [given, message] of [
       [{ ratePerSecond: 0 }, /ratePerSecond must be/],
       [{ rateByKey: Number.NaN }, /rateByKey must be/],
@@ -220,11 +220,11 @@ t.test('workers of the test cluster', async t => {
     t.strictSame(heard.items, ['half'])
   })
 
-  function chargeCard(reason = 'card refused'): Error {
+  function chargeCard(reason = 'card rejected'): Error {
     return new Error(reason, { cause: new Error('the bank said 51') })
   }
   const FAILURE = {
-    reason: 'card refused',
+    reason: 'card rejected',
     stack: /chargeCard.*Caused by: Error: the bank said 51/s
   }
   const letterOf = (group: string) =>
@@ -245,7 +245,7 @@ t.test('workers of the test cluster', async t => {
     t.notOk(letter.message.properties.has('RETRY_REASON'))
     await letter.sendAgain()
     const reasons = (await got.reach(4)).map(properties => properties.get('RETRY_REASON'))
-    t.strictSame(reasons, [undefined, ` ${'x'.repeat(999)}`, 'card refused', undefined])
+    t.strictSame(reasons, [undefined, ` ${'x'.repeat(999)}`, 'card rejected', undefined])
     t.match(got.items[1]!.get('FAILURE_STACK'), FAILURE.stack)
     t.notOk(got.items[3]!.has('FAILURE_STACK'))
   })
@@ -268,7 +268,7 @@ t.test('workers of the test cluster', async t => {
       let isHopeless = false
       await using _ = await work({}, () => {
         const cause = chargeCard()
-        if (isHopeless) throw new DeadLetter('card refused', { cause })
+        if (isHopeless) throw new DeadLetter('card rejected', { cause })
         throw new RetryLater({ afterMs: mode === 'orderly' ? 50 : 20_000, cause })
       })
       const { messageId } = await send('a 0')

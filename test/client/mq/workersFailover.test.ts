@@ -21,7 +21,7 @@ t.test('a rate limit, progress and the reason of a key outlast the counting lead
   const released = new Collector<null>()
   const running = new Collector<null>()
   await mq.consume('Keys', { group: 'keys', orderly: true }, async (line, { progress, signal }) => {
-    if (line === 'fails') throw new RetryLater({ afterMs: 3_600_000, cause: 'card refused' })
+    if (line === 'fails') throw new RetryLater({ afterMs: 3_600_000, cause: 'card rejected' })
     progress(40)
     running.add(null)
     await Promise.race([
@@ -59,7 +59,7 @@ t.test('a rate limit, progress and the reason of a key outlast the counting lead
     calls.items.filter((atMs, i) => atMs < ((i - 2) * 1_000) / RATE),
     []
   )
-  t.equal(await reason(), 'card refused')
+  t.equal(await reason(), 'card rejected')
   while ((await mq.progress('Keys', messageId)) === null) await pause()
   t.match(await mq.progress('Keys', messageId), { value: 40, state: 'running' })
   released.add(null)

@@ -8,7 +8,7 @@
  *                       `end commit|rollback|check`.
  *                       Prints `sent BODY MS` or `failed BODY MS REASON`. Transactions that it
  *                       leaves to "check" are committed when the broker asks
- *   push GROUP TOPIC    prints `got BODY`; refuses bodies with a "!" at the end once: `refused BODY`
+ *   push GROUP TOPIC    prints `got BODY`; rejects bodies with a "!" at the end once: `refused BODY`
  *   simple GROUP TOPIC  receives and acknowledges: `got BODY`
  *   lite GROUP TOPIC    pushes from the lite topic "one": `got BODY`
  *
@@ -235,7 +235,7 @@ for (const client of clients) {
       t.test('priorities', async t => {
         const { producer, consumer } = await open(t, 'PRIORITY', { queues: 8, role: 'simple' })
         const first = await consumer()
-        // Node.js' client takes a message of priority 0 for a normal one, and refuses it here.
+        // Node.js' client takes a message of priority 0 for a normal one, and rejects it here.
         await greet(producer, first, ' priority 1')
         await first.end()
         await producer.send('low priority 1', 'high priority 7', 'middle priority 4')

@@ -28,7 +28,7 @@ export interface Connection {
   readonly dialer: NodeId
   readonly acceptor: NodeId
   up: boolean
-  /** A refused node comes again after a while. */
+  /** A rejected node comes again after a while. */
   attemptsToSkip: number
   dialerHello: HelloFacts | null
   acceptorHello: HelloFacts | null

@@ -169,7 +169,7 @@ export class Script {
     this.#cluster.onEffect = (node, effect) => {
       const text = this.#verbose || isKeyEffect(effect) ? showEffect(effect) : null
       if (text === null) return
-      // A refused node asks again and again.
+      // A rejected node asks again and again.
       if (effect.kind === 'refuseHello' && this.#refusals.has(`${node.id} ${text}`)) return
       if (effect.kind === 'refuseHello') this.#refusals.add(`${node.id} ${text}`)
       this.#lines.push(`${node.id} ${text}`)

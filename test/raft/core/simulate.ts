@@ -714,7 +714,7 @@ export class Simulation {
       if (leader.core?.term !== proposedTerm) proposedAt = -1
       if (proposedAt < 0) {
         proposedTerm = leader.core?.term ?? 0
-        // Refused while a transfer runs, or until the leader has heard that the disks have room again.
+        // Rejected while a transfer runs, or until the leader has heard that the disks have room again.
         const before = leader.core?.lastIndex ?? 0
         this.#propose()
         if ((leader.core?.lastIndex ?? 0) > before) proposedAt = before + 1

@@ -845,7 +845,7 @@ t.test(
   }
 )
 
-t.test('entries that do not continue the log are refused', async t => {
+t.test('entries that do not continue the log are rejected', async t => {
   const disk = new MemoryDisk()
   const a = await Process.start(disk)
   const entry = a.make(100)
@@ -863,7 +863,7 @@ t.test('entries that do not continue the log are refused', async t => {
   await a.stop()
 })
 
-t.test('another segment size is refused with both figures', async t => {
+t.test('another segment size is rejected with both figures', async t => {
   const disk = new MemoryDisk()
   const a = await Process.start(disk)
   await a.stop()

@@ -19,7 +19,7 @@ t.test('entries of a frame', async t => {
     t.equal(received.summaries[3]?.headerCrc, entries[3]?.bytes.readUInt32BE(60))
   })
 
-  t.test('are refused when a bit is wrong anywhere', async t => {
+  t.test('are rejected when a bit is wrong anywhere', async t => {
     let refused = 0
     for (let at = 0; at < payload.length; at += 1) {
       const bad = Buffer.from(payload)
@@ -34,7 +34,7 @@ t.test('entries of a frame', async t => {
     t.equal(refused, payload.length)
   })
 
-  t.test('are refused when cut anywhere, of another index, count or chain', async t => {
+  t.test('are rejected when cut anywhere, of another index, count or chain', async t => {
     for (let length = 0; length < payload.length; length += 1) {
       if (length === 0) continue
       const cut = payload.subarray(0, length)

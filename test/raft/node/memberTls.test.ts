@@ -29,7 +29,7 @@ function settings(directory: string, id: string, isRequired = true): TlsSettings
 
 const only = (tls?: TlsSettings): Partial<RaftOptions> => (tls === undefined ? {} : { tls })
 
-t.test('a running group gets TLS, one member after the other, and then refuses others', async t => {
+t.test('a running group gets TLS, one member after the other, and then rejects others', async t => {
   useQuickKeys(t)
   const cluster = await Cluster.of(t, 3)
   const ours = await certificates(t, 'ours')
@@ -54,7 +54,7 @@ t.test('a running group gets TLS, one member after the other, and then refuses o
     leader.propose(`without ${wrong === undefined ? 'TLS' : 'our authority'}`)
     await odd.start(only(wrong))
     if (wrong === undefined)
-      await until(() => others.some(node => node.logged('Refused a connection')), 'a word')
+      await until(() => others.some(node => node.logged('Rejected a connection')), 'a word')
     await new Promise(resolve => setTimeout(resolve, 500))
     t.notOk(
       odd.texts.some(text => text.startsWith('without')),

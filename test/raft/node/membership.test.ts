@@ -206,7 +206,7 @@ t.test(
   }
 )
 
-t.test('what cannot be done is refused with a reason', async t => {
+t.test('what cannot be done is rejected with a reason', async t => {
   const cluster = await running(t, 3)
   const leader = await cluster.leader()
   const [follower, other] = cluster.followersOf(leader) as [TestNode, TestNode]

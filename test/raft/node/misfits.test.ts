@@ -8,7 +8,7 @@ function linesOf(node: TestNode, pattern: RegExp): number {
   return node.lines.filter(({ message }) => pattern.test(message)).length
 }
 
-t.test('a member with segments of another size is refused, the others go on', async t => {
+t.test('a member with segments of another size is rejected, the others go on', async t => {
   const cluster = await Cluster.of(t, 3)
   const [odd, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
   const { clock } = odd.platform
@@ -43,7 +43,7 @@ t.test('settings that each leader needs alike are compared when members meet', a
   }
 })
 
-t.test('of two processes with one identity the younger is refused', async t => {
+t.test('of two processes with one identity the younger is rejected', async t => {
   const cluster = await Cluster.of(t, 3)
   await cluster.start()
   const leader = await cluster.leader()
@@ -59,7 +59,7 @@ t.test('of two processes with one identity the younger is refused', async t => {
   const breaks = linesOf(leader, /Lost connection/)
   await copy.start()
   const sentence = `an older process runs as ${original.id} already`
-  await until(() => leader.logged(sentence) && third.logged(sentence), 'the refusal')
+  await until(() => leader.logged(sentence) && third.logged(sentence), 'the rejection')
   await until(() => copy.logged(sentence), 'the copy to hear of it')
   await new Promise(resolve => setTimeout(resolve, 1_500))
   t.equal(linesOf(leader, /Lost connection/), breaks, 'the original keeps its connections')
@@ -83,7 +83,7 @@ t.test('a member of another group with the same id harms no connection', async t
   const stranger = await cluster.copyOf(member)
   t.teardown(() => stranger.raft?.stop({ transfer: false }))
   await stranger.start({ group: 'other' })
-  await until(() => leader.logged(`${member.id} is of group other`), 'the refusal')
+  await until(() => leader.logged(`${member.id} is of group other`), 'the rejection')
   // The older one of two processes would be kept.
   await new Promise(resolve => setTimeout(resolve, 1_100))
   await member.start(member.kept())

@@ -3,7 +3,7 @@ import { Cluster, type TestNode, until } from './cluster.ts'
 
 const secret = (text: string, isRequired = true) => ({ secret: { text, isRequired } })
 
-t.test('members that know the secret work together, others are refused', async t => {
+t.test('members that know the secret work together, others are rejected', async t => {
   const cluster = await Cluster.of(t, 3, secret('correct horse'))
   const [odd, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
   // The three found the group together.
@@ -17,7 +17,7 @@ t.test('members that know the secret work together, others are refused', async t
     rest.propose('not for all')
     await odd.start(wrong)
     await until(
-      () => others.some(node => node.logged('Refused n0') || node.logged('raftSecret')),
+      () => others.some(node => node.logged('Rejected n0') || node.logged('raftSecret')),
       'a word about it'
     )
     await new Promise(resolve => setTimeout(resolve, 500))

@@ -145,13 +145,13 @@ t.test('who may talk to a node', async t => {
     }
   })
 
-  t.test('two who are refused in turn are logged once each', async t => {
+  t.test('two who are rejected in turn are logged once each', async t => {
     for (const group of ['One', 'Two', 'One', 'Two']) {
       const stranger = knock(t, cluster, node)
       stranger.hello({ group })
       await stranger.end()
     }
-    t.equal(node.lines.filter(line => /^Refused .*group (One|Two)/.test(line.message)).length, 2)
+    t.equal(node.lines.filter(line => /^Rejected .*group (One|Two)/.test(line.message)).length, 2)
   })
 
   t.test('nobody who does not begin with a Hello', async t => {
@@ -303,7 +303,7 @@ t.test(
   }
 )
 
-t.test('a node with the data of another cluster is refused', async t => {
+t.test('a node with the data of another cluster is rejected', async t => {
   const clusters: Cluster[] = []
   t.teardown(() => Promise.all(clusters.map(cluster => cluster.stop())))
   const dir = t.testdir({ one: {}, two: {} })
@@ -317,7 +317,7 @@ t.test('a node with the data of another cluster is refused', async t => {
   const [n0, n1, n2] = two.nodes as [TestNode, TestNode, TestNode]
   await n0.start({ directory: join(dir, 'one', 'n0'), appliedIndex: 0 })
   await Promise.all([n1.start(), n2.start()])
-  await until(() => n0.logged('Refused n1') || n1.logged('refuses this node'), 'a refusal')
+  await until(() => n0.logged('Rejected n1') || n1.logged('rejects this node'), 'a rejection')
   t.notOk(n1.raft.ready || n2.raft.ready, 'no group is founded without n0')
 })
 
@@ -360,7 +360,7 @@ t.test('a port that is taken is told to the caller', async t => {
   await until(() => alone.nodes[0]!.raft.ready, 'a group of one that nobody may join needs no port')
 })
 
-t.test('options that contradict each other are refused', async t => {
+t.test('options that contradict each other are rejected', async t => {
   const cluster = await Cluster.of(t, 1)
   const node = cluster.nodes[0]!
   const peer = { id: 'n0', host: '127.0.0.1', port: 1 }

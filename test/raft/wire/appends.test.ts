@@ -146,7 +146,7 @@ t.test('fields of a later version are passed over', async t => {
   t.strictSame(message, append(5, 'n0'))
 })
 
-t.test('what is no header of an append is refused', async t => {
+t.test('what is no header of an append is rejected', async t => {
   const refused = (hex: string, why: RegExp): void => {
     for (const type of [FrameType.append, FrameType.appendReply])
       t.throws(() => decodeMessage(frameOf(type, Buffer.from(hex, 'hex'))), { message: why })

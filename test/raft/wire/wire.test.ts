@@ -150,7 +150,7 @@ for (const message of messages) {
   })
 }
 
-t.test('messages that lie about their payload or say what nobody knows are refused', async t => {
+t.test('messages that lie about their payload or say what nobody knows are rejected', async t => {
   t.throws(() => decodeMessage(asFrame(messages[0]!, Buffer.alloc(4))), { message: /of 5 bytes/ })
   const [, reply, , voteReply, , , , , repairReply] = messages
   t.throws(() => decodeMessage(asFrame({ ...reply, result: 6 } as never)), WireError)
@@ -161,7 +161,7 @@ t.test('messages that lie about their payload or say what nobody knows are refus
   t.equal(decodeMessage({ ...crc, type: 99 }), null, 'a type of a later version is passed over')
 })
 
-t.test('a configuration comes back, and one without sense is refused', async t => {
+t.test('a configuration comes back, and one without sense is rejected', async t => {
   const member = { raftAddress: 'h:1', brokerAddress: 'h:2', priority: 1 }
   const configuration: Configuration = {
     version: 3,
@@ -190,7 +190,7 @@ t.test('a field that is not there has its zero, one that is not known is ignored
   t.notOk('remark' in asHello)
 })
 
-t.test('a number beyond 2^53 and a string without end are refused', async t => {
+t.test('a number beyond 2^53 and a string without end are rejected', async t => {
   t.throws(() => helloCodec.decode(Buffer.from('30ffffffffffffffffff01', 'hex')), WireError)
   const long = helloCodec.encode({ ...reply, nodeId: 'n'.repeat(5000) })
   t.throws(() => helloCodec.decode(Buffer.from(long)), WireError)
@@ -272,7 +272,7 @@ t.test('what was given out stays as it was, however much comes behind it', async
 })
 
 t.test(
-  'a frame above the limit, or shorter than its header says, is refused at its prefix',
+  'a frame above the limit, or shorter than its header says, is rejected at its prefix',
   async t => {
     const large = Buffer.from('000003e9000003 00'.replaceAll(' ', ''), 'hex')
     t.throws(() => drain(new PeerFrameReader(1000, collectedBlocks), large), {

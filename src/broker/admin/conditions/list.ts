@@ -17,12 +17,12 @@ import { bucketProblem, indexingLeft, uploadLag } from './history.ts'
 /**
  * Something that an operator has to know. One entry in the list below makes it a line in the log, a
  * finding of `mqadmin check`, a value of the metric `ledgermq_condition`, and an alert. Its remedy
- * is a row in docs/operating/production.md, which a test demands.
+ * is a row in docs/operating/monitoring.md, which a test demands.
  */
 export interface Condition {
   /** Label of the metric; in camel case. */
   readonly name: string
-  /** `critical`: clients are refused, or will be soon. */
+  /** `critical`: clients are rejected, or will be soon. */
   readonly severity: 'warning' | 'critical'
   /** The log line, and the start of what `mqadmin check` says. Never changes while it holds. */
   readonly says: string
@@ -91,7 +91,7 @@ export const conditions: readonly Condition[] = [
   {
     name: 'historyFillsDisk',
     severity: 'critical',
-    says: 'Segments that the bucket lacks fill the disks and may not be deleted, so sends will be refused',
+    says: 'Segments that the bucket lacks fill the disks and may not be deleted, so sends will be rejected',
     ofGroup: true,
     find: ({ store }) => store.history.obstacle
   },
@@ -221,7 +221,7 @@ export const conditions: readonly Condition[] = [
   {
     name: 'restoreUnconfirmed',
     severity: 'critical',
-    says: 'Writes are refused, because the group of this restored store may still have its log',
+    says: 'Writes are rejected, because the group of this restored store may still have its log',
     find: ({ sites }) => (sites.restored.awaitsMembers ? '' : null)
   },
   {
@@ -237,7 +237,7 @@ export const conditions: readonly Condition[] = [
   {
     name: 'memberRefused',
     severity: 'warning',
-    says: 'Another member refuses the connection, or is refused',
+    says: 'Another member rejects the connection, or is rejected',
     find({ store }) {
       const refused = store.raft.status().peers.filter(({ problem }) => problem !== null)
       return refused.map(({ id, problem }) => `${id}: ${problem}`).join('; ') || null
@@ -318,7 +318,7 @@ export const conditions: readonly Condition[] = [
   {
     name: 'siteLeaseOver',
     severity: 'critical',
-    says: 'Writes are refused, because another site may have taken over',
+    says: 'Writes are rejected, because another site may have taken over',
     find: broker => (broker.isLeader() ? broker.sites.leaseProblem : null)
   },
   {

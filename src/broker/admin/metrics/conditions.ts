@@ -8,7 +8,7 @@ export async function conditionMetrics(broker: ClusterContext, families: Familie
   const found = new Set((await findings(broker)).map(({ condition }) => condition))
   families.gauge(
     'ledgermq_condition',
-    '1 while something holds that an operator has to know; docs/operating/production.md has the remedies',
+    '1 while something holds that an operator has to know; docs/operating/monitoring.md has the remedies',
     conditions.map(condition => {
       const { name, severity, says } = condition
       return [{ condition: name, severity, says }, found.has(condition) ? 1 : 0]

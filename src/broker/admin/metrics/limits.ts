@@ -19,7 +19,7 @@ export function limitMetrics({ limits }: CoreContext, families: Families): void 
   families.gauge('ledgermq_limit_largest_share', 'What the largest owner has', largest(limits.all))
   families.counter(
     'ledgermq_limit_refusals_total',
-    'Requests refused by a limit',
+    'Requests rejected by a limit',
     each(limit => limit.refusals)
   )
 }

@@ -11,7 +11,7 @@ import { LimitReachedError } from '../../metadata/topics/index.ts'
 import { AttributeError } from './attributes.ts'
 
 /**
- * Refuses an invalid parameter: code 29 for clients of 5.0 and later, 1 for older ones, as RocketMQ
+ * Rejects an invalid parameter: code 29 for clients of 5.0 and later, 1 for older ones, as RocketMQ
  * does.
  */
 export function invalidParameter(request: RemotingCommand, remark: string): RemotingCommand {

@@ -50,7 +50,7 @@ const RANGES: Ranges<TopicConfig> = [
 ]
 const OFFSETS_PER_COMMAND = 1_000
 
-/** Attributes of topics (RocketMQ `TopicAttributes`). Unsupported kinds of queues are refused. */
+/** Attributes of topics (RocketMQ `TopicAttributes`). Unsupported kinds of queues are rejected. */
 const attributeRules: AttributeRules = {
   'queue.type': oneOf(['SimpleCQ'], false),
   [CLEANUP_POLICY]: oneOf(['DELETE', 'COMPACTION'], false),

@@ -162,7 +162,7 @@ export class Forwarder {
     })
   }
 
-  /** Refuses held requests and forwards no more. */
+  /** Rejects held requests and forwards no more. */
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
@@ -233,7 +233,7 @@ export class Forwarder {
     return held
   }
 
-  /** Sends held requests in order of arrival, and refuses expired ones. */
+  /** Sends held requests in order of arrival, and rejects expired ones. */
   #pump(): void {
     const held = this.#takeHeld()
     const nowMs = this.#platform.clock.monotonicMs()

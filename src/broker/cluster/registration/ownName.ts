@@ -10,7 +10,7 @@ const LEADER_ID = 0
 
 /**
  * Rejects if this is a single broker without a store, and a name server lists another one with its
- * name. Works with RocketMQ's name servers too. Ours also refuse it later (`NameHolders`).
+ * name. Works with RocketMQ's name servers too. Ours also reject it later (`NameHolders`).
  */
 export async function mustHaveOwnName(
   settings: Settings,
@@ -43,7 +43,7 @@ export async function listedLeaders(
   return [...new Set(listed)]
 }
 
-/** Returns why this broker is refused, and the settings that help. */
+/** Returns why this broker is rejected, and the settings that help. */
 export function nameIsHeld({ brokerName, peers, part }: Settings, holder: string): string {
   const refusal = `${holder} has the same brokerName, ${brokerName}. This broker is empty and would hide its messages.`
   const otherwise = `For a broker of its own, set another brokerName. To replace ${holder} without its messages, stop it, remove enableControllerMode, and start this one when the name servers have dropped it (two minutes at most).`

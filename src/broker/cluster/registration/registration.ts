@@ -43,7 +43,7 @@ export class Registration {
   #looking: Timer | null = null
   #gather: Timer | null = null
   #running: boolean = false
-  /** Broker for which a name server refused this empty one. It stays out until it is restarted. */
+  /** Broker for which a name server rejected this empty one. It stays out until it is restarted. */
   #refusedFor: string | null = null
   /** Broker whose name this one took while it was empty, and the monotonic time, ms. */
   replaced: { readonly address: string; readonly atMs: number } | null = null
@@ -126,7 +126,7 @@ export class Registration {
     if (!isRefused || this.#refusedFor !== null) return
     this.#refusedFor = address
     this.#logger.error(
-      `Name servers refuse this broker: ${nameIsHeld(this.#config.settings, address)}`
+      `Name servers reject this broker: ${nameIsHeld(this.#config.settings, address)}`
     )
     this.registerNow()
   }

@@ -259,7 +259,7 @@ const NO_ATTRIBUTES: Map<string, string> = new Map()
 
 /**
  * Returns whether a route can have the topic. Old logs hold retry topics of groups with up to 255
- * characters, and name servers before this version refuse the whole table for one.
+ * characters, and name servers before this version reject the whole table for one.
  */
 function fitsRoute({ topicName }: TopicSettings): boolean {
   return topicName.length <= TOPIC_NAME_BYTES_MAX

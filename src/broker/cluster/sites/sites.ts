@@ -250,7 +250,7 @@ export class Sites {
     }
   }
 
-  /** Begins a takeover. Returns why it is refused; null if it has begun. */
+  /** Begins a takeover. Returns why it is rejected; null if it has begun. */
   async #takeOver(): Promise<string | null> {
     if (this.#isTakingOver) return null
     const { store, logger, address } = this.#broker

@@ -28,7 +28,7 @@ interface Asked {
 
 /**
  * Checks what PEEK, NOTIFICATION and POLLING_INFO need too, in RocketMQ's order. Returns the topic,
- * or the answer that refuses.
+ * or the answer that rejects.
  */
 export function checkRead(
   asked: Asked,
@@ -79,7 +79,7 @@ function checkTopic(
 
 /**
  * Checks a POP_MESSAGE as RocketMQ's `PopMessageProcessor` does, and sets its filter. Returns the
- * topic, or the answer that refuses.
+ * topic, or the answer that rejects.
  */
 export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | TopicSettings {
   const { config, store } = broker
@@ -112,7 +112,7 @@ export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | Topi
   return setFilter(pop, broker) ?? checked
 }
 
-/** Refuses longer times than RocketMQ, whose timer message could not wait for them. */
+/** Rejects longer times than RocketMQ, whose timer message could not wait for them. */
 export function checkInvisible(
   invisibleMs: number,
   broker: Pick<ConsumeContext, 'config'>

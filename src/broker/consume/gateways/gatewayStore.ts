@@ -49,7 +49,7 @@ import { untilLogApplied } from './untilLogApplied.ts'
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats'>
 
 /**
- * Namespace with the last stored request of each gateway: its number, and the positions of refused
+ * Namespace with the last stored request of each gateway: its number, and the positions of rejected
  * messages.
  */
 const SEQUENCES = new ValueMap(
@@ -86,10 +86,10 @@ const MOVED: SendRefusal = {
 
 const REFUSED_BEFORE: SendRefusal = {
   code: ResponseCode.SYSTEM_ERROR,
-  remark: 'the message was refused'
+  remark: 'the message was rejected'
 }
 
-/** Returns the refusal of one message, as gateways get it. */
+/** Returns the rejection of one message, as gateways get it. */
 function told(
   at: number,
   { code, remark, setting }: SendRefusal
@@ -285,7 +285,7 @@ class GatewayRequest {
       if (typeof outcome === 'string') return this.#path.answers.refused(outcome, Version.V5_0_0)
       if (!(await outcome)) return this.#path.answers.refused('busy', Version.V5_0_0)
     } else {
-      // The same message might be accepted now, or refused, unlike then.
+      // The same message might be accepted now, or rejected, unlike then.
       const { refused } = storedRequest(broker.store.tables, gateway)
       const reasons = new Map(answer.refused.map(refusal => [refusal.at, refusal]))
       answer.refused = refused.map(at => reasons.get(at) ?? told(at, REFUSED_BEFORE))

@@ -53,7 +53,7 @@ export class Rooms {
   }
 }
 
-/** Returns whether gateways have to refuse new sessions and subscriptions that last. */
+/** Returns whether gateways have to reject new sessions and subscriptions that last. */
 export function isFullOfSessions(tables: StoreTables): boolean {
   return tables.valueShares(GATEWAY_SPACE).total > SESSIONS_LENGTH_MAX
 }

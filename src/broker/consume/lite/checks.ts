@@ -13,7 +13,7 @@ import { liteGroupOf } from './liteGroup.ts'
 const LATE_MS = 500
 
 /**
- * Returns the answer that refuses a POP_LITE_MESSAGE, checked in the order of
+ * Returns the answer that rejects a POP_LITE_MESSAGE, checked in the order of
  * `PopLiteMessageProcessor`; null if it may be read.
  */
 export function checkLitePop(

@@ -29,7 +29,7 @@ export async function queueInFlight(
   const place = Number(requiredText(extFields, 'extraInfo').split(' ')[POSITION_FIELD])
   const bytes = Number.isSafeInteger(place) ? await broker.store.lookups.messageAt(place) : null
   const message = bytes === null ? null : decodeStoredMessage(bytes)
-  // The client chose the position, and refusals name the queue.
+  // The client chose the position, and rejections name the queue.
   const named =
     message?.topic === topic ? message.properties.get(MessageProperty.LITE_TOPIC) : undefined
   return named === undefined ? null : { group, topic: lightQueueOf(topic, named), queueId: 0 }

@@ -69,7 +69,7 @@ export class LiteSubscriptions {
     return response(ResponseCode.SUCCESS)
   }
 
-  /** Resolves to the answer that refuses the change, null if it is made. */
+  /** Resolves to the answer that rejects the change, null if it is made. */
   async #apply(
     change: LiteSubscription,
     caller: Caller,

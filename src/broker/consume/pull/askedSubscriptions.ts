@@ -73,7 +73,7 @@ export class AskedSubscriptions {
       const subscription = subscriptionSet.find(({ topic }) => topic === pull.topic)
       if (subscription !== undefined) this.#keep(key, subscription)
     } catch {
-      // Without an answer the pull is refused, as RocketMQ does at once.
+      // Without an answer the pull is rejected, as RocketMQ does at once.
     } finally {
       this.#asking.delete(key)
     }

@@ -56,7 +56,7 @@ export class PullChecks {
     this.#asked = asked
   }
 
-  /** Returns the answer that refuses the pull; null if it may be read. */
+  /** Returns the answer that rejects the pull; null if it may be read. */
   check(pull: Pull): RemotingCommand | null {
     const { config, groups, topics } = this.#broker
     const host = config.settings.publicHost
@@ -98,7 +98,7 @@ export class PullChecks {
     return this.#filter(pull, group)
   }
 
-  /** Sets the filter. Returns null, or the answer that refuses. */
+  /** Sets the filter. Returns null, or the answer that rejects. */
   #filter(pull: Pull, group: GroupSettings): RemotingCommand | null {
     pull.tagHashes = null
     pull.filter = null
@@ -116,7 +116,7 @@ export class PullChecks {
     return refused
   }
 
-  /** Refuses consumers that pull by themselves if the settings say so, as RocketMQ 5.3 does. */
+  /** Rejects consumers that pull by themselves if the settings say so, as RocketMQ 5.3 does. */
   #rejected(pull: Pull): RemotingCommand | null {
     if (!this.#broker.config.values.rejectPullConsumerEnable || isSystemGroup(pull.group))
       return null
@@ -152,7 +152,7 @@ export class PullChecks {
   }
 
   /**
-   * Serves a consumer whose last heartbeat is missing by its own subscription. Refuses the pull and
+   * Serves a consumer whose last heartbeat is missing by its own subscription. Rejects the pull and
    * sets `unheard` if that is unknown.
    */
   #unheard(
@@ -248,7 +248,7 @@ export class PullChecks {
 
 const CLASS_FILTER = 'class'
 
-/** Returns RocketMQ's refusal of a pull whose consumer's last heartbeat is missing. */
+/** Returns RocketMQ's rejection of a pull whose consumer's last heartbeat is missing. */
 function notHeard(
   consumers: ConsumerGroup | undefined,
   subscription: Subscription | undefined

@@ -39,7 +39,7 @@ export class Pace {
   }
 
   /**
-   * Returns a wait for a refused message that no other one was told, so that a backlog comes back
+   * Returns a wait for a rejected message that no other one was told, so that a backlog comes back
    * at the rate. It is advice, not a permit. A message that returns a little early joins the short
    * line, not the end of the backlog.
    */

@@ -121,7 +121,7 @@ export class DueWork<T> {
 
   /**
    * Appends what becomes of the first items, as many as one entry takes, without waiting for the
-   * commit. Resolves to their number, or to why the log refuses them. A message that the log can
+   * commit. Resolves to their number, or to why the log rejects them. A message that the log can
    * never take is dropped: it would hold up the others.
    */
   async deliver(job: DueJob<T>, items: readonly T[]): Promise<number | AppendRefusal> {

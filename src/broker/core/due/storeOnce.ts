@@ -38,7 +38,7 @@ export interface StoreOnceOptions {
  * retry delivers them twice. Without messages the mark alone is stored. Copies of messages whose
  * topic was deleted are dropped, and reported as lost (R-P3).
  *
- * Returns why the log refused them, or a promise: true when the entry is applied, false if it never
+ * Returns why the log rejected them, or a promise: true when the entry is applied, false if it never
  * reached the log. After any other failure the entry may still be committed, and it will be as long
  * as this node leads. Appending it again would deliver twice, so the mark itself is waited for. The
  * promise rejects with NotLeaderError if the leadership ends first.

@@ -23,7 +23,7 @@ export class FairLimit {
   readonly #options: FairLimitOptions
   readonly #throttle: LogThrottle
   readonly #logger: Logger
-  /** Refusals since the start. */
+  /** Rejections since the start. */
   refusals = 0
 
   constructor(options: FairLimitOptions, clock: Clock, logger: Logger) {

@@ -85,7 +85,7 @@ export class MemberLinks {
       const proof = membershipProof(memberKeyOf(this.#store), address, challengeOf(asked), null)
       const { code, remark } = await connection.invoke(introduce(proof, null), OPEN_TIMEOUT_MS)
       if (code !== ResponseCode.SUCCESS)
-        throw new Error(`${address} refuses this member: ${remark}`)
+        throw new Error(`${address} rejects this member: ${remark}`)
       return { connection, oldKey: null }
     } catch (error) {
       connection.close('not accepted as a member')

@@ -84,7 +84,7 @@ export const heartbeat: Handler<MetadataContext> = {
         taken.push(consumer)
     await Promise.all(taken.map(consumer => makeGroup(consumer, broker)))
     if (refused > 0) {
-      broker.logger.warn('Heartbeat refused: a limit is reached', {
+      broker.logger.warn('Heartbeat rejected: a limit is reached', {
         clientId,
         address: caller.address,
         groups: refused,
@@ -92,7 +92,7 @@ export const heartbeat: Handler<MetadataContext> = {
       })
       return response(
         ResponseCode.SYSTEM_ERROR,
-        `${refused} groups of this heartbeat were refused: ${reason}`
+        `${refused} groups of this heartbeat were rejected: ${reason}`
       )
     }
     return response(ResponseCode.SUCCESS)

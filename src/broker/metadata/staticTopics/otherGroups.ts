@@ -18,7 +18,7 @@ const FAILURE_KEPT_MS = 1_000
 const NAME_SERVER_TIMEOUT_MS = 3_000
 /** Pause before another attempt to reach a group, ms. */
 const RETRY_MS = 50
-/** Most requests under way to other groups; more are refused as busy. */
+/** Most requests under way to other groups; more are rejected as busy. */
 const REQUESTS_MAX = 10_000
 
 export interface AskOptions {

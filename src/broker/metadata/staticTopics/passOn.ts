@@ -21,7 +21,7 @@ const PASSED_ON = 'passed on for generation '
 
 /**
  * Passes a client's request on to the group that leads its logical queue: clients notice only with
- * their next look at the route that a queue has moved. RocketMQ refuses it, and sends fail until
+ * their next look at the route that a queue has moved. RocketMQ rejects it, and sends fail until
  * then. Each hop needs a newer generation, so a request never turns in a circle.
  */
 export async function passOn(
@@ -84,7 +84,7 @@ export function textsOf(
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]))
 }
 
-/** Refuses a queue id that the topic does not have, or that this group never heard of. */
+/** Rejects a queue id that the topic does not have, or that this group never heard of. */
 export function unknownQueue(
   { topicName }: StaticTopic,
   queueId: number,

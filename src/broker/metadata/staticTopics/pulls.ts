@@ -101,7 +101,7 @@ export class StaticPulls {
     const fields = { queueOffset: offset, sysFlag: kept, suspendTimeoutMillis: holdMs }
     const answer = await askSegment(request, part.segment, fields, this.#broker)
     const nextBeginOffset = optionalLong(answer.extFields, 'nextBeginOffset')
-    // Refusals have no positions.
+    // Rejections have no positions.
     if (nextBeginOffset === null) return answer
     const minOffset = optionalLong(answer.extFields, 'minOffset') ?? 0
     let maxOffset = optionalLong(answer.extFields, 'maxOffset') ?? 0

@@ -71,7 +71,7 @@ export class CompactedIntake {
   }
 
   /**
-   * Returns why the scanned message is refused, or null. Marks one without a body as tombstone.
+   * Returns why the scanned message is rejected, or null. Marks one without a body as tombstone.
    * `waits`: it is delayed, timed or transactional.
    */
   refusal(

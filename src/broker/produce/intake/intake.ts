@@ -75,7 +75,7 @@ export interface MessageHead {
  * The way of every new message into the log, whoever sends it: its topic is found or made, its
  * properties are scanned and checked, and its stored form is built.
  *
- *   find or make ──▶ refusal ──▶ scan ──▶ check: refusal, or `place` ──▶ input ──▶ Store.append
+ *   find or make ──▶ rejection ──▶ scan ──▶ check: rejection, or `place` ──▶ input ──▶ Store.append
  *
  * One message at a time, from `scan` to `input`. Nothing of it is allocated for a message that is
  * neither delayed nor transactional.
@@ -239,7 +239,7 @@ export class Intake {
   }
 
   /**
-   * Checks the scanned message. Returns why it is refused; else null, and `place` says where it is
+   * Checks the scanned message. Returns why it is rejected; else null, and `place` says where it is
    * stored. `isHalf`: it is the first part of a transaction.
    */
   check(
@@ -338,7 +338,7 @@ export class Intake {
     return kept | bornBit | tagsBit | this.#storeHostBit
   }
 
-  /** Refuses an invalid delay. RocketMQ does so with the exception's message. */
+  /** Rejects an invalid delay. RocketMQ does so with the exception's message. */
   #badDelay(): SendRefusal {
     const levels = this.#broker.config.settings.delayLevelsMs.length
     return {

@@ -45,7 +45,7 @@ export class LightNames {
   /**
    * Writes INNER_MULTI_DISPATCH of the scanned message: its lite topic's queue (as RocketMQ's
    * `SendMessageProcessor`), or what the client named. Returns the place of the value if light
-   * queues are in it, -1 if not, or the reason to refuse the message.
+   * queues are in it, -1 if not, or the reason to reject the message.
    */
   name(scan: PropertyScan, topic: TopicSettings): number | SendRefusal {
     if (scan.isLite && isLiteParent(topic)) return this.#nameLite(scan, topic.topicName)

@@ -5,7 +5,7 @@ import type { SendRefusal } from '../intake/index.ts'
 /** Longest key of a repeating job or for deduplication, characters. */
 const KEY_LENGTH_MAX = 512
 
-/** Returns a refusal after which clients do not try again. */
+/** Returns a rejection after which clients do not try again. */
 export function illegal(remark: string): SendRefusal {
   return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }

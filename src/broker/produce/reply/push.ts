@@ -45,7 +45,7 @@ async function pushHere(broker: Needs, clientId: string, push: Push): Promise<Pu
   try {
     const answer = await client.connection.invoke(command, pushTimeoutMs)
     if (answer.code === ResponseCode.SUCCESS) return 'pushed'
-    broker.logger.debug('A client refused a reply', { clientId, code: answer.code })
+    broker.logger.debug('A client rejected a reply', { clientId, code: answer.code })
   } catch (error) {
     const reason = reasonOf(error)
     broker.logger.debug('A reply did not reach its client', { clientId, reason })

@@ -79,7 +79,7 @@ export class SendAnswers {
     return this.error(ResponseCode.MESSAGE_ILLEGAL, remark)
   }
 
-  /** Answers a refused message. `version` is the client's. */
+  /** Answers a rejected message. `version` is the client's. */
   refusal(refusal: SendRefusal, version: number): RemotingCommand {
     if (refusal === ILLEGAL) return this.illegal()
     const { code, remark } = refusal
@@ -91,7 +91,7 @@ export class SendAnswers {
   }
 
   /**
-   * Returns the answer to a refused append. `notLeader` is not answered: such a request is
+   * Returns the answer to a rejected append. `notLeader` is not answered: such a request is
    * forwarded.
    */
   refused(reason: AppendRefusal, version: number): RemotingCommand {

@@ -35,7 +35,7 @@ const EMPTY = Buffer.alloc(0)
 
 /**
  * Handlers of SEND_MESSAGE (10), SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320) for everything
- * that the hot path leaves: new topics, retry topics, static topics, forwarded sends, refusals.
+ * that the hot path leaves: new topics, retry topics, static topics, forwarded sends, rejections.
  */
 export function sendHandlers(path: SendPath): Handler<ProduceContext>[] {
   const codes = [

@@ -128,7 +128,7 @@ function immunityOf({ stored }: HalfMessage, timeOutMs: number): number | null {
   return seconds === -1 ? timeOutMs : seconds * 1_000
 }
 
-/** Maps the refusals of the store as RocketMQ's `EndTransactionProcessor` does. */
+/** Maps the rejections of the store as RocketMQ's `EndTransactionProcessor` does. */
 function refused(reason: AppendRefusal): RemotingCommand {
   switch (reason) {
     case 'busy':

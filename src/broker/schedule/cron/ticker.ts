@@ -30,7 +30,7 @@ type Needs = Pick<
 const TICKS_MAX = 64
 /** Overdue ticks of a job that are made up for. Further ones are skipped. */
 const MISSED_MAX = 100
-/** A job whose topic refuses its tick is tried again after so long, ms. */
+/** A job whose topic rejects its tick is tried again after so long, ms. */
 const AGAIN_MS = 10_000
 const SLEEP_MS_MAX = 500
 /** The queue is filled anew when it holds this many more entries than there are jobs. */
@@ -59,7 +59,7 @@ export class Ticker {
   readonly #due = new DueQueue<string>()
   /** Ticks in a row after which the next one was due already, by job. */
   readonly #missed = new Map<string, number>()
-  /** Jobs whose last tick was refused. */
+  /** Jobs whose last tick was rejected. */
   readonly #refused = new Set<string>()
   /** Latest time of day since the last review of the plans, ms. */
   #latestMs: number
@@ -101,7 +101,7 @@ export class Ticker {
   /**
    * Adds or replaces a job. Resolves to the time of its next tick; null unless `admits` allows the
    * weight that its owner gains. Rejects with NotLeaderError, ScheduleError, or Error if the log
-   * refuses it.
+   * rejects it.
    */
   put(job: JobDefinition, admits: (weight: number) => boolean): Promise<number | null> {
     return this.#work.alone(async () => {
@@ -258,7 +258,7 @@ export class Ticker {
       } catch (error) {
         const fields = { job: name, reason: reasonOf(error) }
         if (!this.#refused.has(name))
-          this.#broker.logger.warn('Repeating job waits: its tick is refused', fields)
+          this.#broker.logger.warn('Repeating job waits: its tick is rejected', fields)
         this.#refused.add(name)
         return 'skip'
       }

@@ -7,7 +7,7 @@ const ROCKSDB_TIMELINE = 'R'
 
 /**
  * SWITCH_TIMER_ENGINE (5001, 5.5). Timed messages have one engine here, in the place of RocketMQ's
- * time wheel; the other one is refused in the words of a broker that was started without it.
+ * time wheel; the other one is rejected in the words of a broker that was started without it.
  */
 export const switchTimerEngine: Handler<ScheduleContext> = {
   code: RequestCode.SWITCH_TIMER_ENGINE,

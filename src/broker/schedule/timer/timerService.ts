@@ -60,7 +60,7 @@ export class TimerService {
   /**
    * Stores the first of these messages anew at the log's end, where they go on waiting, as many as
    * one entry takes. Resolves to their number, including those that no longer wait. Rejects with
-   * NotLeaderError, or Error if the log refuses them.
+   * NotLeaderError, or Error if the log rejects them.
    */
   carry(timers: readonly TimerRef[]): Promise<number> {
     return this.#alone(async deliveries => {

@@ -193,6 +193,6 @@ export class AccessControl implements Accounts {
     const figures = { accounts: accounts.size, whiteAddresses: whiteAddresses.length }
     if (accounts.size + whiteAddresses.length > 0)
       this.#logger.info('Access control is in effect', figures)
-    else this.#logger.warn('Access control has no accounts: all clients are refused', figures)
+    else this.#logger.warn('Access control has no accounts: all clients are rejected', figures)
   }
 }

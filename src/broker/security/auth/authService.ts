@@ -176,7 +176,7 @@ export class AuthService implements Accounts {
         await this.putUser(username, () => ({ username, password, userType: 'Super' }))
     const { authenticationEnabled, authorizationEnabled } = this.#config.values
     if ((authenticationEnabled || authorizationEnabled) && this.users('').length === 0)
-      this.#logger.warn('There are no users: all clients are refused; set initAuthenticationUser')
+      this.#logger.warn('There are no users: all clients are rejected; set initAuthenticationUser')
   }
 
   async #put(command: PutValue): Promise<void> {

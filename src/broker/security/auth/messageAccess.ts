@@ -9,7 +9,7 @@ import {
 import type { Store } from '../../../store/index.ts'
 
 /**
- * Resolves to the answer that refuses the sender a message that it named by its position; null if
+ * Resolves to the answer that rejects the sender a message that it named by its position; null if
  * it may have it. `needsOf` gets the topic to which the message was sent.
  */
 export async function messageRefusal(
