@@ -1,7 +1,7 @@
 /**
- * Chooses object names, so that no name of a part is written twice (R-H9). An upload that has timed
- * out may still be open in the store. When it ends, some stores delete or cut the object of that
- * name, although a later upload has completed it.
+ * Chooses object names so that no part name is written twice (R-H9). A timed-out upload may still
+ * be open in the object store. When it ends, some stores delete or truncate the object of that
+ * name, even if a later upload has completed it.
  */
 import type { HistoryHost, StoredSegment } from '../store/parts.ts'
 import { PART_BYTES, type Range } from './layout.ts'
@@ -34,7 +34,9 @@ export class SegmentAttempts {
     return this.#used[this.#indexOf(part)]!
   }
 
-  /** Returns whether nobody else knows the last attempt, so that its objects may be removed. */
+  /**
+   * Returns whether only this member knows the last attempt, so that its objects may be removed.
+   */
   isDisposable(part: Range): boolean {
     return this.#private.has(this.#indexOf(part))
   }
@@ -82,7 +84,7 @@ export class Attempts {
     this.#untouched = null
   }
 
-  /** Called when this leader has recorded a segment or a folder. Nobody has gone beyond it. */
+  /** Called when this leader has recorded a segment or a folder. No leader has uploaded past it. */
   advance(): void {
     const { head } = this.#host.tables.history
     this.#current = null
@@ -95,7 +97,7 @@ export class Attempts {
     if (this.#current?.key === key && this.#current.stored === stored) return this.#current.attempts
     const isUntouched = this.#untouched === key
     if (isUntouched) this.#untouched = null
-    // An older member would ignore the record of a repair for good, so all must be known.
+    // An older member would permanently ignore a repair record, so all versions must be known.
     const draw = (): number => this.draw(stored === null)
     const attempts = new SegmentAttempts(first, stored?.attempts ?? [], isUntouched, draw)
     this.#current = { key, stored, attempts }

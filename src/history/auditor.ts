@@ -1,7 +1,7 @@
 /**
- * Finds objects that the bucket has lost since their upload, on the leader (R-H12). It reads whole
- * segments back before they leave the disks, and walks through the sizes of all objects in the
- * background. The uploader replaces what the disk still has.
+ * Runs on the leader and detects objects that the bucket has lost since their upload (R-H12). It
+ * reads whole segments back before they are deleted locally, and scans the sizes of all objects in
+ * the background. The uploader replaces lost objects that are still on disk.
  */
 import { crc32 } from 'node:zlib'
 import { atMostAwake, reasonOf } from '../platform/index.ts'
@@ -30,11 +30,11 @@ import {
   sumsName
 } from './layout.ts'
 
-/** Pause between two walks, ms. A walk takes one part a second. */
+/** Pause between two scans, ms. A scan checks one part per second. */
 const REST_MS = 30_000
-/** Retention waits so long for a verification that it has started, ms. */
+/** How long retention waits for a verification that it has started, ms. */
 const TRIM_WAIT_MS = 3_000
-/** Full disks wait so long for the verification of a segment, ms. */
+/** How long a full disk waits for the verification of a segment, ms. */
 const STALLED_MS = 60_000
 /** An older verification no longer counts, ms. */
 const STALE_MS = 3_600_000
@@ -50,7 +50,7 @@ interface Lost {
   readonly isDeep: boolean
 }
 
-/** The verification of segments that are to leave the disks. */
+/** The verification of segments that are about to be deleted locally. */
 interface Run {
   position: number
   /** Monotonic time at which `position` was reached, ms. */
@@ -186,7 +186,7 @@ export class Auditor implements TrimVerifier {
     if (!this.#lost.has(position)) await this.#check(segment, position, false)
   }
 
-  /** Notices objects that the operator has put back. */
+  /** Detects objects that the operator has restored. */
   async #checkLostAgain(): Promise<void> {
     this.#stillLost()
     const [oldest] = this.#lost
@@ -217,7 +217,7 @@ export class Auditor implements TrimVerifier {
     } else {
       const { name, first, end } = this.#pointParts.parts.pop()!
       reason = await damageOf(target, name, end - first)
-      // The parts of a sealed segment replace its pieces.
+      // The parts of a sealed segment replace its chunks.
       if (name.startsWith('log/') && tables.history.segmentAt(first)?.folder === folder)
         reason = null
     }
@@ -226,13 +226,16 @@ export class Auditor implements TrimVerifier {
     this.#dueMs.point = this.#nowMs + REST_MS
     if (reason === null || point !== tables.history.head?.point || point === this.lostPoint) return
     this.lostPoint = point
-    logger.warn('The last point of the history cannot be restored; writing another', { reason })
+    logger.warn(
+      'LMQ2001: The last restore point in tiered storage is unusable; writing a new one',
+      { reason }
+    )
   }
 
   /** Resolves to whether a part is intact, and remembers if not. Rejects if the bucket fails. */
   async #check(segment: StoredSegment, first: number, isDeep: boolean): Promise<boolean> {
     const look = (): Promise<string | null> => this.#damageOf(segment, first, isDeep)
-    // One bad response is no lost object.
+    // One bad response does not prove that the object is lost.
     const isIntact = (await look().catch(reasonOf)) === null
     const reason = isIntact
       ? null
@@ -249,7 +252,10 @@ export class Auditor implements TrimVerifier {
     const isOnDisk = this.#isOnDisk(segment)
     if (this.#lost.size >= LOST_MAX && !(isOnDisk && this.#lost.size < 2 * LOST_MAX)) return false
     this.#lost.set(first, { segment, reason, isDeep })
-    this.#host.logger.error('The bucket has lost an object of the history', { reason, isOnDisk })
+    this.#host.logger.error('LMQ2002: An object in tiered storage is missing or damaged', {
+      reason,
+      isOnDisk
+    })
     return false
   }
 
@@ -282,7 +288,7 @@ export class Auditor implements TrimVerifier {
     }
   }
 
-  /** Forgets parts whose segments have expired or were stored again, and returns the others. */
+  /** Evicts parts whose segments have expired or were uploaded again, and returns the others. */
   #stillLost(): Lost[] {
     for (const [first, { segment }] of this.#lost)
       if (this.#host.tables.history.segmentAt(first) !== segment) this.#lost.delete(first)

@@ -1,7 +1,7 @@
 /**
- * Builds queues and key index for the history on a member whose log came with a snapshot or from a
- * restore. It reads the bucket once, newest part first, and puts the units before the queues' first
- * ones. Until then readers of those units are told to try again (R-H7).
+ * Builds the consume queues and the key index for tiered storage on a member whose log came from a
+ * snapshot or a restore. It reads the bucket once, newest part first, and prepends the units to the
+ * queues. Until then, reads of those units fail with a retriable error (R-H7).
  *
  *    start ────────── unindexed.before ──────────────────────────▶ log
  *          to be read      ◀── moves      in queues and key index
@@ -67,7 +67,7 @@ export class Backfill {
     this.#isStopped = true
   }
 
-  /** Resolves to whether more is left. */
+  /** Resolves to whether more work remains. */
   async step(): Promise<boolean> {
     const { tables, unindexed, machine, checkpoints, index, logger } = this.#host
     const { before } = unindexed
@@ -75,7 +75,7 @@ export class Backfill {
     const segment = tables.history.segments.findLast(({ firstPosition }) => firstPosition < before)
     if (segment === undefined) return await this.#finish()
     if (!this.#hasBegun)
-      logger.info('Indexing the history in the bucket', { bytes: before - tables.keptFrom(0) })
+      logger.info('Indexing tiered storage', { bytes: before - tables.keptFrom(0) })
     this.#hasBegun = true
     const stored = { first: segment.firstPosition, end: tables.history.endOf(segment) }
     const range = sliceAt(stored, Math.min(before, stored.end) - 1, STEP_BYTES)
@@ -87,7 +87,7 @@ export class Backfill {
         this.#mustGoOn()
         await this.#prepend(queue, units, range, changes)
       }
-      // 0 would say that it is complete. No message starts there.
+      // 0 would mean that indexing is complete. No message starts at position 0.
       unindexed.before = Math.max(1, range.first)
       changes.push(encodeNumber('unindexed', unindexed.before))
     })
@@ -115,7 +115,9 @@ export class Backfill {
       if (unit >= queue.minOffset) return
       const units = found.get(queue) ?? new Units(unit)
       if (units.end !== unit)
-        throw new Error(`queue ${queue.topic}/${queue.queueId}: the history lacks ${units.end}`)
+        throw new Error(
+          `queue ${queue.topic}/${queue.queueId}: tiered storage lacks unit ${units.end}`
+        )
       found.set(queue, units)
       units.add(physicalOffset, view.size, tagsCodeOf(view, queue, delayLevelsMs))
     }
@@ -139,7 +141,9 @@ export class Backfill {
     while (isWanted() && units.end < queue.minOffset) {
       const position = tables.history.gapFrom(range.end)
       if (position < 0)
-        throw new Error(`queue ${queue.topic}/${queue.queueId}: the history lacks ${units.end}`)
+        throw new Error(
+          `queue ${queue.topic}/${queue.queueId}: tiered storage lacks unit ${units.end}`
+        )
       const lost = new Units(Math.max(units.end, queue.minOffset - GAP_UNITS_MAX))
       while (lost.end < queue.minOffset) lost.add(position, 0, 0)
       await prependUnits(this.#host, queue, lost, changes, isWanted)
@@ -157,7 +161,7 @@ export class Backfill {
       unindexed.before = 0
       changes.push(encodeNumber('unindexed', 0))
     })
-    if (this.#hasBegun) logger.info('The history is indexed')
+    if (this.#hasBegun) logger.info('Tiered storage is indexed')
     return false
   }
 

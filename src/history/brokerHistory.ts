@@ -7,7 +7,7 @@ import type { S3Options } from './s3Client.ts'
 
 const MINUTE_MS = 60_000
 
-/** Returns the history of a broker with `historyBucket`. */
+/** Returns the tiered storage of a broker that has `historyBucket` set. */
 export function brokerHistory(config: LiveConfig, clock: Clock): OpenHistory {
   const { settings, values } = config
   return historyIn({
@@ -20,7 +20,7 @@ export function brokerHistory(config: LiveConfig, clock: Clock): OpenHistory {
   })
 }
 
-/** Returns the way to the bucket of a broker that has one. */
+/** Returns the connection options for a broker's bucket. */
 export function bucketOptions({ settings, values }: LiveConfig, clock: Clock): S3Options {
   return {
     clock,

@@ -1,8 +1,8 @@
-/** The object store as a history needs it. */
+/** The object store interface that tiered storage needs. */
 import type { BackupTarget } from '../store/index.ts'
 import { isMissing, type RequestCounts } from '../store/parts.ts'
 
-/** Names are relative to the place that the operator chose. */
+/** Names are relative to the location that the operator configured. */
 export interface Bucket {
   /** Returns the first `max` names after `after` in a folder, ascending. Some may be missing. */
   list(folder: string, page?: { readonly after?: string; readonly max: number }): Promise<string[]>
@@ -19,7 +19,7 @@ export interface Bucket {
   remove(name: string): Promise<void>
   /** Returns whether a removal has shown that the bucket keeps versions. */
   isVersioned?(): boolean
-  /** Rejects the calls that are under way, and all later ones. */
+  /** Rejects the calls in flight, and all later ones. */
   close(): void
 }
 
@@ -28,7 +28,7 @@ export const NOT_ENCRYPTED = 'NotEncrypted'
 
 export class BucketError extends Error {
   override readonly name = 'BucketError'
-  /** HTTP status; 0 without an answer. */
+  /** HTTP status; 0 if there was no response. */
   readonly status: number
   /** S3's error code, or `NOT_ENCRYPTED`; empty without one. */
   readonly code: string
@@ -73,7 +73,7 @@ export function counted(bucket: Bucket, counts: Map<string, RequestCounts>): Buc
       sum.bytes += bytesOf(result)
       return result
     } catch (error) {
-      // Uploads ask for objects that they expect to be missing.
+      // Uploads request objects that they expect to be missing.
       if (isMissing(error)) sum.done += 1
       else sum.failed += 1
       throw error

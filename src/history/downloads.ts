@@ -13,9 +13,9 @@ import {
   sumsName
 } from './layout.ts'
 
-/** Requests at once. */
+/** Maximum number of concurrent requests. */
 export const DOWNLOADS_MAX = 16
-/** Downloads that wait, for consumers and for lookups each. */
+/** Maximum number of queued downloads, for consumers and for lookups each. */
 const WAITING_MAX = 256
 /** Corresponds to 16 GiB of the log. */
 const SUMS_MAX = 1024
@@ -32,7 +32,7 @@ export class Downloads {
   readonly #platform: Pick<Platform, 'blocks' | 'clock'>
   readonly #bucket: Bucket
   readonly #sums = new BoundedMap<string, Promise<Sums>>(SUMS_MAX)
-  /** The two take turns, so a flood of lookups stops no consumer. */
+  /** The two queues are served round robin, so a flood of lookups cannot starve consumers. */
   readonly #waiting: Record<Purpose, (() => void)[]> = { consume: [], lookUp: [] }
   #turn: Purpose = 'consume'
   #running = 0
@@ -44,7 +44,7 @@ export class Downloads {
     this.#bucket = bucket
   }
 
-  /** Whether too many downloads wait for another one to be added. */
+  /** Whether too many downloads are queued to accept another. */
   isCrowded(purpose: Purpose): boolean {
     return this.#waiting[purpose].length + this.#delayed[purpose] >= WAITING_MAX
   }
@@ -72,7 +72,10 @@ export class Downloads {
     }
   }
 
-  /** Leaves the memory of a failure to the garbage collector: a request may still write to it. */
+  /**
+   * After a failure, leaves the buffers to the garbage collector: a request may still write to
+   * them.
+   */
   async #verified(places: readonly Place[]): Promise<Buffer[]> {
     const { blocks, clock } = this.#platform
     const { segment, part, first } = places[0]!

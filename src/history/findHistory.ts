@@ -3,8 +3,8 @@ import { readIfThere, readManifest, readPoints } from '../store/parts.ts'
 import { LATEST_HISTORY, MARKERS } from './layout.ts'
 
 /**
- * Returns the folder from which a group is restored: that of its backups, unless a history is newer
- * and they do not reach `untilMs`. Rejects with a sentence if several logs have the group's name.
+ * Returns the folder from which a group is restored: that of its backups, unless tiered storage is
+ * newer and the backups do not reach `untilMs`. Rejects if several logs have the group's name.
  */
 export async function folderToRestore(
   group: string,
@@ -15,7 +15,7 @@ export async function folderToRestore(
   const backup = (await readPoints(target)).at(-1)
   if (backup !== undefined && untilMs !== null && untilMs <= backup.timeMs) return group
   const found: { folder: string; text: string; logId: () => Promise<string> }[] = []
-  // R-H10: the listing may lack the newest history.
+  // R-H10: the listing may omit the newest folder.
   const newest = String((await readIfThere(target, LATEST_HISTORY)) ?? '').match(/^\w+$/m) ?? []
   for (const id of new Set([...(await target.list(MARKERS)), ...newest])) {
     const folder = `${group}/${id}`
@@ -36,5 +36,5 @@ export async function folderToRestore(
     return first.folder
   const texts = found.map(({ text }) => text)
   if (backup !== undefined) texts.push(`or take the older backup with -t ${backup.timeMs}`)
-  throw new Error(`name one of these histories with -g: ${texts.join('; ')}`)
+  throw new Error(`select one of these tiered storage folders with -g: ${texts.join('; ')}`)
 }

@@ -1,13 +1,13 @@
 /**
- * Content of a history's folder, `<group>/<id>`. It is a backup target
+ * Layout of a tiered storage folder, `<group>/<id>`. It is a backup target
  * (store/backup/backupFiles.ts) with two additions:
  *
- *    log/<position>-<bytes>    sealed segments are cut every 16 MiB and filled up with zeros, so
+ *    log/<position>-<bytes>    sealed segments are split every 16 MiB and padded with zeros, so
  *                              the bytes of a part follow from the log alone (R-H3)
  *    sums/<position>           checksums of such a part; written after it
  *
  * Both names end with `-<attempt>` unless that is 0 (R-H9). `<group>/histories/<id>` marks each
- * folder, and `<group>/latest/history` has the id of the newest one. Checksums, big-endian:
+ * folder, and `<group>/latest/history` contains the id of the newest one. Checksums, big-endian:
  *
  *    0  u32  crc      over the rest, continued from that of the object's name
  *    4  f64  entry    position of the entry with the part's first byte, or of the segment's end
@@ -19,7 +19,7 @@ import { logPart, nameOf, PART_BYTES, type StoredSegment, withAttempt } from '..
 export { PART_BYTES }
 /** Unit of reads. */
 export const BLOCK_BYTES = 1024 * 1024
-/** Folder of a group with a marker for each of its histories. */
+/** Folder that contains a marker object for each of a group's tiered storage folders. */
 export const MARKERS = 'histories'
 export const LATEST_HISTORY = 'latest/history'
 const CRCS_AT = 12

@@ -1,10 +1,10 @@
-/** Cuts committed entries into parts. The log verifies each entry that it reads. */
+/** Splits committed entries into parts. The log verifies each entry that it reads. */
 import { crc32 } from 'node:zlib'
 import { type Clock, endOfTurn } from '../platform/index.ts'
 import { type Entry, encodeBlank, type LogReader } from '../raft/index.ts'
 import { BLOCK_BYTES, PART_BYTES, type Range, type Sums, sliceAt } from './layout.ts'
 
-/** Small, because the entries are verified and copied in one turn of the event loop. */
+/** Small, because the entries are verified and copied in one event loop tick. */
 const READ_BYTES = 256 * 1024
 
 export interface Part extends Range, Sums {

@@ -13,13 +13,13 @@ import { Uploader, type UploadSettings } from './uploader.ts'
 export interface HistoryOptions extends UploadSettings {
   /** Memory for blocks that were read from the bucket, bytes. */
   readonly cacheBytes: number
-  /** Returns the limit of consumers' downloads beside sends (pace.ts); 0 or absent for none. */
+  /** Returns the download limit for consumers while producers are active; 0 or absent for none. */
   readBytesPerSecond?: () => number
   /** Called for each opening of the store, which closes the bucket when it stops. */
   openBucket(): Bucket
 }
 
-/** Returns the store's `openHistory` option. */
+/** Returns the store's `openTieredStore` option. */
 export function historyIn(options: HistoryOptions): OpenHistory {
   return host => {
     const { logger, tables } = host
@@ -39,19 +39,19 @@ export function historyIn(options: HistoryOptions): OpenHistory {
     const uploader = new Uploader(host, bucket, options, { probe, auditor })
     const remover = new Remover(host, bucket)
     const backfill = new Backfill(host)
-    const upload = new RetryingTask({ clock, logger }, 'The upload of the history', () =>
+    const upload = new RetryingTask({ clock, logger }, 'Upload to tiered storage', () =>
       uploader.step()
     )
-    const removal = new RetryingTask({ clock, logger }, 'The removal of old objects', () =>
+    const removal = new RetryingTask({ clock, logger }, 'Removal of expired objects', () =>
       remover.step()
     )
-    const indexing = new RetryingTask({ clock, logger }, 'Indexing the history', () =>
+    const indexing = new RetryingTask({ clock, logger }, 'Indexing of tiered storage', () =>
       backfill.step()
     )
-    const probing = new RetryingTask({ clock, logger }, "The probe of the history's store", () =>
+    const probing = new RetryingTask({ clock, logger }, 'Probe of the object store', () =>
       probe.step()
     )
-    const audit = new RetryingTask({ clock, logger }, "The check of the history's objects", () =>
+    const audit = new RetryingTask({ clock, logger }, 'Audit of tiered storage', () =>
       auditor.step()
     )
     // The store may be stopped while it starts.

@@ -1,15 +1,15 @@
 /**
- * Gives sends precedence over consumers of the history. A consumer that is far behind takes all the
- * CPU that it gets, so a leader that takes sends spaces its downloads.
+ * Gives sends priority over consumers of tiered storage. A consumer that lags far behind uses all
+ * the CPU it can get, so a leader rate-limits its downloads while it accepts sends.
  */
 import type { HistoryHost } from '../store/parts.ts'
 
-/** With fewer sends than this no download waits. */
+/** Below this send rate, downloads are not limited. */
 const SENDS_PER_SECOND_MIN = 50
 const SAMPLE_MS = 250
-/** Each consumer may read so many times as fast as the log grows, or it would never catch up. */
+/** Each consumer may read this many times as fast as the log grows, or it would never catch up. */
 const CATCH_UP = 2
-/** No download is put off for longer, so that its pull is answered in time, ms. */
+/** Maximum delay of a download, so that its pull gets a response in time, ms. */
 const DELAY_MS_MAX = 1_000
 
 export type PaceHost = Pick<HistoryHost, 'counters' | 'node' | 'platform'>
@@ -29,14 +29,14 @@ export class DownloadPace {
     this.#sample = { atMs: host.platform.clock.monotonicMs(), messages: 0, bytes: 0 }
   }
 
-  /** Whether a consumer is held to the limit now, so that it needs little ahead. */
+  /** Whether consumers are being throttled, so that little read-ahead is needed. */
   get isSlow(): boolean {
     return this.#isOn() && CATCH_UP * this.#sent.bytesPerSecond <= this.#limit()
   }
 
   /**
-   * Books a download. Returns the time that it has to wait, ms. `atOnce`: downloads that one
-   * consumer has under way.
+   * Accounts for a download and returns how long it must wait, ms. `atOnce` is the number of
+   * downloads that one consumer has in flight.
    */
   delayMs(bytes: number, atOnce: number): number {
     if (!this.#isOn()) return 0

@@ -3,8 +3,8 @@ import type { KeyValueChange } from '../store/index.ts'
 import { type ConsumeQueue, type HistoryHost, UNIT_BYTES } from '../store/parts.ts'
 
 /**
- * Writes units that end with the queue's first one, and extends the checksums over them. Call it
- * within `Checkpoints.amend`. It changes nothing once `isWanted` turns false.
+ * Prepends units to a queue and extends the checksums over them. Call it within
+ * `Checkpoints.amend`. It changes nothing once `isNeeded` returns false.
  */
 export async function prependUnits(
   { files, machine }: Pick<HistoryHost, 'files' | 'machine'>,

@@ -1,4 +1,7 @@
-/** Checks that an object store is fit for a history and for backups (docs/operating/object-stores.md). */
+/**
+ * Checks that an object store is suitable for tiered storage and backups
+ * (docs/operating/object-stores.md).
+ */
 import { type Random, reasonOf } from '../platform/index.ts'
 import { type HistoryHost, readIfThere, writeVerified } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
@@ -23,9 +26,9 @@ interface Trial {
 
 interface Check {
   readonly title: string
-  /** What a failure means. Absent: the store is unfit. */
+  /** The consequence of a failure. If absent, a failure makes the store unsuitable. */
   readonly harm?: string
-  /** Rejects with a sentence. */
+  /** Rejects with a readable reason. */
   run(trial: Trial): Promise<void>
 }
 
@@ -39,7 +42,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     title: 'An object is written, with the configured encryption, and read back',
-    // The bucket repeats no write that has timed out, and one lost request makes no store unfit.
+    // The bucket does not retry timed-out writes, and one lost request must not fail the probe.
     run: ({ bucket, names, bytes }) =>
       writeVerified(bucket, names[1], bytes).catch(() => writeVerified(bucket, names[1], bytes))
   },
@@ -134,7 +137,7 @@ export class Probe {
     return this.#passing
   }
 
-  /** Makes the store pass again before anything else is uploaded. */
+  /** Requires the store to pass again before the next upload. */
   repeat(): void {
     this.#passing = null
   }
@@ -145,9 +148,12 @@ export class Probe {
     for await (const { title, result, details } of findings) {
       if (result === 'FAILED') throw new Error(details)
       if (result === 'WARNING')
-        logger.warn("The history's store has a weakness", { check: title, details })
+        logger.warn('LMQ2003: The object store failed a non-critical check', {
+          check: title,
+          details
+        })
       if (result === 'NOTE') logger.info(title, { details })
     }
-    logger.info("The history's store has passed the probe")
+    logger.info('The object store passed the probe')
   }
 }

@@ -1,7 +1,6 @@
 /**
- * Reads stored segments in verified blocks of 1 MiB (R-H6). Its cache is its own, so readers of the
- * history push nothing out of the log's memory. A block that follows a used one starts the download
- * of the next ones.
+ * Reads stored segments in verified blocks of 1 MiB (R-H6). It has its own cache, so readers of
+ * tiered storage evict nothing from the log's cache. Sequential access triggers read-ahead.
  */
 import { type Blocks, type Clock, endOfTurn, type Platform, reasonOf } from '../platform/index.ts'
 import {
@@ -18,13 +17,13 @@ import { DOWNLOADS_MAX, Downloads, type Place, type Purpose } from './downloads.
 import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
 import type { DownloadPace } from './pace.ts'
 
-/** A read waits so long, below the 3 s of clients' requests. Its download goes on, ms. */
+/** Read timeout, below the clients' request timeout of 3 s, ms. The download continues. */
 const PATIENCE_MS = 2_500
-/** Most bytes of one request. A part is a multiple of it. */
+/** Maximum size of one request. A part is a multiple of it. */
 const RUN_BYTES = 4 * BLOCK_BYTES
-/** Requests that are made ahead of a consumer. */
+/** Number of read-ahead requests per consumer. */
 const AHEAD_RUNS = 2
-/** Time of short requests after the cache was too small for what was read ahead, ms. */
+/** How long requests stay small after the cache evicted unused read-ahead blocks, ms. */
 const CRAMPED_MS = 10_000
 /** No entry, and so no message, is larger. */
 const READ_BYTES_MAX = 16 * 1024 * 1024
@@ -33,7 +32,7 @@ const PROBLEM_MS = 60_000
 
 interface Block {
   readonly bytes: Buffer
-  /** Whether it was downloaded before anybody asked for it. */
+  /** Whether the block was prefetched. */
   readonly isEarly: boolean
   wasUsed: boolean
 }
@@ -46,8 +45,8 @@ export class HistoryReader implements BucketReader {
   readonly #pace: DownloadPace
   readonly #cacheBytes: number
   /**
-   * By first position, oldest first. A use renews no block, or used ones would push out those that
-   * were read ahead. The cache holds each block once.
+   * Keyed by first position, oldest first. Eviction is FIFO, or used blocks would evict prefetched
+   * ones. The cache holds one reference to each block.
    */
   readonly #cache = new Map<number, Block>()
   #bytes = 0
@@ -89,7 +88,7 @@ export class HistoryReader implements BucketReader {
 
   async read(position: number, length: number, purpose: Purpose, hold = false): Promise<Buffer> {
     const places = this.#placesOf(position, length)
-    if (places.length === 0) throw new Error(`the history has no ${length} bytes at ${position}`)
+    if (places.length === 0) throw new Error(`tiered storage has no ${length} bytes at ${position}`)
     // One block may leave the cache while another is awaited.
     const held = places.map(async place => {
       const block = this.#cached(place) ?? (await this.#block(place, purpose))
@@ -125,9 +124,10 @@ export class HistoryReader implements BucketReader {
     let rest: Buffer = Buffer.alloc(0)
     while (position < end) {
       const next = position + rest.length
-      if (next >= whole.end) throw new Error(`the entry at ${position} of the history has no end`)
+      if (next >= whole.end)
+        throw new Error(`the entry at ${position} in tiered storage is truncated`)
       const places = this.#placesOf(next, sliceAt(whole, next, RUN_BYTES).end - next)
-      if (places.length === 0) throw new Error(`the history has no entry at ${position}`)
+      if (places.length === 0) throw new Error(`tiered storage has no entry at ${position}`)
       const blocks = await this.#download(places, 'consume')
       rest = Buffer.concat([rest, blocks[0]!.subarray(next - places[0]!.first), ...blocks.slice(1)])
       for (const block of blocks) this.#blocks.release(block)
@@ -137,13 +137,13 @@ export class HistoryReader implements BucketReader {
         if (headerIsSound(rest) && entrySize(rest) > rest.length) break
         const entry = rest.subarray(0, entrySize(rest))
         if (!entryIsSound(entry) || decodeEntry(entry).position !== position)
-          throw new Error(`the history has no entry at ${position}`)
+          throw new Error(`tiered storage has no entry at ${position}`)
         rest = rest.subarray(entry.length)
         position += entry.length
         if (position > from) entries.push(decodeEntry(entry))
         takenBytes += entry.length
         if (takenBytes < BLOCK_BYTES / 4) continue
-        // The caller looks at each message, and this member serves clients meanwhile.
+        // The caller inspects each message, and this member must keep serving clients.
         if (entries.length > 0) yield entries
         await endOfTurn(this.#clock)
         entries = []
@@ -198,7 +198,8 @@ export class HistoryReader implements BucketReader {
     const before = this.#placeAt(first - 1)
     if (before === undefined || this.#cache.get(before.first)?.wasUsed !== true) return
     const isCramped = this.#clock.monotonicMs() - this.#crampedMs < CRAMPED_MS
-    // Beside sends, a large download and the pulls that it frees would be one long burst.
+    // While producers are active, a large download and the pulls that it unblocks would be one long
+    // burst.
     const runBytes = isCramped || this.#pace.isSlow ? BLOCK_BYTES : RUN_BYTES
     for (let position = end; position < end + AHEAD_RUNS * runBytes; ) {
       const place = this.#placeAt(position)
@@ -209,7 +210,7 @@ export class HistoryReader implements BucketReader {
     }
   }
 
-  /** Starts one request for those of these bytes that are missing, if the downloads have room. */
+  /** Starts one request for the missing part of this range, if there is download capacity. */
   #fetchEarly(position: number, length: number, purpose: Purpose): void {
     if (this.#requests >= DOWNLOADS_MAX / 2 || this.isFailing) return
     const places = this.#placesOf(position, length)
@@ -221,7 +222,9 @@ export class HistoryReader implements BucketReader {
     this.#load(places.slice(from, until === -1 ? undefined : until), purpose, true)
   }
 
-  /** Resolves to a block that is not in the cache. It is valid until the end of the turn. */
+  /**
+   * Resolves to a block that is not in the cache. It is valid until the end of the event loop tick.
+   */
   #block(place: Place, purpose: Purpose): Promise<Buffer> {
     if (!this.#loading.has(place.first)) {
       if (this.#downloads.isCrowded(purpose)) throw new Error('too many reads wait for the bucket')
@@ -242,7 +245,7 @@ export class HistoryReader implements BucketReader {
       const loading = blocks
         .then(all => this.#keep(first, { bytes: all[i]!, isEarly, wasUsed: false }))
         .finally(() => this.#loading.delete(first))
-      // Perhaps nobody waits for it.
+      // There may be no waiter.
       loading.catch(() => {})
       this.#loading.set(first, loading)
     }
@@ -256,7 +259,7 @@ export class HistoryReader implements BucketReader {
       this.#cache.delete(oldest)
       this.#bytes -= bytes.length
       if (isEarly && !wasUsed) this.#crampedMs = this.#clock.monotonicMs()
-      // The reads that have waited for it take their holds first.
+      // Waiting reads take their references first.
       this.#clock.turnEnd(() => this.#blocks.release(bytes))
     }
     return added.bytes
@@ -271,7 +274,7 @@ export class HistoryReader implements BucketReader {
   #inTime<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(PATIENCE_MS, () =>
-        reject(this.#failed(new Error(`the bucket has not answered for ${PATIENCE_MS} ms`)))
+        reject(this.#failed(new Error(`the bucket has not responded for ${PATIENCE_MS} ms`)))
       )
       void work.then(resolve, reject).finally(() => timer.cancel())
     })

@@ -1,6 +1,6 @@
 /**
- * Removes expired objects from the group's own folder. It goes by the applied start of the history,
- * which never falls, so even a deposed leader removes nothing that is needed (R-H4).
+ * Removes expired objects from the group's own folder. It uses the applied start position of tiered
+ * storage, which never decreases, so even a deposed leader removes nothing that is needed (R-H4).
  */
 import { decodeManifest } from '../raft/index.ts'
 import {
@@ -12,13 +12,13 @@ import {
 } from '../store/parts.ts'
 import { type Bucket, inFolder } from './bucket.ts'
 
-/** Objects of one folder that a step looks at. The oldest ones are listed first. */
+/** Objects of one folder that a step checks. The oldest ones are listed first. */
 const PAGE = 200
 
 export class Remover {
   readonly #host: HistoryHost
   readonly #bucket: Bucket
-  /** Start of the history before which nothing was left at the last look. */
+  /** The start position before which the last scan found no objects. */
   #cleared = 0
 
   constructor(host: HistoryHost, bucket: Bucket) {
@@ -34,7 +34,7 @@ export class Remover {
     if (!node().ready || head?.logId !== node().status().logId || start <= this.#cleared)
       return false
     const { folder } = head
-    // Points go first: none may be offered without its log.
+    // Restore points are removed first: none may be offered without its log.
     const oldestIndex = await this.#removePoints(folder, start)
     const hasMore =
       oldestIndex === null ||
@@ -46,7 +46,10 @@ export class Remover {
     return hasMore
   }
 
-  /** Resolves to the index of the oldest point that stays, 0 if none does; null if more must go. */
+  /**
+   * Resolves to the index of the oldest retained point, 0 if there is none, or null if more must be
+   * removed.
+   */
   async #removePoints(folder: string, start: number): Promise<number | null> {
     let removed = 0
     for (const name of await this.#bucket.list(`${folder}/points`, { max: PAGE })) {

@@ -15,7 +15,7 @@ export class RetryingTask {
   readonly #throttle: LogThrottle
   #failures = 0
 
-  /** `name` begins log lines. `step` resolves to whether more is to be done at once. */
+  /** `name` appears in log lines. `step` resolves to whether more work is due immediately. */
   constructor(
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
     name: string,
@@ -47,7 +47,7 @@ export class RetryingTask {
   }
 
   #succeeded(hasMore: boolean): number {
-    if (this.#throttle.reset()) this.#logger.info(`${this.#name} no longer fails`)
+    if (this.#throttle.reset()) this.#logger.info(`${this.#name} has recovered`)
     this.problem = null
     this.#failures = 0
     return hasMore ? 0 : IDLE_MS
@@ -59,7 +59,7 @@ export class RetryingTask {
     this.#failures += 1
     // Object stores reject a request now and then.
     if (this.#failures > 1 && this.#throttle.isDue())
-      this.#logger.warn(`${this.#name} fails; trying again`, { reason: this.problem })
+      this.#logger.warn(`LMQ2004: ${this.#name} failed; retrying`, { reason: this.problem })
     return Math.min(BACKOFF_MAX_MS, BACKOFF_MIN_MS * 2 ** (this.#failures - 1))
   }
 }

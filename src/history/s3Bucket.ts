@@ -5,10 +5,10 @@ import { endOfTurn, type HttpAnswer, pause, reasonOf } from '../platform/index.t
 import { type Bucket, BucketError, NOT_ENCRYPTED, scatter } from './bucket.ts'
 import { type Exchange, loadS3Sdk, S3Connection, type S3Options, type S3Sdk } from './s3Client.ts'
 
-/** Hashed in one turn of the event loop, in about half a millisecond. */
+/** Bytes hashed per event loop tick, in about half a millisecond. */
 const HASH_BYTES = 256 * 1024
 const FIRST_PAUSE_MS = 50
-/** Errors below status 500 that a repetition may not meet. */
+/** Transient errors with a status below 500. */
 const PASSING_CODES = ['RequestTimeout', 'BadDigest', 'OperationAborted', 'RequestTimeTooSkewed']
 const STALE_KEY_CODES = ['ExpiredToken', 'InvalidToken', 'InvalidAccessKeyId']
 /** Statuses that do not come from the store itself, which may still work on the request. */
@@ -25,7 +25,7 @@ export class S3Bucket implements Bucket {
   #wasReached = false
   #isVersioned = false
 
-  /** Throws if the place is no address of a bucket, or if the endpoint is malformed. */
+  /** Throws if the location is not a bucket URL, or if the endpoint is malformed. */
   constructor(options: S3Options) {
     const [, bucket, path = ''] = /^s3:\/\/([^/]+)(?:\/(.*?))?\/*$/.exec(options.place) ?? []
     if (bucket === undefined) throw new Error(`${options.place}: use s3://bucket/path`)
@@ -50,9 +50,9 @@ export class S3Bucket implements Bucket {
       const { output, answer } = await this.#ask((client, sdk, via) =>
         client.send(new sdk.ListObjectsV2Command(input), via)
       )
-      // The SDK takes the page of a proxy for an empty folder.
+      // The SDK mistakes a proxy's HTML page for an empty folder.
       if (!answer.body.includes('ListBucketResult'))
-        throw new BucketError(`the response to a listing of ${prefix} is no list`, 0)
+        throw new BucketError(`the response to a listing of ${prefix} is not a list`, 0)
       const known = names.size
       for (const { Key = '' } of output.Contents ?? []) {
         const name = Key.slice(Key.lastIndexOf('/') + 1)
@@ -83,7 +83,7 @@ export class S3Bucket implements Bucket {
     }
     try {
       const { body } = await this.#get(name, `bytes=${at}-${at + bytes - 1}`, { bytes, take })
-      // The status does not tell whether the store has ignored the range: rclone always says 200.
+      // The status does not show whether the store ignored the range: rclone always returns 200.
       if (body.length > 0) take(body.length <= bytes ? body : body.subarray(at), 0)
       return filled
     } catch (error) {
@@ -95,7 +95,7 @@ export class S3Bucket implements Bucket {
   /** Rejects with the code `NOT_ENCRYPTED` if the store does not confirm the encryption. */
   async write(name: string, bytes: Buffer): Promise<void> {
     const { encryption, kmsKeyId, clock } = this.#options
-    // With it the store rejects a body that was damaged on its way.
+    // The hash lets the store reject a body that was damaged in transit.
     const hash = createHash('md5')
     for (let at = 0; at < bytes.length; at += HASH_BYTES) {
       if (at > 0) await endOfTurn(clock)
@@ -178,7 +178,7 @@ export class S3Bucket implements Bucket {
           code === 'ExpiredToken' ||
           PASSING_CODES.includes(code) ||
           (status === 0 && this.#wasReached)
-        // R-H9: the caller repeats such a write under another name.
+        // R-H9: the caller retries such a write under another name.
         if (!mayPass || tries >= retries || (isWrite && IN_DOUBT.includes(status))) throw error
       }
       await pause(clock, FIRST_PAUSE_MS * 2 ** tries++)
@@ -186,7 +186,7 @@ export class S3Bucket implements Bucket {
   }
 }
 
-/** Errors go to logs, so they quote neither headers nor the store's text: both may hold keys. */
+/** Errors are logged, so they quote neither headers nor the store's text: both may contain keys. */
 function errorOf(cause: unknown, { request, answer }: Exchange): BucketError {
   if (request === undefined) {
     const remedy = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or provide a profile or a role'

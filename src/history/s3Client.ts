@@ -1,6 +1,7 @@
 /**
- * Configures AWS' SDK, which finds credentials and endpoints, signs requests and parses responses.
- * The platform's HTTP client carries its requests: it limits their time, and fills buffers.
+ * Configures the AWS SDK, which finds credentials and endpoints, signs requests and parses
+ * responses. Requests go through the platform's HTTP client, which enforces timeouts and fills
+ * buffers.
  */
 import type { S3Client, S3ClientConfig } from '@aws-sdk/client-s3'
 import {
@@ -26,16 +27,19 @@ export interface S3Options {
   readonly clock: Clock
   /** s3://bucket or s3://bucket/path. */
   readonly place: string
-  /** Returns the variables of AWS' tools, which stand in for settings that are empty or absent. */
+  /** Returns the AWS environment variables, the fallback for settings that are empty or absent. */
   readonly variables: (name: string) => string | undefined
   readonly endpoint?: string
   readonly region?: string
-  /** Asked for each request, so that keys can be changed. Empty ones: AWS' credential chain. */
+  /**
+   * Called for each request, so that keys can be rotated. Empty keys select the AWS credential
+   * chain.
+   */
   keys?(): S3Keys
   /** Value of `x-amz-server-side-encryption`; empty for the bucket's default. */
   readonly encryption?: string
   readonly kmsKeyId?: string
-  /** Times that a request is repeated after a passing failure, with growing pauses. Default 0. */
+  /** Number of retries after a transient failure, with backoff. Default 0. */
   readonly retries?: number
 }
 
@@ -99,7 +103,7 @@ export class S3Connection {
     return this.#current.client
   }
 
-  /** Makes the next request look for credentials again. */
+  /** Makes the next request resolve the credentials again. */
   forgetCredentials(): void {
     this.#current = null
   }
@@ -129,7 +133,7 @@ export class S3Connection {
 
   async #create(keys: S3Keys | null): Promise<S3Client> {
     const { S3Client } = await loadS3Sdk()
-    // The region of a profile or an instance belongs to its credentials, not to given keys.
+    // The region of a profile or an instance applies to its credentials, not to explicit keys.
     const region =
       this.#region ||
       (keys === null ? await new S3Client().config.region().catch(() => null) : null) ||
@@ -161,7 +165,7 @@ export class S3Connection {
     return client
   }
 
-  /** Also carries the requests to STS, which have no `exchange`. */
+  /** Also sends the requests to STS, which have no `exchange`. */
   async #handle(
     { method, protocol, hostname, port, path, query = {}, headers, body }: SignedRequest,
     { exchange = {} }: { exchange?: Exchange } = {}

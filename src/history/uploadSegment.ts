@@ -34,11 +34,14 @@ import {
 } from './layout.ts'
 import { type EntryRange, type Part, partsOf } from './logParts.ts'
 
-/** Parts on their way at once. One more is being read meanwhile. */
+/** Number of parts in flight. One more is being read meanwhile. */
 const PARTS_AT_ONCE = 3
 const PAGE = 1000
 
-/** The folder has other bytes for a part: a copy of this group's directories writes to it too. */
+/**
+ * The folder contains different bytes for a part: a clone of this group's directories also writes
+ * to it.
+ */
 export class ForeignPartError extends Error {
   override readonly name = 'ForeignPartError'
 }
@@ -144,8 +147,8 @@ function lastStoreTime({ bytes, count }: Entry): number {
 }
 
 /**
- * Removes the pieces that points have added while the segment grew. Its parts replace them.
- * `lastAttempt`: higher ones may be those of a later leader.
+ * Removes the chunks that restore points added while the segment was growing. Its parts replace
+ * them. Attempts above `lastAttempt` may belong to a later leader.
  */
 export async function removePieces(
   bucket: Bucket,

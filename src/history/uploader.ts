@@ -1,9 +1,9 @@
 /**
- * The leader's side of a history: uploads sealed segments, records them in the log, and writes a
- * point now and then, to which `mqadmin restore` can return.
+ * The leader's side of tiered storage: uploads sealed segments, records them in the log, and
+ * periodically writes a restore point for `mqadmin restore`.
  *
- * A deposed leader may go on without harm (R-H3): it uploads committed bytes only, under names that
- * determine them, and the log takes no more records from it.
+ * A deposed leader can safely continue (R-H3): it uploads only committed bytes, under names that
+ * determine them, and the log accepts no more records from it.
  */
 import {
   type HistoryChange,
@@ -28,7 +28,7 @@ const ID_BYTES = 8
 const POINT_RETRY_MS = 30_000
 
 export interface UploadSettings {
-  /** `dLegerGroup`, and a description of the group for those who look into the bucket. */
+  /** `dLegerGroup`, and a description of the group for operators who browse the bucket. */
   readonly group: string
   readonly description: string
   pointIntervalMs(): number
@@ -94,7 +94,7 @@ export class Uploader {
     // A restored group has another id. Its predecessor may still run, and owns the old folder.
     if (head?.logId !== node().status().logId) return await this.#begin()
     const isPointDue = this.#isPointDue(head)
-    // No restore reaches back before the first point, so it does not wait for a backlog.
+    // No restore can go back before the first point, so that point does not wait for a backlog.
     const isFirst = isPointDue && head.point === null && this.#pointError === null
     const sealed = isFirst ? null : this.#nextSealed()
     const lost = this.#auditor.repairable(head.folder)
@@ -108,15 +108,21 @@ export class Uploader {
       else await this.#store(head, sealed)
     } catch (error) {
       if (!(error instanceof ForeignPartError)) throw error
-      logger.error('Another group writes to the folder of this history; taking a new one', {
-        reason: error.message
-      })
+      logger.error(
+        'LMQ2005: Another group writes to this tiered storage folder; switching to a new one',
+        {
+          reason: error.message
+        }
+      )
       await this.#begin()
     }
     return true
   }
 
-  /** Needs no bucket: trims must wait from the first moment, also while it cannot be reached. */
+  /**
+   * Does not access the bucket: trims must wait from the start, even while the bucket is
+   * unreachable.
+   */
   async #begin(): Promise<boolean> {
     const { tables, node, platform, segmentBytes, logger } = this.#host
     await this.#host.featureLevel.require('tieredStorage')
@@ -126,7 +132,7 @@ export class Uploader {
     this.#checkedTerm = 0
     await this.#record({ kind: 'begin', folder, after, logId, segmentBytes })
     this.#attempts.advance()
-    logger.info('The history begins in a new folder of the bucket', { folder, after })
+    logger.info('Tiered storage starts in a new folder of the bucket', { folder, after })
     return true
   }
 
@@ -166,7 +172,7 @@ export class Uploader {
     const segments = node().segments()
     const at = segments.findIndex(each => each.firstPosition === tables.history.head?.stored)
     const next = at < 0 ? undefined : segments[at + 1]
-    // With ASYNC_FLUSH a power loss may take committed entries that no disk has synced.
+    // With ASYNC_FLUSH, a power loss may lose committed entries that no disk has synced.
     const finalIndex = Math.min(node().commitIndex, node().durableIndex)
     if (next === undefined || next.firstIndex === 0 || next.firstIndex > finalIndex) return null
     const { firstPosition: first, firstIndex } = segments[at]!
@@ -178,12 +184,12 @@ export class Uploader {
     const change = await uploadSegment(this.#host, this.#bucket, head, range, attempts)
     await this.#record(change)
     this.#attempts.advance()
-    // Only the next catalog tells a restore the names of parts with attempt numbers.
+    // A restore learns the names of parts with attempt numbers only from the next catalog.
     if ((head.point?.position ?? 0) > range.first && change.segment.attempts === undefined)
       await this.#removePieces(change.segment)
   }
 
-  /** Uploads the parts of a stored segment again that the bucket has lost. */
+  /** Uploads the lost parts of a stored segment again. */
   async #repair(head: HistoryHead, stored: StoredSegment): Promise<void> {
     const { folder, firstPosition, firstIndex, lastIndex } = stored
     const range = {
@@ -199,12 +205,12 @@ export class Uploader {
       this.#isCatalogStale = true
     }
     this.#auditor.repaired(stored)
-    this.#host.logger.info('A segment that the bucket had lost is stored again', {
+    this.#host.logger.info('Uploaded a segment again that the bucket had lost', {
       position: firstPosition
     })
   }
 
-  /** Pieces that are left go when the segment expires. */
+  /** Leftover chunks are deleted when the segment expires. */
   async #removePieces(segment: StoredSegment): Promise<void> {
     const range = { first: segment.firstPosition, end: this.#host.tables.history.endOf(segment) }
     await removePieces(this.#bucket, range, segment, this.#attempts.highest).catch(() => {})
@@ -212,15 +218,15 @@ export class Uploader {
 
   async #record(change: HistoryChange): Promise<void> {
     const { changed } = await this.#host.execute({ type: 'history', change })
-    if (!changed) throw new Error('the history has changed meanwhile')
+    if (!changed) throw new Error('the state of tiered storage changed concurrently')
   }
 
   #isPointDue({ point }: HistoryHead): boolean {
     const { node, machine, tables, log } = this.#host
-    // Segments that are to leave the disk may be in no folder, or in another group's.
+    // Segments that await local deletion may be in no folder, or in another group's.
     if (log().startPosition < tables.trim.position) return false
     if (point === null || point === this.#auditor.lostPoint || this.#isCatalogStale) return true
-    // The record of a point is no reason for the next one.
+    // A point's own record does not trigger the next point.
     if (machine.appliedIndex <= point.index + 1) return false
     return node().timeMs() - point.timeMs >= this.#settings.pointIntervalMs()
   }

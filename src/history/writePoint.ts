@@ -1,4 +1,6 @@
-/** Uploads a point: the state, the end of the log, and the catalog and manifest of both (R-H5). */
+/**
+ * Uploads a restore point: the state, the tail of the log, and their catalog and manifest (R-H5).
+ */
 import { join } from 'node:path'
 import type { CopiedSegment, Manifest } from '../raft/index.ts'
 import type { BackupTarget } from '../store/index.ts'
@@ -22,18 +24,18 @@ import {
 import { attemptAt, PART_BYTES } from './layout.ts'
 import { partsOf } from './logParts.ts'
 
-/** Pieces of earlier points whose size a new point checks. The auditor checks all of them. */
+/** Number of earlier chunks whose size a new point checks. The auditor checks all of them. */
 const PIECES_CHECKED = 32
 
 export interface PointSteps {
-  /** Whether the pieces of the last point may be used again. */
+  /** Whether the chunks of the last point may be reused. */
   readonly reusesPieces: boolean
   nextAttempt(): number
   /** Uploads and records the sealed segments before a position. */
   storeBefore(position: number): Promise<void>
 }
 
-/** Resolves to the point's record when all of its objects were verified. `target`: its folder. */
+/** Resolves to the point's record once all of its objects are verified. `target` is its folder. */
 export async function writePoint(
   host: HistoryHost,
   target: BackupTarget,
@@ -44,7 +46,7 @@ export async function writePoint(
   const path = join(host.directory, POINT_STATE)
   try {
     const saved = await saveState(path)
-    // The log goes on while the state is saved. The point needs all that is stored by its time.
+    // The log grows while the state is saved. The point needs everything stored up to its time.
     const at = { index: machine.appliedIndex, timeMs: dates.storeMs() }
     const { trim } = tables
     await checkpoints.sync()
@@ -83,7 +85,9 @@ function storedParts(
   return parts
 }
 
-/** Uploads what the growing segment has got since the last point. Resolves to all its pieces. */
+/**
+ * Uploads what was appended to the active segment since the last point. Resolves to all its chunks.
+ */
 async function uploadPieces(
   { log, platform }: HistoryHost,
   target: BackupTarget,
@@ -112,7 +116,7 @@ async function uploadPieces(
   return pieces
 }
 
-/** Returns a point's pieces of [first, end); none unless they are all there. */
+/** Returns a point's chunks of [first, end), or none if any is missing. */
 async function intactPieces(
   target: BackupTarget,
   point: BackupPoint,
@@ -127,7 +131,7 @@ async function intactPieces(
   return pieces
 }
 
-/** Needs no attempt numbers: a point that has failed is repeated with another time. */
+/** Needs no attempt numbers: a failed point is retried with another timestamp. */
 async function uploadState(
   { platform }: HistoryHost,
   target: BackupTarget,
@@ -152,7 +156,7 @@ async function uploadState(
   }
 }
 
-/** Returns the segments that have left the disk since the last point, up to a gap among them. */
+/** Returns the segments that were deleted locally since the last point, up to a gap among them. */
 function earlierSegments(
   { tables }: HistoryHost,
   { folder, point, segmentBytes }: HistoryHead,

@@ -9,8 +9,8 @@ export type SerializeType = (typeof SerializeType)[keyof typeof SerializeType]
 export const CommandFlag = { response: 1, oneway: 2 } as const
 
 /**
- * Version and language that every frame of ours names. Clients look at the version before they use
- * features. The language is OTHER, because 4.9 does not know NODE_JS.
+ * Version and language in every frame that LedgerMQ sends. Clients check the version before they
+ * use features. The language is OTHER, because 4.9 does not know NODE_JS.
  */
 export const OWN_VERSION = Version.V5_5_0
 export const OWN_LANGUAGE = LanguageCode.OTHER

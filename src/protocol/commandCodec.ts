@@ -62,9 +62,9 @@ function encodeHeader(command: RemotingCommand, bodyBytes: number): Buffer {
 const CODE_KEY = Buffer.from('{"code":')
 
 /**
- * Returns a frame's code if its first bytes tell it, else -1: always with a binary header, and with
- * a JSON header that begins with `code`, as all known clients write it. Takes a few nanoseconds, to
- * choose the hot path.
+ * Returns a frame's code if its first bytes reveal it, otherwise -1. That always works for a binary
+ * header, and for a JSON header that begins with `code`, as all known clients write it. It takes a
+ * few nanoseconds and selects the hot path.
  */
 export function peekCode(frame: Frame): number {
   const bytes = frame.bytes

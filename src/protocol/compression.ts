@@ -6,7 +6,7 @@ import { MessageSysFlag } from './sysFlags.ts'
 export const COMPRESS_BODY_OVER_BYTES = 4096
 const ZLIB_LEVEL = 5
 
-/** Compresses a body with zlib; its message carries `COMPRESSED_SYS_FLAG`. */
+/** Compresses a body with zlib. Its message must have `COMPRESSED_SYS_FLAG` set. */
 export function compressBody(body: Uint8Array): Buffer {
   return deflateSync(body, { level: ZLIB_LEVEL })
 }

@@ -14,10 +14,10 @@ export interface KeySpec {
   /** Whether a file may also have the number of a name in `values`. */
   readonly numbered?: boolean
   /**
-   * `now`: takes effect when changed by UPDATE_BROKER_CONFIG (25). `start`: read at each start
-   * only. `first`: read at the first start of a group only, since its effect lasts. `none`:
+   * `now`: takes effect when changed by UPDATE_BROKER_CONFIG (25). `start`: read at startup only.
+   * `first`: read only when a group is bootstrapped, since its effect is permanent. `none`:
    * accepted and shown for RocketMQ's files and tools, without effect. `missing`: like `none`, but
-   * a value other than the default asks for something that is not supported, so it is reported.
+   * a value other than the default requests an unsupported feature, so it is reported.
    */
   readonly effect: 'now' | 'start' | 'first' | 'none' | 'missing'
   readonly doc: string
@@ -97,7 +97,7 @@ export function keysWithoutEffect<const T extends Defaults>(doc: string, default
   return keysOf(doc, 'none', defaults)
 }
 
-/** Returns keys that ask for something that is not supported. */
+/** Returns keys that request an unsupported feature. */
 export function keysNotHonoured<const T extends Defaults>(doc: string, defaults: T): SpecsOf<T> {
   return keysOf(doc, 'missing', defaults)
 }

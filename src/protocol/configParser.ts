@@ -15,13 +15,13 @@ export class ConfigError extends Error {
 export type ConfigValue = boolean | number | string
 
 export interface ParsedConfig<V> {
-  /** Given values. */
+  /** The values that the file sets. */
   values: V
   /** Unknown names in the order of the file. They are ignored, as in RocketMQ, but logged once. */
   unknown: string[]
   /** Keys without effect that are set to a value other than their default. */
   withoutEffect: string[]
-  /** Numbers out of the range that is possible here, with the nearest allowed one. */
+  /** Out-of-range numbers, with the allowed value to which each was clamped. */
   limited: { name: string; text: string; taken: number }[]
 }
 
@@ -105,7 +105,7 @@ function withoutComment(text: string): string {
 
 /**
  * Returns the nearest allowed number for a value that RocketMQ accepts but that is out of range
- * here; null if it is in range or no whole number. No port is near another one.
+ * here. Returns null if it is in range or not a whole number. Ports are never clamped.
  */
 function nearest(name: string, spec: KeySpec, text: string): number | null {
   if (spec.type !== 'int' && spec.type !== 'long') return null

@@ -1,10 +1,11 @@
 export type ProtocolErrorCode =
-  /** A frame cannot be read. It gets no answer, and its connection must be closed. */
+  /** A frame cannot be read. It gets no response, and its connection must be closed. */
   | 'LMQ_BAD_FRAME'
-  /** A header field is missing or does not parse; the request can be answered. */
+  /** A header field is missing or does not parse; the request can still get a response. */
   | 'LMQ_BAD_HEADER'
   /**
-   * A body (JSON, batch, stored message, properties) does not parse; the request can be answered.
+   * A body (JSON, batch, stored message, properties) does not parse; the request can still get a
+   * response.
    */
   | 'LMQ_BAD_BODY'
 

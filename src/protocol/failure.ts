@@ -1,16 +1,16 @@
-/** The reason of a failed delivery, as it travels with retries and dead letters. */
+/** The reason for a failed delivery, as stored in retries and dead letters. */
 import { type ExtFields, optionalText } from './fields.ts'
 import { PROPERTIES_BYTES_MAX, propertiesText } from './properties.ts'
 
 /** Property of a dead letter: the reason of its last failure. */
 export const DEAD_LETTER_REASON = 'DEAD_LETTER_REASON'
-/** Property of a retry: the reason of the failure before it. */
+/** Property of a retry: the reason for the preceding failure. */
 export const RETRY_REASON = 'RETRY_REASON'
 /** Property of both: the stack of that failure. */
 export const FAILURE_STACK = 'FAILURE_STACK'
 /** Marks a copy in the retry topic that did not fail, but waits for the rate limit of its key. */
 export const RATE_LIMITED = 'RATE_LIMITED'
-/** Properties about earlier deliveries, which a message loses when it is sent anew. */
+/** Properties about earlier deliveries, which are removed when a message is resent. */
 export const FAILURE_PROPERTIES: readonly string[] = [
   DEAD_LETTER_REASON,
   RETRY_REASON,
@@ -20,7 +20,7 @@ export const FAILURE_PROPERTIES: readonly string[] = [
 
 const REASON_CHARACTERS_MAX = 1_000
 const STACK_CHARACTERS_MAX = 4_000
-/** Room for the properties that brokers add to a retry, bytes. */
+/** Space reserved for the properties that brokers add to a retry, bytes. */
 const RESERVE_BYTES = 1_024
 
 export interface Failure {
@@ -29,7 +29,7 @@ export interface Failure {
   readonly stack: string
 }
 
-/** Cuts both texts, and takes away the two separators of properties. */
+/** Truncates both texts, and removes the two property separators. */
 export function boundedFailure(reason: string, stack = ''): Failure {
   return { reason: cut(reason, REASON_CHARACTERS_MAX), stack: cut(stack, STACK_CHARACTERS_MAX) }
 }
@@ -61,6 +61,6 @@ export function setFailure(
 function cut(text: string, charactersMax: number): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
   const start = text.slice(0, charactersMax).replace(/[\u0001\u0002]/g, ' ')
-  // The copy mends a split surrogate pair, and lets the long text go.
+  // The copy repairs a split surrogate pair, and lets the long text be garbage-collected.
   return Buffer.from(start).toString()
 }

@@ -2,7 +2,7 @@ import { ProtocolError } from './errors.ts'
 
 /**
  * Typed access to a custom header. A missing required field, or a number that does not parse,
- * throws ProtocolError LMQ_BAD_HEADER with the field's name; the request can still be answered.
+ * throws ProtocolError LMQ_BAD_HEADER with the field's name; the request can still get a response.
  */
 export type ExtFields = Readonly<Record<string, string>> | null
 

@@ -53,9 +53,9 @@ export class Frame {
 }
 
 /**
- * Cuts a byte stream into frames. Feed it with `push`, then call `next` until it returns null.
- * After a ProtocolError every further call throws the same error. Uses at most twice the bytes
- * received of the unfinished frame, so a length word alone reserves nothing.
+ * Splits a byte stream into frames. Feed it with `push`, then call `next` until it returns null.
+ * After a ProtocolError, every further call throws the same error. It allocates at most twice the
+ * received bytes of an incomplete frame, so a length word alone reserves nothing.
  */
 export class FrameReader {
   readonly maxFrameBytes: number
@@ -95,7 +95,7 @@ export class FrameReader {
     this.#at = 0
   }
 
-  /** Returns the bytes that belong to no complete frame yet, and forgets them. */
+  /** Removes and returns the bytes that belong to no complete frame yet. */
   takeRest(): Buffer {
     const partial = this.#partial?.subarray(0, this.#partialBytes) ?? EMPTY
     const rest = Buffer.concat([partial, this.#chunk.subarray(this.#at)])
@@ -140,7 +140,7 @@ export class FrameReader {
     return null
   }
 
-  /** Copies the chunk up to `end` behind the partial frame, which will have `total` bytes. */
+  /** Appends the chunk up to `end` to the partial frame, which will have `total` bytes. */
   #keep(end: number, total: number): void {
     const needed = this.#partialBytes + end - this.#at
     if (this.#partial === null || this.#partial.length < needed) {

@@ -12,7 +12,7 @@ export interface Host {
 
 /**
  * Encodes a numeric address and port. IPv4 mapped into IPv6 (`::ffff:10.0.0.1`) becomes IPv4.
- * Throws RangeError if it is no address.
+ * Throws RangeError if it is not an address.
  */
 export function encodeHost(address: string, port: number): Buffer {
   const ip = encodeAddress(address)

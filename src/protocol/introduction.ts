@@ -1,12 +1,12 @@
 import { type RemotingCommand, request } from './command.ts'
 
 /**
- * First two requests on a connection between members of a group, which no client uses. They prove
- * that the sender knows the group's key, and never contain it:
+ * The handshake on a connection between members of a group, which no client uses. Its two requests
+ * prove that the sender knows the group's key without containing it:
  *
  *   CHALLENGE ──▶ a random number ── INTRODUCTION with a proof for this number ──▶ accepted
  *
- * A supervisor that relays a client also tells the client's address.
+ * A supervisor that relays a client also reports the client's address.
  */
 export const INTRODUCTION = 9_901
 export const CHALLENGE = 9_902

@@ -25,7 +25,9 @@ export function readJsonHeader(header: Buffer): HeaderFields {
   }
 }
 
-/** Writes a JSON header as fastjson does: keys in alphabetical order, no blanks, nulls omitted. */
+/**
+ * Writes a JSON header as fastjson does: keys in alphabetical order, no white space, nulls omitted.
+ */
 export function writeJsonHeader(command: RemotingCommand): string {
   let text = `{"code":${command.code}`
   if (command.extFields !== null) text += `,"extFields":${writeExtFields(command.extFields)}`

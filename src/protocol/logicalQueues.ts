@@ -3,9 +3,9 @@ import type { LogicQueueMappingItem, TopicQueueMappingInfo } from './bodies/topi
 
 /**
  * Logical queues of static topics (RocketMQ 5.0, `TopicQueueMappingUtils`). A logical queue is a
- * chain of segments, each a physical queue on some broker group. Its last segment takes the writes,
- * so the queue moves by getting another one. Queue ids and offsets of clients are logical; messages
- * and consumer offsets are stored with those of the physical queue.
+ * chain of segments, each a physical queue on some broker group. Its last segment receives the
+ * writes, so the queue is moved by adding a segment. Clients use logical queue ids and offsets;
+ * messages and consumer offsets are stored with the physical ones.
  */
 export type Segment = Readonly<LogicQueueMappingItem>
 
@@ -22,7 +22,7 @@ export interface QueueMapping {
 const MOCK_BROKER_PREFIX = '__syslo__'
 const GLOBAL_SCOPE = '__global__'
 
-/** Returns the broker name that clients give logical queues (`getMockBrokerName`). */
+/** Returns the broker name that clients use for logical queues (`getMockBrokerName`). */
 export function logicalBrokerName(scope: string): string {
   return MOCK_BROKER_PREFIX + (scope === GLOBAL_SCOPE ? scope.slice(2) : scope)
 }
@@ -31,10 +31,7 @@ export function isLogicalBrokerName(brokerName: string): boolean {
   return brokerName.startsWith(MOCK_BROKER_PREFIX)
 }
 
-/**
- * Returns whether the segment's place in the logical queue is known. While a queue moves, it is
- * not.
- */
+/** Returns whether the segment's logical offset is known. It is unknown while a queue moves. */
 export function isPlaced({ logicOffset }: Segment): boolean {
   return logicOffset >= 0
 }
@@ -49,8 +46,8 @@ export function segmentOffset({ logicOffset, startOffset }: Segment, offset: num
 }
 
 /**
- * Returns the segment that holds a logical offset, the first one for offsets before it; undefined
- * if none is placed.
+ * Returns the segment that contains a logical offset, or the first segment for earlier offsets.
+ * Returns undefined if no segment has a logical offset.
  */
 export function segmentAt(segments: readonly Segment[], offset: number): Segment | undefined {
   const placed = segments.filter(isPlaced)
@@ -58,7 +55,7 @@ export function segmentAt(segments: readonly Segment[], offset: number): Segment
 }
 
 /**
- * Returns the broker group that takes the writes of each logical queue, by queue id, null for a
+ * Returns the broker group that accepts writes for each logical queue, by queue id, with null for a
  * queue without one (`topicRouteData2EndpointsForStaticTopic`). Returns null if the topic is not
  * static.
  */

@@ -2,8 +2,8 @@ import { createHmac } from 'node:crypto'
 import type { RelayedClient } from './introduction.ts'
 
 /**
- * Returns the proof for an INTRODUCTION. It holds for the broker at `address` and its `number`
- * only, so that nobody can use it again, or elsewhere.
+ * Returns the proof for an INTRODUCTION. It is valid only for the broker at `address` and its
+ * `number`, so it cannot be replayed.
  */
 export function membershipProof(
   key: string,

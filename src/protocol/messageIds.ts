@@ -19,8 +19,8 @@ export function offsetIdOf(message: { storeHost: Host; physicalOffset: number })
 }
 
 /**
- * Parses an offset message id; null if the text is none. A client's unique key has the same form
- * and gives a meaningless host.
+ * Parses an offset message id. Returns null if the text is not one. A client's unique key has the
+ * same format and yields a meaningless host.
  */
 export function parseOffsetMessageId(id: string): { host: Host; physicalOffset: number } | null {
   if ((id.length !== 32 && id.length !== 56) || !/^[0-9a-fA-F]+$/.test(id)) return null

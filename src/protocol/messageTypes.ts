@@ -19,7 +19,7 @@ export const TYPE_ATTRIBUTE = 'message.type'
 export const TOPIC_TYPES = [...MESSAGE_TYPE_NAMES, 'UNSPECIFIED', 'MIXED'] as const
 export type TopicType = (typeof TOPIC_TYPES)[number]
 
-/** Tells for each type whether a message has its mark, such as a message group for FIFO. */
+/** Specifies for each type whether a message has its mark, such as a message group for FIFO. */
 export type TypeMarks = Readonly<Record<Exclude<MessageType, 'NORMAL'>, boolean>>
 
 export function messageTypeOf(marks: TypeMarks): MessageType {

@@ -18,7 +18,7 @@ import { SourceError } from './sourceLog.ts'
 
 export const NO_PAIR: Buffer = Buffer.alloc(0)
 
-/** Messages with the bytes of the source and new positions. */
+/** Messages that keep their source bytes but get new positions. */
 export class ImportedMessages implements DatedProposal {
   readonly kind = EntryKind.messages
   readonly flags = 0
@@ -27,7 +27,7 @@ export class ImportedMessages implements DatedProposal {
   readonly #bytes: Buffer
   #end = ENTRY_HEADER_BYTES
 
-  /** `room`: size limit of the messages, in bytes. */
+  /** `capacity` is the size limit of the messages, in bytes. */
   constructor(room: number) {
     this.#bytes = Buffer.allocUnsafeSlow(ENTRY_HEADER_BYTES + room)
   }
@@ -58,7 +58,7 @@ export class ImportedMessages implements DatedProposal {
       const length = target.readUInt16BE(lengthAt) + this.#end - to - size
       if (length > PROPERTIES_BYTES_MAX)
         throw new SourceError(
-          `the message at ${message.physicalOffset} has no room for another property`
+          `the message at ${message.physicalOffset} is too large for another property`
         )
       target.writeUInt16BE(length, lengthAt)
       putInt32(target, to, this.#end - to)
@@ -72,7 +72,7 @@ export class ImportedMessages implements DatedProposal {
   }
 }
 
-/** Fills entries with messages, one after the other. */
+/** Packs consecutive messages into entries. */
 export class EntryFiller {
   readonly #bytesMax: number
   readonly #roomMax: number
@@ -84,7 +84,7 @@ export class EntryFiller {
     this.#roomMax = entryBytesMax - ENTRY_HEADER_BYTES
   }
 
-  /** Adds a message. Returns the entry before it if that is full, else null. */
+  /** Adds a message. Returns the previous entry if that is full, otherwise null. */
   add(message: StoredMessageView, queueOffset: number, pair: Buffer): ImportedMessages | null {
     const needed = message.size + pair.length + 1
     if (needed > this.#roomMax)
@@ -109,7 +109,7 @@ export function propertyPair(name: string, value: string): Buffer {
   return encodeProperties([[name, value]])
 }
 
-/** Encodes commands as entries of one time, as many as needed. */
+/** Encodes commands into as many entries as needed, all with the same timestamp. */
 export function* commandEntries(
   commands: Iterable<Command>,
   timeMs: number,

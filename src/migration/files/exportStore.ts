@@ -1,4 +1,6 @@
-/** Brings the store of a stopped RocketMQ broker up to date, so that it can take its old place. */
+/**
+ * Brings the store of a stopped RocketMQ broker up to date, so that a migration can be rolled back.
+ */
 import { dirname, join } from 'node:path'
 import type { Disk, DiskFile, Platform } from '../../platform/index.ts'
 import {
@@ -25,29 +27,26 @@ import { SourceError, SourceLog } from './sourceLog.ts'
 import { parseSettings, readSettings } from './sourceSettings.ts'
 import { isOwnTopic } from './survey.ts'
 
-/**
- * RocketMQ marks the unused end of a file with so many bytes at least
- * (`END_FILE_MIN_BLANK_LENGTH`).
- */
+/** Minimum size of RocketMQ's marker for the unused end of a file (`END_FILE_MIN_BLANK_LENGTH`). */
 const BLANK_BYTES_MIN = 8
 
 export interface ExportOptions {
   readonly platform: Platform
   /** [storePathRootDir] of the RocketMQ broker. */
   readonly root: string
-  /** As the `paths` of `SourceLog.open`. */
+  /** See `paths` of `SourceLog.open`. */
   readonly logDirectory?: string | undefined
-  /** Settings of the group that has taken its place, in RocketMQ's form. */
+  /** Settings of the group that replaced the broker, in RocketMQ's format. */
   readonly settings: SettingsFiles
   /** Reads the group's queues. */
   readonly read: QueueReader
 }
 
 /**
- * Appends all messages that the group has stored since it took the broker's place, with their queue
- * offsets, and replaces the broker's settings. RocketMQ's queues cannot leap, so offsets after a
- * fork (R-F2) are renumbered, those of groups too. Resolves to the number of messages. Rejects with
- * SourceError if the broker runs, or if a queue does not continue.
+ * Appends all messages that the group has stored since it replaced the broker, with their queue
+ * offsets, and replaces the broker's settings. RocketMQ's queues cannot have gaps, so offsets after
+ * a fork (R-F2) are renumbered, including consumer offsets. Resolves to the number of messages.
+ * Rejects with SourceError if the broker is running, or if a queue is not contiguous.
  */
 export async function exportStore(options: ExportOptions): Promise<number> {
   const { platform, root, logDirectory, read } = options
@@ -55,7 +54,7 @@ export async function exportStore(options: ExportOptions): Promise<number> {
   const before = await readSettings(disk, root)
   if (before.wasAborted)
     throw new SourceError(
-      `the broker of ${root} was killed, or has not run since the last exportStore: start it once, and stop it in order`
+      `the broker of ${root} was killed, or has not run since the last exportStore: start it once, and shut it down cleanly`
     )
   const settings = parseSettings(options.settings)
   const log = await LogEnd.open(disk, root, logDirectory)
@@ -106,8 +105,8 @@ export async function exportStore(options: ExportOptions): Promise<number> {
   await write('subscriptionGroup.json', groups)
   await write('delayOffset.json', delays)
   await write('messageRequestMode.json', modes)
-  // The group has brought the broker's transactions to an end.
-  // With old ends to read first, it would take new ones for missing, and ask about them.
+  // The group has resolved the broker's transactions. If the broker had to read old op records
+  // first, it would consider new ones missing and check those transactions.
   for (const topic of [SystemTopic.TRANS_HALF, SystemTopic.TRANS_OP_HALF]) {
     const ends = before.queueEnds.get(topic)
     if (ends !== undefined) offsets.set(`${topic}@${TRANSACTION_GROUP}`, new Map(ends))
@@ -117,8 +116,8 @@ export async function exportStore(options: ExportOptions): Promise<number> {
 }
 
 /**
- * Returns the messages of several queues as they lie in the log. RocketMQ leaves those out of a
- * light queue that come behind a later one.
+ * Returns the messages of several queues in log order. RocketMQ omits out-of-order messages from a
+ * light message queue.
  */
 async function* inLogOrder(queues: readonly AsyncIterable<Buffer>[]): AsyncGenerator<Buffer> {
   const readers = queues.map(queue => messagesOf(queue))
@@ -157,11 +156,11 @@ function offsetsFile(offsets: ReadonlyMap<string, Map<number, number>>, name: st
 }
 
 /**
- * Makes the broker put all messages since `firstMs` into their queues. After an orderly stop,
- * RocketMQ 5 takes the log's last messages for queued (`CommitLog.recoverNormally`). With the file
- * `abort` it begins at the last file whose first message is 3 s older than the checkpoint's first
- * two times. The third says up to when the key index is whole: files that end later would be
- * deleted.
+ * Makes the broker dispatch all messages since `firstMs` to their queues. After a clean shutdown,
+ * RocketMQ 5 assumes that the log's last messages are dispatched (`CommitLog.recoverNormally`).
+ * With the file `abort`, it starts at the last file whose first message is 3 s older than the
+ * checkpoint's first two timestamps. The third specifies up to when the key index is complete:
+ * files that end later would be deleted.
  */
 async function recoverFrom(
   { disk, clock }: Platform,
@@ -187,9 +186,9 @@ class LogEnd {
   #filePosition: number
   /** End of the messages in the file. */
   #at: number
-  /** Files that were missing. RocketMQ makes one or two in advance, and expects no more. */
+  /** Files that this export created. RocketMQ preallocates one or two, and expects no more. */
   readonly #created = new Set<string>()
-  /** Where the first appended message is. */
+  /** Position of the first appended message. */
   readonly #start: { readonly filePosition: number; readonly at: number }
 
   private constructor(
@@ -217,7 +216,7 @@ class LogEnd {
     const log = await SourceLog.open(disk, root, paths)
     if (log.isLedger)
       throw new SourceError(
-        `${root} is the store of a DLedger node: messages can be added to those of plain masters only`
+        `${root} is the store of a DLedger node: messages can only be exported to the store of a plain master`
       )
     const { path, ...end } = await log.end()
     return new LogEnd(disk, { ...end, log, directory: dirname(path), file: await disk.open(path) })

@@ -1,6 +1,6 @@
 /**
- * Creates a group of one member from the store of a stopped RocketMQ broker, with messages, topics,
- * groups, offsets, and everything that waits.
+ * Creates a single-member group from the store of a stopped RocketMQ broker, with its messages,
+ * topics, groups, offsets, delayed messages and open transactions.
  */
 import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
@@ -22,7 +22,7 @@ import { readSettings, type SourceSettings } from './sourceSettings.ts'
 import { isOwnTopic, type Survey, surveyLog } from './survey.ts'
 
 const QUEUES_A_COMMAND = 5_000
-/** Allows for queues, key index and the log's own headers, which take less. */
+/** Allows for the queues, the key index and the log's own headers, which need less than this. */
 const ROOM_FACTOR = 1.3
 const MIB = 1024 * 1024
 
@@ -32,7 +32,7 @@ export interface ImportSource {
   readonly platform: Platform
   /** [storePathRootDir] of the RocketMQ broker. */
   readonly root: string
-  /** As the `paths` of `SourceLog.open`. */
+  /** See `paths` of `SourceLog.open`. */
   readonly logDirectory?: string | undefined
   /** Reports progress of a part, 0 to 100. */
   progress(part: ImportPart, percent: number): void
@@ -41,7 +41,7 @@ export interface ImportSource {
 export interface ImportPlan {
   readonly settings: SourceSettings
   readonly survey: Survey
-  /** Bytes of the log that the queues name beyond its end. */
+  /** Bytes beyond the end of the log that the queues refer to. */
   readonly missingBytes: number
 }
 
@@ -54,7 +54,7 @@ export interface ImportOptions extends ImportSource {
   readonly selfId: string
   /** host:port for traffic within the group, as in dLegerPeers. */
   readonly raftAddress: string
-  /** The plan that the operator has agreed to. */
+  /** The plan that the operator has confirmed. */
   readonly plan: ImportPlan
 }
 
@@ -74,14 +74,14 @@ export async function planImport(source: ImportSource): Promise<ImportPlan> {
   // After a power loss, the end of the log may be missing.
   if (missingBytes > 0 && !settings.wasAborted)
     throw new SourceError(
-      `the log ends at ${end}, but the queues have messages up to ${settings.queuedTo}: name all directories of the log with -l`
+      `the log ends at ${end}, but the queues have messages up to ${settings.queuedTo}: specify all directories of the log with -l`
     )
   return { settings, survey, missingBytes }
 }
 
 /**
- * Runs the import. It can be repeated after an interruption. Rejects as `mustBeNew` does, and
- * if the disk lacks room.
+ * Runs the import. It can be repeated after an interruption. Rejects like `mustBeNew`, and if the
+ * disk lacks space.
  */
 export async function importStore(options: ImportOptions): Promise<void> {
   const { platform, directory, logger, segmentBytes, selfId, raftAddress } = options
@@ -92,7 +92,7 @@ export async function importStore(options: ImportOptions): Promise<void> {
   const neededBytes = options.plan.survey.bytes * ROOM_FACTOR
   if (freeBytes < neededBytes)
     throw new SourceError(
-      `${directory} needs room for ${Math.ceil(neededBytes / MIB)} MiB, but only ${Math.floor(freeBytes / MIB)} MiB are free`
+      `${directory} needs ${Math.ceil(neededBytes / MIB)} MiB, but only ${Math.floor(freeBytes / MIB)} MiB are free`
     )
   const bootId = await platform.host.bootId()
   const lock = await lockStore(disk, directory)
@@ -108,7 +108,7 @@ export async function importStore(options: ImportOptions): Promise<void> {
   } finally {
     await lock.release()
   }
-  // A start would do this too, but would delay the broker.
+  // Startup would do this too, but that would delay the broker.
   await rebuildStore({
     platform,
     logger,
@@ -132,7 +132,7 @@ async function* entriesOf(options: ImportOptions): AsyncGenerator<DatedProposal>
 type QueueBegins = ReadonlyMap<string, ReadonlyMap<number, number>>
 
 /**
- * Includes queues whose messages are all gone: their next message must not get an offset that
+ * Includes queues whose messages were all deleted: their next message must not get an offset that
  * consumers have passed.
  */
 function queueBegins({ settings, survey }: ImportPlan): QueueBegins {
@@ -201,7 +201,7 @@ async function* messageEntries(
 class Chooser {
   queueOffset = 0
   pair = NO_PAIR
-  /** Light queues that begin anew with this message. */
+  /** Light message queues that restart with this message. */
   renewed: readonly string[] = []
   readonly #light = new LightPlaces(() => 0)
   readonly #plan: ImportPlan

@@ -7,20 +7,22 @@ import {
 import { feedsLightQueues, type StoredMessageView } from '../../store/parts.ts'
 import { NO_PAIR } from './entries.ts'
 
-/** Most places that a message takes in one light queue, in addition to its own. */
+/**
+ * Maximum number of offsets that a message occupies in one light message queue, besides its own.
+ */
 const REPEATS_MAX = 100
 
-/** Places of a copied message in light queues. */
+/** The offsets of a copied message in light message queues. */
 export interface LightPlace {
-  /** Properties that the copy needs to be in the right places; empty if it has the right ones. */
+  /** Properties that put the copy at the right offsets; empty if it already has them. */
   readonly pair: Buffer
-  /** Light queues that end before this message, and begin anew with it. */
+  /** Light message queues that end before this message and restart with it. */
   readonly renewed: readonly string[]
 }
 
 const UNCHANGED: LightPlace = { pair: NO_PAIR, renewed: [] }
 
-/** A light queue that a message names. `end`: of the queue before it, 0 if that is empty. */
+/** A light message queue that a message names. `end` is the queue's end before it, 0 if empty. */
 interface Named {
   readonly name: string
   readonly offset: number
@@ -28,15 +30,18 @@ interface Named {
 }
 
 /**
- * Finds the places of copied messages in light queues, which must have no gaps, and keeps the
- * offsets that consumers know. RocketMQ before 5.1.4 also puts retried and delayed copies into the
- * light queues of a message. The next message takes the places of these copies.
+ * Assigns copied messages their offsets in light message queues, which must have no gaps, and
+ * preserves the offsets that consumers know. RocketMQ before 5.1.4 also puts retried and delayed
+ * copies into a message's light message queues. The next message occupies the offsets of those
+ * copies.
  */
 export class LightPlaces {
   readonly #endOf: (name: string) => number
   readonly #ends = new Map<string, number>()
 
-  /** `endOf`: returns the end of a light queue in the store; 0 if it has none yet. */
+  /**
+   * `endOf` returns the end of a light message queue in the store, or 0 if it does not exist yet.
+   */
   constructor(endOf: (name: string) => number) {
     this.#endOf = endOf
   }
@@ -53,7 +58,7 @@ export class LightPlaces {
     for (const [at, text] of texts(lightOffsetsStart, lightOffsetsEnd).entries()) {
       const name = names[at] ?? ''
       if (text === '' || !isLightQueue(name)) continue
-      // A queue has the message once, even if it is named twice.
+      // A queue contains the message once, even if it is named twice.
       if (names.indexOf(name) < at) {
         isTwice = true
         continue
@@ -69,7 +74,7 @@ export class LightPlaces {
     return propertiesBytes < PROPERTIES_BYTES_MAX ? place : placeOf(queues, 0)
   }
 
-  /** Forgets the ends that the store has by now. */
+  /** Clears the cached ends, which the store now has. */
   stored(): void {
     this.#ends.clear()
   }

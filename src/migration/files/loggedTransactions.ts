@@ -12,15 +12,15 @@ import { offsetOf, type SharedSettings } from './sourceSettings.ts'
 export const TRANSACTION_GROUP = 'CID_RMQ_SYS_TRANS'
 
 /**
- * Returns the queue offset of the first half message that RocketMQ may still ask a producer about.
+ * Returns the queue offset of the first half message that RocketMQ may still check with a producer.
  */
 export function firstOpenHalf(settings: SharedSettings): number {
   return offsetOf(settings, TRANSACTION_GROUP, SystemTopic.TRANS_HALF, 0)
 }
 
 /**
- * Time in which RocketMQ may store a half message again after its transaction has ended, ms: a
- * round of questions takes up to 60 s, and may know no end since its beginning.
+ * How long after a transaction has ended RocketMQ may still store its half message again, ms: a
+ * check round takes up to 60 s and may miss the outcomes since its start.
  */
 const ROUND_MS = 70_000
 
@@ -34,16 +34,16 @@ interface Half {
 }
 
 /**
- * Transactions in a RocketMQ log. RocketMQ notes ends in its op topic, 5.x up to 3 s later, and
- * those of its last moments never (`TransactionalOpBatchService`). Before it asks a producer, it
- * stores the half message once more, and counts the older one as done only at the end of a long
- * round. So the committed message itself ends a transaction here, and only the newest half message
- * can be open.
+ * Tracks the transactions in a RocketMQ log. RocketMQ records outcomes in its op topic; 5.x does so
+ * up to 3 s later, and loses those just before a shutdown (`TransactionalOpBatchService`). Before
+ * it checks with a producer, it stores the half message again, and counts the older one as done
+ * only at the end of a long round. So here the committed message itself ends a transaction, and
+ * only the newest half message can be open.
  */
 export class LoggedTransactions {
   /** By transaction. */
   readonly #newest = new Map<string, Half>()
-  /** Queue offsets of half messages that the op topic ends. */
+  /** Queue offsets of the half messages that the op topic marks as resolved. */
   readonly #ended = new Set<number>()
   readonly #body = new ByteRange()
   /** Queue offset of the last half message. */
@@ -51,7 +51,7 @@ export class LoggedTransactions {
   #storedMs = 0
 
   /**
-   * Notes a message, the properties of which have been scanned. `place`: names it in the result of
+   * Records a message whose properties have been scanned. `position` identifies it in the result of
    * `open`.
    */
   see(topic: string, message: StoredMessageView, place: number): void {
@@ -81,7 +81,7 @@ export class LoggedTransactions {
     return newest === undefined || (!newest.isCommitted && newest.queueOffset === queueOffset)
   }
 
-  /** Returns the places of open half messages, from a queue offset on. */
+  /** Returns the positions of open half messages, starting at a queue offset. */
   open(first: number): Set<number> {
     const found = new Set<number>()
     for (const { queueOffset, place, isCommitted } of this.#newest.values())
@@ -89,9 +89,7 @@ export class LoggedTransactions {
     return found
   }
 
-  /**
-   * Forgets half messages before the queue offset `first`, unless the log may still repeat them.
-   */
+  /** Evicts half messages before the queue offset `first`, unless the log may still repeat them. */
   forget(first: number): void {
     const untilMs = this.#storedMs - ROUND_MS
     for (const [id, { queueOffset, storedMs }] of this.#newest)
@@ -101,9 +99,9 @@ export class LoggedTransactions {
 }
 
 /**
- * Returns a name that all half messages of a transaction share with the committed message. `place`:
- * of the half message, in case that an old client gives no UNIQ_KEY. The time of birth is that of
- * the send: a message object that is sent again keeps its UNIQ_KEY.
+ * Returns an id that all half messages of a transaction share with the committed message.
+ * `position` is that of the half message, in case an old client sets no UNIQ_KEY. The born
+ * timestamp identifies the send: a message object that is sent again keeps its UNIQ_KEY.
  */
 function idOf(message: StoredMessageView, place: number): string {
   const { bytes, at, uniqueKeyStart, uniqueKeyEnd } = message

@@ -22,14 +22,14 @@ export class Numbering {
     this.#expected = end
   }
 
-  /** Writes the next offset into the stored message. Throws SourceError if it cannot have it. */
+  /** Writes the next offset into the stored message. Throws SourceError if that is impossible. */
   renumber(message: Buffer): void {
     const offset = getQueueOffset(message, 0)
     if (offset !== this.#end) {
       const { topic, queueId, properties } = decodeStoredMessage(message)
       if (!isEpochOffset(offset))
         throw new SourceError(
-          `${topic}, queue ${queueId}: the group has no messages from ${this.#end} to ${offset - 1}: they have expired, or the topic was deleted and created again`
+          `${topic}, queue ${queueId}: the group has no messages from ${this.#end} to ${offset - 1}: they have expired, or the topic was deleted and recreated`
         )
       if (properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET))
         throw new SourceError(`${topic}: light queues cannot be exported after a fork of the log`)

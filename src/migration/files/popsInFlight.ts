@@ -2,7 +2,8 @@ import { type JsonObject, type JsonValue, parseLenientJson } from '../../protoco
 import type { ConsumerOffset } from '../../store/index.ts'
 
 /**
- * Revivals run some seconds late. A message revived just before the stop may be delivered again.
+ * RocketMQ revives messages a few seconds late. One revived just before the stop may be
+ * redelivered.
  */
 const REVIVE_LAG_MS = 60_000
 const LOOK_AT = 10_000
@@ -13,9 +14,9 @@ interface Batch extends Omit<ConsumerOffset, 'offset'> {
 }
 
 /**
- * Finds messages that POP consumers had in flight, from the checkpoints and acknowledgements in
- * RocketMQ's log (`PopMessageProcessor`). Nobody would deliver them again, so their groups go back
- * to the first of them.
+ * Finds the messages that POP consumers had in flight, from the checkpoints and acknowledgements in
+ * RocketMQ's log (`PopMessageProcessor`). They would never be redelivered, so their groups are
+ * rewound to the first of them.
  */
 export class PopsInFlight {
   readonly #batches = new Map<string, Batch>()
@@ -74,8 +75,8 @@ export class PopsInFlight {
 }
 
 /**
- * Returns the unacknowledged offsets. `d` has the distances of all messages from the first, `bm` a
- * bit for each that was acknowledged before the record was written.
+ * Returns the unacknowledged offsets. `d` contains each message's distance from the first, and `bm`
+ * a bit for each message that was acknowledged before the record was written.
  */
 function leftOf(fields: JsonObject, start: number): Set<number> {
   const distances = fields['d']

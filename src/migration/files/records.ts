@@ -29,7 +29,7 @@ export type RecordStep =
   | 'end'
   | null
 
-/** Reads the record at `at`. `position`: its place in the log, which a message names itself. */
+/** Reads the record at `at`. `position` is its log position, which a message also contains. */
 export type RecordReader = (bytes: Buffer, at: number, position: number) => RecordStep
 
 /** Reads a record of RocketMQ's CommitLog. */
@@ -75,7 +75,7 @@ export interface LedgerEntry {
 }
 
 /**
- * Returns entries as they lie in the log from `position` on, with the unused end of a file before
+ * Returns entries in their log format from `position` on, including any unused file end before
  * them.
  */
 export function ledgerBytes(entries: readonly LedgerEntry[], position: number): Buffer {

@@ -1,4 +1,4 @@
-/** Reads the files in which a RocketMQ broker keeps its settings, as it does at its start. */
+/** Reads a RocketMQ broker's settings files the way the broker does at startup. */
 import { join } from 'node:path'
 import type { Disk } from '../../platform/index.ts'
 import { parseLenientJson } from '../../protocol/index.ts'
@@ -9,14 +9,14 @@ export const NOTHING: Buffer = Buffer.from('{}')
 const BACKUP = '.bak'
 const OFFSETS = 'consumerOffset.json'
 /**
- * A broker with enableLmq keeps the offsets of all groups here, and leaves the other file as it
- * was.
+ * A broker with enableLmq keeps the offsets of all groups here, and leaves the other file
+ * unchanged.
  */
 export const LIGHT_OFFSETS = 'lmqConsumerOffset.json'
 
 /** Settings of a RocketMQ broker, as it keeps them in `config/` and sends them to its slaves. */
 export interface SettingsFiles {
-  /** topics.json. From a running broker also what is in topicQueueMapping.json. */
+  /** topics.json. From a running broker, it includes the content of topicQueueMapping.json. */
   readonly topics: Buffer
   readonly mappings: Buffer
   /** subscriptionGroup.json */
@@ -42,7 +42,7 @@ export async function readSettingsFiles(
   const topics = await read('topics.json')
   if (topics === NOTHING)
     throw new SourceError(
-      `${join(config, 'topics.json')} is missing: give the storePathRootDir of the RocketMQ broker. If it keeps its settings in RocksDB, export them as JSON first with its mqadmin: rocksDBConfigToJson`
+      `${join(config, 'topics.json')} is missing: specify the storePathRootDir of the RocketMQ broker. If it keeps its settings in RocksDB, export them as JSON first with its mqadmin: rocksDBConfigToJson`
     )
   return {
     topics,
@@ -56,8 +56,8 @@ export async function readSettingsFiles(
 }
 
 /**
- * Reads a file, or the one before it if a kill or a power loss has left none, an empty one, or a
- * part (`ConfigManager.load`). Resolves to NOTHING if there is neither.
+ * Reads a file, or its backup if a kill or a power loss has left it missing, empty or partial
+ * (`ConfigManager.load`). Resolves to NOTHING if neither exists.
  */
 async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   let isDamaged = false
@@ -69,7 +69,7 @@ async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   }
   if (!isDamaged) return NOTHING
   throw new SourceError(
-    `${path} is damaged, and ${path}${BACKUP} is no replacement: restore it from a backup or another replica, or delete both to go on without these settings`
+    `${path} is damaged, and ${path}${BACKUP} is not usable either: restore it from a backup or another replica, or delete both to continue without these settings`
   )
 }
 

@@ -23,7 +23,9 @@ export interface SourceBlock {
   readonly bytes: Buffer
   /** Start of each message in `bytes`. */
   readonly places: readonly number[]
-  /** Position of the block's first byte across all files. Unlike log positions it never falls. */
+  /**
+   * Position of the block's first byte across all files. Unlike log positions, it never decreases.
+   */
   readonly firstByte: number
 }
 
@@ -59,7 +61,7 @@ export class SourceLog {
         if (LEDGER_NAME.test(name)) ledgers.push(join(directory, name, 'data'))
     if (ledgers.length > 1)
       throw new SourceError(
-        `there are logs of several DLedger nodes: name that of the last leader with -l: ${ledgers.join(', ')}`
+        `there are logs of several DLedger nodes: specify that of the last leader with -l: ${ledgers.join(', ')}`
       )
     const files: (SourceFile & { bytes: number })[] = []
     for (const directory of new Set([...directories, ...ledgers])) {
@@ -73,7 +75,7 @@ export class SourceLog {
     }
     if (files.length === 0)
       throw new SourceError(
-        `${directories.join(' and ')} hold no CommitLog: name its storePathCommitLog with -l`
+        `${directories.join(' and ')} contain no CommitLog: specify its storePathCommitLog with -l`
       )
     files.sort(
       (a, b) => Number(a.isLedger) - Number(b.isLedger) || a.firstPosition - b.firstPosition
@@ -84,7 +86,7 @@ export class SourceLog {
       const end = file.firstPosition + file.bytes
       if (end !== next.firstPosition)
         throw new SourceError(
-          `the log has no file for byte ${end}, between ${file.path} and ${next.path}: if it is on several disks, name all directories with -l, separated by commas`
+          `the log has no file for byte ${end}, between ${file.path} and ${next.path}: if it is on several disks, specify all directories with -l, separated by commas`
         )
     }
     return new SourceLog(
@@ -128,9 +130,9 @@ export class SourceLog {
   }
 
   /**
-   * Returns all messages up to the first incomplete one, where the log ends for RocketMQ too.
-   * Rejects with SourceError if complete ones follow in a later file: the log is then damaged in
-   * the middle.
+   * Returns all messages up to the first incomplete one, where the log also ends for RocketMQ.
+   * Rejects with SourceError if complete messages follow in a later file, which means that the log
+   * is damaged in the middle.
    */
   async *blocks(): AsyncGenerator<SourceBlock> {
     let firstByte = 0

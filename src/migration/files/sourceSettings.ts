@@ -32,7 +32,7 @@ import { SourceError } from './sourceLog.ts'
 
 const LOCKS = '/proc/locks'
 
-/** Settings and progress that a RocketMQ broker sends its slaves besides the log. */
+/** The settings and progress that a RocketMQ broker sends to its slaves in addition to the log. */
 export interface SharedSettings {
   readonly topics: ReadonlyMap<string, TopicSettings>
   readonly groups: readonly GroupSettings[]
@@ -50,31 +50,32 @@ export interface SourceSettings extends SharedSettings {
   readonly offsetsName: string
   /** End of each queue that has files: one past its last message. */
   readonly queueEnds: ReadonlyMap<string, ReadonlyMap<number, number>>
-  /** Position in the log behind the last message that a queue names; 0 if none does. */
+  /** Log position after the last message that a queue refers to; 0 if there is none. */
   readonly queuedTo: number
   /**
    * Messages stored before this time are in the queues' files unless their topic was deleted; 0 if
    * unknown.
    */
   readonly queuedUntilMs: number
-  /** The broker did not stop in order. */
+  /** Whether the last shutdown was unclean. */
   readonly wasAborted: boolean
 }
 
 /**
- * Reads the settings. Rejects with SourceError while the broker runs, and as `readSettingsFiles`.
+ * Reads the settings. Rejects with SourceError while the broker is running, and like
+ * `readSettingsFiles`.
  */
 export async function readSettings(disk: Disk, root: string): Promise<SourceSettings> {
   const config = join(root, 'config')
   if (await isLocked(disk, join(root, 'lock')))
-    throw new SourceError(`a broker runs on ${root}: stop it first`)
+    throw new SourceError(`a broker is running on ${root}: stop it first`)
   const files = await readSettingsFiles(disk, config)
   const shared = parseSettings(files)
   const read = async (path: string): Promise<Buffer> =>
     (await disk.exists(path)) ? disk.readFile(path) : NOTHING
   const ends = new Map<string, Map<number, number>>()
   let queuedTo = 0
-  // RocketMQ has no settings for the topic that ends transactions.
+  // RocketMQ has no topic configuration for the op topic.
   for (const topic of [...shared.topics.keys(), SystemTopic.TRANS_OP_HALF]) {
     const queues = await queueEnds(disk, join(root, 'consumequeue', topic))
     ends.set(topic, new Map([...queues].map(([queueId, { offset }]) => [queueId, offset])))
@@ -155,7 +156,8 @@ function longAt(bytes: Buffer, at: number): number {
 }
 
 /**
- * Whether a process holds a lock on the file, as a running RocketMQ broker does. Only Linux tells.
+ * Whether a process holds a lock on the file, as a running RocketMQ broker does. Works on Linux
+ * only.
  */
 async function isLocked(disk: Disk, path: string): Promise<boolean> {
   const [inode] = (await disk.identity(path)).split('.')
@@ -187,7 +189,7 @@ function* consumerOffsets(json: Buffer): Iterable<ConsumerOffset> {
 interface QueueEnd {
   /** One past its last message. */
   readonly offset: number
-  /** Position in the log behind that message; 0 if the files have none. */
+  /** Log position after that message; 0 if the files contain none. */
   readonly position: number
 }
 

@@ -13,11 +13,11 @@ export const SLOT_MS_MAX = 1000
 
 /** A record of RocketMQ's timer topic (`TimerMessageStore`). */
 export interface SourceTimer {
-  /** Topic to which the message goes when it is due. */
+  /** Topic to which the message is delivered when it is due. */
   readonly topic: string
-  /** UNIQ_KEY of the message that this record takes back, '' if it is a message itself. */
+  /** UNIQ_KEY of the message that this record recalls; '' if the record is itself a message. */
   readonly recalls: string
-  /** An earlier record of the same message is void: the wheel has no room for so late a time. */
+  /** Whether this record supersedes an earlier one: the due time was beyond the wheel's range. */
   readonly isAgain: boolean
   /** Start of the slot in the timer wheel, ms since 1970. */
   readonly slotMs: number

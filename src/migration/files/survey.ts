@@ -32,8 +32,8 @@ export function isOwnTopic(topic: string): boolean {
 }
 
 /**
- * Whether the message belongs to a queue. Throws SourceError if that is of a kind that only
- * RocketMQ has.
+ * Whether the message belongs to a queue. Throws SourceError for a queue type that only RocketMQ
+ * has.
  */
 export function isQueued(topic: string, sysFlag: number): boolean {
   if ((sysFlag & MessageSysFlag.innerBatch) !== 0)
@@ -54,9 +54,9 @@ export interface SourceQueue {
 
 export interface Survey {
   readonly queues: ReadonlyMap<string, ReadonlyMap<number, SourceQueue>>
-  /** Start bytes of half messages whose transactions are in doubt. */
+  /** Start bytes of the half messages whose transactions are unresolved. */
   readonly halves: ReadonlySet<number>
-  /** Due times of messages that wait in the timer wheel, by start byte. */
+  /** Due times of the messages in the timer wheel, by start byte. */
   readonly timers: ReadonlyMap<number, number>
   readonly popped: readonly ConsumerOffset[]
   /** Number of messages in `queues`. */
@@ -67,7 +67,7 @@ export interface Survey {
   readonly unknown: number
   /** Whether messages are in light queues. */
   readonly hasLightQueues: boolean
-  /** End of the last message, as positions are in RocketMQ's log. */
+  /** End of the last message, as a position in RocketMQ's log. */
   readonly endPosition: number
   readonly firstTimeMs: number
   readonly lastTimeMs: number
@@ -91,7 +91,7 @@ class Walk {
   readonly #queues = new Map<string, Map<number, SourceQueue>>()
   readonly #transactions = new LoggedTransactions()
   /**
-   * Keyed by real topic and UNIQ_KEY, as in tombstones. If a message was moved on in the wheel, its
+   * Keyed by real topic and UNIQ_KEY, as in tombstones. If a message was rolled in the wheel, its
    * last copy counts.
    */
   readonly #timers = new Map<string, { byte: number; dueMs: number }>()
@@ -180,8 +180,8 @@ class Walk {
   }
 
   /**
-   * Whether the queue is a deleted topic's: the topic was created again, and the queue has had no
-   * message since.
+   * Whether the queue belongs to a deleted topic: the topic was recreated, and the queue has
+   * received no message since.
    */
   #isDeleted(topic: string, queueId: number, { lastTimeMs }: SourceQueue): boolean {
     const { queueEnds, queuedUntilMs } = this.#settings

@@ -1,7 +1,7 @@
-/** Bytes that wait to be read before the sender is slowed down. */
+/** Unread bytes above which the sender is backpressured. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
 
-/** Parts of a log that have arrived, until they are copied. */
+/** Buffers received parts of a log until they are copied. */
 export class Arrivals {
   #chunks: Buffer[] = []
   #waitingBytes = 0
@@ -18,7 +18,7 @@ export class Arrivals {
     return this.#failure !== null
   }
 
-  /** Adds bytes that the next `deliver` hands over. */
+  /** Adds bytes for the next `deliver`. */
   add(bytes: Buffer): void {
     this.#chunks.push(bytes)
     this.#waitingBytes += bytes.length

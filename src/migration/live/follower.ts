@@ -10,13 +10,13 @@ import type { RemoteBroker } from './remoteBroker.ts'
 import { HalfMessages } from './sourceQueues.ts'
 import { copiedTerm, copiedTo, noteCopied, noteTerm } from './state.ts'
 
-/** Trouble that ends by itself. */
+/** A transient problem. */
 export const NOT_CONNECTED = 'not connected yet'
 const RETRY_MS = 1_000
 /** Interval at which slaves of RocketMQ 4.9 copy topics, groups and offsets, ms. */
 const SETTINGS_MS = 10_000
 
-/** Follows the log of a RocketMQ master during one leadership of this group. */
+/** Replicates the log of a RocketMQ master during one leader term of this group. */
 export class Follower {
   readonly #broker: ClusterContext
   readonly #masters: Masters
@@ -27,7 +27,7 @@ export class Follower {
   copy: MasterLogCopy | null = null
   /** Time of the last data from the master, ms since 1970. */
   heardMs = 0
-  /** Why nothing is copied now; null if it is. */
+  /** The reason why copying is interrupted; null while it works. */
   trouble: string | null = NOT_CONNECTED
 
   constructor(broker: ClusterContext, masters: Masters) {
@@ -41,7 +41,7 @@ export class Follower {
     return this.copy?.position ?? copiedTo(this.#broker.store) ?? 0
   }
 
-  /** Resolves when nothing more is copied. */
+  /** Resolves when copying has stopped. */
   stop(): Promise<void> {
     this.#isStopped = true
     this.#link?.close()
@@ -63,7 +63,7 @@ export class Follower {
     return copy
   }
 
-  /** Whether everything is copied, and the log goes at least to `position`. */
+  /** Whether everything is copied and the log reaches at least `position`. */
   async #endsAt(position: number): Promise<boolean> {
     const { copy } = this
     if (copy === null || this.#link === null || copy.position < position) return false
@@ -78,7 +78,7 @@ export class Follower {
       } catch (error) {
         const trouble = reasonOf(error)
         if (!this.#isStopped && trouble !== this.trouble)
-          logger.warn('RocketMQ master not copied, trying again', {
+          logger.warn('LMQ8001: Could not replicate the RocketMQ master; retrying', {
             master: this.#masters.current.address,
             reason: trouble
           })
@@ -147,7 +147,7 @@ export class Follower {
   /** Returns the position in the master's log at which the copy continues. */
   async #begin(master: RemoteBroker): Promise<number> {
     const { store } = this.#broker
-    // When this is applied, so is everything that an earlier session has proposed.
+    // Once this is applied, so is everything that an earlier session proposed.
     await store.execute({ type: 'commitOffsets', offsets: [] })
     const log = await master.log()
     const position = copiedTo(store)

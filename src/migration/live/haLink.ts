@@ -5,19 +5,23 @@ import type { LogLink } from './logLink.ts'
 
 const CONNECT_TIMEOUT_MS = 3_000
 const ROOM_BYTES = 256 * 1024
-/** Head of a frame: i64 offset · i32 size. */
+/** Frame header: i64 offset · i32 size. */
 const HEAD_BYTES = 12
 /** Receive buffer of RocketMQ's slaves, which no frame exceeds. */
 const FRAME_BYTES_MAX = 4 * 1024 * 1024
-/** Interval of reports; the master closes after 20 s without one (`haHousekeepingInterval`). */
+/**
+ * Interval of offset reports. The master disconnects after 20 s without one
+ * (`haHousekeepingInterval`).
+ */
 const REPORT_MS = 5_000
-/** Silence of the master after which the connection counts as lost, ms. */
+/** Idle time after which the connection counts as lost, ms. */
 const SILENCE_MS = 20_000
 
 /**
- * Follows the CommitLog of a RocketMQ master as its slave, at its haListenPort (`HAConnection` of
- * 4.x, `DefaultHAConnection` of 5.x). The slave reports the end of its log in 8 bytes, the first
- * time to say where to begin. The master sends frames, which cut messages anywhere.
+ * Replicates the CommitLog of a RocketMQ master as its slave, through its haListenPort
+ * (`HAConnection` of 4.x, `DefaultHAConnection` of 5.x). The slave reports the end of its log in 8
+ * bytes; the first report specifies where to start. The master sends frames, which may split
+ * messages anywhere.
  */
 export class HaLink implements LogLink {
   readonly start: number
@@ -43,7 +47,7 @@ export class HaLink implements LogLink {
     this.start = o.position
     this.#end = o.position
     if (o.position === 0) {
-      // A report of 0 asks for the last file only. The first byte of the log is the highest one of
+      // Reporting 0 would request only the last file. The first byte of the log is the high byte of
       // a message's length, which is 0.
       this.#arrivals.add(Buffer.alloc(1))
       this.#end = 1
@@ -62,7 +66,7 @@ export class HaLink implements LogLink {
     this.#timer = o.clock.every(REPORT_MS, () => this.#look())
   }
 
-  /** Resolves to no bytes with the master's heartbeats, each 5 s. */
+  /** Resolves to an empty buffer on the master's heartbeats, every 5 s. */
   async read(): Promise<Buffer> {
     const bytes = await this.#arrivals.read()
     this.#socket.resume()
@@ -77,7 +81,7 @@ export class HaLink implements LogLink {
   }
 
   endsAt(): Promise<boolean> {
-    // A master sends what it has written, and that is never cut off.
+    // A master sends what it has written, and never truncates it.
     return Promise.resolve(true)
   }
 
@@ -87,7 +91,7 @@ export class HaLink implements LogLink {
 
   #look(): void {
     if (this.#clock.monotonicMs() - this.#heardMs > SILENCE_MS)
-      this.#fail(new Error(`the master was silent for ${SILENCE_MS / 1000} s`))
+      this.#fail(new Error(`the master sent nothing for ${SILENCE_MS / 1000} s`))
     else this.report(this.#reported)
   }
 

@@ -5,25 +5,24 @@ import type { LedgerMember } from './ledgerMember.ts'
 import { type LogLink, START_ANEW } from './logLink.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
-/** Interval of questions for new entries, ms. */
+/** Poll interval for new entries, ms. */
 const LOOK_MS = 50
-/**
- * Requests that are under way at a time: 256 MiB if suddenly all messages are as large as possible.
- */
+/** Maximum number of requests in flight: 256 MiB if all messages suddenly have the maximum size. */
 const REQUESTS_MAX = 64
-/** Bytes that they ask for if the entries are no larger than the last ones. */
+/** Bytes requested ahead, assuming that entries are no larger than the last ones. */
 const AHEAD_BYTES = 8 * 1024 * 1024
-/** An entry has this size at least: its header, and a message without topic and body. */
+/** Minimum size of an entry: its header, and a message without topic and body. */
 const ENTRY_BYTES_MIN = LEDGER_HEADER_BYTES + 91
-/** Bytes that DLedger leaves at the end of a file at least (`MIN_BLANK_LEN`). */
+/** Minimum number of bytes that DLedger leaves at the end of a file (`MIN_BLANK_LEN`). */
 const BLANK_BYTES_MIN = 8
 
 type Answer = Awaited<ReturnType<LedgerMember['entry']>>
 
 /**
- * Follows the log of a DLedger group by asking its leader for one entry after the other: DLedger
- * sends its log to members only. The leader answers for entries that may still be cut off, so the
- * link reads up to the end that the broker shows to consumers, which is the last committed entry's.
+ * Replicates the log of a DLedger group by fetching entries one by one from its leader, because
+ * DLedger pushes its log to members only. The leader also returns entries that may still be
+ * truncated, so the link reads only up to the end that the broker exposes to consumers, which is
+ * that of the last committed entry.
  */
 export class LedgerLink implements LogLink {
   readonly start: number
@@ -34,14 +33,14 @@ export class LedgerLink implements LogLink {
   readonly #broker: RemoteBroker
   readonly #member: LedgerMember
   readonly #arrivals = new Arrivals()
-  /** Next entry to ask for, and its place in the log. */
+  /** The next entry to request, and its log position. */
   #index: number
   #position: number
   /** End of the committed entries. */
   #committed = 0
   /** Size of the largest entry in the last batch. */
   #entryBytes = AHEAD_BYTES
-  /** Questions for the next entries, from `#index` on. */
+  /** Pending requests for the next entries, starting at `#index`. */
   #asked: Promise<Answer>[] = []
 
   private constructor(o: LedgerLinkOptions, first: Place) {
@@ -55,7 +54,7 @@ export class LedgerLink implements LogLink {
     this.#copied = o.copied
   }
 
-  /** Rejects if the member does not lead. */
+  /** Rejects if the member is not the leader. */
   static async open(o: LedgerLinkOptions): Promise<LedgerLink> {
     const { end } = await o.broker.log()
     const link = new LedgerLink(o, await find(o.member, o.position, end))
@@ -96,7 +95,7 @@ export class LedgerLink implements LogLink {
     this.#ask()
   }
 
-  /** Asks for as many entries as there are: others cost the leader an error in its log. */
+  /** Requests only entries that exist: for any other, the leader logs an error. */
   #ask(): void {
     const leftBytes = Math.min(this.#committed - this.#position, AHEAD_BYTES)
     const wanted = Math.min(REQUESTS_MAX, Math.ceil(leftBytes / this.#entryBytes))
@@ -108,16 +107,16 @@ export class LedgerLink implements LogLink {
     }
   }
 
-  /** Learns the end of the committed entries, after a pause if nothing is new. */
+  /** Polls the end of the committed entries, and pauses if nothing is new. */
   async #look(): Promise<void> {
-    // An entry that was not committed when it was asked for may be another one by now.
+    // An entry that was uncommitted when it was requested may have been replaced since.
     this.#asked = []
     const before = this.#committed
     this.#committed = (await this.#broker.log()).end
     if (this.#committed > before) return
     this.#arrivals.deliver()
     await pause(this.#clock, LOOK_MS)
-    // A member that leads no more may miss entries of the next leader for long.
+    // A deposed leader may miss the next leader's entries for a long time.
     const leader = await this.#member.leaderId()
     if (leader !== this.#member.id)
       throw new Error(`the DLedger group has another leader: ${leader ?? 'none yet'}`)
@@ -129,7 +128,7 @@ export class LedgerLink implements LogLink {
     this.#entryBytes = ENTRY_BYTES_MIN
     for (const entry of found) {
       if (typeof entry === 'string' || entry.pos + entry.size > this.#committed) {
-        // They are asked for again when they are committed.
+        // They are requested again once they are committed.
         this.#asked = []
         break
       }
@@ -152,17 +151,17 @@ export class LedgerLink implements LogLink {
       throw new Error(
         `the DLedger group has entry ${index} at ${pos}, not entry ${this.#index} at ${this.#position}`
       )
-    // DLedger can lose committed entries: it does not wait for its disks, and may cut off old
+    // DLedger can lose committed entries: it does not wait for its disks, and may truncate old
     // terms.
     if (this.#isOther(entry))
       throw new Error(`the DLedger group has lost messages that were copied: ${START_ANEW}`)
   }
 
-  /** Whether the entry has taken the place of one that was copied. */
+  /** Whether the entry has replaced one that was copied. */
   #isOther({ pos, size, term }: LedgerEntry): boolean {
     const { position, term: copiedTerm } = this.#copied
     if (pos >= position) return false
-    // The copy ends behind a whole entry, or before a message.
+    // The copy ends after a whole entry, or before a message.
     const messageAt = pos + LEDGER_HEADER_BYTES
     return messageAt < position ? term > copiedTerm || pos + size > position : messageAt > position
   }
@@ -185,8 +184,8 @@ interface Place {
 }
 
 /**
- * Returns the last entry before `position`, or the first one that is left. `end`: that of the log.
- * Positions rise with the index, so some thirty questions find it.
+ * Returns the last entry before `position`, or the oldest remaining one. `end` is the end of the
+ * log. Positions increase with the index, so a binary search needs about thirty requests.
  */
 async function find(member: LedgerMember, position: number, end: number): Promise<Place> {
   let low = 0
@@ -195,7 +194,7 @@ async function find(member: LedgerMember, position: number, end: number): Promis
   while (low < high) {
     const middle = Math.floor((low + high) / 2)
     const entry = await member.entry(middle)
-    // `position` may be that of a message, behind the header of its entry.
+    // `position` may be that of a message, after the header of its entry.
     const isBefore =
       entry === 'before' ||
       (entry !== 'behind' && entry.pos + entry.size < position - LEDGER_HEADER_BYTES)
@@ -207,7 +206,7 @@ async function find(member: LedgerMember, position: number, end: number): Promis
   }
   if (first?.index === 0 && first.pos > position)
     throw new Error(
-      `its log before ${first.pos} is from before it was a DLedger group: docs/start/migration.md has other ways`
+      `its log before ${first.pos} is from before it was a DLedger group: see docs/start/migration.md for alternatives`
     )
   return { index: low, position: first?.pos ?? position }
 }

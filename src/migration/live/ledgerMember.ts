@@ -3,7 +3,7 @@ import type { RemotingClient } from '../../remoting/index.ts'
 import type { LedgerEntry } from '../files/records.ts'
 
 /**
- * Codes of requests and answers between DLedger's members (`DLedgerRequestCode`,
+ * Request and response codes between DLedger's members (`DLedgerRequestCode`,
  * `DLedgerResponseCode`).
  */
 const METADATA = 50_000
@@ -11,7 +11,7 @@ const GET = 50_002
 const SUCCESS = 200
 const INDEX_OUT_OF_RANGE = 410
 const INDEX_LESS_THAN_LOCAL_BEGIN = 419
-/** The limit that DLedger's members have for each other, ms. */
+/** The request timeout that DLedger's members use, ms. */
 const TIMEOUT_MS = 3_000
 
 interface Answer {
@@ -20,14 +20,14 @@ interface Answer {
   readonly entries?: readonly (Omit<LedgerEntry, 'body'> & { readonly body: string })[] | null
 }
 
-/** A member of a DLedger group, as other members ask it at its port in `dLegerPeers`. */
+/** Client for a member of a DLedger group, at its port in `dLegerPeers`. */
 export class LedgerMember {
   readonly id: string
   readonly address: string
   readonly #group: string
   readonly #client: RemotingClient
 
-  /** `settings`: of the broker at `host`, which is the member. */
+  /** `settings` are those of the member's broker at `host`. */
   constructor(host: string, settings: ReadonlyMap<string, string>, client: RemotingClient) {
     this.id = settings.get('dLegerSelfId') ?? ''
     this.#group = settings.get('dLegerGroup') ?? ''
@@ -35,7 +35,7 @@ export class LedgerMember {
     const own = peersOf(settings).find(peer => peer.startsWith(`${this.id}-`)) ?? ''
     const port = parseHostText(own.slice(this.id.length + 1))?.port
     if (port === undefined)
-      throw new Error(`dLegerPeers of ${host} does not have its dLegerSelfId ${this.id}`)
+      throw new Error(`dLegerPeers of ${host} does not contain its dLegerSelfId ${this.id}`)
     this.address = `${host}:${port}`
   }
 
@@ -45,8 +45,8 @@ export class LedgerMember {
   }
 
   /**
-   * Returns an entry of the log, committed or not. `before`: entries up to it were deleted;
-   * `behind`: the log ends before it. Rejects if the member does not lead.
+   * Returns an entry of the log, committed or not. Returns `before` if it was deleted, and `behind`
+   * if the log ends before it. Rejects if the member is not the leader.
    */
   async entry(index: number): Promise<LedgerEntry | 'before' | 'behind'> {
     const { code, entries } = await this.#ask(GET, { beginIndex: index })
@@ -54,7 +54,9 @@ export class LedgerMember {
     if (code === INDEX_LESS_THAN_LOCAL_BEGIN) return 'before'
     const entry = entries?.[0]
     if (code !== SUCCESS || entry === undefined)
-      throw new Error(`${this.address} answers the request for entry ${index} with code ${code}`)
+      throw new Error(
+        `${this.address} responded to the request for entry ${index} with code ${code}`
+      )
     return { ...entry, body: Buffer.from(entry.body, 'base64') }
   }
 
@@ -63,7 +65,7 @@ export class LedgerMember {
     const command = request(code, null, Buffer.from(JSON.stringify(body)))
     const answer = await this.#client.invoke(this.address, command, TIMEOUT_MS)
     if (answer.body === null)
-      throw new Error(`${this.address} answers with code ${answer.code}: ${answer.remark ?? ''}`)
+      throw new Error(`${this.address} responded with code ${answer.code}: ${answer.remark ?? ''}`)
     return JSON.parse(answer.body.toString('latin1')) as Answer
   }
 }

@@ -17,30 +17,30 @@ import { Masters } from './masters.ts'
 import { changedSettings, isTaken, restoreText } from './state.ts'
 import { giveBack, retire, TakeOver } from './takeOver.ts'
 
-/** Bytes that may be missing when a take-over begins. */
+/** Maximum replication lag at which a cutover may begin, bytes. */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
 const RETRY_MS = 1_000
 
-/** Work of one leadership for the copy. */
+/** The replication state of one leader term. */
 interface Work {
   readonly follower: Follower
   takeOver: TakeOver | null
 }
 
 /**
- * Makes this group the slave of a running RocketMQ master, or of a DLedger group [rocketmqMaster],
- * until it takes that one's place (docs/start/migration.md). Meanwhile it passes clients' requests on to
- * the master.
+ * Makes this group the slave of a running RocketMQ master or DLedger group [rocketmqMaster] until
+ * it replaces that master in a cutover (docs/start/migration.md). Until then, it forwards clients'
+ * requests to the master.
  */
 class LiveMigration implements Migration {
   readonly #broker: ClusterContext
   readonly #submit: Submit
   readonly #masters: Masters
-  /** The leader's copy; null if this node does not lead. */
+  /** The leader's replication state; null if this node is not the leader. */
   #work: Work | null = null
   /** Opened for the first client. */
   #relay: MasterRelay | null = null
-  /** Why the last take-over failed. */
+  /** The reason why the last cutover failed. */
   #failure: string | null = null
 
   constructor(broker: ClusterContext, submit: Submit) {
@@ -65,7 +65,7 @@ class LiveMigration implements Migration {
       return
     }
     this.#work = { follower: new Follower(this.#broker, masters), takeOver: null }
-    // A take-over ends with the leadership.
+    // A cutover is aborted when the leadership ends.
     void this.#insist(() => giveBack(this.#broker, masters))
   }
 
@@ -82,8 +82,8 @@ class LiveMigration implements Migration {
   }
 
   /**
-   * Passes a client's request on to the master. Each member does: clients that have moved to a
-   * leader come there for some time after another one leads.
+   * Forwards a client's request to the master. Every member does this, because clients keep using a
+   * former leader for some time after a leader change.
    */
   take(handler: Handler, request: RemotingCommand, caller: Caller): null {
     return this.#openRelay().take(handler, request, caller)
@@ -92,7 +92,7 @@ class LiveMigration implements Migration {
   #openRelay(): MasterRelay {
     if (this.#relay !== null) return this.#relay
     this.#relay = new MasterRelay(this.#broker, this.#masters, this.#submit)
-    // A leader finds the master for its copy.
+    // On a leader, replication already locates the master.
     if (this.#work === null) void this.#masters.find().catch(() => {})
     return this.#relay
   }
@@ -117,13 +117,12 @@ class LiveMigration implements Migration {
 
   async takeOver(): Promise<TakeOverAnswer> {
     const { master } = this
-    if (!this.isCopying)
-      return { refusal: null, text: `This group has taken the place of ${master}.` }
+    if (!this.isCopying) return { refusal: null, text: `This group has replaced ${master}.` }
     const work = this.#work
     if (work === null) return { refusal: 'notLeader', text: 'this broker does not lead its group' }
     if (work.takeOver !== null) return { refusal: 'running', text: work.takeOver.step }
     if (this.#failure !== null) {
-      const text = `${master} keeps its place: ${this.#failure}${restoreText(this.#broker.store)}`
+      const text = `${master} remains the master: ${this.#failure}${restoreText(this.#broker.store)}`
       this.#failure = null
       return { refusal: 'failed', text }
     }
@@ -132,7 +131,7 @@ class LiveMigration implements Migration {
       return { refusal: isPassing ? 'notReady' : 'failed', text: this.trouble }
     }
     if (changedSettings(this.#broker.store) !== null)
-      return { refusal: 'notReady', text: `${master} is getting its own settings back` }
+      return { refusal: 'notReady', text: `the original settings of ${master} are being restored` }
     const behindBytes = (await this.#masters.current.log()).end - work.follower.position
     if (behindBytes > BEHIND_BYTES_MAX)
       return { refusal: 'notReady', text: `the copy of ${master} is ${behindBytes} bytes behind` }
@@ -149,18 +148,18 @@ class LiveMigration implements Migration {
     try {
       await takeOver.run()
     } catch (error) {
-      // The last entry may have been applied in spite of the error.
+      // The last entry may have been applied despite the error.
       await this.#insist(async () => {
         await this.#broker.store.execute({ type: 'commitOffsets', offsets: [] })
       })
-      // After a change of leaders the command begins anew.
+      // After a leader change, the command starts over.
       if (this.#work?.takeOver !== takeOver) return
       this.#failure = reasonOf(error)
       this.lead()
     }
   }
 
-  /** Repeats what must not be left half done while this node leads. */
+  /** Retries an action that must not be left half done, for as long as this node is the leader. */
   async #insist(act: () => Promise<void>): Promise<void> {
     const { platform, store, logger } = this.#broker
     const failure = new LogOnce()
@@ -171,7 +170,9 @@ class LiveMigration implements Migration {
       } catch (error) {
         const reason = reasonOf(error)
         if (failure.hasChanged(reason))
-          logger.warn('Settings of the RocketMQ master not changed, trying again', { reason })
+          logger.warn('LMQ8002: Could not change the settings of the RocketMQ master; retrying', {
+            reason
+          })
       }
       await pause(platform.clock, RETRY_MS)
     }

@@ -27,24 +27,24 @@ import { readTimer, SLOT_MS_MAX } from '../files/sourceTimer.ts'
 import { isOwnTopic, isQueued, isRevival } from '../files/survey.ts'
 import { ownOffsets, settingsChanges } from './settingsChanges.ts'
 
-/** Room for a property that a message gets, bytes. */
+/** Space reserved for a property that is added to a message, bytes. */
 const PAIR_BYTES = 64
 const TIMERS_A_COMMAND = 1_000
-/** Commands that are under way at a time. */
+/** Maximum number of commands in flight. */
 const COMMANDS_AT_ONCE = 1_000
-/** Pause while the store takes no more, ms. */
+/** Pause while the store applies backpressure, ms. */
 const BUSY_MS = 20
 const FIRST_TIMER: TimerRef = { dueMs: 0, position: 0 }
 const uniqueKeyName = Buffer.from(MessageProperty.UNIQ_KEY)
 const deliveredName = Buffer.from(MessageProperty.TIMER_DEQUEUE_MS)
 
 /**
- * Copies the log of a running RocketMQ master into the log of this leader, as `importStore` does
- * with a stopped one's. Each entry says how far the copy is, so that the next leader continues
- * there. Half messages and POP's records are left out: the master is asked for them at the end.
+ * Copies the log of a running RocketMQ master into this leader's log, as `importStore` does for a
+ * stopped one. Each entry records the progress, so that the next leader resumes there. Half
+ * messages and POP records are skipped: they are fetched from the master at the end.
  *
- * Writes nothing after a leadership has ended, or after a write was rejected: every member would
- * stop at a queue with a gap.
+ * Writes nothing after the leadership has ended or a write was rejected, because every member would
+ * halt at a queue with a gap.
  */
 export class MasterLogCopy {
   readonly #store: Store
@@ -54,7 +54,7 @@ export class MasterLogCopy {
   readonly #progress: (position: number) => Command
   readonly #settings: () => Promise<SharedSettings>
   readonly #recordAt: RecordReader
-  /** Next offsets by topic and queue id, where they are not as in the store. */
+  /** Next offsets by topic and queue id, where they differ from the store's. */
   readonly #ends = new Map<string, Map<number, number>>()
   readonly #message = new StoredMessageView()
   #filler = new EntryFiller(0, 0)
@@ -64,19 +64,19 @@ export class MasterLogCopy {
   /** Bytes of the log that are not copied yet, and the position of the first. */
   #rest: Buffer = Buffer.alloc(0)
   #restPosition: number
-  /** Whether the master's topics were asked for since the last bytes arrived. */
+  /** Whether the master's topics were fetched since the last bytes arrived. */
   #knowsTopics = false
   /** Next byte of the master's log to copy. */
   position: number
-  /** The log before this byte was copied earlier: it is read for ends of transactions only. */
+  /** The log before this byte was copied earlier, and is read only for transaction outcomes. */
   readonly #copiedTo: number
   readonly #transactions = new LoggedTransactions()
   readonly #light: LightPlaces
-  /** The master has delivered timed messages up to this time, ms since 1970. */
+  /** The master has delivered timer messages up to this time, ms since 1970. */
   #timersReadMs = 0
   /**
-   * Timed messages that the master has delivered since the last call of `timersRead`, and before it
-   * since the one before.
+   * Timer messages that the master has delivered since the last call of `timersRead`, and in the
+   * interval before that.
    */
   #delivered = new Set<string>()
   #deliveredBefore = new Set<string>()
@@ -86,16 +86,16 @@ export class MasterLogCopy {
   constructor(o: {
     store: Store
     clock: Clock
-    /** Term in which this node leads, and in which everything proposed before is applied. */
+    /** Term in which this node is the leader and all earlier proposals are applied. */
     term: number
     segmentBytes: number
     /** Start position: the smaller one of `copiedTo` and the oldest open half message. */
     position: number
-    /** First byte that no earlier copy has. */
+    /** First byte that has not been copied before. */
     copiedTo: number
-    /** Returns the command that notes the position. */
+    /** Returns the command that records the position. */
     progress: (position: number) => Command
-    /** Asks the master for its topics, groups and offsets. */
+    /** Fetches the master's topics, groups and offsets. */
     settings: () => Promise<SharedSettings>
     /** Whether the log is that of a DLedger member. */
     isLedger: boolean
@@ -114,8 +114,8 @@ export class MasterLogCopy {
   }
 
   /**
-   * Takes the next bytes of the log, and copies the messages that are complete. Rejects with
-   * SourceError if they cannot be copied, else as `Store.execute`.
+   * Accepts the next bytes of the log and copies the complete messages. Rejects with SourceError if
+   * they cannot be copied, otherwise like `Store.execute`.
    */
   async copy(bytes: Buffer): Promise<void> {
     this.#rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes])
@@ -131,7 +131,7 @@ export class MasterLogCopy {
     } while (this.position > before)
   }
 
-  /** Copies the whole records in `bytes`, and moves `position` behind them. */
+  /** Copies the complete records in `bytes`, and advances `position` past them. */
   async #copyRecords(bytes: Buffer): Promise<void> {
     const { places, end } = this.#recordsIn(bytes)
     if (end === 0) return
@@ -172,8 +172,8 @@ export class MasterLogCopy {
   }
 
   /**
-   * Copies topics, groups, consumer offsets and the progress of delayed messages. `popped`: first
-   * messages that groups had in flight.
+   * Copies topics, groups, consumer offsets and the progress of delayed messages. `popped` lists
+   * the first messages that groups had in flight.
    */
   async copySettings(
     shared?: SharedSettings,
@@ -199,7 +199,7 @@ export class MasterLogCopy {
     })
   }
 
-  /** Appends half messages in doubt and a command as one entry. */
+  /** Appends the unresolved half messages and a command as one entry. */
   async finish(halves: readonly Buffer[], command: Command): Promise<void> {
     const bytes = halves.reduce((sum, half) => sum + half.length, ENTRY_HEADER_BYTES)
     const entry = new ImportedMessages(bytes)
@@ -214,8 +214,8 @@ export class MasterLogCopy {
   }
 
   /**
-   * Makes queues end where the master's do: some have no message in its log any more, others are
-   * those of a deleted topic that was made anew.
+   * Aligns the ends of queues with the master's. Some queues have no message left in its log, and
+   * others belong to a topic that was deleted and recreated.
    */
   async endQueues(ends: readonly (QueueRef & { offset: number })[]): Promise<void> {
     const { queues } = this.#store
@@ -230,7 +230,7 @@ export class MasterLogCopy {
     await this.#settle()
   }
 
-  /** Takes the current message. Returns null if that needed no writes that must be awaited. */
+  /** Processes the current message. Returns null if there are no writes to await. */
   #take(topic: string): Promise<void> | null {
     const { queueId, queueOffset, physicalOffset, sysFlag } = this.#message
     this.#message.scanProperties()
@@ -244,7 +244,7 @@ export class MasterLogCopy {
     return this.#takeFirst(topic)
   }
 
-  /** Takes the first message of a topic or queue that the store does not know yet. */
+  /** Processes the first message of a topic or queue that the store does not know yet. */
   async #takeFirst(topic: string): Promise<void> {
     const { tables } = this.#store
     const { queueId, queueOffset } = this.#message
@@ -256,7 +256,7 @@ export class MasterLogCopy {
     // The topic was deleted later.
     if (!tables.topics.has(topic)) return
     if (queueOffset < this.#next(topic, queueId)) {
-      // The topic was deleted and made anew.
+      // The topic was deleted and recreated.
       await this.#flush()
       await this.#renew(topic)
     }
@@ -329,12 +329,12 @@ export class MasterLogCopy {
     }
   }
 
-  /** Ends the wait of a message that is in the log already. */
+  /** Marks a timer message that is already in the log as done. */
   async #endTimer(topic: string, key: string): Promise<void> {
     await this.#flush()
     const { lookups } = this.#store
     const found = await findTimers(lookups, topic, key)
-    if (found === null) throw new Error(`a timed message of ${topic} cannot be read now`)
+    if (found === null) throw new Error(`a timer message of ${topic} cannot be read now`)
     const timers: TimerRef[] = []
     for (const timer of found) {
       const [waiting] = await lookups.timers(timer, timer.dueMs, 1)
@@ -344,7 +344,7 @@ export class MasterLogCopy {
     await this.#settle()
   }
 
-  /** Notes that the master has delivered a timed message, if the current message is one. */
+  /** Records that the master has delivered a timer message, if the current message is one. */
   #lookAtDelivery(topic: string): void {
     const message = this.#message
     if (propertyOf(message, deliveredName) === null) return
@@ -353,8 +353,8 @@ export class MasterLogCopy {
   }
 
   /**
-   * Ends the wait of messages that the master has delivered. `untilMs`: its `lastReadTimeMs`, which
-   * is up to some seconds old.
+   * Marks the timers that the master has delivered as done. `untilMs` is its `lastReadTimeMs`,
+   * which may be a few seconds old.
    */
   async timersRead(untilMs: number): Promise<void> {
     this.#timersReadMs = untilMs
@@ -368,7 +368,10 @@ export class MasterLogCopy {
     }
   }
 
-  /** Ends the wait of messages that the master has delivered since `timersRead`, by its log. */
+  /**
+   * Marks the timers as done that, according to its log, the master has delivered since
+   * `timersRead`.
+   */
   async endDelivered(): Promise<void> {
     const { lookups } = this.#store
     const untilMs = this.#deliveredMs + SLOT_MS_MAX
@@ -377,7 +380,7 @@ export class MasterLogCopy {
       const timers = await lookups.timers(from, untilMs, TIMERS_A_COMMAND)
       for (const timer of timers) {
         const bytes = await lookups.messageAt(timer.position)
-        if (bytes === null) throw new Error('a timed message cannot be read now')
+        if (bytes === null) throw new Error('a timer message cannot be read now')
         const { properties } = decodeStoredMessage(bytes)
         const topic = properties.get(MessageProperty.REAL_TOPIC) ?? ''
         const name = timerName(topic, properties.get(MessageProperty.UNIQ_KEY) ?? null)

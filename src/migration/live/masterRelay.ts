@@ -12,21 +12,21 @@ import {
 import { type Connection, RemotingClient, type ResponseReceiver } from '../../remoting/index.ts'
 import type { Masters } from './masters.ts'
 
-/** Above the time for which clients let a request wait for messages, ms. */
+/** Longer than the clients' long-polling time, ms. */
 const TIMEOUT_MS = 60_000
 const PULLS: ReadonlySet<number> = new Set([
   RequestCode.PULL_MESSAGE,
   RequestCode.LITE_PULL_MESSAGE
 ])
-/** Requests that wait for messages. */
+/** Long-polling requests. */
 const WAITING: ReadonlySet<number> = new Set([
   ...PULLS,
   RequestCode.POP_MESSAGE,
   RequestCode.NOTIFICATION
 ])
 /**
- * Requests that are handled here too: a group that takes the master's place must know clients and
- * locks.
+ * Requests that are also handled locally: the group that replaces the master must know the clients
+ * and locks.
  */
 const KNOWN_HERE: ReadonlySet<number> = new Set([
   RequestCode.UNREGISTER_CLIENT,
@@ -35,10 +35,10 @@ const KNOWN_HERE: ReadonlySet<number> = new Set([
 ])
 
 /**
- * Passes clients' requests to the RocketMQ master that this group copies. So clients can learn the
- * new address while the old master still serves them: they ask for routes each 30 s only.
- * Each client has a connection of its own there, because RocketMQ knows clients by their
- * connections.
+ * Forwards clients' requests to the RocketMQ master that this group replicates. Clients refresh
+ * their routes only every 30 s, so this lets them learn the new address while the old master still
+ * serves them. Each client gets its own connection to the master, because RocketMQ identifies
+ * clients by their connections.
  */
 export class MasterRelay {
   readonly #broker: ClusterContext
@@ -46,13 +46,13 @@ export class MasterRelay {
   readonly #submit: Submit
   readonly #client: RemotingClient
   readonly #links = new Map<Connection, Connection>()
-  /** Links by which the master knows their clients. */
+  /** Links on which the master has received the client's heartbeat. */
   readonly #known = new WeakSet<Connection>()
-  /** Requests under way, except for those that wait for messages. */
+  /** Requests in flight, excluding long polls. */
   #underWay = 0
   #state: 'passing' | 'holding' | 'ended' = 'passing'
 
-  /** `submit` holds a request until this group takes writes. */
+  /** `submit` queues a request until this group accepts writes. */
   constructor(broker: ClusterContext, masters: Masters, submit: Submit) {
     this.#broker = broker
     this.#masters = masters
@@ -68,9 +68,7 @@ export class MasterRelay {
     })
   }
 
-  /**
-   * Whether the master has not answered all requests yet, except for those that wait for messages.
-   */
+  /** Whether requests to the master are pending, excluding long polls. */
   get isBusy(): boolean {
     return this.#underWay > 0
   }
@@ -91,8 +89,8 @@ export class MasterRelay {
   }
 
   /**
-   * Passes a heartbeat on, unless the master still has the client's own connection. It would count
-   * the client twice then, and leave half of its queues to the second one.
+   * Forwards a heartbeat, unless the master still has the client's direct connection. It would then
+   * count the client twice, and assign half of its queues to the duplicate.
    */
   async #takeHeartbeat(handler: Handler, request: RemotingCommand, caller: Caller): Promise<void> {
     const { connection } = caller
@@ -112,7 +110,7 @@ export class MasterRelay {
     }
   }
 
-  /** Whether the master knows the client as a member of all groups of its heartbeat. */
+  /** Whether the master knows the client as a member of all groups in its heartbeat. */
   async #isMember({ body }: RemotingCommand): Promise<boolean> {
     const { clientID, consumerDataSet } = HeartbeatData.decode(body)
     const master = this.#masters.current
@@ -132,17 +130,17 @@ export class MasterRelay {
     }
   }
 
-  /** Holds new requests. */
+  /** Holds back new requests. */
   hold(): void {
     this.#state = 'holding'
   }
 
-  /** Holds requests no more. */
+  /** Resumes forwarding. */
   pass(): void {
     if (this.#state === 'holding') this.#state = 'passing'
   }
 
-  /** Called when this group has taken the master's place, and when this broker stops. */
+  /** Called when this group has replaced the master, and when this broker stops. */
   end(): void {
     this.#state = 'ended'
     void this.#client.close()
@@ -150,7 +148,7 @@ export class MasterRelay {
 
   /** Called when a client's connection is closed. */
   closed(client: Connection): void {
-    this.#links.get(client)?.close('the client is gone')
+    this.#links.get(client)?.close('the client disconnected')
     this.#links.delete(client)
   }
 

@@ -5,19 +5,19 @@ import { changedSettings } from './state.ts'
 
 type Needs = Pick<ClusterContext, 'config' | 'store' | 'client'>
 
-/** The broker that takes writes, as it was found. */
+/** The broker that was found to accept writes. */
 export interface Master {
   readonly broker: RemoteBroker
   readonly settings: ReadonlyMap<string, string>
-  /** Its part in its DLedger group; null if it is in none. */
+  /** Its DLedger member; null if it is not in a DLedger group. */
   readonly member: LedgerMember | null
 }
 
-/** The brokers that rocketmqMaster names: one master, or all members of a DLedger group. */
+/** The brokers listed in rocketmqMaster: one master, or all members of a DLedger group. */
 export class Masters {
   readonly #context: Needs
   readonly brokers: readonly RemoteBroker[]
-  /** The master that was found last; before that, the first one named. */
+  /** The master that was found last; initially the first one listed. */
   current: RemoteBroker
 
   constructor(context: Needs) {
@@ -26,7 +26,9 @@ export class Masters {
     this.current = this.brokers[0]!
   }
 
-  /** Finds the broker that takes writes. Rejects if there is none, or if it cannot be copied. */
+  /**
+   * Finds the broker that accepts writes. Rejects if there is none, or if it cannot be replicated.
+   */
   async find(): Promise<Master> {
     const [only] = this.brokers
     const master = this.brokers.length === 1 ? await this.#look(only!) : await this.#leader()
@@ -35,7 +37,7 @@ export class Masters {
     return master
   }
 
-  /** Returns the broker at an address, even if rocketmqMaster names it no more. */
+  /** Returns the broker at an address, even if rocketmqMaster no longer lists it. */
   at(address: string): RemoteBroker {
     return this.brokers.find(broker => broker.address === address) ?? this.#remote(address)
   }
@@ -45,7 +47,7 @@ export class Masters {
     return new RemoteBroker(address, client, config.settings.innerCredentials)
   }
 
-  /** Whether a broker takes the writes of its DLedger group; true if it is in none. */
+  /** Whether a broker is the leader of its DLedger group; true if it is not in one. */
   async leads(broker: RemoteBroker): Promise<boolean> {
     const { member } = await this.#look(broker)
     return member === null || (await member.leaderId()) === member.id
@@ -64,36 +66,38 @@ export class Masters {
     for (const master of found) {
       if (master.member === null)
         throw new Error(
-          `${master.broker.address} is in no DLedger group: rocketmqMaster names one master, or the members of one such group`
+          `${master.broker.address} is not in a DLedger group: rocketmqMaster must list one master, or the members of one such group`
         )
       const leaderId = await master.member.leaderId().catch(() => null)
       if (leaderId === master.member.id) return master
     }
     const silent = this.brokers.filter(broker => found.every(master => master.broker !== broker))
-    const silence = silent.map(({ address }) => `, ${address} does not answer`).join('')
+    const silence = silent.map(({ address }) => `, ${address} does not respond`).join('')
     throw new Error(`the DLedger group has no leader${silence}`)
   }
 }
 
 /**
- * Throws if the master cannot be copied into this group. `named`: brokers that rocketmqMaster
- * names.
+ * Throws if the master cannot be replicated into this group. `named` is the number of brokers in
+ * rocketmqMaster.
  */
 function checkMaster({ settings, member }: Master, { config, store }: Needs, named: number): void {
   const { values } = config
   if (settings.get('enableControllerMode') === 'true')
     throw new Error(
-      'it runs with a controller, whose slaves speak another protocol: docs/start/migration.md has other ways'
+      'it runs with a controller, whose slaves speak another protocol: see docs/start/migration.md for alternatives'
     )
   const members = peersOf(settings).length
   if (member !== null && members !== named)
     throw new Error(
-      `it is one of the ${members} members of a DLedger group: name the listenPorts of all in rocketmqMaster, as host:port;host:port`
+      `it is one of the ${members} members of a DLedger group: list the listenPorts of all members in rocketmqMaster, as host:port;host:port`
     )
-  // While this group takes its place, it is a slave in name.
+  // During a cutover, the master is nominally a slave.
   if (settings.get('brokerRole') === 'SLAVE' && changedSettings(store) === null)
     throw new Error(
-      member === null ? 'it is a slave: name its master' : 'it was elected, and takes no writes yet'
+      member === null
+        ? 'it is a slave: specify its master'
+        : 'it was elected, but does not accept writes yet'
     )
   for (const key of ['brokerClusterName', 'brokerName', 'messageDelayLevel'] as const) {
     const there = settings.get(key)?.trim()

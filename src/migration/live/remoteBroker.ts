@@ -24,14 +24,14 @@ const WITH_SUBSCRIPTION = 4
 const MESSAGES_A_PULL = 32
 const NO_SETTINGS = Buffer.from('{}')
 
-/** A broker as its slaves and tools ask it. */
+/** Client for the requests that slaves and tools send to a RocketMQ broker. */
 export class RemoteBroker {
   readonly address: string
   readonly #client: RemotingClient
   readonly #credentials: Credentials | null
   #hasModes = true
 
-  /** `credentials`: those that sign its requests; null if it asks for none. */
+  /** `credentials` sign the requests; null if the broker requires none. */
   constructor(address: string, client: RemotingClient, credentials: Credentials | null) {
     this.address = address
     this.#client = client
@@ -53,7 +53,7 @@ export class RemoteBroker {
     await this.#ask(RequestCode.UPDATE_BROKER_CONFIG, {}, body)
   }
 
-  /** Returns the range of its log, and how much of it is not in the queues yet, in bytes. */
+  /** Returns the range of its log, and the number of bytes not yet dispatched to the queues. */
   async log(): Promise<{ start: number; end: number; notQueued: number }> {
     const { table } = KVTable.decode(await this.#body(RequestCode.GET_BROKER_RUNTIME_INFO))
     return {
@@ -68,7 +68,7 @@ export class RemoteBroker {
     return parseSettings(await this.files())
   }
 
-  /** Returns the same as a broker keeps it in files. */
+  /** Returns the same settings in the format of the broker's files. */
   async files(): Promise<SettingsFiles> {
     const [topics, groups, offsets, delays, modes] = await Promise.all([
       this.#body(RequestCode.GET_ALL_TOPIC_CONFIG),
@@ -98,13 +98,11 @@ export class RemoteBroker {
     }))
   }
 
-  /**
-   * Returns the ids of a group's connected consumers; one that has two connections is named twice.
-   */
+  /** Returns the ids of a group's connected consumers. One with two connections is listed twice. */
   async members(consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
     const answer = await this.#call(code, { consumerGroup })
-    // An empty list is an error.
+    // RocketMQ reports an empty list as an error.
     if (answer.code !== ResponseCode.SUCCESS) return []
     return GetConsumerListByGroupResponseBody.decode(answer.body).consumerIdList
   }
@@ -150,7 +148,7 @@ export class RemoteBroker {
     const answer = await this.#call(code, fields, body)
     if (answer.code === ResponseCode.SUCCESS) return answer.body
     throw new Error(
-      `${this.address} answers request ${code} with code ${answer.code}: ${answer.remark ?? ''}`
+      `${this.address} responded to request ${code} with code ${answer.code}: ${answer.remark ?? ''}`
     )
   }
 

@@ -5,9 +5,7 @@ import type { RemoteBroker } from './remoteBroker.ts'
 
 const UNREGISTER_MS = 3_000
 
-/**
- * Registers a RocketMQ broker under another name instead of its own, if it does not have it yet.
- */
+/** Re-registers a RocketMQ broker under another name, unless it already has that name. */
 export async function rename(
   { client, config, logger }: Pick<ClusterContext, 'logger' | 'config' | 'client'>,
   broker: RemoteBroker,
@@ -16,7 +14,7 @@ export async function rename(
   const settings = await broker.settings()
   const of = (key: string): string => settings.get(key) ?? ''
   if (of('brokerName') === brokerName) return
-  // With brokerPermission it registers at once.
+  // Setting brokerPermission makes it register immediately.
   await broker.configure({ brokerName, brokerPermission: of('brokerPermission') })
   // RocketMQ's name servers keep the old name as long as the broker is connected.
   const old = request(RequestCode.UNREGISTER_BROKER, {
@@ -28,7 +26,10 @@ export async function rename(
   signed(old, config.settings.innerCredentials)
   for (const nameServer of config.settings.nameServers)
     await client.invoke(nameServer, old, UNREGISTER_MS).catch((error: unknown) =>
-      // One that is gone has no routes.
-      logger.warn('Unregistering failed', { nameServer, reason: reasonOf(error) })
+      // A name server that is down has no routes.
+      logger.warn('LMQ8003: Could not unregister a RocketMQ broker from a name server', {
+        nameServer,
+        reason: reasonOf(error)
+      })
     )
 }

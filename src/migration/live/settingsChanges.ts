@@ -18,8 +18,8 @@ export function* offsetCommands(offsets: readonly ConsumerOffset[]): Iterable<Co
 }
 
 /**
- * Returns the offsets of clients' groups, set back to the first message that each had popped and
- * not acknowledged. System groups belong to RocketMQ's own services.
+ * Returns the offsets of clients' groups, rewound to the first message that each had popped but not
+ * acknowledged. System groups belong to RocketMQ's own services.
  */
 export function ownOffsets(
   offsets: readonly ConsumerOffset[],
@@ -37,7 +37,7 @@ export function ownOffsets(
   return [...own.values()]
 }
 
-/** Returns the commands that make the store's settings those of a running RocketMQ broker. */
+/** Returns the commands that align the store's settings with those of a running RocketMQ broker. */
 export function* settingsChanges(
   { tables, queues }: Pick<Store, 'tables' | 'queues'>,
   { topics, groups, offsets, delays, modes }: SharedSettings
@@ -55,7 +55,7 @@ export function* settingsChanges(
   for (const group of tables.groups.keys())
     if (!names.has(group)) yield { type: 'deleteGroup', group }
   const { light } = tables
-  /** Light queues have offsets only while they have messages. */
+  /** Light message queues have offsets only while they contain messages. */
   const hasOffsets = (topic: string): boolean =>
     !light.isOn || !isLightQueue(topic) || (light.find(topic)?.maxOffset ?? 0) > 0
   yield* offsetCommands(

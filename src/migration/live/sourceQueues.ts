@@ -1,4 +1,4 @@
-/** State that a RocketMQ master keeps in queues of its own. */
+/** Reads state that a RocketMQ master keeps in system queues. */
 import { decodeStoredMessages, getQueueOffset, SystemTopic } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import { firstOpenHalf } from '../files/loggedTransactions.ts'
@@ -12,7 +12,8 @@ const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP'
 export type QueueReader = (topic: string, queueId: number, offset: number) => AsyncIterable<Buffer>
 
 /**
- * Half messages of a master, of which some are committed or rolled back (`MasterLogCopy.inDoubt`).
+ * A master's half messages, some of which are committed or rolled back
+ * (`MasterLogCopy.unresolved`).
  */
 export class HalfMessages {
   readonly #read: QueueReader

@@ -24,17 +24,17 @@ export function noteTerm(term: number): Command {
   return NUMBERS.put(TERM, term)
 }
 
-/** Whether the group has taken the master's place. */
+/** Whether the group has replaced the master. */
 export function isTaken({ tables }: Store): boolean {
   return ADDRESSES.has(tables, TAKEN)
 }
 
-/** Returns the mark that the group has taken the place of the master at this address. */
+/** Returns the command that records that the group has replaced the master at this address. */
 export function noteTaken(master: string): Command {
   return ADDRESSES.put(TAKEN, master)
 }
 
-/** Settings of the copied brokers from before this group changed them to take their place. */
+/** The original settings of the replicated brokers, from before the cutover changed them. */
 export interface ChangedSettings {
   /** Address of the master. */
   readonly master: string
@@ -43,13 +43,13 @@ export interface ChangedSettings {
   readonly names: Readonly<Record<string, string>>
 }
 
-/** Settings without which a broker does not start, or not at its address. */
+/** Settings that a broker needs in order to start at its own address. */
 const STARTED_WITH = ['brokerIP1', 'listenPort', 'brokerRole'] as const
 
 /**
- * Returns how to start a master that died while its settings were changed: RocketMQ writes them to
- * its configuration file. In that, the last line with a key counts. Returns '' if no setting is
- * changed.
+ * Returns instructions for starting a master that died while its settings were changed. RocketMQ
+ * writes them to its configuration file, where the last line for a key wins. Returns '' if no
+ * setting is changed.
  */
 export function restoreText(store: Store): string {
   const changed = changedSettings(store)

@@ -15,17 +15,17 @@ type Needs = Pick<
   'platform' | 'logger' | 'config' | 'store' | 'term' | 'client' | 'address'
 >
 
-/** Time for the master's answers to requests under way, ms. */
+/** Timeout for the master's responses to requests in flight, ms. */
 const ANSWERS_MS = 1_000
-/** Time for the last bytes of the master's log, ms. */
+/** Timeout for the last bytes of the master's log, ms. */
 const LAST_BYTES_MS = 5_000
-/** Time in which a write that had begun reaches the master's log, ms. */
+/** Time within which a write in progress reaches the master's log, ms. */
 const SETTLED_MS = 50
-/** Requests to the master at a time. */
+/** Maximum number of concurrent requests to the master. */
 const AT_ONCE = 64
 /** Id of a master that was replaced, so that no client finds it. */
 const REPLACED_ID = '99'
-/** Value of `brokerPermission` with which nobody reads or writes. */
+/** Value of `brokerPermission` that denies reads and writes. */
 const NO_PERMISSION = '0'
 /** Settings of the master that change. */
 const CHANGED = [
@@ -39,14 +39,14 @@ const CHANGED = [
 ]
 
 /**
- * Puts this group in the place of the RocketMQ master that it copies:
+ * The cutover, in which this group replaces the RocketMQ master that it replicates:
  *
- *   announced: the master registers this broker's address as its own, and the relay serves it
- *       │ clients have asked for routes again
- *   alone: the master's DLedger peers have another name, in case they are elected
+ *   announced: the master registers this broker's address as its own; the relay forwards to it
+ *       │ clients have refreshed their routes
+ *   fenced: the master's DLedger peers have another name, in case they are elected
  *       │
- *   held: no request is answered; the master rejects writes, and its last bytes arrive
- *       │ one entry: half messages in doubt, and the mark that the group has taken over
+ *   held: requests are queued; the master rejects writes, and its last bytes arrive
+ *       │ one entry: unresolved half messages, and the marker that the cutover is complete
  *   taken
  */
 export class TakeOver {
@@ -57,7 +57,7 @@ export class TakeOver {
   readonly #relay: MasterRelay
   readonly #term: LeaderTerm
   /** Current step, as a sentence. */
-  step = 'the master is told'
+  step = 'the master is being reconfigured'
 
   constructor(broker: Needs, o: { masters: Masters; follower: Follower; relay: MasterRelay }) {
     this.#broker = broker
@@ -68,7 +68,7 @@ export class TakeOver {
     this.#term = broker.term
   }
 
-  /** Rejects if something fails; the master then keeps its place after `giveBack`. */
+  /** Rejects on any failure. `restoreSettings` then returns the master to service. */
   async run(): Promise<void> {
     const { store, config, platform, logger, address } = this.#broker
     const { clock } = platform
@@ -77,14 +77,14 @@ export class TakeOver {
     const own = Object.fromEntries(CHANGED.map(key => [key, settings.get(key) ?? '']))
     const names = await this.#names()
     await store.execute(noteChanged({ master: master.address, settings: own, names }))
-    // brokerPermission makes it register at once.
+    // Setting brokerPermission makes it register immediately.
     const { address: brokerIP1, port } = parseHostText(address)!
     const { brokerPermission = '' } = own
     await master.configure({ brokerIP1, listenPort: String(port), brokerPermission })
-    logger.info('Taking the place of a RocketMQ master: clients learn this address', {
+    logger.info('Replacing a RocketMQ master: announcing this address to clients', {
       master: master.address
     })
-    // The time that clients have when a member stops, too: they ask for routes each 30 s.
+    // Clients get the same time as when a member stops: they refresh their routes every 30 s.
     const { shutdownGraceMs } = config.settings
     this.step = `clients move to this broker, which takes ${shutdownGraceMs / 1000} s`
     const movedMs = clock.monotonicMs() + shutdownGraceMs
@@ -119,7 +119,7 @@ export class TakeOver {
       await copy.endDelivered()
     }
     await copy.finish(copy.inDoubt(open), noteTaken(master.address))
-    logger.info('This group has taken the place of a RocketMQ master', {
+    logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',
       clientsWaitedMs: Math.round(clock.monotonicMs() - heldMs)
@@ -127,8 +127,8 @@ export class TakeOver {
   }
 
   /**
-   * Rejects if the leadership that began has ended: the next one has given the master its settings
-   * back, and would not do so again.
+   * Rejects if the leadership that began the cutover has ended: the next leader has restored the
+   * master's settings, and would not do so again.
    */
   async #mustLead(): Promise<void> {
     const { store } = this.#broker
@@ -151,7 +151,7 @@ export class TakeOver {
     const names = others.map(async broker => {
       const settings = await broker.settings().catch((error: unknown) => {
         // It could return later, be elected, and serve clients under the same name.
-        throw new Error(`all members of the DLedger group must run: ${reasonOf(error)}`)
+        throw new Error(`all members of the DLedger group must be running: ${reasonOf(error)}`)
       })
       return [broker.address, settings.get('brokerName') ?? ''] as const
     })
@@ -159,8 +159,8 @@ export class TakeOver {
   }
 
   /**
-   * Returns the topics whose queues end elsewhere than the master's: their messages are all gone
-   * from its log, or the topic was deleted and made anew, and has no message since.
+   * Returns the topics whose queues end at other offsets than the master's: their messages have all
+   * expired from its log, or the topic was recreated and has received no message since.
    */
   async #differentTopics(): Promise<string[]> {
     const { tables, queues } = this.#broker.store
@@ -192,8 +192,8 @@ export class TakeOver {
   }
 
   /**
-   * Returns the end of the master's log when nothing is written there any more, and all of it is in
-   * its queues: a queue that ends too early would be taken for that of a topic made anew.
+   * Returns the end of the master's log once writes have stopped and all of it is dispatched. A
+   * queue that ends too early would be mistaken for that of a recreated topic.
    */
   async #endOfLog(): Promise<number> {
     const { clock } = this.#broker.platform
@@ -202,14 +202,14 @@ export class TakeOver {
       const { end, notQueued } = await this.#master.log()
       if (end === before && notQueued <= 0) return end
       if (clock.monotonicMs() > deadlineMs)
-        throw new Error(`the master still has ${notQueued} bytes to put into its queues`)
+        throw new Error(`the master still has ${notQueued} bytes to dispatch to its queues`)
       before = end
       await pause(clock, SETTLED_MS)
     }
   }
 }
 
-/** Gives the copied brokers their own settings back, if a take-over has changed them. */
+/** Restores the original settings of the replicated brokers, if a cutover has changed them. */
 export async function giveBack(broker: ClusterContext, masters: Masters): Promise<void> {
   const changed = changedSettings(broker.store)
   if (changed === null) return
@@ -227,13 +227,15 @@ export async function giveBack(broker: ClusterContext, masters: Masters): Promis
     )
   ])
   await broker.store.execute(noteChanged(null))
-  broker.logger.warn('The RocketMQ master keeps its place', { master: changed.master })
+  broker.logger.warn('LMQ8004: Cutover aborted; the RocketMQ master stays in service', {
+    master: changed.master
+  })
 }
 
 /**
- * Takes the replaced brokers out of the clients' sight, so that they can be stopped at leisure.
- * Routes are by topic: under another name alone, clients would find one that is elected or, in
- * RocketMQ 5, stands in for its master.
+ * Hides the replaced brokers from clients, so that they can be stopped at any time. Routes are by
+ * topic: with only a new name, clients would still find a broker that is elected or, in RocketMQ 5,
+ * acts as master.
  */
 export async function retire(broker: ClusterContext, masters: Masters): Promise<void> {
   const changed = changedSettings(broker.store)
@@ -254,7 +256,7 @@ export async function retire(broker: ClusterContext, masters: Masters): Promise<
   await broker.store.execute(noteChanged(null))
 }
 
-/** Changes settings that are not so yet: RocketMQ writes its file and registers anew each time. */
+/** Changes settings only if they differ: RocketMQ rewrites its file and re-registers each time. */
 async function change(
   broker: RemoteBroker,
   wanted: Readonly<Record<string, string>>
@@ -265,7 +267,7 @@ async function change(
 }
 
 /**
- * Rejects when all have ended, if one has failed: a broker that is down must not hold up the
+ * Waits for all changes, then rejects if one has failed. A broker that is down must not block the
  * others.
  */
 async function all(changes: readonly Promise<void>[]): Promise<void> {

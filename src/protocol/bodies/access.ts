@@ -2,16 +2,16 @@ import { bean } from '../json/bean.ts'
 import { boolean, integer, list, mapOf, type Of, optional, text } from '../json/schema.ts'
 
 /**
- * LedgerMQ's own: a proxy asks whether one of its clients may send a request. Answered with
- * SUCCESS; the field `refusal` gives the reason if the client may not, and the body is
- * `AccessNews`. A request without a body asks for the news only. Like the codes about Raft groups
- * it is sent with JSON headers only.
+ * LedgerMQ extension: a proxy asks whether one of its clients may send a request. The response is
+ * SUCCESS; its field `refusal` contains the reason if the client may not, and its body is
+ * `AccessUpdates`. A request without a body fetches only the updates. Like the codes for Raft
+ * groups, it is sent with JSON headers only.
  */
 export const CHECK_ACCESS = 710_005
 
 /**
  * Asks another member of the group which user is connected to it with the id in the field
- * `clientId`. The answer has the field `user` if there is one.
+ * `clientId`. The response contains the field `user` if there is one.
  */
 export const CLIENT_OWNER = 710_030
 
@@ -23,7 +23,7 @@ export const AccessQuestion = bean('AccessQuestion', {
   /** Code of a request that needs the same permissions. */
   code: integer(),
   fields: mapOf(text()),
-  /** Whether the client has proved earlier who it is, so that no signature is needed. */
+  /** Whether the client has already authenticated, so that no signature is needed. */
   isProven: optional(boolean()),
   /** Hexadecimal HmacSHA1 of `signedText` by the client's secret key. */
   signature: text(),
@@ -31,19 +31,19 @@ export const AccessQuestion = bean('AccessQuestion', {
 })
 export type AccessQuestion = Of<typeof AccessQuestion>
 
-/** Users that have changed since a broker was asked about them. Brokers of 0.1.0 send none. */
+/** Users that have changed since a broker was queried about them. Brokers of 0.1.0 send none. */
 export const AccessNews = bean('AccessNews', {
   /** Number of changes in this epoch. */
   count: integer(),
-  /** Names a broker's list of changes. With another one, any user may have changed. */
+  /** Identifies a broker's list of changes. If it differs, any user may have changed. */
   epoch: text(),
-  /** Changed users, without as many first ones as the request's field `since` says. */
+  /** Changed users, skipping as many as the request's field `since` specifies. */
   users: list(text())
 })
 export type AccessNews = Of<typeof AccessNews>
 
 /**
- * Fields by which a proxy demands that brokers check a client's request, although they check no
- * others. Their values are empty, so that the client's signature still fits.
+ * Fields with which a proxy requires brokers to check a client's request, even if they check no
+ * others. Their values are empty, so that the client's signature stays valid.
  */
 export const Demand = { AUTHENTICATION: '__authenticate', AUTHORIZATION: '__authorize' } as const

@@ -53,7 +53,7 @@ export interface AclInfo extends BeanOf<typeof aclInfoFields> {}
 /** @internal */
 export const AclInfo: Bean<AclInfo> = bean('AclInfo', aclInfoFields)
 
-/** Form of a body that is a list. Throws ProtocolError LMQ_BAD_BODY. */
+/** Returns the codec of a body that is a list. It throws ProtocolError LMQ_BAD_BODY. */
 function listBody<T>(item: Bean<T>, name: string) {
   const form = list(item)
   return {

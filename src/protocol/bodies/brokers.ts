@@ -32,7 +32,7 @@ const haConnectionRuntimeInfoFields = {
   addr: text(),
   /** End of its log; -1 if unknown. */
   slaveAckOffset: integer(),
-  /** Bytes that it is behind. */
+  /** Replication lag, bytes. */
   diff: integer(),
   inSync: boolean(),
   /** Offset up to which the log was sent to it; -1 if unknown. */

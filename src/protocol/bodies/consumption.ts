@@ -18,12 +18,12 @@ import { MessageQueue, queueTableOf } from './messageQueue.ts'
 const topicOffsetFields = {
   /** Offset of the oldest message. */
   minOffset: integer(),
-  /** Offset behind the newest message. */
+  /** Offset after the newest message. */
   maxOffset: integer(),
   /** Store time of the newest message, ms since 1970; 0 if there is none. */
   lastUpdateTimestamp: integer(),
   /**
-   * Offsets that the queue skipped after a takeover or restore, as pairs of the first one and the
+   * Offsets that the queue skipped after a failover or restore, as pairs of the first one and the
    * one after the last. Absent if there are none. RocketMQ does not know this field.
    */
   gaps: optional(list(list(integer())))
@@ -44,7 +44,7 @@ export interface TopicStatsTable extends BeanOf<typeof topicStatsTableFields> {}
 export const TopicStatsTable: Bean<TopicStatsTable> = bean('TopicStatsTable', topicStatsTableFields)
 
 const offsetWrapperFields = {
-  /** Offset behind the queue's newest message. */
+  /** Offset after the queue's newest message. */
   brokerOffset: integer(),
   /** Committed offset of the group. */
   consumerOffset: integer(),
@@ -59,7 +59,7 @@ export interface OffsetWrapper extends BeanOf<typeof offsetWrapperFields> {}
 export const OffsetWrapper: Bean<OffsetWrapper> = bean('OffsetWrapper', offsetWrapperFields)
 
 /**
- * Body of a message on OFFSET_MOVED_EVENT, which 4.9 brokers write when a consumer asks for deleted
+ * Body of a message on OFFSET_MOVED_EVENT, which 4.9 brokers write when a consumer requests deleted
  * messages.
  */
 export const OffsetMovedEvent = bean('OffsetMovedEvent', {
@@ -98,8 +98,8 @@ export const ConsumeStatsList: Bean<ConsumeStatsList> = bean(
 )
 
 /**
- * Body of the answer to QUERY_CONSUMER_OFFSET (14) with `inFlight`, which RocketMQ does not know:
- * popped messages that are not acknowledged, as ranges with their first offset and their end.
+ * Body of the response to QUERY_CONSUMER_OFFSET (14) with `inFlight`, a LedgerMQ extension: the
+ * popped but unacknowledged messages, as ranges of first offset and end.
  */
 export const OffsetsInFlight = bean('OffsetsInFlight', { ranges: list(list(integer())) })
 export type OffsetsInFlight = Of<typeof OffsetsInFlight>
@@ -132,9 +132,9 @@ export const GetConsumerStatusBody = bean('GetConsumerStatusBody', {
 export type GetConsumerStatusBody = Of<typeof GetConsumerStatusBody>
 
 /**
- * Answer to GET_ALL_CONSUMER_OFFSET (43): `topic@group`, queue id, offset; also RocketMQ's
- * consumerOffset.json. With enableLmq, RocketMQ has a table without queue ids for groups with names
- * of light queues (`LmqConsumerOffsetManager`).
+ * Response to GET_ALL_CONSUMER_OFFSET (43): `topic@group`, queue id, offset; also RocketMQ's
+ * consumerOffset.json. With enableLmq, RocketMQ has a table without queue ids for groups named like
+ * light message queues (`LmqConsumerOffsetManager`).
  */
 export const ConsumerOffsetSerializeWrapper = bean('ConsumerOffsetSerializeWrapper', {
   dataVersion: optional(DataVersion),
@@ -208,7 +208,7 @@ export const ConsumeQueueData: Bean<ConsumeQueueData> = bean(
 
 const queryConsumeQueueResponseBodyFields = {
   minQueueIndex: integer(),
-  /** Index behind the queue's last entry. */
+  /** Index after the queue's last entry. */
   maxQueueIndex: integer(),
   queueData: optional(list(ConsumeQueueData)),
   /** The broker's description of the group's filter. */
@@ -247,7 +247,7 @@ const consumeMessageDirectlyResultFields = {
   /** Duration of the listener call, ms. */
   spentTimeMills: integer()
 }
-/** Result of a message that a group member was told to consume. */
+/** Result of a message that a group member was asked to consume directly. */
 export interface ConsumeMessageDirectlyResult
   extends BeanOf<typeof consumeMessageDirectlyResultFields> {}
 /** Answer to CONSUME_MESSAGE_DIRECTLY (309). @internal */

@@ -1,6 +1,6 @@
 /**
- * LedgerMQ's own requests of gateways for other protocols, such as MQTT. A gateway keeps its state
- * as values in the replicated log, and stores messages together with values that belong to them.
+ * LedgerMQ's requests for gateways to other protocols, such as MQTT. A gateway keeps its state as
+ * values in the replicated log, and stores messages together with their related values.
  */
 import { getInt32, getInt64, getUint16, getUint32, putInt16, putInt32, putInt64 } from '../bytes.ts'
 import { ProtocolError } from '../errors.ts'
@@ -9,16 +9,16 @@ import { boolean, integer, list, type Of, optional, text } from '../json/schema.
 import { BatchAck } from './pop.ts'
 
 /**
- * Stores messages and values. Repeating a request with the same `sequence` stores nothing twice.
- * Answered with `GatewayStored`. Sent with JSON headers only.
+ * Stores messages and values. The request is idempotent for a given `sequence`. The response is
+ * `GatewayStored`. Sent with JSON headers only.
  */
 export const GATEWAY_STORE = 710_020
-/** Reads values. Answered with `GatewayValues`. */
+/** Reads values. The response is `GatewayValues`. */
 export const GATEWAY_READ = 710_021
 
-/** Beginning of the namespaces that gateways may read and change. */
+/** Prefix of the namespaces that gateways may read and change. */
 export const GATEWAY_SPACE = 'gateway:'
-/** Beginning of the namespaces with retained messages. */
+/** Prefix of the namespaces with retained messages. */
 export const RETAINED_SPACES = `${GATEWAY_SPACE}retained:`
 /** Namespace with the time at which each shared subscription of MQTT began, by consumer group. */
 export const SHARES_SPACE = `${GATEWAY_SPACE}shares`
@@ -30,15 +30,15 @@ export function retainedSpace(rocketTopic: string): string {
 }
 
 /**
- * Property of a message that a gateway had popped and that comes again: the store time and the log
- * position that it had first, separated by a blank. They are its place in the order.
+ * Property of a message that a gateway had popped and that is redelivered: its original store time
+ * and log position, separated by a space. They determine its position in the order.
  */
 export const FIRST_PLACE = 'GATEWAY_FIRST_PLACE'
 
-/** Most changes in one request. */
+/** Maximum number of changes in one request. */
 export const GATEWAY_CHANGES_MAX = 1_000
 
-/** Change of a value. A value is text: its version, a blank, and whatever the gateway likes. */
+/** A change of a value. A value is text: its version, a space, and the gateway's own data. */
 export const GatewayChange = bean('GatewayChange', {
   /** Namespace; begins with `GATEWAY_SPACE`. */
   space: text(),
@@ -46,11 +46,11 @@ export const GatewayChange = bean('GatewayChange', {
   /** Missing to remove the value. */
   value: optional(text()),
   /**
-   * Version that the present value must have, empty if there must be none; missing for any. Only
-   * in requests without messages.
+   * Expected version of the current value: empty if there must be none, missing for any. Only in
+   * requests without messages.
    */
   version: optional(text()),
-  /** Position of a message without which the change is not made. */
+  /** Index of a message that must be stored for the change to apply. */
   message: optional(integer())
 })
 export type GatewayChange = Of<typeof GatewayChange>
@@ -58,42 +58,42 @@ export type GatewayChange = Of<typeof GatewayChange>
 /** First part of the body of GATEWAY_STORE. */
 export const GatewayHead = bean('GatewayHead', {
   gateway: text(),
-  /** Counts the gateway's requests with messages. */
+  /** Sequence number of the gateway's requests that contain messages. */
   sequence: integer(),
   changes: list(GatewayChange),
   /** Popped messages that are acknowledged in the same entry. */
   acks: list(BatchAck),
   /**
-   * Positions of messages that another gateway may have stored. Each has an id of its own as first
-   * key, and is not stored again if its topic has that id.
+   * Indexes of messages that another gateway may have stored. Each has a unique id as its first
+   * key, and is not stored again if its topic contains that id.
    */
   repeated: list(integer()),
   /**
-   * Whether all is stored or nothing: a rejected message rejects the others, and so does an
-   * acknowledged one that was given out again.
+   * Whether the request is atomic: one rejected message fails the others, and so does an
+   * acknowledgement of a message that was already redelivered.
    */
   isTransaction: boolean(),
-  /** Whether the gateway is about to give back all that it has popped. */
+  /** Whether the gateway is about to release all messages that it has popped. */
   isStopping: boolean()
 })
 export type GatewayHead = Of<typeof GatewayHead>
 
 /** Body of the answer to GATEWAY_STORE. */
 export const GatewayStored = bean('GatewayStored', {
-  /** Reason why nothing of a transaction was stored; missing if all was. */
+  /** The reason why a transaction was rolled back; missing if it was stored. */
   rolledBack: optional(text()),
   /**
    * Messages that were not stored, by their position in the request; all others were. In a request
    * without messages: changes that are too large.
    */
   refused: list(bean('GatewayRefusal', { at: integer(), code: integer(), reason: text() })),
-  /** Changes that did not apply, by their position, with the present value. */
+  /** Changes that did not apply, by their index, with the current value. */
   conflicts: list(bean('GatewayConflict', { at: integer(), value: optional(text()) })),
-  /** Number of changes at the end that have to be sent again: the answer had no room for more. */
+  /** Number of trailing changes that must be sent again because the response was full. */
   left: integer(),
   /** Whether sessions take so much memory that gateways should add no more. */
   full: boolean(),
-  /** Free room for sessions, characters; missing from older brokers. */
+  /** Free capacity for sessions, in characters; missing from older brokers. */
   free: optional(integer())
 })
 export type GatewayStored = Of<typeof GatewayStored>
@@ -101,11 +101,11 @@ export type GatewayStored = Of<typeof GatewayStored>
 /** Body of GATEWAY_READ. */
 export const GatewayQuestion = bean('GatewayQuestion', {
   space: text(),
-  /** Keys to read; if there are none, all values are read, in parts. */
+  /** Keys to read. If there are none, all values are read, in pages. */
   keys: list(text()),
-  /** Last key of the part before; missing for the first. */
+  /** Last key of the previous page; missing for the first. */
   after: optional(text()),
-  /** Names of gateways, as in `GatewayHead`, of which the answer lists the dead ones. */
+  /** Names of gateways, as in `GatewayHead`. The response lists the dead ones among them. */
   gateways: list(text())
 })
 export type GatewayQuestion = Of<typeof GatewayQuestion>
@@ -116,11 +116,11 @@ export type GatewayQuestion = Of<typeof GatewayQuestion>
  */
 export const GatewayValues = bean('GatewayValues', {
   values: list(bean('GatewayValue', { key: text(), value: text() })),
-  /** Whether there was no room for the values behind the last one. */
+  /** Whether more values follow that did not fit into the response. */
   more: boolean(),
-  /** Term of the leader that answers: each has an order of its own. */
+  /** Term of the responding leader. Each leader has its own order. */
   term: integer(),
-  /** Those of the question's gateways that this leader has not heard for ten seconds. */
+  /** The queried gateways that have not contacted this leader for ten seconds. */
   dead: list(text())
 })
 export type GatewayValues = Of<typeof GatewayValues>
@@ -209,7 +209,9 @@ export function decodeGatewayStore(bytes: Buffer | null): {
     const start = take(length)
     return bytes.subarray(start, start + length)
   }
-  /** Returns `last` if the next bytes equal it: messages in a row mostly share topic and host. */
+  /**
+   * Returns `last` if the next bytes equal it: consecutive messages usually share topic and host.
+   */
   const partOr = (last: Buffer, length: number): Buffer => {
     let same = 0
     if (length === last.length) while (same < length && bytes[at + same] === last[same]) same++
@@ -243,5 +245,5 @@ export function decodeGatewayStore(bytes: Buffer | null): {
 }
 
 function tooShort(): ProtocolError {
-  return new ProtocolError('LMQ_BAD_BODY', 'the body of a gateway ends too early')
+  return new ProtocolError('LMQ_BAD_BODY', 'the body of a gateway request is truncated')
 }

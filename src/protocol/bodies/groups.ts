@@ -75,22 +75,22 @@ const DEFAULT_RETRIES = 16
 
 const subscriptionGroupConfigFields = {
   groupName: text(),
-  /** Whether members get messages. */
+  /** Whether members may consume messages. */
   consumeEnable: boolean(true),
   consumeBroadcastEnable: boolean(true),
   consumeFromMinEnable: boolean(true),
   consumeMessageOrderly: boolean(),
-  /** Deliveries after the first, until a message becomes a dead letter. */
+  /** Maximum number of redeliveries before a message is dead-lettered. */
   retryMaxTimes: integer(DEFAULT_RETRIES),
   /** Number of queues of the group's retry topic. */
   retryQueueNums: integer(1),
   /** Minutes that a member may hold a message. */
   consumeTimeoutMinute: integer(15),
-  /** Id of the broker that members are told to read from. */
+  /** Id of the broker that members should read from. */
   brokerId: integer(),
-  /** Id of the broker that lagging members are told to read from. */
+  /** Id of the broker that lagging members should read from. */
   whichBrokerWhenConsumeSlowly: integer(1),
-  /** Whether members are notified when others come or go. */
+  /** Whether members are notified when others join or leave. */
   notifyConsumerIdsChangedEnable: boolean(true),
   groupSysFlag: integer(),
   /** Attributes of 5.x. */
@@ -107,8 +107,8 @@ export const SubscriptionGroupConfig: Bean<SubscriptionGroupConfig> = bean(
 )
 
 /**
- * Returns how often a group's message is tried again before it is a dead letter. Brokers of
- * RocketMQ take -1 as `retryMaxTimes`, and old logs hold it: it counts as the default, as for push
+ * Returns how often a group's message is retried before it is dead-lettered. RocketMQ brokers
+ * accept -1 as `retryMaxTimes`, and old logs contain it: it means the default, as for push
  * consumers.
  */
 export function retriesOf({ retryMaxTimes }: { retryMaxTimes: number }): number {

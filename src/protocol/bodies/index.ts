@@ -1,4 +1,4 @@
-/** All JSON bodies. Each name is a type, and its form with `of`, `encode` and `decode`. */
+/** All JSON bodies. Each name is both a type and a codec with `of`, `encode` and `decode`. */
 export { AccessNews, AccessQuestion, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
 export {
   AclInfo,

@@ -1,4 +1,4 @@
-/** LedgerMQ's own requests of a job queue (docs/guides/node.md). All but the last are for the leader. */
+/** LedgerMQ's own requests of a job queue (docs/guides/node/scheduling.md). All but the last are for the leader. */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 
@@ -8,35 +8,37 @@ import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
  */
 export const JobRequestCode = {
   /**
-   * As SEND_MESSAGE_V2, with `priority`, or `deduplicationKey` and `withinMs`, or all three. The
-   * answer about a message that was stored before has its UNIQ_KEY in `firstId`.
+   * Like SEND_MESSAGE_V2, with `priority`, or `deduplicationKey` and `withinMs`, or all three. For
+   * a duplicate, the response contains the original's UNIQ_KEY in `firstId`.
    */
   SEND_JOB: 710_050,
   /**
    * Fields: `topic`, `key`, `cron`, `timeZone`, `properties`, `queueId` (-1: any) and
-   * `newTopicQueues`. The body is that of each tick. The answer has `nextAtMs`.
+   * `newTopicQueues`. The body is that of each tick. The response contains `nextAtMs`.
    */
   PUT_REPEATING_JOB: 710_051,
   /** Optional fields: `topic`, `key`, `after`. Answer: RepeatingJobList. */
   LIST_REPEATING_JOBS: 710_052,
-  /** Fields: `topic`, `key`. The answer has `changed`. */
+  /** Fields: `topic`, `key`. The response contains `changed`. */
   REMOVE_REPEATING_JOB: 710_053,
   /** Fields: `topic` and a selector. Answer: WaitingList. */
   LIST_WAITING_MESSAGES: 710_054,
   /** Fields: `topic` and a selector. Answer: CancelList. */
   CANCEL_MESSAGES: 710_055,
-  /** Fields: `topic`, `group`, `messageId`, `action` (RETRY, SKIP). The answer has `changed`. */
+  /**
+   * Fields: `topic`, `group`, `messageId`, `action` (RETRY, SKIP). The response contains `changed`.
+   */
   CHANGE_RETRY: 710_056,
   /**
-   * Between members. Fields: `topic`, and `positions` of withdrawn messages, with spaces between
-   * them. Answer: ReadOffsets, once the member hides these messages.
+   * Sent between members. Fields: `topic`, and the space-separated `positions` of cancelled
+   * messages. Response: ReadOffsets, once the member hides these messages.
    */
   GET_READ_OFFSETS: 710_057
 } as const
 
 /** Property of a tick: the key of its job. */
 export const REPEATING_JOB = 'REPEATING_JOB'
-/** Property of a tick: the time that the schedule named, ms since 1970. */
+/** Property of a tick: its scheduled time, ms since 1970. */
 export const SCHEDULED_AT_MS = 'SCHEDULED_AT_MS'
 
 const jobFields = {
@@ -79,9 +81,9 @@ export interface CancelList extends BeanOf<typeof cancelListFields> {}
 export const CancelList: Bean<CancelList> = bean('CancelList', cancelListFields)
 
 const readOffsetsFields = {
-  /** Time for which the member has counted, ms. */
+  /** How long the member has been tracking reads, ms. */
   countedMs: integer(),
-  /** For each queue of the topic, the offset behind the last message that it gave out. */
+  /** For each queue of the topic, the offset after the last message that the member delivered. */
   queues: list(bean('ReadOffset', { queueId: integer(), offset: integer() }))
 }
 export interface ReadOffsets extends BeanOf<typeof readOffsetsFields> {}

@@ -1,4 +1,4 @@
-/** LedgerMQ's own requests and attributes of order by key (docs/guides/order-by-key.md). */
+/** LedgerMQ's requests and attributes for ordering by key (docs/guides/order-by-key.md). */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 
@@ -9,14 +9,14 @@ import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 export const GET_KEY_PROGRESS = 710_040
 /**
  * Fields: `consumerGroup`, `topic`, `key`, `action` (SKIP, RETRY, REWIND), and `timestamp` for
- * REWIND. Leader only. The answer has the field `changed`.
+ * REWIND. Leader only. The response contains the field `changed`.
  */
 export const CHANGE_KEY = 710_041
 
 /** Attribute of topics: `QUEUE`, the default, or `KEY`. */
 export const ORDER_BY = 'order.by'
 
-/** Returns whether ordered pops of a topic with these attributes go by key. */
+/** Returns whether ordered pops of a topic with these attributes are ordered by key. */
 export function isOrderedByKey(attributes: Readonly<Record<string, string>> | undefined): boolean {
   return attributes?.[ORDER_BY] === 'KEY'
 }
@@ -25,32 +25,33 @@ const keyInfoFields = {
   /** The message group; `@` and the message's position in the log if it has none. */
   key: text(),
   /**
-   * HELD: its deliveries are used up. RETRYING: a delivery failed. SLOW: a delivery lasts longer
-   * than 30 s. IN_FLIGHT: a consumer has it. WAITING: it waits for a consumer, or for its rate.
+   * HELD: its retries are exhausted. RETRYING: a delivery failed. SLOW: a delivery has taken longer
+   * than 30 s. IN_FLIGHT: a consumer is processing it. WAITING: it waits for a consumer, or for its
+   * rate limit.
    */
   state: enumeration(['HELD', 'RETRYING', 'SLOW', 'IN_FLIGHT', 'WAITING'], 'WAITING'),
   /** Whether the state is HELD, RETRYING or SLOW. */
   isStuck: boolean(),
-  /** Open messages, as far as the broker has read the topic. */
+  /** Unacknowledged messages, as far as the broker has read the topic. */
   messages: integer(),
-  /** Deliveries of its first open message. */
+  /** Delivery count of its first unacknowledged message. */
   deliveries: integer(),
   /** Store time of that message, ms since 1970. */
   oldestTimestamp: integer(),
-  /** Queue of that message; -1 if it was not given out yet. */
+  /** Queue of that message; -1 if it has not been delivered yet. */
   queueId: integer(),
-  /** Offset of that message; -1 if it was not given out yet. */
+  /** Offset of that message; -1 if it has not been delivered yet. */
   queueOffset: integer(),
-  /** Time at which it comes again without an acknowledgement, ms since 1970; 0 if it has none. */
+  /** Time at which it is redelivered unless acknowledged, ms since 1970; 0 if there is none. */
   nextDeliveryTimestamp: integer(),
-  /** Consumer that got it last; empty if none did. */
+  /** The consumer that received it last; empty if none did. */
   clientId: text(),
-  /** Reason of the last failure of that message; empty if its consumer told none. */
+  /** Reason for the last failure of that message; empty if its consumer reported none. */
   reason: text(),
   /** Stack of that failure; may be empty. */
   stack: text()
 }
-/** A key that has open messages: not acknowledged by the group. */
+/** A key with messages that the group has not acknowledged. */
 export interface KeyInfo extends BeanOf<typeof keyInfoFields> {}
 /** @internal */
 export const KeyInfo: Bean<KeyInfo> = bean('KeyInfo', keyInfoFields)
@@ -58,13 +59,13 @@ export const KeyInfo: Bean<KeyInfo> = bean('KeyInfo', keyInfoFields)
 const keyProgressFields = {
   /** Messages that the group has not acknowledged. */
   lag: integer(),
-  /** Messages that consumers have now. */
+  /** Messages that consumers are processing. */
   inFlight: integer(),
-  /** Keys with open messages, as far as the broker has read the topic. */
+  /** Keys with unacknowledged messages, as far as the broker has read the topic. */
   keys: integer(),
   /** Keys that are HELD, RETRYING or SLOW. */
   stuckKeys: integer(),
-  /** Store time of the oldest open message, ms since 1970; 0 if there is none. */
+  /** Store time of the oldest unacknowledged message, ms since 1970; 0 if there is none. */
   oldestTimestamp: integer(),
   /** Stuck keys first, then by the age of their first message. */
   list: list(KeyInfo)

@@ -2,10 +2,13 @@ import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, mapOf, optional, text } from '../json/schema.ts'
 import { OffsetWrapper, TopicOffset } from './consumption.ts'
 
-/** Where a group begins in a lite topic: an offset, one from the end, a time, or a policy. */
+/**
+ * A group's start position in a lite topic: an offset, a distance from the end, a time, or a
+ * policy.
+ */
 const OffsetOption = bean('OffsetOption', {
   type: enumeration(['POLICY', 'OFFSET', 'TAIL_N', 'TIMESTAMP'], 'POLICY'),
-  /** For POLICY: 0 continues, 1 begins at the first message, 2 behind the last. */
+  /** For POLICY: 0 resumes, 1 starts at the first message, 2 starts after the last. */
   value: integer()
 })
 
@@ -16,7 +19,7 @@ const liteSubscriptionFields = {
   ),
   clientId: text(),
   group: text(),
-  /** The parent. */
+  /** The parent topic. */
   topic: text(),
   liteTopicSet: list(text()),
   offsetOption: optional(OffsetOption),
@@ -78,14 +81,14 @@ export const LiteClientInfo = bean('LiteClientInfo', {
   lastConsumeTime: integer(),
   /** -1 for an unknown client. */
   liteTopicCount: integer(),
-  /** Names of light queues. */
+  /** Names of light message queues. */
   liteTopicSet: list(text())
 })
 
 const lagFields = {
   liteTopic: text(),
   lagCount: integer(),
-  /** Store time of the first message that is left, ms since 1970. */
+  /** Store time of the first unconsumed message, ms since 1970. */
   earliestUnconsumedTimestamp: integer()
 }
 /** Unread messages of a group in a lite topic (`LiteLagInfo`). */

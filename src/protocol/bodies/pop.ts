@@ -39,7 +39,7 @@ export const BatchAck = {
 } as const satisfies Form<BatchAck>
 export interface BatchAck {
   consumerGroup: string
-  /** The popped topic; `retry` tells whether the messages are in its retry topic. */
+  /** The popped topic; `retry` indicates whether the messages are in its retry topic. */
   topic: string
   retry: string
   startOffset: number

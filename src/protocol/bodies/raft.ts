@@ -13,10 +13,10 @@ const raftMemberInfoFields = {
   priority: integer(),
   connected: boolean(),
   /**
-   * Whether its disk has no room for messages. Known to the leader, and to each node about itself.
+   * Whether its disk has no space for messages. Known to the leader, and to each node about itself.
    */
   diskFull: boolean(),
-  /** Whether it gets no entries because it cannot write them. Known to the leader only. */
+  /** Whether replication to it is paused because it cannot write. Known to the leader only. */
   paused: boolean(),
   /**
    * Whether no name server lists it, so that clients do not find it. Known to the leader, and to
@@ -25,18 +25,18 @@ const raftMemberInfoFields = {
   unlisted: boolean(),
   /** How far its clock is ahead of the group's, ms; missing if unknown. */
   clockAheadMs: optional(integer()),
-  /** Why one of both rejects the connection; empty if there is one, or if it cannot be reached. */
+  /** The reason why either side rejects the connection; empty if it is connected or unreachable. */
   problem: text(),
-  /** Whether the leader heard from it recently. Known to the leader only. */
+  /** Whether it has responded to the leader recently. Known to the leader only. */
   active: boolean(),
   /** Index up to which its log equals the leader's. Known to the leader only. */
   matchIndex: integer(),
-  /** Entries that it is behind. Known to the leader only. */
+  /** Replication lag in entries. Known to the leader only. */
   lagEntries: integer(),
   /** Unique id of its directory. */
   uid: text()
 }
-/** A member of a Raft group as the asked node sees it. */
+/** A member of a Raft group as the queried node sees it. */
 export interface RaftMemberInfo extends BeanOf<typeof raftMemberInfoFields> {}
 /** @internal */
 export const RaftMemberInfo: Bean<RaftMemberInfo> = bean('RaftMemberInfo', raftMemberInfoFields)
@@ -48,7 +48,7 @@ const raftStatusBodyFields = {
   term: integer(),
   /** Id of the leader; empty if unknown. */
   leaderId: text(),
-  /** Why nobody leads, as far as this node can see; empty while somebody does. */
+  /** The reason why there is no leader, as far as this node can see; empty while there is one. */
   leaderless: text(),
   leaderAddr: text(),
   /** Indexes of entries: `appliedIndex` <= `commitIndex` <= `lastIndex`. */
@@ -64,14 +64,14 @@ const raftStatusBodyFields = {
   configurationCommitted: boolean(),
   /** Highest feature level that the log has used; missing from 0.1.0, which has level 0. */
   featureLevel: optional(integer()),
-  /** Highest feature level that all members support which the node has heard from. */
+  /** Highest feature level supported by all members that the node has been in contact with. */
   supportedFeatureLevel: optional(integer()),
-  /** Reason why the node does not take part fully; empty if there is none. */
+  /** The reason why the node does not fully participate; empty if there is none. */
   trouble: text(),
   /** `host:port` of the RocketMQ master that the group copies; missing if there is none. */
   copiedMaster: optional(text())
 }
-/** A broker's Raft group as the asked node sees it. */
+/** A broker's Raft group as the queried node sees it. */
 export interface RaftStatusBody extends BeanOf<typeof raftStatusBodyFields> {}
 /** Answer to RAFT_STATUS (710001). @internal */
 export const RaftStatusBody: Bean<RaftStatusBody> = bean('RaftStatusBody', raftStatusBodyFields)

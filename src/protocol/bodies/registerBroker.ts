@@ -107,7 +107,7 @@ export function encodePackedRegisterBrokerBody(body: RegisterBrokerBody, version
     for (const mapping of mappings.values()) putText(TopicQueueMappingInfo.write(mapping) ?? '{}')
   }
   const bytes = Buffer.concat(parts)
-  // 50 000 long names take half a second to compress, and fit without.
+  // 50 000 long names take half a second to compress, and fit uncompressed.
   const fits = bytes.length <= REGISTER_FRAME_BYTES_MAX
   return deflateSync(bytes, { level: fits ? constants.Z_NO_COMPRESSION : constants.Z_BEST_SPEED })
 }

@@ -21,7 +21,7 @@ export const QueueData = bean('QueueData', {
 })
 export type QueueData = Of<typeof QueueData>
 
-/** Addresses of one broker group by broker id; id 0 takes writes. */
+/** Addresses of one broker group by broker id; id 0 accepts writes. */
 export const BrokerData = bean('BrokerData', {
   brokerAddrs: integerMapOf(text(), 'quoted'),
   brokerName: text(),

@@ -2,16 +2,16 @@ import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, integer, list, mapOf, text } from '../json/schema.ts'
 
 const forkFields = {
-  /** Id of the log that was taken over. */
+  /** Id of the log from which the failover forked. */
   logId: text(),
   /** The slave's last entry of that log, and the last one that it knew to be committed. */
   lastIndex: integer(),
   lastTerm: integer(),
   commitIndex: integer(),
-  /** Shows that the slave had the key of that log's members. */
+  /** Proves that the slave had the key of that log's members. */
   proof: text()
 }
-/** The place at which a slave went on without its group. @internal */
+/** The point in the log at which a slave continued without its group. @internal */
 export interface Fork extends BeanOf<typeof forkFields> {}
 const Fork: Bean<Fork> = bean('Fork', forkFields)
 
@@ -19,13 +19,13 @@ const setAsideFields = {
   directory: text(),
   /** Messages that only this store has, by topic. */
   messages: mapOf(integer()),
-  /** Store times of the first and the last of them, ms since 1970; 0 if there is none. */
+  /** Store times of the first and the last of them, ms since 1970; 0 if there are none. */
   firstMs: integer(),
   lastMs: integer(),
   /** Whether there were more, which retention has deleted or which cannot be read. */
   isPartial: boolean()
 }
-/** A store that a member gave up because another site had taken over. @internal */
+/** A store that a member quarantined after a failover to another site. @internal */
 export interface SetAside extends BeanOf<typeof setAsideFields> {}
 const SetAside: Bean<SetAside> = bean('SetAside', setAsideFields)
 
@@ -38,12 +38,12 @@ const siteStatusFields = {
   /** Store time of the newest message here, ms since 1970; 0 if unknown. */
   newestMs: integer(),
   isTakingOver: boolean(),
-  /** This broker's takeovers, the newest last. */
+  /** This broker's failovers, newest last. */
   forks: list(Fork),
-  /** Stores that are still on this broker's disk, the newest last. */
+  /** Quarantined stores that are still on this broker's disk, newest last. */
   setAside: list(SetAside)
 }
-/** A broker's part in takeovers between sites. @internal */
+/** A broker's role in failovers between sites. @internal */
 export interface SiteStatusBody extends BeanOf<typeof siteStatusFields> {}
 /** Answer to SITE_STATUS (710011). @internal */
 export const SiteStatusBody: Bean<SiteStatusBody> = bean('SiteStatusBody', siteStatusFields)
@@ -51,13 +51,20 @@ export const SiteStatusBody: Bean<SiteStatusBody> = bean('SiteStatusBody', siteS
 const siteFileFields = {
   forks: list(Fork),
   setAside: list(SetAside),
-  /** Step of the next start, for the last entry of a list: `takeOver`, `setAside`, or none. */
+  /**
+   * The step that the next start performs for the last entry of a list: `takeOver`, `setAside`, or
+   * none.
+   */
   step: text(),
-  /** Whether the broker has to join the other site as a slave. It founds no group meanwhile. */
+  /** Whether the broker must join the other site as a slave. It bootstraps no group meanwhile. */
   follows: boolean(),
-  /** Last entry from the backup while a store of `restore --ifNeeded` is provisional; else 0. */
+  /**
+   * Last entry from the backup while a store of `restore --ifNeeded` is provisional; otherwise 0.
+   */
   restoredIndex: integer(),
-  /** Members that the restored group is to have; 0 if unknown, 1 if none are awaited. */
+  /**
+   * Expected number of members of the restored group; 0 if unknown, 1 if no others are expected.
+   */
   restoredMembers: integer()
 }
 /** Content of a broker's file `sites.json`. @internal */
@@ -65,7 +72,7 @@ export interface SiteFileBody extends BeanOf<typeof siteFileFields> {}
 /** @internal */
 export const SiteFileBody: Bean<SiteFileBody> = bean('SiteFileBody', siteFileFields)
 
-/** Describes the messages of a store that was set aside, such as `3 messages (Orders 2, …)`. */
+/** Describes the messages of a quarantined store, such as `3 messages (Orders 2, …)`. */
 export function setAsideText({ messages, isPartial }: SetAside): string {
   const topics = [...messages].sort(([, a], [, b]) => b - a)
   const count = topics.reduce((sum, [, some]) => sum + some, 0)

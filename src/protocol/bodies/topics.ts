@@ -17,7 +17,7 @@ export const topicFilterTypes = ['SINGLE_TAG', 'MULTI_TAG'] as const
 const topicFields = {
   /** Attributes of 5.x, such as `message.type`; in requests, changes such as `+message.type`. */
   attributes: mapOf(text()),
-  /** Whether the queues keep their places when a broker group is gone. */
+  /** Whether the queues keep their positions in the route when a broker group is down. */
   order: boolean(),
   /** Bits: 2 writable, 4 readable. */
   perm: integer(6),
@@ -36,7 +36,9 @@ export interface TopicConfig extends BeanOf<typeof topicFields> {}
 /** @internal */
 export const TopicConfig: Bean<TopicConfig> = bean('TopicConfig', topicFields)
 
-/** Logical queues of a static topic whose writes a broker group takes, for routes (5.x). */
+/**
+ * The logical queues of a static topic for which a broker group accepts writes, for routes (5.x).
+ */
 export const TopicQueueMappingInfo = bean('TopicQueueMappingInfo', {
   bname: text(),
   currIdMap: integerMapOf(integer(), 'quoted'),

@@ -1,4 +1,6 @@
-/** LedgerMQ's own requests that find a message and tell what became of it (docs/operating/console.md). */
+/**
+ * LedgerMQ's requests that find a message and report its message track (docs/operating/console.md).
+ */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 
@@ -12,7 +14,7 @@ export const FIND_MESSAGES = 710_090
  * `groups`, further ones, separated by commas. Leader only. Answered with `TrackedMessage`.
  */
 export const TRACK_MESSAGE = 710_091
-/** Counts the open messages that lags leave out. Answered with `OpenMessages`. */
+/** Counts the unacknowledged messages that the lag omits. The response is `OpenMessages`. */
 export const GET_OPEN_MESSAGES = 710_092
 
 /** Property of a message whose body an operator has replaced. */
@@ -25,7 +27,7 @@ const foundMessageFields = {
   topic: text(),
   /** The producer's id; empty if it has none. */
   uniqueKey: text(),
-  /** Whether `id` names the message in its topic. */
+  /** Whether `id` identifies the message in its topic. */
   isOriginal: boolean(),
   storeTimestamp: integer()
 }
@@ -39,7 +41,7 @@ const foundMessagesFields = {
   messages: list(FoundMessage),
   /** Whether there may be more of them in the topics that were searched. */
   hasMore: boolean(),
-  /** Reason why messages of the history may be missing; empty if none can be. */
+  /** The reason why messages in tiered storage may be missing; empty if none can be. */
   problem: text(),
   /** `after` of the request that searches the remaining topics; empty if none remain. */
   next: text()
@@ -69,14 +71,14 @@ const copyFields = {
    * | STORED | is in its topic; each group has an entry of its own |
    * | UNCOMMITTED | waits for the end of its transaction |
    * | DELAYED | waits until `dueTimestamp` |
-   * | ENDED | waits no more. Without a later copy, it was cancelled, skipped or rolled back |
-   * | QUEUED | was not given to a consumer yet |
-   * | BEHIND | waits for an earlier message of its queue or key, `blockerId` |
+   * | ENDED | is no longer pending. Without a later copy, it was cancelled, skipped or rolled back |
+   * | QUEUED | has not been delivered to a consumer yet |
+   * | BEHIND | is blocked by an earlier message of its queue or key, `blockerId` |
    * | FETCHED | was pulled, and the group's offset has not passed it |
-   * | IN_FLIGHT | was popped, and comes again at `dueTimestamp` unless it is acknowledged |
-   * | PAUSED | failed, and its key rests until `dueTimestamp` |
-   * | HELD | failed for good, and its key waits for an operator |
-   * | PASSED | is behind the group's offset, and not in flight |
+   * | IN_FLIGHT | was popped, and is redelivered at `dueTimestamp` unless it is acknowledged |
+   * | PAUSED | failed, and its key is paused until `dueTimestamp` |
+   * | HELD | failed permanently, and its key waits for an operator |
+   * | PASSED | is below the group's offset, and not in flight |
    * | FILTERED | does not match the group's subscription |
    * | WITHDRAWN | was cancelled in its queue |
    * | BROADCAST | belongs to a group whose members keep their own offsets |
@@ -113,9 +115,9 @@ const copyFields = {
   /** Its key if the group reads by key; else empty. */
   key: text(),
   blockerId: text(),
-  /** Consumer that has it; empty if unknown. */
+  /** The consumer that is processing it; empty if unknown. */
   clientId: text(),
-  /** Handle that acknowledges it while it is IN_FLIGHT without a key; else empty. */
+  /** Receipt handle that acknowledges it while it is IN_FLIGHT without a key; otherwise empty. */
   handle: text(),
   /** The last failure; empty if unknown. */
   reason: text(),
@@ -153,7 +155,7 @@ const trackedMessageFields = {
   topic: text(),
   uniqueKey: text(),
   groups: list(TrackedGroup),
-  /** Further groups, which the answer has no room for. */
+  /** Number of further groups that did not fit into the response. */
   moreGroups: integer(),
   /** In the order of the log. */
   copies: list(MessageCopy),
@@ -171,7 +173,7 @@ const openOfGroupFields = {
   retries: integer(),
   /** The broker's ids of those that are due first. */
   nextIds: list(text()),
-  /** Messages that were popped in no order, and are not acknowledged. */
+  /** Unacknowledged messages of unordered pops. */
   popped: integer(),
   /** As in `TrackedGroup`. */
   isPopping: boolean()
@@ -182,7 +184,7 @@ export interface OpenOfGroup extends BeanOf<typeof openOfGroupFields> {}
 export const OpenOfGroup: Bean<OpenOfGroup> = bean('OpenOfGroup', openOfGroupFields)
 
 const openMessagesFields = {
-  /** Only those that have something to tell. */
+  /** Only groups with something to report. */
   groups: list(OpenOfGroup),
   /** False if there may be more retries. */
   isComplete: boolean()

@@ -1,15 +1,15 @@
-/** LedgerMQ's own requests for rate limits and progress (docs/guides/node.md). All are for the leader. */
+/** LedgerMQ's own requests for rate limits and progress (docs/guides/node/jobs.md). All are for the leader. */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { enumeration, integer, list, text } from '../json/schema.ts'
 
 /**
- * Asks for permits to call a handler. Fields: `consumerGroup`, `rate` (a second), and one of two.
+ * Requests permits to call a handler. Fields: `consumerGroup`, `rate` (per second), and one of:
  *
- * - `count`, for the group's limit. The answer's `permits` is 0 to `count`. With `waitedMs`, the
- *   time that the member has waited so far, the request is held for a while until there is one.
- * - A body of `PermitKeys`, for the limit of each key. The answer's `waits` has a number for each:
- *   0 for a permit, else the ms after which to ask again. With `inLine=true`, rejected messages of
- *   one key are told different times.
+ * - `count`, for the group's limit. The response's `permits` is 0 to `count`. With `waitedMs`, the
+ *   time that the member has waited so far, the request long-polls for a permit.
+ * - A body of `PermitKeys`, for per-key limits. The response's `waits` has a number for each key: 0
+ *   for a permit, otherwise the ms after which to retry. With `inLine=true`, rejected messages of
+ *   one key get staggered times.
  */
 export const TAKE_PERMITS = 710_060
 /** Fields: `consumerGroup`, `topic`, `clientId`. Body: `CallReports`. */
@@ -17,12 +17,12 @@ export const PUT_REPORTS = 710_061
 /** Fields: `topic`, `messageId`. Answered with `HandlerReports`. */
 export const GET_REPORTS = 710_062
 
-/** Range of a rate, messages a second. */
+/** Range of a rate, messages per second. */
 export const RATE_MIN = 0.000_01
 export const RATE_MAX = 100_000
-/** Most keys or reports of one request. */
+/** Maximum number of keys or reports in one request. */
 export const WORKER_BATCH_MAX = 256
-/** Longest JSON text of a progress. */
+/** Maximum length of a progress report's JSON text. */
 export const PROGRESS_CHARACTERS_MAX = 1_000
 
 /** @internal */
@@ -45,7 +45,7 @@ const callFields = {
 
 const callReportFields = {
   ...callFields,
-  /** Time until a failed message comes again, ms; -1 unless it is retried in its place. */
+  /** Time until a failed message is redelivered, ms; -1 unless it is retried in place. */
   pauseMs: integer(-1)
 }
 /** @internal */
@@ -65,7 +65,7 @@ const handlerReportFields = {
   clientId: text(),
   /** Time of the report, ms since 1970. */
   updatedTimestamp: integer(),
-  /** Time of the next delivery of a message that is retried in its place, ms since 1970; else 0. */
+  /** Next delivery time of a message that is retried in place, ms since 1970; otherwise 0. */
   nextDeliveryTimestamp: integer()
 }
 /** The last report of a group's handler about a message. */

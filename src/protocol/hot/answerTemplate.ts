@@ -2,8 +2,8 @@ import { putInt16, putInt32 } from '../bytes.ts'
 import { decimalBytes, writeDecimal } from './decimal.ts'
 
 /**
- * Constant pieces of answer frames, encoded once, so that writing an answer takes a few copies and
- * some digits.
+ * Constant fragments of response frames, encoded once, so that writing a response takes only a few
+ * copies and some digits.
  */
 
 /** Encodes an entry of a binary header whose value never changes. */
@@ -24,17 +24,15 @@ export function binaryKey(key: string): Buffer {
 }
 
 /**
- * Copies a piece and returns its end. Pieces are short: a loop is as cheap as a call into the
- * runtime.
+ * Copies a fragment and returns its end. Fragments are short, so a loop is as cheap as a native
+ * call.
  */
 export function putBytes(target: Uint8Array, at: number, piece: Uint8Array): number {
   for (let i = 0; i < piece.length; i++) target[at + i] = piece[i]!
   return at + piece.length
 }
 
-/**
- * Writes one entry of a binary header with a decimal value behind a `binaryKey`; returns its end.
- */
+/** Writes a binary header entry with a decimal value after a `binaryKey`, and returns its end. */
 export function numberEntry(
   target: Uint8Array,
   from: number,

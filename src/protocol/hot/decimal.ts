@@ -67,13 +67,13 @@ export function writeHexLong(target: Uint8Array, at: number, value: number): num
   return at + 16
 }
 
-/** Reads a decimal 32-bit integer; NaN if the bytes are none. */
+/** Reads a decimal 32-bit integer. Returns NaN if the bytes are not one. */
 export function readInt(bytes: Uint8Array, at: number, length: number): number {
   const value = readLong(bytes, at, length)
   return value >= -2_147_483_648 && value <= 2_147_483_647 ? value : Number.NaN
 }
 
-/** Reads a decimal integer of at most 15 digits; NaN if the bytes are none, or longer. */
+/** Reads a decimal integer of at most 15 digits. Returns NaN for anything else. */
 export function readLong(bytes: Uint8Array, at: number, length: number): number {
   const negative = bytes[at] === 0x2d
   const first = negative ? at + 1 : at

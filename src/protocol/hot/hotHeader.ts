@@ -1,7 +1,7 @@
 /**
  * A header that is filled from a frame's bytes in one pass, without a command or any allocation.
- * The object is reused: its values hold until the next scan into it, and as long as the frame's
- * bytes do.
+ * The object is reused: its values are valid until the next scan, and only as long as the frame's
+ * bytes are.
  */
 export abstract class HotHeader {
   code = 0
@@ -15,8 +15,8 @@ export abstract class HotHeader {
   /** Sets all custom fields to their defaults. */
   abstract reset(): void
   /**
-   * Takes a custom field; its value is unescaped and may be in another buffer. Returns false if it
-   * does not parse: then decode the frame.
+   * Sets a custom field; its value is unescaped and may be in another buffer. Returns false if it
+   * does not parse, in which case the caller must decode the frame.
    */
   abstract setField(
     keySource: Buffer,

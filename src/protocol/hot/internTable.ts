@@ -2,9 +2,9 @@
 const NAME_BYTES_MAX = 255
 
 /**
- * Caches strings of names that arrive as bytes again and again, so that a topic costs no allocation
- * per message. Direct-mapped: each slot holds the latest name with its hash. Holds at most `slots`
- * names of 255 bytes.
+ * Caches the strings of names that repeatedly arrive as bytes, so that a topic costs no allocation
+ * per message. It is direct-mapped: each slot holds the latest name with its hash. It holds at most
+ * `slots` names of 255 bytes.
  */
 export class InternTable {
   readonly #mask: number

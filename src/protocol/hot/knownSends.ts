@@ -1,7 +1,7 @@
 /**
- * Remembers headers of earlier sends. Two sends of a producer to a topic differ in four values
- * only: queue, time, properties and opaque; signed ones in a fifth. If the bytes between them are
- * the same as last time, so are the other values, and they are not read again.
+ * Caches the headers of earlier sends. Two sends of a producer to a topic differ in only four
+ * values: queue, time, properties and opaque, plus the signature if they are signed. If the bytes
+ * between those values are unchanged, the other values are too, and are not parsed again.
  */
 import { Viewer } from '../bytes.ts'
 import type { Frame } from '../frame.ts'
@@ -20,8 +20,8 @@ const HASH_FROM = 32
 const HASH_TO = 80
 const HEADER_BYTES_MAX = 4096
 /**
- * Misses until a slot is replaced, so that two producers that share a slot do not evict each other
- * in turns.
+ * Misses before a slot is replaced, so that two producers that share a slot do not keep evicting
+ * each other.
  */
 const MISSES_MAX = 16
 
@@ -39,7 +39,7 @@ const changingFields = new Map<string, Changing>([
 const changingKeys = new Map<string, Changing>([['opaque', 'opaque']])
 
 /**
- * Signed values are sorted by name, so those that change always stand in this order between
+ * Signed values are sorted by name, so the changing ones always appear in this order between
  * constant ones: run, queue, run, time, run, properties, run.
  */
 const SIGNED_QUEUE = 1
@@ -66,7 +66,7 @@ class Piece {
   }
 }
 
-/** piece, value, piece, value, …, piece */
+/** fragment, value, fragment, value, …, fragment */
 interface KnownSend {
   readonly header: SendHeader
   readonly pieces: readonly Piece[]
@@ -94,7 +94,10 @@ function isOfInterest({ headerAt, bodyAt }: Frame): boolean {
   return bodyAt - headerAt >= HASH_TO && bodyAt - headerAt <= HEADER_BYTES_MAX
 }
 
-/** Returns false if the header is not known: scan it (`scanHeader`). `into` is then undefined. */
+/**
+ * Returns false if the header is unknown. The content of `into` is then undefined, and the caller
+ * must use `scanHeader`.
+ */
 export function matchKnownSend(
   frame: Frame,
   into: SendHeader,
@@ -128,7 +131,7 @@ function copyRuns({ accessKey, runs }: KnownSend, signed: SignedValues): void {
   for (let i = 0; i < runs.length; i++) signed.fields[i * 2]!.set(runs[i]!, 0, runs[i]!.length)
 }
 
-/** Notes the value that was just read. */
+/** Records the value that was just read. */
 function placeValue(
   bytes: Buffer,
   at: number,
@@ -172,12 +175,12 @@ function readValue(
   return digits <= (what === 'bornTimestamp' ? 15 : 9) ? to : -1
 }
 
-/** Whether the request has the short field names that clients send all the time. */
+/** Whether the request has the short field names that clients normally send. */
 function hasShortNames({ code }: SendHeader): boolean {
   return code === RequestCode.SEND_MESSAGE_V2 || code === RequestCode.SEND_BATCH_MESSAGE
 }
 
-/** Remembers the frame's header, which was just scanned into `header`. */
+/** Caches the frame's header, which was just scanned into `header`. */
 export function learnSend(frame: Frame, header: SendHeader): void {
   if (!isOfInterest(frame) || !hasShortNames(header)) return
   const slot = slotOf(frame)
@@ -199,11 +202,11 @@ function runsOf({ fields, count }: SignedValues): Buffer[] {
 const token = /"([^"\\]*)":(?:("(?:[^"\\]|\\.)*")|(-?\d+|true|false|null)|(\{))?/y
 
 /**
- * Returns null unless the header has the plain form that all clients write: no blanks, no key
- * twice, all changing values present.
+ * Returns null unless the header has the plain form that all clients write: no white space, no
+ * duplicate keys, all changing values present.
  */
 function knownSend(bytes: Buffer, header: SendHeader, signed: SignedValues): KnownSend | null {
-  // One character a byte.
+  // One character per byte.
   const json = bytes.toString('latin1')
   const pieces: Piece[] = []
   const values: Changing[] = []

@@ -31,7 +31,7 @@ export class PullHeader extends HotHeader {
   consumerGroup = ''
   topic = ''
   queueId = 0
-  /** First wanted offset of the queue. */
+  /** First requested offset of the queue. */
   queueOffset = 0
   maxMsgNums = 0
   /** PullSysFlag bits. */

@@ -4,7 +4,7 @@ import { languageName } from '../languageCodes.ts'
 import { binaryKey, numberEntry, putBytes } from './answerTemplate.ts'
 import { writeDecimal } from './decimal.ts'
 
-/** The values of a pull answer that vary. Only read. */
+/** The variable values of a pull response. The writer only reads them. */
 export interface PullAnswer {
   opaque: number
   /** Copied from the request. */
@@ -26,12 +26,12 @@ export interface PullResponseOptions {
   language: number
 }
 
-/** Largest head of a pull answer. */
+/** Maximum size of a pull response's head. */
 export const PULL_RESPONSE_HEAD_BYTES_MAX = 2048
 
 /**
- * Encoded remarks that are kept. There are about a dozen; beyond this number they are encoded each
- * time.
+ * Maximum number of cached encoded remarks. There are about a dozen; any beyond this number are
+ * encoded each time.
  */
 const REMARKS_MAX = 64
 const REMARK_CHARACTERS_MAX = 255

@@ -6,8 +6,8 @@ import type { HotHeader } from './hotHeader.ts'
 import { scanJsonHeader } from './scanJson.ts'
 
 /**
- * Fills `into` from the frame's header. Returns false if only `decodeCommand` can read it, or say
- * what is wrong with it; `into` is then undefined.
+ * Fills `into` from the frame's header. Returns false if only `decodeCommand` can read it or report
+ * what is wrong with it; the content of `into` is then undefined.
  */
 export function scanHeader(frame: Frame, into: HotHeader): boolean {
   into.reset()

@@ -6,7 +6,7 @@ import { names } from './names.ts'
 /**
  * Scans a JSON header's bytes in one pass and builds no objects. Anything unusual (escapes in keys,
  * fractions, nested objects) makes it return false, and the caller decodes the frame. Reads may
- * touch bytes behind `end`; positions only grow, so the final check of the position notices.
+ * touch bytes past `end`; positions only increase, so the final position check detects that.
  */
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -15,7 +15,7 @@ const COLON = 0x3a
 const OPEN = 0x7b
 const CLOSE = 0x7d
 
-/** Unescaped strings, one after the other. They never take more room than the header itself. */
+/** Consecutive unescaped strings. They never need more space than the header itself. */
 let scratch: Buffer = Buffer.allocUnsafe(64 * 1024)
 let scratchAt = 0
 /** Results of `readInteger` and `scanExtFields` that do not fit their return value. */
@@ -24,15 +24,15 @@ let integer = 0
 /** The string just read, `source[at, at + length)`; valid until the next scan. */
 export const text = { source: scratch, at: 0, length: 0 }
 
-/** Makes room for strings of `bytes` in all. */
+/** Reserves space for strings with a total size of `bytes`. */
 function beginScratch(bytes: number): void {
   if (scratch.length < bytes) scratch = Buffer.allocUnsafe(bytes)
   scratchAt = 0
 }
 
 /**
- * Reads one string into `text`, whose opening quote precedes `from`. Returns the position behind
- * its closing quote, or -1.
+ * Reads one string into `text`; its opening quote precedes `from`. Returns the position after its
+ * closing quote, or -1.
  */
 export function scanText(bytes: Buffer, from: number, end: number): number {
   beginScratch(end - from)
@@ -244,7 +244,7 @@ function skipValue(bytes: Buffer, from: number, end: number): number {
 
 /**
  * Unescapes the string that begins at `start`, with its first escape at `firstEscape`, into the
- * scratch. Returns the position behind it, or -1.
+ * scratch buffer. Returns the position after it, or -1.
  */
 function unescapeInto(bytes: Buffer, start: number, firstEscape: number, end: number): number {
   // A local variable keeps the loop in registers.

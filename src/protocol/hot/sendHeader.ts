@@ -42,7 +42,7 @@ export class SendHeader extends HotHeader {
   propertiesBytes = 0
   reconsumeTimes = 0
   unitMode: boolean = false
-  /** null if the request does not name it. */
+  /** Null if the request omits it. */
   maxReconsumeTimes: number | null = null
   /** Whether the body is a batch. This field decides, not the request code. */
   batch: boolean = false

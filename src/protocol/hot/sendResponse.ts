@@ -5,21 +5,22 @@ import { binaryEntry, binaryKey, numberEntry, putBytes } from './answerTemplate.
 import { decimalBytes, writeDecimal, writeHex, writeHexLong } from './decimal.ts'
 
 /**
- * The values of a send answer that vary. Only read, so the caller may pass an object of its own.
+ * The variable values of a send response. The writer only reads them, so the caller may pass its
+ * own object.
  */
 export interface SendAnswer {
   opaque: number
   /** Copied from the request. */
   serializeType: number
-  /** 0, 10, 11 or 12. All four mean "stored" and carry the full header. */
+  /** 0, 10, 11 or 12. All four mean "stored" and include the full header. */
   code: number
   queueId: number
-  /** Queue offset; of a batch, that of its first message. */
+  /** Queue offset; for a batch, that of its first message. */
   queueOffset: number
   physicalOffset: number
   /** Physical offsets of a batch; null for a single message. */
   batchPhysicalOffsets: readonly number[] | null
-  /** UNIQ_KEY, which 5.3 returns; null omits it, as 4.9 does. Cut to 255 characters. */
+  /** UNIQ_KEY, which 5.3 returns; null omits it, as 4.9 does. Limited to 255 characters. */
   transactionId: string | null
 }
 
@@ -77,7 +78,7 @@ export class SendResponseWriter {
     ])
   }
 
-  /** Largest size of an answer; the same for all single messages. */
+  /** Returns the maximum size of a response, which is the same for all single messages. */
   bytesMax(batchMessages = 1): number {
     return (
       512 +

@@ -14,7 +14,7 @@ const BLOCK_BYTES = 64
 const DIGEST_BYTES = 20
 /** Length of a digest in Base64. */
 const SIGNATURE_BYTES = 28
-/** Most bytes of a header's values, and of a body that is copied behind them. */
+/** Maximum size of a header's values, and of a body that is copied after them. */
 const VALUES_BYTES_MAX = 40 * 1024
 const COPIED_BYTES_MAX = 16 * 1024
 const FIELDS_MAX = 32
@@ -24,7 +24,7 @@ const EMPTY = Buffer.alloc(0)
 export class SigningKey {
   readonly text: string
   readonly innerPad: Uint8Array
-  /** The outer pad, and room for the inner digest. */
+  /** The outer pad, and space for the inner digest. */
   readonly outerInput = new Uint8Array(BLOCK_BYTES + DIGEST_BYTES)
 
   constructor(text: string) {

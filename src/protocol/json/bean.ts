@@ -18,7 +18,7 @@ export type BeanOf<F extends Forms> = ValuesOf<F, Exclude<keyof F, OptionalKeys<
   [P in keyof ValuesOf<F, OptionalKeys<F>>]?: ValuesOf<F, OptionalKeys<F>>[P] | undefined
 }
 
-/** Form of an object that is a body, or part of one. */
+/** Form (JSON codec) of an object that is a body, or part of one. */
 export interface Bean<T> extends Form<T> {
   /** Creates an object, with RocketMQ's defaults for missing fields. */
   of(given?: Partial<T>): T
@@ -75,8 +75,8 @@ export function bean<F extends Forms>(name: string, forms: F): Bean<BeanOf<F>> {
 
 /**
  * Returns the object with its fields named as in `keys`. Some clients, such as NewLife.RocketMQ for
- * .NET, spell them otherwise: RocketMQ ignores case, `_` and `-` (`smartMatch` in fastjson 1.2's
- * `JavaBeanDeserializer`). Exact names come first.
+ * .NET, spell them differently: RocketMQ ignores case, `_` and `-` (`smartMatch` in fastjson 1.2's
+ * `JavaBeanDeserializer`). Exact names take precedence.
  */
 function spelledAs(keys: readonly string[], given: JsonObject): JsonObject {
   const others = new Map<string, string>()
@@ -94,7 +94,10 @@ function plain(name: string): string {
   return name.replace(/[_-]/g, '').toLowerCase()
 }
 
-/** Parses strict JSON with `JSON.parse`, and what else RocketMQ reads with the lenient parser. */
+/**
+ * Parses strict JSON with `JSON.parse`, and anything else that RocketMQ accepts with the lenient
+ * parser.
+ */
 export function parseJson(body: Buffer | string | null, name: string): JsonValue {
   if (body === null || body.length === 0)
     throw new ProtocolError('LMQ_BAD_BODY', `the body is missing, ${name} was expected`)

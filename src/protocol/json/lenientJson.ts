@@ -120,7 +120,7 @@ class Parser {
 
   #string(quote: Quote): string {
     const part = PART[quote]
-    // The blank makes V8 copy. A mere slice would keep the whole text alive.
+    // The space makes V8 copy the string. A mere slice would keep the whole text alive.
     let result = ' '
     for (;;) {
       const start = ++this.#at

@@ -3,14 +3,14 @@ import { javaDouble } from './javaDouble.ts'
 import { type JsonValue, ObjectKeyed } from './value.ts'
 
 /**
- * A JSON form writes a value as fastjson does (compact, keys of beans in alphabetical order, nulls
- * omitted) and reads it as tolerantly as RocketMQ (missing keys have defaults, numbers may be text,
- * enumerations ordinals).
+ * A form is a JSON codec. It writes a value as fastjson does (compact, keys of beans in
+ * alphabetical order, nulls omitted) and reads it as tolerantly as RocketMQ (missing keys have
+ * defaults, numbers may be text, enumerations may be ordinals).
  */
 export interface Form<T> {
   /**
-   * Reads a value, `undefined` if the key is missing. `path` is for error messages; empty if nobody
-   * sees them. Throws ProtocolError LMQ_BAD_BODY.
+   * Reads a value, which is `undefined` if the key is missing. `path` is for error messages, and is
+   * empty if they are discarded. Throws ProtocolError LMQ_BAD_BODY.
    */
   read(value: JsonValue | undefined, path: string): T
   /** Returns undefined to omit the key. */
