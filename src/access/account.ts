@@ -5,24 +5,26 @@ import { decide, forWaitingMessages, isForClients, type Policies } from './polic
 import { REPLY, SUB } from './rules.ts'
 import { groupOfDeadLetters } from './things.ts'
 
-/** Most decisions kept for an account and address; then they are made anew. */
+/**
+ * Maximum number of cached decisions per account and address; beyond it they are computed again.
+ */
 const DECISIONS_MAX = 10_000
-/** Most addresses for which decisions are kept. */
+/** Maximum number of addresses for which decisions are cached. */
 const HOSTS_MAX = 1_000
-/** Longer names are of no topic, group or light queue, characters. */
+/** Maximum length of the name of a topic, group or light message queue, in characters. */
 const NAME_CHARACTERS_MAX = 512
-/** No action: every account may do it. */
+/** The empty list of actions, which every account is allowed. */
 const NOTHING: readonly Action[] = []
 
 /** An account's permissions for one resource. */
 export interface Decision {
   readonly account: Account
   readonly need: Need
-  /** null if no policy is about it, which rejects too. */
+  /** null if no policy matches, which also rejects the request. */
   readonly outcome: 'allow' | 'deny' | null
 }
 
-/** Decisions by actions and by the thing's name. */
+/** Cached decisions by actions and resource name. */
 type Kept = Readonly<Record<ResourceType, Map<readonly Action[], Map<string, Decision>>>>
 
 /** Address of a client. */
@@ -45,8 +47,8 @@ export interface AccountOptions {
 }
 
 /**
- * A user with compiled policies. A change of either makes a new object, so decisions, and whatever
- * else was concluded from an account, hold as long as `Accounts.find` returns the same one.
+ * A user with compiled policies. Changing either creates a new object, so decisions and anything
+ * else derived from an account stay valid as long as `Accounts.find` returns the same object.
  */
 export class Account {
   readonly name: string
@@ -80,15 +82,15 @@ export class Account {
   }
 
   /**
-   * Returns the decision on one thing. `actions` must be a constant, such as `PUB`, because known
-   * decisions are found by it: without parsing, and without a new object.
+   * Returns the decision for one resource. `actions` must be a constant, such as `PUB`, because it
+   * is the cache key: a lookup then needs no parsing and no allocation.
    */
   decide(type: ResourceType, name: string, actions: readonly Action[], host: Host): Decision {
     const names = this.#namesOf(type, actions, this.#dependsOnHost ? host.remoteHost : '')
     const known = names.get(name)
     if (known !== undefined) return known
     if (name.length > NAME_CHARACTERS_MAX) {
-      // Not kept, since a name can have megabytes.
+      // Not cached, because a name can be megabytes long.
       const resource = { type, name: `${name.slice(0, NAME_CHARACTERS_MAX)}…` }
       return { account: this, need: { resource, actions }, outcome: null }
     }

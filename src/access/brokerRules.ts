@@ -72,9 +72,9 @@ function lockNeeds({ body }: RemotingCommand): Need[] {
 }
 
 /**
- * Permissions that the brokers' requests need, as by the annotations RocketMQAction and
- * RocketMQResource of 5.5.1, and its `DefaultAuthorizationContextBuilder`. Where those leave a
- * request open to every account, it needs here what it reads or changes.
+ * Permissions required for broker requests, following the RocketMQAction and RocketMQResource
+ * annotations of 5.5.1 and its `DefaultAuthorizationContextBuilder`. A request that RocketMQ leaves
+ * open to every account requires permission here for the resources it reads or changes.
  */
 export const brokerRules: Rules = new Map<number, Rule>([
   // Messages.
@@ -253,7 +253,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.GET_CONSUMER_RUNNING_INFO, { actions: GET, group: 'consumerGroup' }],
   [RequestCode.GET_PRODUCER_CONNECTION_LIST, clusterGet],
   [RequestCode.GET_ALL_PRODUCER_INFO, clusterGet],
-  // Between members, which prove themselves otherwise.
+  // Between members, which authenticate in another way.
   [RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, operators],
   [CLIENT_OWNER, operators],
 

@@ -3,8 +3,8 @@ import { proxyRules } from './nameServerRules.ts'
 import { anyAccount, operators, PUB, type Rule, type Rules, SUB } from './rules.ts'
 
 /**
- * Permissions for what clients of other protocols do. A proxy or gateway asks a broker for them by
- * `code`, a request that needs the same at brokers of 0.1.0.
+ * Permissions for the operations of clients of other protocols. A proxy or gateway queries a broker
+ * for them by `code`, a request that requires the same permission on 0.1.0 brokers.
  */
 export const doorPermissions = {
   know: { code: RequestCode.CHECK_CLIENT_CONFIG, text: 'an account' },
@@ -19,11 +19,11 @@ export const doorPermissions = {
 
 export type DoorPermission = keyof typeof doorPermissions
 
-/** Rules by which brokers answer the questions of proxies and gateways. */
+/** Rules that brokers apply to the access queries of proxies and gateways. */
 export const questionRules: Rules = new Map<number, Rule>([
   ...proxyRules,
   [doorPermissions.know.code, anyAccount],
-  // The handler also asks `AccessGate.isClient`.
+  // The handler also checks `AccessGate.isClient`.
   [doorPermissions.use.code, anyAccount],
   [doorPermissions.send.code, { actions: PUB, topic: 'topic' }],
   [doorPermissions.receive.code, { actions: SUB, topic: 'topic', group: 'consumerGroup?' }],
@@ -81,7 +81,9 @@ export const doorRules = {
   }
 } as const satisfies Record<string, Record<string, DoorPermission>>
 
-/** Returns the rule of a call or packet by its name. One without a rule is for operators. */
+/**
+ * Returns the rule for a call or packet by its name. One without a rule is restricted to operators.
+ */
 export function doorRuleOf(door: keyof typeof doorRules, name: string): DoorPermission {
   const rules: Readonly<Record<string, DoorPermission>> = doorRules[door]
   return Object.hasOwn(rules, name) ? rules[name]! : 'operate'

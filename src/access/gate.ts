@@ -16,7 +16,7 @@ import { needsOf } from './needs.ts'
 import { type Rules, UPDATE } from './rules.ts'
 import type { Words } from './words.ts'
 
-/** Address of a client, as a connection has it. */
+/** The address of a client, as its connection reports it. */
 export interface Place extends Host {
   readonly remoteAddress: string
 }
@@ -28,11 +28,11 @@ export interface Sender {
   readonly place: Place
   /** Request code. */
   readonly code: number
-  /** Whether its proxy demands that its policies count. */
+  /** Whether the sender's proxy demands that its policies are enforced. */
   readonly isDemanded?: boolean
 }
 
-/** Stands for the name of a thing in a rejection that must not reveal it. */
+/** Replaces the name of a resource in a rejection that must not reveal it. */
 const SECRET_NAME = '(that of the message)'
 
 export function senderOf(request: RemotingCommand, place: Place): Sender {
@@ -56,7 +56,7 @@ export interface Accounts {
   find(name: string): Account | undefined
   /** Returns whether clients at this address need no account; 4.x only. */
   trusts(host: Buffer): boolean
-  /** Calls the listener after each change of accounts, and perhaps of other things. */
+  /** Calls the listener after each change of accounts, and possibly after other changes. */
   onChange(listener: () => void): void
 }
 
@@ -70,11 +70,13 @@ export interface GateOptions {
   readonly unsigned: ReadonlySet<number> | null
   /** Codes that need no policy; null if no request needs one. */
   readonly unruled: ReadonlySet<number> | null
-  /** Told of each permission that a request from there used. */
+  /** Called for each permission that a request from this address used. */
   readonly used?: (place: Place, decision: Decision) => void
-  /** Told of each request that an address alone admitted. `user` is null for the global list. */
+  /**
+   * Called for each request admitted by its address only. `user` is null for the global whitelist.
+   */
   readonly trusted?: (place: Place, user: string | null) => void
-  /** Returns the group whose policy counts for a group's name; by default that group. */
+  /** Returns the group whose policy applies to a group name; by default that group itself. */
   readonly ownerOfGroup?: (name: string) => string
 }
 
@@ -97,12 +99,12 @@ export class AccessGate {
     return this.#o.unsigned !== null || this.#o.unruled !== null || this.#hasDemands
   }
 
-  /** Whether a proxy demands checks that this server does not make by itself. */
+  /** Whether a proxy demands checks that this server does not perform on its own. */
   get hasDemands(): boolean {
     return this.#hasDemands
   }
 
-  /** Looks at every request from now on, because a proxy will demand checks of some. */
+  /** Inspects every request from now on, because a proxy will demand checks for some of them. */
   expectDemands(): void {
     if (this.#hasDemands || (this.#o.unsigned?.size === 0 && this.#o.unruled?.size === 0)) return
     this.#hasDemands = true
@@ -125,8 +127,8 @@ export class AccessGate {
   }
 
   /**
-   * Returns the answer to a rejected request; null if it is allowed. Checks requests where the
-   * client is connected. `proof` checks its signature by default.
+   * Returns the response for a rejected request, or null if it is allowed. Requests are checked on
+   * the server to which the client is connected. By default `proof` verifies the signature.
    */
   refusal(
     request: RemotingCommand,
@@ -151,7 +153,7 @@ export class AccessGate {
         return null
       }
       if (isDemanded || this.#isRuled(code)) {
-        // Handlers have better words for what is missing in a request.
+        // Handlers give better error messages for missing fields.
         const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
         if (needs.length > 0) return this.lack(senderOf(request, place), needs)
       }
@@ -164,8 +166,9 @@ export class AccessGate {
   }
 
   /**
-   * Returns true if a scanned request, which names a topic and perhaps a group, is allowed; false
-   * leaves it to `refusal`. For the hot paths: decisions are known, only the signature is computed.
+   * Returns true if a scanned request, which names a topic and optionally a group, is allowed;
+   * false defers to `rejection`. This is the fast path: decisions are cached and only the signature
+   * is computed.
    */
   admits(
     signed: SignedValues,
@@ -178,7 +181,7 @@ export class AccessGate {
     const { accounts, rules } = this.#o
     if (this.#trusts(place)) return true
     const rule = rules.get(code)
-    // Retry, dead-letter and light topics belong to something else.
+    // Retry topics, dead-letter topics and light message queues belong to another resource.
     if (rule === undefined || rule.more !== undefined || topic.startsWith('%')) return false
     const account = accounts.find(signed.accessKey)
     if (account?.enabled !== true || !signed.areSignedWith(account.signingKey, body)) return false
@@ -190,7 +193,7 @@ export class AccessGate {
     )
   }
 
-  /** Returns whether the address needs no account, and notes it if so. */
+  /** Returns whether the address needs no account, and records that if so. */
   #trusts(place: Place): boolean {
     if (!this.#o.accounts.trusts(place.remoteHostBytes)) return false
     this.#o.trusted?.(place, null)
@@ -208,7 +211,7 @@ export class AccessGate {
     return account.decide(type, owner ?? name, actions, place)
   }
 
-  /** Returns whether the decision allows, and notes it if so. */
+  /** Returns whether the decision allows the request, and records its use if so. */
   #use(place: Place, decision: Decision): boolean {
     if (decision.outcome !== 'allow') return false
     this.#o.used?.(place, decision)
@@ -216,9 +219,9 @@ export class AccessGate {
   }
 
   /**
-   * Returns the answer to a sender that lacks one of these permissions; null if it has all.
-   * Handlers call it for things that they look up: the sender was authenticated when its request
-   * arrived. With `isSecret` the answer does not name the thing.
+   * Returns the response for a sender that lacks one of these permissions, or null if it has them
+   * all. Handlers call it for resources that they look up; the sender was authenticated when its
+   * request arrived. With `isSecret` the response does not name the resource.
    */
   lack(sender: Sender, needs: readonly Need[], isSecret: boolean = false): RemotingCommand | null {
     const { words } = this.#o
@@ -239,7 +242,7 @@ export class AccessGate {
     return null
   }
 
-  /** Returns whether the sender has this permission now. Neither logs nor notes anything. */
+  /** Returns whether the sender has this permission now. Logs and records nothing. */
   allows(sender: Sender, { resource, actions }: Need): boolean {
     const account = this.#accountOf(sender)
     if (account === null) return true
@@ -255,7 +258,7 @@ export class AccessGate {
     return account === null || account?.isClient === true
   }
 
-  /** Returns the answer that rejects a sender for this reason, in the words of this server. */
+  /** Returns the response that rejects a sender for this reason, in this server's wording. */
   refuse(sender: Sender, reason: string): RemotingCommand {
     return this.#refused(sender, sender.place, reason)
   }
@@ -291,7 +294,7 @@ export class AccessGate {
     told: string = reason
   ): RemotingCommand {
     const { logger, words } = this.#o
-    logger.warn('Access denied', { reason, code, address: place.remoteAddress })
+    logger.warn('LMQ7001: Access denied', { reason, code, address: place.remoteAddress })
     return response(words.code, words.prefix + told)
   }
 }
@@ -305,8 +308,8 @@ function nameIn({ extFields }: RemotingCommand): string {
 }
 
 /**
- * Tools send a changed user to one broker after the other. If a user changes its own password, the
- * later requests are still signed with the old one, but contain the new one.
+ * Tools send a changed user to one broker after another. If a user changes its own password, the
+ * later requests are still signed with the old password but contain the new one.
  */
 function repeatsItsOwnKey({ code, extFields, body }: RemotingCommand, account: Account): boolean {
   if (code === RequestCode.AUTH_UPDATE_USER)

@@ -1,7 +1,7 @@
 import { RequestCode } from '../protocol/index.ts'
 import { anyAccount, anybody, clusterGet, LIST, operators, type Rule, type Rules } from './rules.ts'
 
-/** Codes that only read routes and names, which clients ask for before they know a broker. */
+/** Codes that only read routes and names, which clients request before they know a broker. */
 const ROUTE_CODES: readonly number[] = [
   RequestCode.GET_ROUTEINFO_BY_TOPIC,
   RequestCode.GET_BROKER_CLUSTER_INFO,
@@ -16,7 +16,7 @@ const ROUTE_CODES: readonly number[] = [
   RequestCode.GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
 ]
 
-/** Permissions that a name server's requests need. Without accounts it checks none. */
+/** Permissions required for name server requests. Without accounts none are checked. */
 export const nameServerRules: Rules = new Map<number, Rule>([
   ...ROUTE_CODES.map((code): [number, Rule] => [code, anybody]),
   [RequestCode.REGISTER_BROKER, operators],

@@ -8,8 +8,8 @@ import { consumerNeeds, topicNeed } from './things.ts'
 const EVERYTHING = '*'
 
 /**
- * Returns what the things need that a request names; empty if an account suffices. Throws AuthError
- * if a required name is missing, ProtocolError for an unreadable body.
+ * Returns the permissions required for the resources that a request names; empty if an account
+ * suffices. Throws AuthError if a required name is missing, ProtocolError for an unreadable body.
  */
 export function needsOf(request: RemotingCommand, rules: Rules, cluster: string): readonly Need[] {
   const rule = rules.get(request.code) ?? operators

@@ -6,8 +6,8 @@ import type { Rules } from './rules.ts'
 import { words5 } from './words.ts'
 
 /**
- * Creates the access control of a server that knows only the super users of its configuration, such
- * as a name server. Without users it lets everything pass.
+ * Creates the access control of a server that knows only the super users in its configuration, such
+ * as a name server. Without users it allows everything.
  */
 export function operatorsGate(
   users: readonly InitialUser[],

@@ -42,8 +42,8 @@ function compile({ resource, actions, sourceIps, decision }: PolicyEntryInfo): E
 }
 
 /**
- * Returns the decisive entry: the most specific one; of equally specific ones the one that denies.
- * Any one of `actions` suffices. null if no entry matches.
+ * Returns the decision of the most specific entry; among equally specific entries, deny wins. Any
+ * one of `actions` suffices. Returns null if no entry matches.
  */
 export function decide(
   policies: Policies | undefined,
@@ -63,7 +63,10 @@ export function decide(
   return first === undefined ? null : first.allows ? 'allow' : 'deny'
 }
 
-/** Returns whether an entry allows to publish or subscribe to a topic. Traces do not count. */
+/**
+ * Returns whether an entry allows publishing or subscribing to a topic. The trace topic does not
+ * count.
+ */
 export function isForClients({ custom, byDefault }: Policies): boolean {
   return [...custom, ...byDefault].some(
     entry =>
@@ -74,8 +77,8 @@ export function isForClients({ custom, byDefault }: Policies): boolean {
 }
 
 /**
- * Returns the entries that count for reading a topic in which messages of all topics wait: those
- * that name it, and those for all topics unless some topic is denied.
+ * Returns the entries that apply to reading a topic that stores the delayed messages of all topics:
+ * those that name it, and those for all topics unless some topic is denied.
  */
 export function forWaitingMessages({ custom, byDefault }: Policies): Policies {
   const hasDenial = [...custom, ...byDefault].some(

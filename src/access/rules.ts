@@ -2,19 +2,20 @@ import type { RemotingCommand } from '../protocol/index.ts'
 import type { Action, Need, ResourceType } from './model.ts'
 
 /**
- * Permissions that a request needs. A request whose rule names nothing needs an account only.
+ * Permissions that a request needs. If a rule names no resource, any account suffices.
  *
- * Names in the request are checked before its handler runs. What the handler looks up, such as the
- * topic of a message that is named by its position, it has checked by `AccessGate.lack`.
+ * Names in the request are checked before its handler runs. Resources that the handler looks up,
+ * such as the topic of a message identified by its position, are checked with
+ * `AccessGate.checkPermissions`.
  */
 export interface Rule {
-  /** Any one of them suffices, for each thing. */
+  /** Any one of them suffices for each resource. */
   readonly actions: readonly Action[]
-  /** Header field with the topic's name. With `?` at its end, the request may lack it. */
+  /** Header field with the topic name. A trailing `?` makes it optional. */
   readonly topic?: string
   /** Header field with the group's name, in the same way. */
   readonly group?: string
-  /** The cluster as such, all topics, or all groups. */
+  /** The cluster itself, all topics, or all groups. */
   readonly all?: Exclude<ResourceType, 'Namespace'>
   /** Reads further names from fields or body. Throws ProtocolError for an unreadable body. */
   readonly more?: (request: RemotingCommand) => readonly Need[]
@@ -30,7 +31,7 @@ export interface Rule {
 export type Rules = ReadonlyMap<number, Rule>
 
 export const PUB: readonly Action[] = ['Pub']
-/** As PUB; without a policy for the topic, it suffices to be a client of any other. */
+/** Like PUB; without a policy for the topic, being a client of any other topic suffices. */
 export const REPLY: readonly Action[] = ['Pub']
 export const SUB: readonly Action[] = ['Sub']
 export const GET: readonly Action[] = ['Get']
@@ -43,5 +44,8 @@ export const READ: readonly Action[] = ['Sub', 'Get']
 export const anybody: Rule = { actions: [], open: true }
 export const anyAccount: Rule = { actions: [] }
 export const clusterGet: Rule = { actions: GET, all: 'Cluster' }
-/** Rule of operators; also of every code that has none, so that a forgotten rule opens nothing. */
+/**
+ * The rule for operators, and the default for codes without a rule, so that a missing rule fails
+ * closed.
+ */
 export const operators: Rule = { actions: UPDATE, all: 'Cluster' }

@@ -3,7 +3,7 @@ import type { Action, Need } from './model.ts'
 import { SUB } from './rules.ts'
 
 /**
- * Returns what a request for a topic needs. Retry topics belong to their group, and its consumers
+ * Returns the permission required for a topic. Retry topics belong to their group, whose consumers
  * send to them; lite topics belong to their parent.
  */
 export function topicNeed(topic: string, actions: readonly Action[]): Need {
@@ -19,7 +19,9 @@ export function groupNeed(group: string, actions: readonly Action[]): Need {
   return { resource: { type: 'Group', name: group }, actions }
 }
 
-/** Returns what a consumer of these topics needs. The group covers its own retry topic. */
+/**
+ * Returns the permissions required to consume these topics. The group covers its own retry topic.
+ */
 export function consumerNeeds(
   group: string,
   topics: readonly string[],
@@ -30,8 +32,8 @@ export function consumerNeeds(
 }
 
 /**
- * Returns what a request about messages that the group has, by their handles, needs. Clients may
- * name the topic from which POP delivers a message again: `%RETRY%group_topic` or
+ * Returns the permissions required for a request that identifies the group's messages by receipt
+ * handle. Clients may name the topic from which POP redelivers a message: `%RETRY%group_topic` or
  * `%RETRY%group+topic`. Elsewhere the first form may mean the retry topic of another group.
  */
 export function handleNeeds(group: string, topic: string): Need[] {
@@ -41,15 +43,15 @@ export function handleNeeds(group: string, topic: string): Need[] {
 }
 
 /**
- * Returns what a group needs to get a message of this topic again. The retry topic that looks like
- * its own may be that of another group.
+ * Returns the permissions a group needs to have a message of this topic redelivered. A retry topic
+ * that looks like its own may belong to another group.
  */
 export function redeliveryNeeds(group: string, topic: string): Need[] {
   const needs = handleNeeds(group, topic)
   return topic.startsWith(RETRY_PREFIX) ? [...needs, topicNeed(topic, SUB)] : needs
 }
 
-/** Returns the group whose dead letters the topic holds; null if it holds none. */
+/** Returns the group that owns this dead-letter topic, or null for any other topic. */
 export function groupOfDeadLetters(topic: string): string | null {
   return topic.startsWith(DLQ_PREFIX) ? topic.slice(DLQ_PREFIX.length) : null
 }

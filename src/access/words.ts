@@ -1,9 +1,9 @@
 import { ResponseCode } from '../protocol/index.ts'
 import type { Decision } from './account.ts'
 
-/** A version's rejections, which clients and tools recognize. */
+/** The rejection texts of a RocketMQ version, which clients and tools recognize. */
 export interface Words {
-  /** Response code, and what its remark begins with. */
+  /** The response code and the prefix of its remark. */
   readonly code: number
   readonly prefix: string
   readonly nameless: string
@@ -12,7 +12,7 @@ export interface Words {
   badSignature(name: string): string
   /** Rejects a request for a permission of an account that does not exist. */
   unknownSubject(name: string): string
-  /** `host`: address from which the account asks. */
+  /** `host` is the address from which the request came. */
   lack(decision: Decision, host: string, code: number): string
 }
 
@@ -32,7 +32,7 @@ export const words5: Words = {
   }
 }
 
-/** Rejections of RocketMQ 4.9.8, which adds the place in its code to the prefix. */
+/** Rejections of RocketMQ 4.9.8, which also adds its source location to the prefix. */
 export const words4: Words = {
   code: ResponseCode.SYSTEM_ERROR,
   prefix: 'org.apache.rocketmq.acl.common.AclException: ',

@@ -20,13 +20,13 @@ import { errorsTo, loadStore, mustBeConfirmed } from './storeAccess.ts'
 
 const DAY_MS = 86_400_000
 const MIB = 1024 * 1024
-/** In all for about a minute. */
+/** About a minute in total. */
 const S3_RETRIES = 10
 const PLACE = 'a directory, or s3://bucket/path'
 
 /**
- * Returns the place of one group's backups below `-d`. If that is the `historyBucket` of `config`,
- * its address and keys are used.
+ * Returns the location of one group's backups under `-d`. If that is the `historyBucket` of
+ * `config`, its endpoint and keys are used.
  */
 async function openTarget(
   { args, io, platform }: CommandContext,
@@ -58,7 +58,7 @@ function sizeText(bytes: number): string {
 const backup: Command = {
   name: 'backup',
   description:
-    'Back up running broker groups: messages, topics, groups and offsets. Repeated, it copies only what is new.',
+    'Back up running broker groups: messages, topics, groups and offsets. Later runs are incremental.',
   options: [
     value('b', 'brokerAddr', 'member to copy from, host:port'),
     value('c', 'clusterName', 'copy every group of this cluster, from its leader'),
@@ -67,7 +67,7 @@ const backup: Command = {
     value(
       'l',
       'keepLast',
-      'then remove all but so many backups; with -k, those that neither keeps'
+      'then remove all but this many backups; with -k, those that neither option retains'
     ),
     flag(
       'v',
@@ -102,7 +102,7 @@ const backup: Command = {
   }
 }
 
-/** Returns the leader of each group; without one, a follower has everything that is committed. */
+/** Returns the leader of each group, or else a follower, which has all committed entries. */
 async function sourcesOf({ args, admin }: CommandContext): Promise<string[]> {
   const broker = args.get('b')
   if (broker !== null) return [broker]
@@ -140,23 +140,25 @@ async function backUp(
       `${group}: damaged parts of earlier runs were copied again: ${repaired.length}. ${repaired[0]}`
     )
   await brokers.backupDone(broker, madeMs).catch((error: unknown) => {
-    // Brokers of 0.1.0 do not watch backups.
+    // 0.1.0 brokers do not monitor backups.
     if (isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return
-    context.warn(`${group}: the backup is complete, but the group was not told: ${reasonOf(error)}`)
+    context.warn(
+      `${group}: the backup is complete, but the group was not notified: ${reasonOf(error)}`
+    )
   })
   const removed = removedPoints === 0 ? '' : `, removed old backups: ${removedPoints}`
   context.print(
     '%s%n',
-    `${group}: everything up to ${timeText(point.timeMs)}, ${sizeText(allBytes)}, of which ${sizeText(copiedBytes)} were new${removed}. The oldest backup is of ${timeText(oldest.timeMs)}.`
+    `${group}: everything up to ${timeText(point.timeMs)}, ${sizeText(allBytes)}, of which ${sizeText(copiedBytes)} were new${removed}. The oldest backup is from ${timeText(oldest.timeMs)}.`
   )
 }
 
 const restore: Command = {
   name: 'restore',
   description:
-    'Make a new broker from a backup. It is the first member of a new group: see docs/operating/backup.md.',
+    'Create a new broker from a backup. It is the first member of a new group: see docs/operating/backup.md.',
   options: [
-    required('d', 'directory', `where backup has written, or historyBucket: ${PLACE}`),
+    required('d', 'directory', `the backup location, or historyBucket: ${PLACE}`),
     required(
       'c',
       'configFile',
@@ -166,7 +168,7 @@ const restore: Command = {
     value(
       't',
       'time',
-      'restore what was stored until then: ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS (default: the last backup)'
+      'point in time to restore to: ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS (default: the last backup)'
     ),
     flag(
       'i',
@@ -176,7 +178,7 @@ const restore: Command = {
     value(
       'm',
       'members',
-      'with -i: size of the group. The broker takes no writes until most members have joined (default: it waits 30 s for one)'
+      'with -i: size of the group. The broker accepts no writes until a majority of members have joined (default: it waits 30 s for one)'
     ),
     flag(
       'f',
@@ -196,7 +198,9 @@ const restore: Command = {
     const time = args.get('t')
     const untilMs = time === null ? null : parseTime(time)
     if (time !== null && untilMs === null)
-      throw new CommandError(`"${time}" is no time: use ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS`)
+      throw new CommandError(
+        `"${time}" is not a valid time: use ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS`
+      )
     const needless = args.has('i') ? await whyNeedless(context, settings) : null
     if (needless !== null) {
       context.write(`Nothing was restored: ${needless}.\n`)
@@ -216,7 +220,7 @@ const restore: Command = {
     await mustBeNew(platform.disk, directory)
     const plan = await planBackupRestore(target, untilMs)
     context.write(planText(plan, wanted, untilMs))
-    // Only the folder of a history has a slash.
+    // Only a tiered storage folder contains a slash.
     if (wanted.includes('/') && plan.manifest.start.index > 0)
       context.write(
         `Older messages stay in the bucket${isOwn ? '' : ': the broker needs it as its historyBucket'}.\n`
@@ -251,8 +255,8 @@ const restore: Command = {
 }
 
 /**
- * Returns why a broker needs no restore; null if it does. Rejects if no name server answers: a
- * restored store would take the place of a running group in the routes.
+ * Returns why a broker needs no restore, or null if it needs one. Rejects if no name server
+ * responds: a restored store could replace a running group in the routes.
  */
 async function whyNeedless(
   { platform }: CommandContext,
@@ -266,7 +270,7 @@ async function whyNeedless(
   const known = answers.filter(answer => answer.status === 'fulfilled')
   if (known.length === 0)
     throw new CommandError(
-      `no name server answers (${nameServers.join(', ')}), so ${brokerName} may be running: try again`
+      `no name server responds (${nameServers.join(', ')}), so ${brokerName} may be running: try again`
     )
   const own = hostText({ address: publicHost, port: listenPort })
   const other = known
@@ -290,7 +294,7 @@ async function mustNotRun(
     if (leader === undefined) throw new Error('no leader is listed')
     // The restored broker cannot start before this one has stopped and freed the address.
     if (leader === own && addresses!.size === 1) throw new Error('it is the broker to be replaced')
-    // A dead machine stays listed for two minutes. A rejection shows life as well.
+    // A dead machine stays listed for two minutes. A rejection also proves that it is alive.
     await admin.brokers.raftStatus(leader).catch((error: unknown) => {
       if (!isRefusal(error, ResponseCode.NO_PERMISSION)) throw error
     })

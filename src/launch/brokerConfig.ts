@@ -3,7 +3,7 @@ import type { Platform } from '../platform/index.ts'
 import { parsePropertiesFile } from '../protocol/index.ts'
 import type { Environment } from './environment.ts'
 
-/** RocketMQ's Java properties of a broker that are keys of the file here. */
+/** RocketMQ's Java system properties for a broker that are configuration keys here. */
 const JAVA_KEYS: Readonly<Record<string, string>> = {
   'rocketmq.broker.diskSpaceWarningLevelRatio': 'diskSpaceWarningLevelRatio',
   'rocketmq.broker.diskSpaceCleanForciblyRatio': 'diskSpaceCleanForciblyRatio',
@@ -13,7 +13,7 @@ const JAVA_KEYS: Readonly<Record<string, string>> = {
 /** The user's home directory at the beginning of a path. */
 const HOME = /^(~|\$\{user\.home\})(?=\/|$)/
 
-/** Have an effect elsewhere, or none is expected of them in a broker. */
+/** Properties that take effect elsewhere, or are not expected to have one in a broker. */
 const OTHER_PROPERTIES = /^rocketmq\.(home\.dir|namesrv\.addr|client\..*)$/
 
 /**
@@ -26,7 +26,7 @@ function javaEntries(properties: ReadonlyMap<string, string>): [string, string][
     .map(([name, value]) => {
       const key = JAVA_KEYS[name]
       if (key === undefined) return [`-D${name}`, value]
-      // Shares are given from 0 to 1, and in per cent in the file.
+      // Java properties give ratios from 0 to 1; the file uses percent.
       return [key, /Ratio$/.test(key) ? String(Math.round(Number(value) * 100)) : value]
     })
 }

@@ -8,7 +8,7 @@ const RETRIES = 3
 export const checkBucket: Command = {
   name: 'checkBucket',
   description:
-    'Probe whether an object store is fit for a history or for backups. Writes and deletes a few small objects.',
+    'Probe whether an object store is suitable for tiered storage or backups. Writes and deletes a few small objects.',
   options: [
     value('c', 'configFile', "A broker's configuration file: probe its historyBucket."),
     value('d', 'directory', "s3://bucket/path, with the variables of AWS' tools, as for backup")
@@ -26,12 +26,12 @@ export const checkBucket: Command = {
         context.platform.random
       )) {
         context.write(`${result.padEnd(8)} ${title}${details === '' ? '' : `: ${details}`}\n`)
-        if (result === 'FAILED') throw new CommandError(`${options.place} is not fit`)
+        if (result === 'FAILED') throw new CommandError(`${options.place} is not suitable`)
       }
     } finally {
       bucket.close()
     }
-    context.write(`${options.place} is fit.\n`)
+    context.write(`${options.place} is suitable.\n`)
   }
 }
 

@@ -23,7 +23,7 @@ import { readTlsSettings } from './tlsSettings.ts'
 /** A single program may need several connections, and programs share an address. */
 const CONNECTIONS_PER_ADDRESS_MIN = 16
 
-/** Settings from the environment, by RocketMQ's names if it has one. */
+/** Settings from the environment, under RocketMQ's names where they exist. */
 export interface Environment {
   /** ROCKETMQ_HOME, the parent of `bin` and `conf`; the launcher sets it by default. */
   rocketmqHome: string
@@ -48,7 +48,7 @@ export interface Environment {
   unlimitedAddresses: readonly string[]
 }
 
-/** @throws Error with a sentence for an invalid value. */
+/** @throws Error that explains an invalid value. */
 export function readEnvironment(): Environment {
   const { env } = process
   const java = javaProperties(env)
@@ -88,7 +88,7 @@ function connectionsPerAddress(): number {
   if (text === '') return Number.POSITIVE_INFINITY
   if (/^\d+$/.test(text) && Number(text) >= CONNECTIONS_PER_ADDRESS_MIN) return Number(text)
   throw new Error(
-    `LEDGERMQ_CONNECTIONS_PER_ADDRESS=${text}: use a whole number from ${CONNECTIONS_PER_ADDRESS_MIN} on`
+    `LEDGERMQ_CONNECTIONS_PER_ADDRESS=${text}: use an integer of at least ${CONNECTIONS_PER_ADDRESS_MIN}`
   )
 }
 
@@ -102,7 +102,7 @@ function unlimitedAddresses(): string[] {
   return entries
 }
 
-/** Opens the logs of a server. Neither they nor its other files are for other users to read. */
+/** Opens a server's logs, and makes them and its other files unreadable for other users. */
 export function openLogging(environment: Environment): Logging {
   keepFilesPrivate()
   return new Logging({
@@ -115,7 +115,7 @@ export function openLogging(environment: Environment): Logging {
 
 /**
  * Returns the platform with the user's TLS settings. `logger` reports unusable TLS files.
- * @throws Error with a sentence for an invalid setting.
+ * @throws Error that explains an invalid setting.
  */
 export function thisMachine(logger?: Logger): Platform {
   return createRealPlatform(tlsOfEnvironment(), logger)
@@ -134,7 +134,7 @@ export async function serverMachine(logger: Logger): Promise<Platform> {
   return createRealPlatform(tls, logger)
 }
 
-/** @throws Error with a sentence for an invalid setting. */
+/** @throws Error that explains an invalid setting. */
 export function tlsOfEnvironment(): TlsSettings {
   return readTlsSettings(process.env)
 }

@@ -7,9 +7,9 @@ import type { Environment } from './environment.ts'
 const LOOK_MS = 2_000
 
 /**
- * Keeps the other members exempt from the limit for each address, and tells the supervisor the
- * limit. Followers forward and supervisors relay through the clients' port, where clients on their
- * hosts could lock them out.
+ * Keeps the other members exempt from the per-address connection limit, and sends the limit to the
+ * supervisor. Followers forward and supervisors relay through the client port, where clients on
+ * their hosts could lock them out.
  */
 export function exemptMembers(
   { store, platform: { clock, network } }: Broker,

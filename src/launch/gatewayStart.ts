@@ -15,7 +15,7 @@ import { tryPorts } from './places.ts'
 import { programOptions } from './programOptions.ts'
 
 const START_FAILED = 255
-/** Garbage that may gather before a full collection. */
+/** Garbage allowed to accumulate before a full collection. */
 const GARBAGE_BYTES = 64 * 1024 * 1024
 
 interface Options {
@@ -29,7 +29,7 @@ interface Gateway {
   stop(): Promise<void>
 }
 
-/** Parts in which gateways for different protocols differ. */
+/** The protocol-specific parts of a gateway program. */
 export interface GatewayProgram<Settings extends { namesrvAddr?: string | undefined }> {
   /** Name of the command. */
   readonly name: string
@@ -48,7 +48,7 @@ export interface GatewayProgram<Settings extends { namesrvAddr?: string | undefi
   }): Promise<Gateway>
 }
 
-/** Runs a gateway until the process is told to end. */
+/** Runs a gateway until the process receives a stop signal. */
 export async function runGateway<Settings extends { namesrvAddr?: string | undefined }>(
   program: GatewayProgram<Settings>
 ): Promise<void> {
@@ -73,8 +73,11 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
     const { settings, ignored } = readSettings(program, text, file ?? '')
     const nameServers = options.namesrvAddr ?? settings.namesrvAddr ?? environment.namesrvAddress
     if (nameServers === undefined)
-      throw new Error('No name server is given: use -n, namesrvAddr in the file, or NAMESRV_ADDR.')
-    if (ignored.length > 0) logger.warn('Settings without effect', { keys: ignored.join(' ') })
+      throw new Error(
+        'No name server is configured: use -n, namesrvAddr in the file, or NAMESRV_ADDR.'
+      )
+    if (ignored.length > 0)
+      logger.warn('LMQ7003: Gateway settings have no effect', { keys: ignored.join(' ') })
     const ports = program.ports.map(setting => ({ setting, port: Number(settings[setting]) }))
     await tryPorts(network, ports)
     await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {

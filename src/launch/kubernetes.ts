@@ -7,15 +7,15 @@ import { apiOfPod } from './kubernetes/api.ts'
  * Label of the leader's pod, with the name of its StatefulSet. A Service selects the leader by it.
  */
 const LEADER_LABEL = 'ledgermq/leader-of'
-/** Period of checks whether this broker leads, ms. */
+/** Interval between checks whether this broker is the leader, ms. */
 const LOOK_MS = 250
-/** Period in which a leader compares the pods with its group, ms. */
+/** Interval at which a leader reconciles the pods with its group, ms. */
 const REPEAT_MS = 10_000
 /** Delay after a failed call, ms. */
 const RETRY_MS = 1_000
 const CALL_TIMEOUT_MS = 3_000
 
-/** The pod of a StatefulSet, by the names that Kubernetes gives. */
+/** The pod of a StatefulSet, identified by its Kubernetes names. */
 interface Pod {
   readonly name: string
   readonly statefulSet: string
@@ -23,9 +23,9 @@ interface Pod {
 }
 
 /**
- * Keeps a group in step with its StatefulSet, by the API of Kubernetes. The leader labels its pod,
- * and removes members whose pods are gone for good. A pod that goes for good leaves by itself
- * (`isWanted`).
+ * Reconciles a group with its StatefulSet through the Kubernetes API. The leader labels its pod and
+ * removes members whose pods were permanently deleted. A pod that is being scaled away leaves the
+ * group itself (`isDesired`).
  */
 export class Kubernetes {
   readonly #broker: Broker
@@ -37,7 +37,7 @@ export class Kubernetes {
   #dueMs = 0
   readonly #failure = new LogOnce()
 
-  /** @throws Error if this host is no pod of a StatefulSet. */
+  /** @throws Error if this host is not a pod of a StatefulSet. */
   constructor(broker: Broker, logger: Logger) {
     this.#broker = broker
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
@@ -53,12 +53,14 @@ export class Kubernetes {
     this.#poll.cancel()
   }
 
-  /** Returns whether the StatefulSet will start this pod again. Without an answer, it does. */
+  /**
+   * Returns whether the StatefulSet will restart this pod. Assumes so if the API does not respond.
+   */
   async isWanted(): Promise<boolean> {
     try {
       return isWanted(this.#pod.ordinal, await this.#replicas())
     } catch (error) {
-      this.#logger.warn('The StatefulSet cannot be read', { reason: reasonOf(error) })
+      this.#logger.warn('LMQ7004: Cannot read the StatefulSet', { reason: reasonOf(error) })
       return true
     }
   }
@@ -74,7 +76,9 @@ export class Kubernetes {
       } catch (error) {
         const reason = reasonOf(error)
         if (this.#failure.hasChanged(reason))
-          this.#logger.warn('Cannot keep the pods in step with the group, trying again', { reason })
+          this.#logger.warn('LMQ7005: Cannot reconcile the pods with the group, retrying', {
+            reason
+          })
         this.#dueMs = clock.monotonicMs() + RETRY_MS
       }
     }
@@ -82,7 +86,7 @@ export class Kubernetes {
 
   async #lead(): Promise<void> {
     const answer = await answerProbe(this.#broker, '/leader')
-    // A leader that was cut off or stood still may not know yet that there is another one.
+    // A leader that was partitioned or paused may not know yet that it was replaced.
     if (answer?.status !== 200) throw new Error('a majority has not confirmed this leader yet')
     await this.#moveLabel()
     await this.#removeGone(await this.#replicas())
@@ -104,7 +108,10 @@ export class Kubernetes {
     await this.#api.patch(`pods/${pod}`, { metadata: { labels: { [LEADER_LABEL]: value } } })
   }
 
-  /** Removes a member whose pod ended without leaving, as when its machine died. */
+  /**
+   * Removes a member whose pod terminated without leaving the group, for example because its
+   * machine died.
+   */
   async #removeGone(replicas: number): Promise<void> {
     const { raft } = this.#broker.store
     const gone = raft.status().members.find(({ id, active }) => {
@@ -124,13 +131,13 @@ export class Kubernetes {
   }
 }
 
-/** Returns whether the pod stays a member. A set without any pods is paused: all stay. */
+/** Returns whether the pod stays a member. A set scaled to zero is paused, and all members stay. */
 function isWanted(ordinal: number, replicas: number): boolean {
   return replicas === 0 || ordinal < replicas
 }
 
 function podOf(name: string): Pod {
   const match = /^(.+)-(\d+)$/.exec(name)
-  if (match === null) throw new Error(`followStatefulSet: ${name} is no pod of a StatefulSet`)
+  if (match === null) throw new Error(`followStatefulSet: ${name} is not a pod of a StatefulSet`)
   return { name, statefulSet: match[1]!, ordinal: Number(match[2]) }
 }

@@ -22,8 +22,8 @@ export const STOP_LIMIT_MS = 30_000
 const HURRY_MS = 10_000
 
 /**
- * Runs a program. An exception is printed as one sentence on stderr, and the program ends with
- * `failureStatus`. If the reader of its output ends (`… | head`), the program ends silently.
+ * Runs a program. An exception is printed as one line on stderr, and the program exits with
+ * `failureStatus`. If its output pipe is closed (`… | head`), it exits silently.
  */
 export async function main(run: () => Promise<void>, failureStatus = 1): Promise<void> {
   showSourcePlaces()
@@ -51,14 +51,14 @@ function hasTerminal(): boolean {
 
 function endWithoutReader(error: NodeJS.ErrnoException): void {
   if (error.code === 'EPIPE') process.exit(PIPE_CLOSED)
-  // The disk behind a redirection is full.
+  // The output is redirected to a full disk.
   process.stderr.write(`Cannot write the output: ${error.message}\n`)
   process.exit(1)
 }
 
 /** A running server. */
 export interface Service {
-  /** Line for the console and for the logs in which RocketMQ's users and scripts wait for it. */
+  /** Startup line for the console and the logs, which RocketMQ's users and scripts wait for. */
   readonly says: string
   /** Default: the program's log. */
   readonly logs?: readonly Logger[]
@@ -77,9 +77,9 @@ export interface ServerProcess {
 }
 
 /**
- * Runs a server until SIGTERM, SIGINT, or SIGHUP from its terminal. A signal during the start ends
- * the process at once, later through `stop`. `fail` ends it after a fatal error. Every stop has a
- * time limit, because a killed process loses nothing that was acknowledged.
+ * Runs a server until SIGTERM, SIGINT, or SIGHUP from its terminal. A signal during startup exits
+ * immediately; later it calls `stop`. `fail` exits after a fatal error. Every stop has a timeout,
+ * which is safe because a killed process loses nothing that was acknowledged.
  */
 export async function serve(
   { clock, logging, logger, failureStatus }: ServerProcess,
@@ -110,7 +110,7 @@ export async function serve(
     }
     const limitMs = signals === 1 ? (service.stopLimitMs ?? STOP_LIMIT_MS) : HURRY_MS
     clock.after(limitMs, () => fail('The graceful stop timed out: exiting without it.', 1))
-    service.stop().then(() => endLogged(0), failed('Stop failed', 1))
+    service.stop().then(() => endLogged(0), failed('LMQ7006: Stop failed', 1))
   }
 
   // A closed console (terminal, `tee`) does not end a server.
@@ -121,7 +121,8 @@ export async function serve(
   const received = new Map(
     [...SIGNALS, ...(hasTerminal() ? ['SIGHUP'] : [])].map(name => [name, 0])
   )
-  // A terminal or systemd sends the signal to both processes: that is one, and no hurry.
+  // A terminal or systemd sends the signal to both processes. That counts once and does not
+  // expedite the stop.
   const heard = (signal: string, count: number): void => {
     if (count <= (received.get(signal) ?? count)) return
     received.set(signal, count)
@@ -133,7 +134,7 @@ export async function serve(
   }
   supervisor?.onSignal(heard)
   process.on('uncaughtExceptionMonitor', error => {
-    logger.error('Uncaught exception, exiting', { error })
+    logger.error('LMQ7007: Uncaught exception, exiting', { error })
     logging.writeNow()
   })
   await start(fail).then(
@@ -142,11 +143,11 @@ export async function serve(
       console.log(started.says)
       for (const log of started.logs ?? [logger]) log.info(started.says, { pid: process.pid })
     },
-    failed('Start failed', failureStatus)
+    failed('LMQ7008: Start failed', failureStatus)
   )
 }
 
-/** Formats an error for people. */
+/** Formats an error as a human-readable sentence. */
 export function sentence(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   const { code, syscall, port } = error as NodeJS.ErrnoException & { port?: number }

@@ -2,8 +2,8 @@ import type { Broker } from '../broker/index.ts'
 import { type Logger, reasonOf, serveMetrics } from '../platform/index.ts'
 
 /**
- * Starts the exporter that `metricsExporterType` names. If it fails, the broker serves
- * nevertheless, and the log has the reason.
+ * Starts the exporter that `metricsExporterType` selects. If that fails, the broker still serves
+ * and logs the reason.
  */
 export async function startMetrics(
   broker: Broker,
@@ -13,7 +13,7 @@ export async function startMetrics(
   const type = values.metricsExporterType
   if (type === 'DISABLE') return null
   if (type !== 'PROM') {
-    logger.warn(`Not supported: metricsExporterType=${type}. Use PROM.`)
+    logger.warn(`LMQ7009: Not supported: metricsExporterType=${type}. Use PROM.`)
     return null
   }
   const host = values.metricsPromExporterHost || settings.publicHost
@@ -34,7 +34,7 @@ export async function startMetrics(
     return server
   } catch (error) {
     const reason = reasonOf(error)
-    logger.error('Metrics disabled: cannot listen on their port', { host, port, reason })
+    logger.error('LMQ7010: Metrics disabled: cannot listen on their port', { host, port, reason })
     return null
   }
 }

@@ -83,7 +83,7 @@ await main(async () => {
     const logs = [logger]
     const supervisor = findSupervisor()
     const { heldPorts = [], lastEnd = null } = supervisor?.situation ?? {}
-    if (lastEnd !== null) logger.warn('Restarted after a crash', { lastEnd })
+    if (lastEnd !== null) logger.warn('LMQ7011: Restarted after a crash', { lastEnd })
     let proxy: ProxyServer | null = null
     if (options.enableProxy === true) {
       const start = {
@@ -101,7 +101,7 @@ await main(async () => {
     chosenBy('storePathRootDir', settings.rootDirectory)
     const self = settings.peers.find(({ id }) => id === settings.selfId)
     const setting = settings.part === 'slave' ? 'haListenPort' : 'dLegerPeers'
-    // A master starts without its port for slaves if that is taken.
+    // A master starts without its replication port if that port is in use.
     const wanted = [
       { setting: 'listenPort', port: settings.listenPort, host: settings.listenHost },
       ...(settings.part === 'master' ? [] : [{ setting, port: self?.port ?? 0 }])
@@ -121,7 +121,7 @@ await main(async () => {
       openHistory: history?.brokerHistory(config, clock),
       onFatal: reason => fail(reason, ENDED_BY_ITSELF),
       onRestart: reason => {
-        // The second call skips the time for clients to move.
+        // The second call skips the grace period for clients to move.
         const stopped = Promise.allSettled([broker.stop(), broker.stop()])
         void stopped.then(() => fail(reason, RESTART_STATUS))
       }

@@ -64,7 +64,7 @@ await main(async () => {
   const { values, unknown } = parseEntries(parsePropertiesFile(text).entries, name =>
     KEYS.get(name)
   )
-  for (const key of unknown) logger.warn(`Unknown key in the configuration: ${key}`)
+  for (const key of unknown) logger.warn(`LMQ7012: Unknown key in the configuration: ${key}`)
   const given = (name: string): string | undefined => values.get(name)?.toString() || undefined
   const nameServers = options.namesrvAddr ?? given('namesrvAddr') ?? environment.namesrvAddress
   const port = Number(values.get('listenPort') ?? LISTEN_PORT)
@@ -75,7 +75,7 @@ await main(async () => {
     initAuthenticationUser: given('initAuthenticationUser') ?? '',
     innerClientAuthenticationCredentials: given('innerClientAuthenticationCredentials') ?? ''
   }
-  // Without rules, every request is for these accounts.
+  // Without rules, every request requires one of these accounts.
   const gate = operatorsGate(initialUsers(accounts, problems), new Map(), logger)
   if (problems.length > 0) throw new ConfigError(problems)
 
@@ -141,7 +141,10 @@ await main(async () => {
   })
 }, START_FAILED)
 
-/** Answers SUCCESS when `act` is done, what it returns instead, or its error as a sentence. */
+/**
+ * Responds with SUCCESS when `act` completes, with its result if it returns one, or with its error
+ * message.
+ */
 async function answered(act: () => Promise<RemotingCommand | undefined>): Promise<RemotingCommand> {
   try {
     return (await act()) ?? response(ResponseCode.SUCCESS)

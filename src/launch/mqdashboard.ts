@@ -40,10 +40,10 @@ await main(async () => {
       .option('-n, --namesrvAddr <addresses>', 'Name servers, separated by ";"')
       .option(
         '--host <address>',
-        `Address to listen on (default ${HOST}); 0.0.0.0 admits everybody, to read only unless there are accounts`
+        `Address to listen on (default ${HOST}); 0.0.0.0 admits everyone, read-only unless there are accounts`
       )
       .option('-p, --port <port>', `Port to listen on (default ${PORT})`, parsePort)
-      .option('--base-path <path>', 'Path before that of each page, for a reverse proxy')
+      .option('--base-path <path>', 'Path prefix of all pages, for a reverse proxy')
       .option(
         '--prometheus <url>',
         'Prometheus server that reads the metrics of the brokers, for charts'
@@ -73,7 +73,7 @@ await main(async () => {
   const nameServers = [...(single ? [single] : []), ...listed.map(([, value]) => value)]
   if (nameServers.length === 0)
     throw new Error(
-      'No name server is given: use -n host:port, rocketmq.config.namesrvAddr in the file, or NAMESRV_ADDR.'
+      'No name server is configured: use -n host:port, rocketmq.config.namesrvAddr in the file, or NAMESRV_ADDR.'
     )
   const accessKey = entries.get('rocketmq.config.accessKey')
   const secretKey = entries.get('rocketmq.config.secretKey')

@@ -8,7 +8,7 @@ import { modeOfFile, openProxy } from './proxyStart.ts'
 
 /** RocketMQ's exit status for a failed start, -1. */
 const START_FAILED = 255
-/** Garbage that may gather before a full collection. */
+/** Garbage allowed to accumulate before a full collection. */
 const GARBAGE_BYTES = 64 * 1024 * 1024
 
 interface Options {

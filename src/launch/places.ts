@@ -3,7 +3,7 @@
  */
 import type { Network } from '../platform/index.ts'
 
-/** Time for which an occupied port is retried, ms, the same as for a server. */
+/** How long a port that is in use is retried, ms; the same as for a server. */
 const PATIENCE_MS = 3_000
 
 const settings = new Map<number | string, string>()
@@ -36,7 +36,7 @@ export interface WantedPort {
 }
 
 /**
- * Opens and closes the ports to see whether they are free. Rejects with the system error of one
+ * Opens and closes the ports to check that they are free. Rejects with the system error of a port
  * that is not.
  */
 export async function tryPorts(network: Network, ports: readonly WantedPort[]): Promise<void> {

@@ -2,8 +2,8 @@ import { answerProbe, type Broker, type Settings } from '../broker/index.ts'
 import { type Listener, type Logger, reasonOf, serveText } from '../platform/index.ts'
 
 /**
- * Serves the probes of load balancers. If the port cannot be opened, the broker serves
- * nevertheless, and the log has the reason. `broker` returns null until it has started.
+ * Serves load balancer probes. If the port cannot be opened, the broker still serves and logs the
+ * reason. `broker` returns null until it has started.
  */
 export async function startProbes(
   { listenHost: host, httpPort: port }: Settings,
@@ -13,7 +13,7 @@ export async function startProbes(
   try {
     return await serveText({ host, port, answer: path => answerProbe(broker(), path) })
   } catch (error) {
-    logger.warn('No answers to load balancers: set another httpPort', {
+    logger.warn('LMQ7013: Cannot serve load balancer probes: set another httpPort', {
       host,
       port,
       reason: reasonOf(error)

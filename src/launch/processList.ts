@@ -19,7 +19,7 @@ export function processesOf(program: string, processes: readonly ProcessEntry[])
   const script = `/launch/${program}.js`
   const scriptOf = (words: readonly string[]): string | undefined => {
     const scripts = words.filter(word => word.endsWith('.js') && !word.startsWith('-'))
-    // The child that it runs is named otherwise, and ends with it.
+    // Its child has a different name and exits with it.
     return scripts[0]?.endsWith(SUPERVISOR) === true ? scripts[1] : scripts[0]
   }
   return (
@@ -31,7 +31,7 @@ export function processesOf(program: string, processes: readonly ProcessEntry[])
   )
 }
 
-/** Returns the broker that a supervisor runs at present; null if there is none. */
+/** Returns the pid of the broker that a supervisor is running, or null if there is none. */
 export function brokerOf(supervisor: number): number | null {
   let children: string
   try {
@@ -72,6 +72,6 @@ function wordsOf(pid: string): string[] {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
   } catch {
-    return [] // ended since the directory was read
+    return [] // It exited after the directory was read.
   }
 }

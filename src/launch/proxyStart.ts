@@ -18,15 +18,15 @@ export interface ProxyStart {
   readonly rocketmqHome: string
   /** From the command line or the environment; else the file's. */
   readonly nameServers: string | undefined
-  /** Whether each broker has a proxy of its own. Replaces the file's. */
+  /** Whether each broker has its own proxy. Overrides the file. */
   readonly mode: 'CLUSTER' | 'LOCAL'
   /** Ports of a broker in this process, which is reached in memory. */
   readonly ownPorts?: OwnPorts
 }
 
 /**
- * Creates a proxy without starting it. Its port is free.
- * @throws Error with a sentence for an invalid setting; a system error that is not about the port.
+ * Creates a proxy without starting it, and checks that its port is free.
+ * @throws Error that explains an invalid setting; a system error that is not about the port.
  */
 export async function openProxy(
   start: ProxyStart,
@@ -38,13 +38,18 @@ export async function openProxy(
   const settings = { ...ofFile, proxyMode: start.mode }
   const nameServers = start.nameServers ?? settings.namesrvAddr
   if (nameServers === undefined)
-    throw new Error('No name server is given: use -n, namesrvAddr in the file, or NAMESRV_ADDR.')
-  if (ignored.length > 0) logger.warn('Proxy settings without effect', { keys: ignored.join(' ') })
+    throw new Error(
+      'No name server is configured: use -n, namesrvAddr in the file, or NAMESRV_ADDR.'
+    )
+  if (ignored.length > 0)
+    logger.warn('LMQ7014: Proxy settings have no effect', { keys: ignored.join(' ') })
   const tls = tlsOf(settings, start.rocketmqHome)
   if (!tls.testMode)
     for (const path of [tls.server.keyPath, tls.server.certPath]) await disk.readFile(path ?? '')
   else if (settings.tlsKeyPath !== undefined || settings.tlsCertPath !== undefined)
-    logger.warn('tlsKeyPath and tlsCertPath have no effect: set tlsTestModeEnable to false')
+    logger.warn(
+      'LMQ7015: tlsKeyPath and tlsCertPath have no effect: set tlsTestModeEnable to false'
+    )
   await tryPorts(platform.network, [{ setting: 'grpcServerPort', port: settings.grpcServerPort }])
   logger.info('Proxy starting', { mode: settings.proxyMode, nameServers })
   const { network } = createRealPlatform(tls)

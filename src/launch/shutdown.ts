@@ -59,7 +59,7 @@ function asked(pid: number, host: Host): boolean {
     return true
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    if (code === 'ESRCH') return true // it ended by itself meanwhile
+    if (code === 'ESRCH') return true // It has already exited.
     if (code === 'EPERM') return false
     throw error
   }

@@ -2,15 +2,18 @@ import { type Broker, memberKeyOf } from '../broker/index.ts'
 import type { Clock, StandIns, Supervisor, Timer, TlsSettings } from '../platform/index.ts'
 import { tlsOfEnvironment } from './environment.ts'
 
-/** Period of looks at the group, ms: before the broker is fit for clients, and later. */
+/** Intervals for polling the group, ms: before the broker is ready for clients, and afterwards. */
 const STARTING_LOOK_MS = 50
 const LOOK_MS = 1_000
-/** Time after which clients get the broker in any case, ms. Without a leader no other serves. */
+/**
+ * Timeout after which the broker receives clients regardless, ms. Without a leader no other member
+ * could serve them either.
+ */
 const PATIENCE_MS = 30_000
 
 /**
- * Tells the supervisor which members can stand in for this broker, and, once, when it serves
- * clients as well as they do.
+ * Reports the fallback brokers to the supervisor, and reports once when this broker can serve
+ * clients as well as they can.
  */
 export function reportStandIns(broker: Broker, clock: Clock, supervisor: Supervisor): void {
   const tls = tlsOfEnvironment()
@@ -46,8 +49,8 @@ function standInsOf({ store }: Broker, tls: TlsSettings): StandIns {
 }
 
 /**
- * Returns whether the broker can forward to a leader, or leads, and has caught up with it. A slave
- * without its master serves by itself.
+ * Returns whether the broker is the leader or can forward to one, and has caught up. A slave
+ * without its master serves on its own.
  */
 function isFit(broker: Broker): boolean {
   const { leaderId, lacksState, appliedIndex, commitIndex } = broker.store.raft.status()

@@ -1,8 +1,8 @@
-/** Parts that all commands for stores and backups share. */
+/** Code shared by all store and backup commands. */
 import { type CommandContext, CommandError } from '../admin/index.ts'
 import { keepFilesPrivate, type Logger, silentLogger } from '../platform/index.ts'
 
-/** Loaded on demand: it takes longer than everything else in mqadmin. */
+/** Loaded on demand, because it takes longer to load than the rest of mqadmin. */
 export function loadStore(): Promise<typeof import('../store/index.ts')> {
   keepFilesPrivate()
   return import('../store/index.ts')

@@ -48,7 +48,7 @@ const checkStoreCommand: Command = {
   async run(context) {
     const { platform, args } = context
     const directory = args.need('p')
-    if (args.has('a') && !args.has('r')) throw new CommandError('-a needs -r: give both')
+    if (args.has('a') && !args.has('r')) throw new CommandError('-a needs -r: specify both')
     const { checkStore, rebuildStore } = await loadStore()
     if (args.has('r')) {
       const report = await rebuildStore({
@@ -171,7 +171,7 @@ const importStoreCommand: Command = {
 const exportStoreCommand: Command = {
   name: 'exportStore',
   description:
-    'Add what a group has stored to the RocketMQ broker whose place it took, so that this one can start again: see docs/start/migration.md.',
+    'Export the data of a group to the RocketMQ broker that it replaced, so that this broker can start again: see docs/start/migration.md.',
   options: [
     required('s', 'source', 'storePathRootDir of the RocketMQ broker, which must be stopped.'),
     value(
@@ -204,7 +204,7 @@ const exportStoreCommand: Command = {
   }
 }
 
-/** Leaves the store that this option names to its owner, also if root runs the command. */
+/** Preserves the owner of the store that this option names, even if root runs the command. */
 function onStoreAt(option: string, command: Command): Command {
   return {
     ...command,

@@ -11,7 +11,7 @@ import type {
   StoreReport
 } from '../store/index.ts'
 
-/** Most problems listed for one file. */
+/** Maximum number of problems listed per file. */
 const FAULTS_SHOWN_MAX = 20
 
 export function storeReportText(report: StoreReport): string {
@@ -26,7 +26,7 @@ export function storeReportText(report: StoreReport): string {
   return `${lines.join('\n')}\n`
 }
 
-/** Describes the content of a new group, and what it may lack of the old one. */
+/** Describes the contents of a new group, and what may be lost from the old one. */
 export function restorePlanText(plan: RestorePlan): string {
   const { firstIndex, lastIndex, lastTerm, knownCommit, doubt, faults, cutFrom } = plan
   const kept = cutFrom === null ? lastIndex : cutFrom - 1
@@ -40,7 +40,7 @@ export function restorePlanText(plan: RestorePlan): string {
       `  entries ${knownCommit + 1} to ${lastIndex} may never have been acknowledged; the new group keeps them`
     )
   }
-  if (doubt !== null) lines.push(`  the end of the log is in doubt: ${doubt}`)
+  if (doubt !== null) lines.push(`  the end of the log is uncertain: ${doubt}`)
   if (cutFrom !== null) {
     lines.push(
       `  ${faults.length} entries are damaged, and no other disk can repair them:`,
@@ -63,9 +63,9 @@ function describeLog(log: LogInspection, lines: string[]): void {
   else {
     const { term, vote, uid, clusterId, incarnation, watermark, commit, start } = hardState
     lines.push(
-      `hard state: term ${term}, vote ${vote || 'none'}, uid ${uid}, cluster ${clusterId || 'not known yet'}, start number ${incarnation}`,
+      `hard state: term ${term}, vote ${vote || 'none'}, uid ${uid}, cluster ${clusterId || 'not known yet'}, incarnation ${incarnation}`,
       `  synced up to entry ${watermark}, committed up to ${commit}, log starts after entry ${start.index} at ${start.position}`,
-      `  the last stop was ${hardState.clean ? 'orderly' : 'not orderly'}${hardState.recovering ? ', while recovering' : ''}`
+      `  the last stop was ${hardState.clean ? 'clean' : 'unclean'}${hardState.recovering ? ', while recovering' : ''}`
     )
   }
   for (const segment of log.segments) describeSegment(segment, lines)
@@ -118,7 +118,7 @@ function describeState({ log, state, derived }: StoreReport, lines: string[]): v
     lines.push(`state: ${state.tables} tables, ${state.bytes} bytes`)
     for (const fault of state.faults) lines.push(`  ${fault}`)
     if (state.faults.length > 0) {
-      lines.push('  a start moves it aside and rebuilds it from the log, with all queues')
+      lines.push('  a start quarantines it and rebuilds it from the log, with all queues')
     }
     if (state.cut !== null) {
       lines.push(
@@ -164,7 +164,7 @@ export function importPlanText({ settings, survey, missingBytes }: ImportPlan): 
     ['groups', settings.groups.length],
     ['consumer offsets', settings.offsets.length],
     ['messages', messages],
-    ['timed messages that are not due yet', timers.size],
+    ['delayed messages that are not due yet', timers.size],
     ['open transactions, to be checked with their producers', halves.size],
     ['queues that a group rereads from its first unacknowledged POP message', popped.length],
     ['messages of deleted topics (skipped)', unknown]

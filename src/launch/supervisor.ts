@@ -1,7 +1,7 @@
 /**
- * The parent of a broker: `supervisor.js COMMAND [ARGUMENT …]`. It owns the ports of the broker's
- * clients and starts the broker again if it dies (docs/operating/failover.md). It stays small: it imports
- * single files, not modules.
+ * The parent process of a broker: `supervisor.js COMMAND [ARGUMENT …]`. It owns the broker's client
+ * ports and restarts the broker if it dies (docs/operating/failover.md). To stay small it imports
+ * single files, not whole modules.
  */
 import process from 'node:process'
 import { BrokerProcess } from './supervisor/brokerProcess.ts'

@@ -10,7 +10,7 @@ const NOT_IN_FILE = new Set(['tls.server.mode', 'tls.enable'])
 /**
  * Reads TLS settings as RocketMQ does (`TlsSystemConfig`): `-Dtls.…=…` among Java's options,
  * overridden by the file `tls.config.file`.
- * @throws Error with a sentence for an invalid value.
+ * @throws Error that explains an invalid value.
  */
 export function readTlsSettings(env: Record<string, string | undefined>): TlsSettings {
   const values = javaProperties(env)
@@ -58,8 +58,8 @@ function isTrue(values: Map<string, string>, key: string): boolean | undefined {
 }
 
 /**
- * Reads one of some words, and rejects others. RocketMQ uses its default for them, which could
- * leave a port open that its owner wanted to protect.
+ * Reads one of the allowed values and rejects any other. RocketMQ falls back to its default
+ * instead, which could leave a port unprotected by accident.
  */
 function oneOf<W extends string>(
   values: Map<string, string>,

@@ -20,13 +20,13 @@ const NO_CONTROLLER = 'Groups elect their leaders themselves.'
  * RocketMQ's keys of a name server (`NamesrvConfig`, `NettyServerConfig`), for the file and for
  * UPDATE_NAMESRV_CONFIG.
  */
-const namesrvKeys = {
+export const namesrvKeys = {
   ...nettyKeys,
   listenPort: intKey(9_876, 'start', 'Port; 0 takes a free one.', 0, 65_535),
   serverChannelMaxIdleTimeSeconds: intKey(
     120,
     'start',
-    'A silent connection is closed after this, s.',
+    'An idle connection is closed after this time, s.',
     1,
     86_400
   ),
@@ -41,29 +41,29 @@ const namesrvKeys = {
   initAuthenticationUser: stringKey(
     '',
     'start',
-    'With this account, changes need one: {"username":"…","password":"…"}.'
+    'If set, changes require an account: {"username":"…","password":"…"}.'
   ),
   innerClientAuthenticationCredentials: stringKey(
     '',
     'start',
-    'Another one, with which brokers register: {"accessKey":"…","secretKey":"…"}.'
+    'A second account, which brokers use to register: {"accessKey":"…","secretKey":"…"}.'
   ),
   productEnvName: stringKey('center', 'none', 'Nothing reads it.'),
   clusterTest: booleanKey(false, 'missing', 'Routes of other environments are not looked up.'),
-  orderMessageEnable: booleanKey(false, 'now', 'Routes have the queues of ordered topics.'),
+  orderMessageEnable: booleanKey(false, 'now', 'Routes include the queues of ordered topics.'),
   returnOrderTopicConfigToBroker: booleanKey(true, 'now', 'Brokers get them when they register.'),
   scanNotActiveBrokerInterval: intKey(
     5_000,
     'now',
-    'Interval of the search for silent brokers, ms.',
+    'Interval between scans for inactive brokers, ms.',
     100,
     3_600_000
   ),
-  supportActingMaster: booleanKey(false, 'now', 'A slave stands in for a lost master.'),
-  enableAllTopicList: booleanKey(true, 'now', 'The list of all topics may be asked for.'),
-  enableTopicList: booleanKey(true, 'now', 'Other lists of topics may be asked for.'),
-  needWaitForService: booleanKey(false, 'now', 'Routes are answered only after a while.'),
-  waitSecondsForService: intKey(45, 'now', 'That while, s.', 0, 3_600),
+  supportActingMaster: booleanKey(false, 'now', 'A slave acts as master while the master is down.'),
+  enableAllTopicList: booleanKey(true, 'now', 'The list of all topics may be queried.'),
+  enableTopicList: booleanKey(true, 'now', 'Other lists of topics may be queried.'),
+  needWaitForService: booleanKey(false, 'now', 'Routes are served only after a startup delay.'),
+  waitSecondsForService: intKey(45, 'now', 'That delay, s.', 0, 3_600),
   deleteTopicWithBrokerRegistration: booleanKey(
     false,
     'now',
@@ -80,7 +80,7 @@ const namesrvKeys = {
 
 const specs = new Map<string, KeySpec>(Object.entries(namesrvKeys))
 
-/** May not be changed over the network, whatever `configBlackList` says. */
+/** Keys that may not be changed over the network, regardless of `configBlackList`. */
 const FIXED_KEYS: readonly string[] = [
   ...INITIAL_USER_KEYS,
   'listenPort',
@@ -104,11 +104,11 @@ export interface NamesrvHome {
 export class NamesrvConfig {
   /** All values by RocketMQ's names, in RocketMQ's units. */
   readonly values: ValuesOf<typeof namesrvKeys>
-  /** Sentences about keys of the file that do not have the effect that they have in RocketMQ. */
+  /** Warnings about keys in the file that do not have the same effect as in RocketMQ. */
   readonly warnings: readonly string[]
   /** Keys of the file that have no effect here, and need none. */
   readonly keysWithoutEffect: readonly string[]
-  /** Accounts that may change routes and settings; if there is none, everybody may. */
+  /** Accounts that may change routes and settings; if there are none, anyone may. */
   readonly users: readonly InitialUser[]
 
   private constructor(home: NamesrvHome, parsed: ParsedConfig<ReadonlyMap<string, unknown>>) {
@@ -124,12 +124,12 @@ export class NamesrvConfig {
     if (problems.length > 0) throw new ConfigError(problems)
     const isMissing = (key: string): boolean => specs.get(key)?.effect === 'missing'
     this.warnings = [
-      ...parsed.unknown.map(key => `Unknown key in the configuration: ${key}`),
+      ...parsed.unknown.map(key => `LMQ7016: Unknown key in the configuration: ${key}`),
       ...parsed.withoutEffect
         .filter(isMissing)
-        .map(key => `Not supported: ${key}. ${specs.get(key)?.doc}`),
+        .map(key => `LMQ7017: Not supported: ${key}. ${specs.get(key)?.doc}`),
       ...parsed.limited.map(
-        ({ name, text, taken }) => `${name} = ${text} is out of range: ${taken} is used`
+        ({ name, text, taken }) => `LMQ7018: ${name} = ${text} is out of range: ${taken} is used`
       )
     ]
     this.keysWithoutEffect = parsed.withoutEffect.filter(key => !isMissing(key))
@@ -150,8 +150,8 @@ export class NamesrvConfig {
   }
 
   /**
-   * Time after the start during which routes are not answered, so that brokers can register first,
-   * ms. 0 for none.
+   * Delay after startup during which route requests are rejected, so that brokers can register
+   * first, ms; 0 for none.
    */
   get serviceDelayMs(): number {
     const { needWaitForService, waitSecondsForService } = this.values

@@ -20,7 +20,7 @@ export function configHandlers(context: NameServerContext): [number, RequestHand
     const { entries } = parsePropertiesFile(request.body.toString())
     const refused = config.refusedKey(entries)
     if (refused !== null) {
-      log.warn('Configuration change rejected', { key: refused })
+      log.warn('LMQ7019: Configuration change rejected', { key: refused })
       return response(ResponseCode.NO_PERMISSION, 'Can not update config in black list.')
     }
     let left: string[]
@@ -32,7 +32,8 @@ export function configHandlers(context: NameServerContext): [number, RequestHand
         ...unknownKeys.map(key => `${key}: unknown setting`)
       ]
       for (const key of unknownKeys.slice(0, UNKNOWN_KEYS_MAX).map(key => key.slice(0, 100)))
-        if (ignoredKeys.isFirst(key)) log.warn('Unknown configuration key ignored', { key })
+        if (ignoredKeys.isFirst(key))
+          log.warn('LMQ7020: Unknown configuration key ignored', { key })
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error
       return response(ResponseCode.SYSTEM_ERROR, error.message)

@@ -13,7 +13,7 @@ export interface NameServerContext {
   readonly log: Logger
   /** Monotonic time, ms. */
   nowMs(): number
-  /** Whether routes are answered already (`needWaitForService`). */
+  /** Whether routes are being served yet (`needWaitForService`). */
   ready(): boolean
   /** Writes the configuration file. */
   saveConfig(): Promise<void>

@@ -9,7 +9,7 @@ import {
 import type { RequestHandler } from '../remoting/index.ts'
 import type { NameServerContext } from './context.ts'
 
-/** Handles requests about the KV configuration. A change is answered when it is durable. */
+/** Handles KV configuration requests. A change is acknowledged once it is durable. */
 export function kvHandlers(context: NameServerContext): [number, RequestHandler][] {
   const { kv, log } = context
 

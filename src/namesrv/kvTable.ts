@@ -2,20 +2,22 @@ import { dirname } from 'node:path'
 import type { Disk } from '../platform/index.ts'
 import { parseLenientJson } from '../protocol/index.ts'
 
-/** Namespace that tells brokers and clients which topics are ordered, and over which queues. */
+/**
+ * Namespace from which brokers and clients learn which topics are ordered, and over which queues.
+ */
 export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG'
 
 /**
- * Most characters of all names and values, with an overhead for each entry and namespace. A
- * namespace remains when its last entry is deleted.
+ * Maximum total characters of all names and values, including an overhead per entry and namespace.
+ * A namespace remains after its last entry is deleted.
  */
 const KV_CHARACTERS_MAX = 16_777_216
 const ENTRY_CHARACTERS = 64
 
 /**
- * The KV configuration (`KVConfigManager`), the only table of a name server that survives it:
- * namespace → key → value, in `kvConfig.json` as `{"configTable":{…}}`. A change resolves when it
- * is on the disk; changes during a write share the next one.
+ * The KV configuration (`KVConfigManager`), a name server's only persistent table: namespace → key
+ * → value, stored in `kvConfig.json` as `{"configTable":{…}}`. A change resolves once it is on
+ * disk; changes made during a write are batched into the next one.
  */
 export class KvTable {
   readonly #disk: Disk
@@ -64,7 +66,7 @@ export class KvTable {
     return this.#save()
   }
 
-  /** Resolves when it is durable; a missing key is no error. */
+  /** Resolves when it is durable; a missing key is not an error. */
   delete(namespace: string, key: string): Promise<void> {
     const entries = this.#namespaces.get(namespace)
     const value = entries?.get(key)

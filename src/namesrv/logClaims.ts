@@ -3,31 +3,32 @@ import { RequestCode, request } from '../protocol/index.ts'
 import type { Connection } from '../remoting/index.ts'
 import type { Registration } from './routeTypes.ts'
 
-/** Silence after which a claim no longer counts, ms. */
+/** Time without a registration after which a claim expires, ms. */
 const CLAIM_TIMEOUT_MS = 120_000
 const NAMES_MAX = 10_000
 const CLAIMS_OF_NAME_MAX = 100
 
-/** A broker's statement that its log stands for a broker name. */
+/** A broker's claim that a broker name belongs to its log. */
 interface Claim {
   readonly brokerName: string
   readonly address: string
   readonly logId: string
   readonly connection: Connection
-  /** Numbers of its first and last registration among all. */
+  /** Global sequence numbers of its first and last registration. */
   readonly first: number
   last: number
   seenMs: number
-  /** The rival that the broker was told last. */
+  /** The conflicting address last reported to the broker. */
   told: string | null
 }
 
 /**
- * Finds broker names under which two logs are alive, also if the routes list only one of them.
- * Brokers learn it from the response to a registration, and are asked to register when it changes.
+ * Detects broker names under which two logs are live, even if the routes list only one of them.
+ * Brokers learn of it from the response to a registration, and are asked to register when it
+ * changes.
  *
- * A dead machine's connection stays open for a while. So two claims conflict only if each was
- * renewed after the other one was made.
+ * A dead machine's connection stays open for a while, so two claims conflict only if each was
+ * renewed after the other was made.
  */
 export class LogClaims {
   readonly #log: Logger
@@ -39,7 +40,10 @@ export class LogClaims {
     this.#log = log
   }
 
-  /** Notes a registration. Returns the address of a broker with another log; null if none. */
+  /**
+   * Records a registration. Returns the address of a broker with another log, or null if there is
+   * none.
+   */
   register(registration: Registration, connection: Connection, nowMs: number): string | null {
     const { brokerName, brokerAddr, logId } = registration
     const known = this.#byName.get(brokerName)?.get(brokerAddr)
@@ -55,7 +59,11 @@ export class LogClaims {
     const rivals = others.filter(other => other.last > claim.first)
     const rival = rivals[0]?.address ?? null
     if (rival !== null && claim.told === null)
-      this.#log.error('Two logs have the same broker name', { brokerName, brokerAddr, rival })
+      this.#log.error('LMQ7021: Two logs have the same broker name', {
+        brokerName,
+        brokerAddr,
+        rival
+      })
     claim.told = rival
     for (const other of isKnown ? rivals.filter(({ told }) => told === null) : others) ask(other)
     return rival

@@ -1,12 +1,12 @@
 import { BoundedMap } from '../platform/index.ts'
 import { LEADER_ID, type Member, type Registration } from './routeTypes.ts'
 
-/** Most broker names that are remembered; the one that registered longest ago is forgotten. */
+/** Maximum number of broker names tracked; the least recently registered one is evicted. */
 const NAMES_MAX = 10_000
 
 /**
- * Remembers whose log each broker name stands for, also after its brokers are gone. An empty broker
- * with the same name would hide the messages of that log from clients.
+ * Tracks which log each broker name belongs to, even after its brokers have stopped. An empty
+ * broker with the same name would hide that log's messages from clients.
  */
 export class NameHolders {
   readonly #holders = new BoundedMap<string, { logId: string; address: string }>(NAMES_MAX)
@@ -27,7 +27,7 @@ export class NameHolders {
     return { address: holder.address, isRefused }
   }
 
-  /** Notes a registration that was accepted. */
+  /** Records an accepted registration. */
   accepted({ brokerName, brokerAddr, brokerId, logId }: Registration): void {
     if (brokerId !== LEADER_ID) return
     this.#holders.delete(brokerName)

@@ -14,8 +14,8 @@ import { routeHandlers } from './routeHandlers.ts'
 import { RouteTable } from './routeTable.ts'
 
 /**
- * A RocketMQ name server: brokers register here, and clients ask for routes. Name servers do not
- * know each other. Instances share nothing, so several can run in one process.
+ * A RocketMQ name server: brokers register with it, and clients query it for routes. Name servers
+ * do not know each other. Instances share nothing, so several can run in one process.
  */
 export class NameServer {
   readonly #config: NamesrvConfig
@@ -40,7 +40,7 @@ export class NameServer {
     })
   }
 
-  /** The port in use, also if 0 was configured. Throws before `start()`. */
+  /** The port in use, even if 0 was configured. Throws before `start()`. */
   get port(): number {
     if (this.#server === null) throw new Error('the name server is not started')
     return this.#server.port
@@ -82,7 +82,12 @@ export class NameServer {
       const lost = this.#table.connectionLost(connection)
       if (this.#server === null) return
       for (const { brokerName, brokerId, brokerAddr } of lost) {
-        this.#log.warn('Broker channel destroyed', { brokerName, brokerId, brokerAddr, reason })
+        this.#log.warn('LMQ7022: Broker channel destroyed', {
+          brokerName,
+          brokerId,
+          brokerAddr,
+          reason
+        })
       }
     })
     await server.start()
@@ -146,13 +151,13 @@ export class NameServer {
     const lateMs = nowMs - this.#lastScanMs - intervalMs
     this.#lastScanMs = nowMs
     if (lateMs > intervalMs) {
-      // This process was suspended; messages of brokers wait in its sockets.
+      // This process was suspended, so the brokers' messages are still waiting in its sockets.
       this.#table.forgiveSilence(lateMs)
       return
     }
     for (const { member, silentMs, connection } of this.#table.expire(nowMs)) {
       const { brokerName, brokerId, brokerAddr } = member
-      this.#log.warn('Broker expired', { brokerName, brokerId, brokerAddr, silentMs })
+      this.#log.warn('LMQ7023: Broker expired', { brokerName, brokerId, brokerAddr, silentMs })
       connection?.close(`broker ${brokerAddr} expired`)
     }
   }

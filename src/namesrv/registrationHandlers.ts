@@ -24,7 +24,7 @@ import { NameHolders } from './nameHolders.ts'
 import { LEADER_ID, NO_VERSION, type Registration, type TopicQueues } from './routeTypes.ts'
 
 const NAME_CHARACTERS_MAX = 255
-/** Most filter servers of a broker. Nobody runs them any longer. */
+/** Maximum number of filter servers per broker. They are obsolete. */
 const FILTER_SERVERS_MAX = 64
 
 /** Handles registrations of brokers. */
@@ -35,14 +35,14 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
   const lastTables = new LastTables()
   const holders = new NameHolders()
 
-  /** Logs topics that were left out. The others of the registration are accepted. */
+  /** Logs topics that were skipped. The rest of the registration is accepted. */
   const reportLeftOut = (registration: Registration, withoutRoom: number): void => {
     const { brokerName, brokerAddr, badTopics } = registration
     if (badTopics.length === 0 && withoutRoom === 0) rejections.reset(brokerAddr)
     else if (
-      rejections.hasChanged(`${badTopics.length} bad, ${withoutRoom} without room`, brokerAddr)
+      rejections.hasChanged(`${badTopics.length} bad, ${withoutRoom} over the limits`, brokerAddr)
     )
-      log.warn('Topics of a registration ignored', {
+      log.warn('LMQ7024: Topics of a registration ignored', {
         brokerName,
         brokerAddr,
         nameTooLong: badTopics.length,
@@ -61,7 +61,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
       const note = `it is empty, and the name belongs to ${conflict.address}`
       lastTables.forget(brokerAddr)
       if (rejections.hasChanged(note, brokerAddr))
-        log.warn('Broker registration rejected', { brokerName, brokerAddr, note })
+        log.warn('LMQ7025: Broker registration rejected', { brokerName, brokerAddr, note })
       return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
     }
     const result = table.register(registration, connection, context.nowMs())
@@ -78,7 +78,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
     if (result.outcome === 'refused') {
       lastTables.forget(brokerAddr)
       if (rejections.hasChanged(result.note, brokerAddr))
-        log.warn('Broker registration rejected', fields)
+        log.warn('LMQ7026: Broker registration rejected', fields)
     } else {
       if (result.outcome === 'new') log.info('Broker registered', fields)
       if (result.outcome === 'changed') log.info('Broker registration changed', fields)
@@ -87,7 +87,11 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
       if (conflict !== null && brokerId === LEADER_ID) {
         const before = conflict.address
         header['nameTakenFrom'] = before
-        log.warn('An empty broker took over a broker name', { brokerName, brokerAddr, before })
+        log.warn('LMQ7027: An empty broker took over a broker name', {
+          brokerName,
+          brokerAddr,
+          before
+        })
       }
     }
     if (result.haServerAddr !== null) header['haServerAddr'] = result.haServerAddr
@@ -187,7 +191,7 @@ function readRegistration(request: RemotingCommand, lastTables: LastTables): Reg
 
 type Tables = Pick<Registration, 'version' | 'topics' | 'badTopics' | 'filterServers'>
 
-/** Most bytes of kept registrations. */
+/** Maximum total size of cached registrations, bytes. */
 const KEPT_BYTES_MAX = 64 * 1024 * 1024
 /** Smaller bodies are parsed each time. */
 const KEPT_BYTES_MIN = 4_096

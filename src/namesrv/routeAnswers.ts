@@ -9,7 +9,7 @@ import {
 import type { RouteTable } from './routeTable.ts'
 import { type BrokerGroup, LEADER_ID, type TopicQueues } from './routeTypes.ts'
 
-/** Encodes answers to route requests. */
+/** Encodes responses to route requests. */
 
 /** Returns null if no broker has the topic. */
 export function routeOf(
@@ -59,7 +59,7 @@ export function topicsOfCluster(table: RouteTable, cluster: string): TopicList {
 }
 
 /**
- * Returns the names of clusters and brokers, which are topics too, and one broker to ask for the
+ * Returns the names of clusters and brokers, which are also topics, and one broker to query for the
  * rest (305).
  */
 export function systemTopics(table: RouteTable): TopicList {
@@ -100,7 +100,7 @@ function flagOf(byBroker: ReadonlyMap<string, TopicQueues>): number {
   return 0
 }
 
-/** `leaderAddress` replaces that of id 0, whether there is a leader or not. */
+/** `leaderAddress` replaces the address of id 0, whether or not there is a leader. */
 function brokerData(group: BrokerGroup, leaderAddress: string | null = null): BrokerData {
   const members = [...group.members.values()].sort((a, b) => a.brokerId - b.brokerId)
   const brokerAddrs = new Map(members.map(({ brokerId, brokerAddr }) => [brokerId, brokerAddr]))

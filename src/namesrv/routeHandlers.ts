@@ -25,7 +25,7 @@ import {
   unitTopics
 } from './routeAnswers.ts'
 
-/** Clients and tools look for this text. */
+/** Clients and tools match on this text. */
 const NO_ROUTE = 'No topic route info in name server for the topic: '
 const NO_ROUTE_HINT = '\nSee http://rocketmq.apache.org/docs/faq/ for further details.'
 

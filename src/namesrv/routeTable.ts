@@ -11,13 +11,13 @@ import {
   type TopicQueues
 } from './routeTypes.ts'
 
-/** Silence after which a broker is removed unless it names another time, ms. */
+/** Default heartbeat timeout after which a broker is removed, ms. */
 const BROKER_TIMEOUT_MS = 120_000
-/** Most entries that registrations can create. */
+/** Limits on the entries that registrations can create. */
 const GROUPS_MAX = 10_000
 const MEMBERS_MAX = 1_000
 const TOPICS_MAX = 500_000
-/** Most pairs of a topic and a broker name. */
+/** Maximum number of (topic, broker name) pairs. */
 const OFFERS_MAX = 2_000_000
 
 export interface RouteTableOptions {
@@ -26,19 +26,19 @@ export interface RouteTableOptions {
    * (`deleteTopicWithBrokerRegistration` of 5.3).
    */
   deleteMissingTopics(): boolean
-  /** Most topics of all brokers together. Default 500 000; tests use less. */
+  /** Maximum number of topics across all brokers. Default 500 000; tests use fewer. */
   topicsMax?: number
 }
 
 /**
- * Registered brokers and their topics (`RouteInfoManager`). Plain state: the time is an argument,
+ * Registered brokers and their topics (`RouteInfoManager`). Pure state: the time is an argument,
  * and nothing is sent.
  *
- * Three rules about broker id 0 differ from RocketMQ. Its cluster is that of the whole broker name,
- * so that restarting brokers one by one renames a cluster. Claims on it are ordered by the term in
- * the data version, so that a deposed leader that wakes up cannot take it back. And its table is
- * compared with the one last applied for the broker *name*, so that a new leader's topics are
- * accepted even if its own version did not change.
+ * Three rules about broker id 0 differ from RocketMQ. Its cluster applies to the whole broker name,
+ * so a rolling restart renames a cluster. Claims on it are fenced by the term in the data version,
+ * so a deposed leader that resumes cannot take it back. And its table is compared with the one last
+ * applied for the broker *name*, so a new leader's topics are accepted even if its own version did
+ * not change.
  */
 export class RouteTable {
   readonly groups = new Map<string, BrokerGroup>()
@@ -61,7 +61,8 @@ export class RouteTable {
     const refusal = this.#refuses(registration)
     const known = this.groups.get(registration.brokerName)
     if (refusal !== null) {
-      // It may have registered as a follower before it led: clients would read another log there.
+      // It may have registered as a follower before it became leader, and clients would read
+      // another log there.
       this.unregister(registration.brokerName, registration.brokerAddr)
       return { outcome: 'refused', note: refusal, withoutRoom: 0, ...leaderOf(known) }
     }
@@ -75,7 +76,7 @@ export class RouteTable {
     const { previous, member } = this.#putMember(group, registration, nowMs, changes)
     attach(member, connection)
     const leads = registration.brokerId === LEADER_ID
-    // A leader's word counts, also when the others have not been restarted with the key yet.
+    // The leader's value wins, even if the others have not been restarted with the key yet.
     if (leads || !group.members.has(LEADER_ID)) group.leaderAddress = registration.leaderAddress
     if (leads) {
       group.leaderTerm = registration.version.stateVersion
@@ -100,8 +101,7 @@ export class RouteTable {
   }
 
   /**
-   * Records a heartbeat. Returns the data version known of the broker; null if it is not
-   * registered.
+   * Records a heartbeat. Returns the broker's known data version, or null if it is not registered.
    */
   touch(brokerName: string, brokerAddr: string, nowMs: number): DataVersion | null {
     const member = this.#memberAt(brokerName, brokerAddr)
@@ -118,7 +118,7 @@ export class RouteTable {
     return true
   }
 
-  /** Removes and returns the brokers that registered over this connection last. */
+  /** Removes and returns the brokers whose latest registration came over this connection. */
   connectionLost(connection: Connection): Member[] {
     const members = [...membersOf(connection)]
     for (const member of members) this.#removeMember(member)
@@ -126,8 +126,8 @@ export class RouteTable {
   }
 
   /**
-   * Removes and returns brokers that were silent for too long, with their connections unless others
-   * use them.
+   * Removes and returns brokers whose heartbeat timed out, with their connections unless other
+   * brokers use them.
    */
   expire(nowMs: number): { member: Member; silentMs: number; connection: Connection | null }[] {
     const silent: Member[] = []
@@ -148,7 +148,7 @@ export class RouteTable {
     })
   }
 
-  /** Excludes a time during which this process was suspended from the brokers' silence. */
+  /** Extends every heartbeat deadline by the time for which this process was suspended. */
   forgiveSilence(ms: number): void {
     for (const group of this.groups.values()) {
       for (const member of group.members.values()) member.seenMs += ms
@@ -169,7 +169,7 @@ export class RouteTable {
     return count
   }
 
-  /** Deletes a topic; with a cluster only for its brokers. */
+  /** Deletes a topic; if a cluster is specified, only from its brokers. */
   deleteTopic(topic: string, clusterName: string | null): void {
     const brokerNames =
       clusterName === null
@@ -182,7 +182,7 @@ export class RouteTable {
   addTopic(topic: string, offers: readonly TopicQueues[]): boolean {
     if (!this.#hasRoom(topic, offers.length)) return false
     for (const { brokerName } of offers) if (!this.groups.has(brokerName)) return false
-    // The request has no mapping. That of a static topic stays.
+    // The request contains no mapping, so a static topic keeps its own.
     for (const queues of offers)
       this.#putQueues(topic, { ...this.topics.get(topic)?.get(queues.brokerName), ...queues })
     return true
@@ -331,7 +331,7 @@ export class RouteTable {
       const queues = readOnly ? { ...offered, perm: offered.perm & ~TopicPerm.write } : offered
       if (this.#putQueues(topic, queues)) changed += 1
     }
-    // A table with one topic is an increment: it tells nothing about the others.
+    // A table with one topic is an incremental update and implies nothing about the others.
     if (differs && table.size > 1 && this.#options.deleteMissingTopics()) {
       for (const topic of [...group.topics]) {
         if (table.has(topic)) continue
@@ -390,8 +390,8 @@ export class RouteTable {
   }
 
   /**
-   * Keeps the topics, so that consumers read on. As in 5.3, removes the write permission from
-   * groups with acting masters.
+   * Keeps the topics, so that consumers can keep reading. As in 5.3, removes the write permission
+   * from groups with acting masters.
    */
   #leaderLeft(group: BrokerGroup): void {
     if (group.enableActingMaster !== true) return
@@ -421,7 +421,9 @@ function sameQueues(a: TopicQueues, b: TopicQueues): boolean {
   )
 }
 
-/** Returns the members that registered over a connection, so that its end finds them. */
+/**
+ * Returns the members that registered over a connection, so that they can be found when it closes.
+ */
 function membersOf(connection: Connection): Set<Member> {
   if (!(connection.attachment instanceof Set)) connection.attachment = new Set<Member>()
   return connection.attachment as Set<Member>

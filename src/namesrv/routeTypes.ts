@@ -13,7 +13,7 @@ export interface TopicQueues extends Readonly<QueueData> {
   readonly mapping?: TopicQueueMappingInfo
 }
 
-/** A checked REGISTER_BROKER (103). */
+/** A validated REGISTER_BROKER (103). */
 export interface Registration {
   readonly clusterName: string
   readonly brokerName: string
@@ -25,19 +25,19 @@ export interface Registration {
   /** Id of a LedgerMQ broker's log, the same on all members of its group. */
   readonly logId?: string | undefined
   /**
-   * Set if that log has never had a message. `replica`: its configuration takes it for a copy of
-   * another broker (`enableControllerMode`), so it never replaces one.
+   * Set if that log has never contained a message. `replica` means that it is configured as a copy
+   * of another broker (`enableControllerMode`), so it never replaces one.
    */
   readonly empty?: 'new' | 'replica' | undefined
   readonly zoneName: string | null
   /** null if the field was missing (4.9 brokers). */
   readonly enableActingMaster: boolean | null
-  /** Silence until the broker is removed, ms; null for the default. */
+  /** Heartbeat timeout after which the broker is removed, ms; null for the default. */
   readonly heartbeatTimeoutMs: number | null
   readonly version: DataVersion
   /** null if the registration had no body. */
   readonly topics: ReadonlyMap<string, TopicQueues> | null
-  /** Names that no route can have. They are left out. */
+  /** Names that are invalid in a route. They are skipped. */
   readonly badTopics: readonly string[]
   readonly filterServers: readonly string[]
 }
@@ -61,12 +61,12 @@ export interface Member {
 export interface BrokerGroup {
   readonly brokerName: string
   clusterName: string
-  /** Address that clients are told for id 0; null for that of the member with this id. */
+  /** Address advertised to clients for id 0; null to use that of the member with this id. */
   leaderAddress: string | null
   zoneName: string | null
   enableActingMaster: boolean | null
   readonly members: Map<number, Member>
-  /** Its topics, so that removing the group costs only as much as it has. */
+  /** Its topics, so that removing the group takes time proportional to their number. */
   readonly topics: Set<string>
   /** Highest term that claimed id 0. Another address with a lower term is rejected. */
   leaderTerm: number
@@ -81,7 +81,7 @@ export interface RegistrationResult {
   readonly outcome: RegistrationOutcome
   /** Reason of a rejection, or the changes. */
   readonly note: string
-  /** Number of new topics that were left out because the tables are full. */
+  /** Number of new topics that were skipped because the tables are full. */
   readonly withoutRoom: number
   /** Address of the leader, for other members; null if there is none. */
   readonly masterAddr: string | null

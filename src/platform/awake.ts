@@ -1,11 +1,11 @@
 import type { Clock, Timer } from './clock.ts'
 
-/** Most that a stall counts, ms. */
+/** Maximum time that a stall counts toward a delay, ms. */
 const STEP_MS = 100
 
 /**
- * Calls back after `delayMs` for which this process was running. A limit on the clock alone ends
- * right after a stall, before the answer that has arrived meanwhile is read. The delay begins anew
+ * Calls back after this process has been running for `delayMs`. A plain timeout would fire right
+ * after a stall, before a response that arrived in the meantime is read. The delay restarts
  * whenever the result of `progress` changes.
  */
 export function afterAwake(

@@ -3,9 +3,9 @@
  * broker's memory, and V8 collects its whole heap after every 64 MB of new buffers: twice a second
  * under load.
  *
- * A block is in use while it is held. Without a hold, views of it are valid only during the current
- * call. For a view that is passed on indefinitely, `keep` leaves the block to the garbage
- * collector.
+ * Blocks are reference counted with `hold` and `release`. Without a hold, views of a block are
+ * valid only during the current call. For a view that is retained indefinitely, `keep` leaves the
+ * block to the garbage collector.
  */
 export interface Blocks {
   /** Size of a block for reads. Other blocks should be a multiple of it. */
@@ -19,12 +19,12 @@ export interface Blocks {
   hold(view: Buffer): void
   /** Releases one hold. After the last one the block is reused. */
   release(view: Buffer): void
-  /** Excludes the block that contains `view` from reuse, whoever holds or releases it. */
+  /** Excludes the block that contains `view` from reuse, regardless of holds and releases. */
   keep(view: Buffer): void
 }
 
 const BLOCK_BYTES = 1024 * 1024
-/** Most free memory that is kept. Further free blocks are left to the garbage collector. */
+/** Maximum free memory kept in the pool. Further free blocks are left to the garbage collector. */
 const FREE_BYTES_MAX = 32 * 1024 * 1024
 
 interface Block {

@@ -2,14 +2,14 @@ import type { Clock } from './clock.ts'
 import type { LogFields, Logger } from './logger.ts'
 
 const WINDOW_MS = 10_000
-/** Most lines in a window, for one message and for all. */
+/** Maximum lines per window, for one message and in total. */
 const LINES_OF_ONE_MAX = 200
 const LINES_MAX = 5_000
 
 /**
- * Limits the log lines that strangers can cause: 20 per second of one message, 500 of all, counted
- * over ten seconds, so that none suppresses another. The next window's first line reports how many
- * were omitted. Debug lines are not limited.
+ * Rate-limits the log lines that unauthenticated clients can cause: 20 per second for one message
+ * and 500 in total, counted over ten seconds, so that no message suppresses another. The next
+ * window's first line reports how many were dropped. Debug lines are not limited.
  */
 export class BoundedLogger implements Logger {
   readonly #target: Logger
@@ -60,7 +60,7 @@ export class BoundedLogger implements Logger {
 
   #nextWindow(nowMs: number): void {
     if (this.#suppressed > 0)
-      this.#target.warn('Log lines dropped: too many', { count: this.#suppressed })
+      this.#target.warn('LMQ7028: Log lines dropped: too many', { count: this.#suppressed })
     this.#windowStartMs = nowMs
     this.#lines.clear()
     this.#linesOfAll = 0

@@ -3,7 +3,7 @@
  * again makes it the newest; reading does not, so a lookup costs what it costs in a `Map`.
  */
 export class BoundedMap<Key, Value> extends Map<Key, Value> {
-  /** Most entries, at least 1. A lower value takes effect at the next `set`. */
+  /** Maximum number of entries, at least 1. A lower value takes effect at the next `set`. */
   capacity: number
 
   constructor(capacity: number) {

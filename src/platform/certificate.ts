@@ -24,7 +24,7 @@ export interface CertificateOptions {
   readonly days?: number
   /** Whether it may sign others. */
   readonly isAuthority?: boolean
-  /** Signs it: the authority's name and RSA key. Default: itself. */
+  /** The signing authority's name and RSA key. Default: self-signed. */
   readonly issuer?: { readonly name: string; readonly key: string }
 }
 

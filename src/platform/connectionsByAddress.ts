@@ -23,7 +23,7 @@ export function addressList(entries: readonly string[]): net.BlockList {
     const [, address = '', bits] = /^([^/]+)(?:\/(\d+))?$/.exec(entry) ?? []
     const bitsMax = net.isIPv6(address) ? 128 : 32
     if (net.isIP(address) === 0 || Number(bits) > bitsMax)
-      throw new Error(`${entry} is no IP address, and no range such as 10.0.0.0/8`)
+      throw new Error(`${entry} is neither an IP address nor a range such as 10.0.0.0/8`)
     list.addSubnet(address, Number(bits ?? bitsMax), familyOf(address))
   }
   return list
@@ -45,7 +45,7 @@ export class ConnectionsByAddress {
     const open = this.#open.get(address) ?? 0
     if (open >= max && !exempt.check(address, familyOf(address))) {
       const fields = { address, port: socket.localPort ?? 0, max }
-      logger.warn('Connection refused: too many connections from its address', fields)
+      logger.warn('LMQ7029: Connection rejected: too many connections from its address', fields)
       socket.destroy()
       return
     }

@@ -1,22 +1,22 @@
 import fs from 'node:fs'
 import { APPEND_BLOCK_BYTES, appendBlockEnd, type DiskFile } from './disk.ts'
 
-/** Longer writes are cut into pieces of this size. */
+/** Longer writes are split into chunks of this size. */
 const PIECE_BYTES = 2 * 1024 * 1024
 /** Sufficient for any disk: controllers need 4 to 512, Linux before 6.0 the logical block. */
 const MEMORY_ALIGNMENT = 4096
 /** `malloc` returns multiples of it; JavaScript cannot see addresses. */
 const MEMORY_STEP = 16
-/** A large block of glibc begins 16 bytes behind a page boundary. */
+/** A large glibc allocation begins 16 bytes after a page boundary. */
 const FIRST_SHIFT = MEMORY_ALIGNMENT - MEMORY_STEP
 const ADDRESSES = MEMORY_ALIGNMENT / MEMORY_STEP
 const KEPT_STAGES_MAX = 4
-/** The block that the data ends in, and a block of zeros behind it. */
+/** The block in which the data ends, and a block of zeros after it. */
 const KEPT_BLOCKS = 2
 
 /**
- * Memory in which a piece is gathered. The offset at which its address suits the disk is found by
- * trying.
+ * Staging buffer for one chunk. The offset at which its address is aligned for the disk is found by
+ * trial.
  */
 class Stage {
   readonly #memory = Buffer.allocUnsafeSlow(PIECE_BYTES + MEMORY_ALIGNMENT)
@@ -55,14 +55,14 @@ interface Turn {
 const blockOf = (position: number): number => position - (position % APPEND_BLOCK_BYTES)
 
 /**
- * Writes durably past the page cache (O_DIRECT and O_DSYNC). A write of 120 KB into written blocks
- * takes 75 µs of kernel time instead of 150 to 300, and 0.17 ms instead of 0.25; into a growing
- * file 130 µs instead of 330 to 510, and 0.33 ms instead of 0.56 to 0.8.
+ * Writes durably, bypassing the page cache (O_DIRECT and O_DSYNC). A write of 120 KB into written
+ * blocks takes 75 µs of kernel time instead of 150 to 300, and 0.17 ms instead of 0.25; into a
+ * growing file 130 µs instead of 330 to 510, and 0.33 ms instead of 0.56 to 0.8.
  *
- * A direct write consists of whole blocks, so neighbouring data in a block is written again: the
- * last blocks of an append are remembered, others are read. Writes that share a block take turns.
- * All other writes to the file must go through this class too, because a page written back later
- * would overwrite new data with old.
+ * A direct write consists of whole blocks, so neighbouring data in a block is rewritten: the last
+ * blocks of an append are cached, others are read. Writes that share a block are serialized. All
+ * other writes to the file must also go through this class, because a later page writeback would
+ * overwrite new data with old.
  */
 export class DirectFile {
   readonly #descriptor: number
@@ -85,7 +85,7 @@ export class DirectFile {
   }
 
   /**
-   * Appends. Behind the data the file must have nothing, or zeros, to the end of the block. Throws
+   * Appends. After the data, the file must be empty or zero up to the end of the block. Throws
    * NoDirectWrites.
    */
   append(buffers: readonly Buffer[], position: number): Promise<void> {
@@ -97,7 +97,7 @@ export class DirectFile {
     return this.#inTurn(buffers, position, false)
   }
 
-  /** Forgets the remembered blocks. */
+  /** Clears the cached blocks. */
   forget(): void {
     this.#lastAt = -1
     this.#lastEnd = -1
@@ -135,7 +135,8 @@ export class DirectFile {
     const stage = stages.pop() ?? new Stage()
     try {
       const isWhole = append || end === appendBlockEnd(end)
-      // Copied, because an append that shares no block with this write may end meanwhile.
+      // Copied, because an append that shares no block with this write may complete in the
+      // meantime.
       const behind = isWhole ? null : Buffer.from(await this.#block(blockOf(end)))
       let at = blockOf(position)
       let filled = position - at
@@ -157,7 +158,7 @@ export class DirectFile {
       if (behind === null) stage.piece.fill(0, filled, whole)
       else behind.copy(stage.piece, filled, filled % APPEND_BLOCK_BYTES)
       await this.#writePiece(stage, whole, at)
-      // Behind the gap are zeros that were written ahead. The next append continues before it.
+      // After the gap are preallocated zeros. The next append continues before it.
       const isAhead = this.#lastAt !== -1 && position > this.#lastEnd
       if (append && !isAhead) this.#remember(stage.piece, whole, at)
     } finally {
@@ -190,7 +191,7 @@ export class DirectFile {
     }
   }
 
-  /** Returns the number of written bytes. Tries all addresses before it gives up. */
+  /** Returns the number of bytes written. Tries all addresses before it fails. */
   async #writeOnce(stage: Stage, done: number, length: number, position: number): Promise<number> {
     for (let tried = 1; ; tried++) {
       try {

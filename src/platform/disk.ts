@@ -34,9 +34,9 @@ export interface DiskFile {
    */
   writeDurably(buffers: readonly Buffer[], position: number): Promise<void>
   /**
-   * As `writeDurably`, past the page cache if the file system supports it (O_DIRECT). Behind these
-   * bytes the file must have nothing, or zeros, to the next multiple of APPEND_BLOCK_BYTES, because
-   * zeros may be written there.
+   * Like `writeDurably`, but bypasses the page cache if the file system supports it (O_DIRECT).
+   * After these bytes the file must be empty or zero up to the next multiple of APPEND_BLOCK_BYTES,
+   * because zeros may be written there.
    */
   appendDurably(buffers: readonly Buffer[], position: number): Promise<void>
   /** Resolves when all earlier writes are on the disk (fdatasync). */

@@ -90,8 +90,8 @@ export class Encryption {
       ...identity,
       socket: plain,
       rejectUnauthorized: !testMode && client.verifiesPeer,
-      // As in RocketMQ, the certificate's signer counts and not its name, because brokers are known
-      // by address.
+      // As in RocketMQ, the certificate's issuer is verified but not its name, because brokers are
+      // known by address.
       checkServerIdentity: () => undefined
     })
   }

@@ -3,8 +3,8 @@ const FILES_MS = 2_000
 const FILES_LOOK_MS = 10
 
 /**
- * Ends the process with this status. Node.js then waits for pending file operations, for ever if a
- * disk or network file system hangs, so the process is killed after 2 s.
+ * Exits with this status. Node.js then waits for pending file operations, forever if a disk or
+ * network file system hangs, so the process is killed after 2 s.
  */
 export function endProcess(status: number): void {
   const untilMs = performance.now() + FILES_MS

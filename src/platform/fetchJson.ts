@@ -1,11 +1,11 @@
 /**
- * Returns the JSON at an address. Rejects if there is none within `limitMs`. JSON with an error's
- * status is returned too.
+ * Fetches JSON from a URL. Rejects if none arrives within `limitMs`. JSON with an error status is
+ * also returned.
  */
 export async function fetchJson(url: URL, limitMs: number): Promise<unknown> {
   const answer = await fetch(url, { signal: AbortSignal.timeout(limitMs) }).catch(
     (error: unknown) => {
-      // The message says only that it failed.
+      // The outer message only reports that the fetch failed.
       throw error instanceof TypeError && error.cause !== undefined ? error.cause : error
     }
   )
@@ -13,7 +13,7 @@ export async function fetchJson(url: URL, limitMs: number): Promise<unknown> {
   try {
     return JSON.parse(text)
   } catch (error) {
-    throw new Error(`${url.origin} answered with status ${answer.status} and no JSON`, {
+    throw new Error(`${url.origin} responded with status ${answer.status} and no JSON`, {
       cause: error
     })
   }

@@ -5,9 +5,10 @@ import process from 'node:process'
 const ROOT = 0
 
 /**
- * Runs `work`. If this process is root's, everything of root in `directory` then goes to the
- * directory's owner, also if `work` fails: a service could not open it otherwise. `isNew`: a
- * directory that is missing or root's goes to the owner of the nearest parent that exists.
+ * Runs `work`. If this process runs as root, everything that root owns in `directory` is then
+ * chowned to the directory's owner, even if `work` fails; otherwise a service could not open it.
+ * With `isNew`, a missing or root-owned directory is assigned to the owner of the nearest existing
+ * parent.
  */
 export async function keepingOwner<T>(
   directory: string,
@@ -33,10 +34,10 @@ export async function keepingOwner<T>(
   }
 }
 
-/** Returns the advice for a store that this process may not open, without a period. */
+/** Returns advice, without a final period, for a store that this process may not open. */
 export function giveToMe(directory: string): string {
   const user = `${process.getuid?.() ?? 'USER'}:${process.getgid?.() ?? 'GROUP'}`
-  return `give the store to this user. As root, run "mkdir -p ${directory} && chown -R ${user} ${directory}"`
+  return `make this user the owner of the store. As root, run "mkdir -p ${directory} && chown -R ${user} ${directory}"`
 }
 
 interface Owner {
@@ -54,7 +55,7 @@ async function handOver(path: string, owner: Owner): Promise<void> {
   if (info.isDirectory())
     for (const name of await fs.readdir(path))
       if (name !== 'lost+found') await handOver(join(path, name), owner)
-  // A file with a second name may be one of the system.
+  // A file with a second hard link may be a system file.
   if (info.uid === ROOT && (info.isDirectory() || info.nlink === 1))
     await fs.lchown(path, owner.uid, owner.gid)
 }

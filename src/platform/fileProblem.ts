@@ -1,9 +1,8 @@
 import { dirname, resolve } from 'node:path'
 
 /**
- * Returns an error of the file system in words, without a period; null for other errors.
- * `otherwise` returns what to do instead of using this path, such as `: set another
- * storePathRootDir`.
+ * Describes a file system error, without a final period; returns null for other errors. `otherwise`
+ * returns the alternative to this path, such as `: set another storePathRootDir`.
  */
 export function fileProblem(
   error: unknown,
@@ -11,14 +10,14 @@ export function fileProblem(
 ): string | null {
   if (!(error instanceof Error)) return null
   const { code, path: named } = error as NodeJS.ErrnoException
-  // A file that is replaced as a whole is written beside its place first.
+  // A file that is replaced atomically is first written under a temporary name.
   const side = named?.endsWith('.tmp') ? named : null
   const path = named === undefined ? undefined : resolve(named.replace(/\.tmp$/, ''))
   const where = path === undefined ? '' : ` at ${path}`
   if ((code === 'EACCES' || code === 'EPERM') && path !== undefined)
     return `No permission for ${path}${otherwise(path)}`
   if (code === 'EROFS') return `The file system is read-only${where}${otherwise(path)}`
-  if (code === 'ENOSPC' || code === 'EDQUOT') return `The disk is full${where}: make room`
+  if (code === 'ENOSPC' || code === 'EDQUOT') return `The disk is full${where}: free up space`
   if (code === 'ENOENT' && path !== undefined)
     return `${side === null ? path : dirname(path)} does not exist`
   if (code === 'EISDIR') return `Expected a file${where}, found a directory`

@@ -7,12 +7,12 @@ const PERCENT_MIN = 100
 const PERCENT_MAX = 2_000
 
 /**
- * Allows about `bytes` of garbage before the old generation is collected, whatever the size of the
- * live heap.
+ * Allows about `bytes` of garbage before the old generation is collected, regardless of the size of
+ * the live heap.
  *
- * V8 collects when the heap has grown by a share of its live size, buffers included: a broker with
- * 20 MB live that reads 60 MB of messages per second is collected several times a second. With 192
- * MiB a 1 KiB message cost followers 6.7 µs of CPU instead of 10.4, the leader 11.3 instead of
+ * V8 collects when the heap has grown by a fraction of its live size, buffers included: a broker
+ * with 20 MB live that reads 60 MB of messages per second is collected several times a second. With
+ * 192 MiB a 1 KiB message cost followers 6.7 µs of CPU instead of 10.4, the leader 11.3 instead of
  * 15.1, and 40 MB more memory.
  */
 export function allowGarbage(bytes: number): void {
@@ -39,8 +39,8 @@ let droppedBytes = 0
 let collect: ((options: { type: 'minor' }) => void) | undefined
 
 /**
- * Counts short-lived buffers that Node.js has made, and frees them with the young generation. That
- * takes a millisecond; V8 would wait, and then collect the whole heap for twenty.
+ * Counts short-lived buffers that Node.js has allocated, and frees them with a minor collection.
+ * That takes a millisecond; V8 would wait and then collect the whole heap for twenty.
  */
 export function buffersDropped(bytes: number): void {
   droppedBytes += bytes

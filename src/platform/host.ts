@@ -1,6 +1,6 @@
 /** The machine that the process runs on. */
 export interface Host {
-  /** Host name, '' when there is none. A container has another one whenever it is made anew. */
+  /** Host name, or '' if there is none. A container gets a new one whenever it is recreated. */
   name(): string
   /**
    * Returns an identifier of the current boot: it changes with every reset or power loss, not with
@@ -9,7 +9,7 @@ export interface Host {
   bootId(): Promise<string>
   /** Memory of the machine, or the limit of the container, bytes. */
   memoryBytes(): number
-  /** Most open files and connections of the process. */
+  /** Maximum number of open files and connections of the process. */
   openFilesMax(): number
 }
 
@@ -17,13 +17,13 @@ export interface Host {
  * Descriptors for a server's own files, except consume queues, and for its outgoing connections.
  */
 const OWN_FILES = 512
-/** Share of all descriptors for consume queues. */
+/** Fraction of all descriptors reserved for consume queues. */
 export const QUEUE_FILES_SHARE = 1 / 4
 
 /**
- * Returns the most connections for clients. The other descriptors are reserved: without one, the
- * server could not even begin the next segment of its log. `queueFilesShare`: 0 for a server that
- * has no store.
+ * Returns the maximum number of client connections. The other descriptors are reserved: without
+ * one, the server could not even create the next log segment. `queueFilesShare` is 0 for a server
+ * without a store.
  */
 export function clientConnectionsMax(host: Host, queueFilesShare = QUEUE_FILES_SHARE): number {
   const files = host.openFilesMax()

@@ -13,7 +13,10 @@ const LINGER_MS = 1_000
  * resets, but other frames only while their responses are not read.
  */
 const OVERHEAD_BYTES_MAX = 34_000
-/** Checks in a row that find more, until the connection ends. One may follow a cancelled upload. */
+/**
+ * Number of consecutive checks over the limit that close the connection. One may follow a cancelled
+ * upload.
+ */
 const FLOODS_MAX = 2
 /** Overhead that each byte of a request or response allows: frame headers, windows, pings. */
 const OVERHEAD_SHARE = 1 / 8
@@ -30,7 +33,7 @@ export class Http2Connection {
   readonly #clock: Clock
   #hasPreface = false
   #streams = 0
-  /** Monotonic times, ms: since when it has no stream, the last input, the last check, its end. */
+  /** Monotonic times, ms: idle since, last input, last check, and end of the session. */
   #idleSinceMs: number
   #heardMs: number
   #checkedMs: number
@@ -39,7 +42,7 @@ export class Http2Connection {
   /** The socket's counters at the last check. */
   #readBytes = 0
   #sentBytes = 0
-  /** Input that requests explain since the last check, bytes. */
+  /** Input accounted for by requests since the last check, bytes. */
   #allowedBytes = 0
   #floods = 0
 
@@ -94,7 +97,7 @@ export class Http2Connection {
       else session.close()
     } else if (silentMs >= idleMs) this.destroy()
     else if (silentMs >= idleMs / 2 && !this.#isPinged) {
-      // A client whose machine is gone does not respond.
+      // A client whose machine is down does not respond.
       this.#isPinged = true
       session.ping(() => {})
     }

@@ -7,16 +7,18 @@ import { listenForStreams, type StreamListenOptions } from './streams.ts'
 
 const CHECK_MS = 1_000
 /**
- * Bytes that a client may send ahead, for each stream and in all: a large message takes few round
+ * Flow control windows per stream and per connection, sized so that a large message takes few round
  * trips.
  */
 const STREAM_WINDOW_BYTES = 1024 * 1024
 const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024
-/** Most bytes of a request's decoded headers, with 32 more for each (RFC 9113, section 6.5.2). */
+/**
+ * Maximum bytes of a request's decoded headers, with 32 more for each (RFC 9113, section 6.5.2).
+ */
 const HEADER_BYTES_MAX = 64 * 1024
 /** Bytes that an open stream is charged besides its headers. */
 const STREAM_BYTES = 2 * 1024
-/** Most such bytes of one connection; further streams are rejected. */
+/** Maximum of those bytes per connection; further streams are rejected. */
 const CONNECTION_STREAM_BYTES_MAX = 64 * 1024 * 1024
 const REFUSED_STREAM = 0x7
 
@@ -41,7 +43,7 @@ const SESSION_LIMITS = {
 
 export interface Http2ListenOptions extends Omit<StreamListenOptions, 'protocol' | 'silenceMs'> {
   readonly clock: Clock
-  /** Most open streams of a connection. */
+  /** Maximum open streams per connection. */
   readonly streamsMax: number
   /** Time after which a connection without open streams, or without any input, is closed, ms. */
   readonly idleMs: number
@@ -53,7 +55,7 @@ export interface Http2Listener {
   /** The port in use, also if 0 was requested. */
   readonly port: number
   /**
-   * Tells clients to leave, and resolves when their open streams have ended. After `graceMs` it
+   * Sends GOAWAY to clients, and resolves when their open streams have ended. After `graceMs` it
    * closes their connections.
    */
   stop(graceMs: number): Promise<void>

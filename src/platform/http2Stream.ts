@@ -8,7 +8,7 @@ const ONLY_HEADERS = { endStream: true, sendDate: false }
 /** Receives a request's body, and the end of its stream. */
 export interface Http2StreamListener {
   received(bytes: Buffer): void
-  /** The client has sent all. */
+  /** The client has finished sending. */
   ended(): void
   /** Called once; `isComplete` if the whole response was sent. */
   closed(isComplete: boolean): void
@@ -18,12 +18,12 @@ export interface Http2StreamListener {
 export class Http2Stream {
   listener: Http2StreamListener | null = null
   readonly #stream: ServerHttp2Stream
-  /** Names and values in turn. */
+  /** Alternating names and values. */
   readonly #headers: readonly string[]
   #trailers: OutgoingHttpHeaders | null = null
   #isComplete = false
 
-  /** `onData` gets the length of each part of the body, also of those that nobody reads. */
+  /** `onData` receives the length of each body chunk, even if no listener reads it. */
   constructor(
     stream: ServerHttp2Stream,
     headers: readonly string[],

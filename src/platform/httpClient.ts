@@ -3,12 +3,12 @@ import http from 'node:http'
 import { Readable } from 'node:stream'
 import { buffersDropped } from './garbage.ts'
 
-/** A connection that is silent for so long is given up, ms. */
+/** Idle timeout of a connection, ms. */
 const SILENCE_MS = 15_000
 /** Limit of a whole request, for servers that trickle, ms. */
 const REQUEST_MS = 300_000
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024
-/** A proxy would take these hosts for its own machine. */
+/** A proxy would resolve these hosts to its own machine. */
 const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/
 
 export interface HttpRequest {
@@ -17,8 +17,9 @@ export interface HttpRequest {
   readonly headers: Readonly<Record<string, string>>
   readonly body?: Uint8Array | string | undefined
   /**
-   * Takes the body of a successful answer as it arrives, if that announces exactly `bytes`. The
-   * answer's `body` is then empty. `take` is not called after the request has failed.
+   * Receives the body of a successful response as it arrives, if its content length is exactly
+   * `bytes`. The response's `body` is then empty. `take` is not called after the request has
+   * failed.
    */
   readonly sink?: { readonly bytes: number; take(chunk: Buffer, at: number): void } | undefined
 }
@@ -51,7 +52,7 @@ export class HttpClient {
     this.#caFile = caFile
   }
 
-  /** Rejects if there is no complete answer. */
+  /** Rejects if no complete response arrives. */
   async request({ method, url, headers, body, sink }: HttpRequest): Promise<HttpAnswer> {
     const protocol = url.protocol === 'https:' ? (await import('node:https')).default : http
     if (this.#caFile) this.#ca ??= await readFile(this.#caFile)
@@ -68,11 +69,14 @@ export class HttpClient {
         reject(error)
         request.destroy()
       }
-      deadline = setTimeout(() => fail(new Error(`no end after ${REQUEST_MS} ms`)), REQUEST_MS)
+      deadline = setTimeout(
+        () => fail(new Error(`request timed out after ${REQUEST_MS} ms`)),
+        REQUEST_MS
+      )
       // The socket's timeout begins only when a proxy has made the connection.
       tunnel = setTimeout(() => fail(new Error(`no connection after ${SILENCE_MS} ms`)), SILENCE_MS)
       request.on('socket', () => clearTimeout(tunnel))
-      request.on('timeout', () => fail(new Error(`no answer for ${SILENCE_MS} ms`)))
+      request.on('timeout', () => fail(new Error(`no response for ${SILENCE_MS} ms`)))
       request.on('error', fail)
       request.on('response', answer => {
         const chunks: Buffer[] = []
@@ -85,9 +89,9 @@ export class HttpClient {
           if (fits) sink.take(chunk, bytes)
           else chunks.push(chunk)
           bytes += chunk.length
-          // The socket made one, and the parser another.
+          // The socket allocated one buffer, and the parser another.
           buffersDropped(2 * chunk.length)
-          if (bytes > ANSWER_BYTES_MAX) fail(new Error(`the answer has over ${bytes} bytes`))
+          if (bytes > ANSWER_BYTES_MAX) fail(new Error(`the response exceeds ${bytes} bytes`))
         })
         answer.on('end', () => {
           resolve({
@@ -124,7 +128,7 @@ export class HttpClient {
     return agent
   }
 
-  /** Rejects the requests that are under way, and all later ones. */
+  /** Rejects the requests in flight and all later ones. */
   close(): void {
     this.#isClosed = true
     for (const agent of this.#agents.values()) agent.destroy()

@@ -11,9 +11,7 @@ export interface HttpServerOptions {
   readonly port: number
   /** Further connections are closed at once. */
   readonly connectionsMax: number
-  /**
-   * Answers a request from an IP address. Exceptions are answered with 500 and their message.
-   */
+  /** Handles a request from an IP address. An exception becomes a 500 response with its message. */
   readonly answer: (request: Request, address: string) => Response | Promise<Response>
 }
 

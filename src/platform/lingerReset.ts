@@ -21,9 +21,9 @@ function load(): Promise<SetSockOpt | null> {
 }
 
 /**
- * Makes the kernel reset connections when this process dies, instead of closing them in order. A
- * 4.9 client fails pending calls at once after a reset; otherwise it waits for each call's
- * time-out, 3 s for a send. Node.js cannot set the option itself. Resolves to a function that sets
+ * Makes the kernel reset connections when this process dies, instead of closing them gracefully. A
+ * 4.9 client fails pending calls immediately after a reset; otherwise it waits for each call's
+ * timeout, 3 s for a send. Node.js cannot set the option itself. Resolves to a function that sets
  * it for a connection, or for those that a listening server will accept.
  */
 export async function prepareLingerReset(): Promise<(owner: object) => void> {

@@ -5,7 +5,7 @@ export interface LogTarget {
   close(): Promise<void>
 }
 
-/** Most characters that wait for a slow, hanging or full target. Further lines are omitted. */
+/** Maximum characters buffered for a slow, hanging or full target. Further lines are dropped. */
 const WAITING_MAX = 1024 * 1024
 const PIECE_CHARACTERS = 64 * 1024
 /** Pause before a failed target is tried again, ms. */
@@ -14,7 +14,7 @@ const RETRY_MS = 1000
 const SLOW_READER_MS = 20
 
 export interface LogWriterOptions {
-  /** Returns the line that stands for `count` omitted ones. */
+  /** Returns the line that reports `count` dropped lines. */
   readonly leftOut: (count: number) => string
   /** Called when the target begins to fail, and with null when it works again. */
   readonly onTrouble?: (error: NodeJS.ErrnoException | null) => void
@@ -30,7 +30,7 @@ export class LogWriter {
   #lines: string[] = []
   #characters = 0
   #leftOut = 0
-  /** Rest of a piece that the target did not take yet. */
+  /** The rest of a chunk that the target has not accepted yet. */
   #rest: Buffer = Buffer.alloc(0)
   #writing: Promise<void> | null = null
   #retry: NodeJS.Timeout | null = null
@@ -64,7 +64,7 @@ export class LogWriter {
   }
 
   /**
-   * Returns all waiting lines, for a process that dies in this turn. They may include the piece
+   * Returns all buffered lines, for a process that dies in this tick. They may include the chunk
    * that is being written.
    */
   take(): Buffer {

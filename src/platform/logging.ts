@@ -11,7 +11,7 @@ import { realClock } from './realClock.ts'
 /** Log levels, most urgent first. */
 export const LOG_LEVELS = ['error', 'warn', 'info', 'debug'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
-/** `text`: a line to read; `json`: an object in a line, for programs that collect logs. */
+/** `text` is for humans; `json` writes one object per line for log collectors. */
 export const LOG_FORMATS = ['text', 'json'] as const
 export type LogFormat = (typeof LOG_FORMATS)[number]
 
@@ -36,7 +36,7 @@ export interface LoggingOptions {
 
 const FILE_BYTES_MAX = 128 * 1024 * 1024
 const FILES_MAX = 10
-/** Longer names and values, which strangers may choose, are cut. */
+/** Longer names and values, which untrusted clients may choose, are truncated. */
 const FIELD_CHARACTERS_MAX = 2_000
 /** Time limit for the last lines, ms, so that a hanging disk does not delay the end. */
 const CLOSE_MS = 2_000
@@ -78,7 +78,7 @@ export class Logging {
     clearTimeout(timer)
   }
 
-  /** Writes waiting lines synchronously, for a process that dies in this turn. */
+  /** Writes buffered lines synchronously, for a process that dies in this tick. */
   writeNow(): void {
     const { directory } = this.#options
     for (const [name, writer] of this.#files) {
@@ -101,7 +101,7 @@ export class Logging {
         this.#console?.write(
           error === null
             ? this.#line(name, 'info', 'Log file writable again', { path })
-            : this.#line(name, 'warn', 'Log file cannot be written, retrying', {
+            : this.#line(name, 'warn', 'LMQ7030: Log file cannot be written, retrying', {
                 path,
                 reason: error.message
               })
@@ -124,7 +124,7 @@ export class Logging {
   #leftOutOf(name: string): Pick<LogWriterOptions, 'leftOut'> {
     return {
       leftOut: count =>
-        this.#line(name, 'warn', 'Log lines dropped: they could not be written', { count })
+        this.#line(name, 'warn', 'LMQ7031: Log lines dropped: they could not be written', { count })
     }
   }
 }
@@ -133,8 +133,8 @@ type LineOf = (name: string, level: LogLevel, message: string, fields?: LogField
 
 /**
  * Formats an event as
- * `{"time":"2026-11-21T09:00:00.123Z","level":"info","logger":"broker","message":…}` with its
- * fields behind.
+ * `{"time":"2026-11-21T09:00:00.123Z","level":"info","logger":"broker","message":…}`, followed by
+ * its fields.
  */
 function jsonLineOf(name: string, level: LogLevel, message: string, fields?: LogFields): string {
   const event = { time: new Date().toISOString(), level, logger: name, message: cut(message) }

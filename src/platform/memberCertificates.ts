@@ -1,5 +1,6 @@
 /**
- * Certificates by which the members of a group know each other, signed by an authority of its own.
+ * Certificates with which the members of a group authenticate each other, signed by the group's own
+ * authority.
  */
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
@@ -9,7 +10,7 @@ const AUTHORITY_DAYS = 3650
 const MEMBER_DAYS = 825
 const DAY_MS = 86_400_000
 /**
- * Authorities that are trusted at a time: the present one, and the one before while it is replaced.
+ * Number of authorities trusted at a time: the current one, and the previous one during rotation.
  */
 const AUTHORITIES_MAX = 2
 const SECRET_MODE = 0o600
@@ -18,14 +19,15 @@ const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
 export interface MemberCertificates {
   /** Whether the authority is new; its certificate must reach all members first. */
   readonly isNewAuthority: boolean
-  /** End of the members' certificates, ms since 1970. */
+  /** Expiry of the members' certificates, ms since 1970. */
   readonly expiresMs: number
 }
 
 /**
  * Writes `<id>.key` and `<id>.pem` for each member, and creates or reads the authority's `ca.key`
- * and `ca.pem`. With `renewsAuthority`, a new one signs, and `ca.pem` has the one before too.
- * Rejects without it if only one of these files is there: running members would reject the result.
+ * and `ca.pem`. With `renewsAuthority`, a new authority signs, and `ca.pem` also contains the
+ * previous one. Without it, rejects if only one of these files exists, because running members
+ * would reject the result.
  */
 export async function writeMemberCertificates(
   disk: Disk,
@@ -40,7 +42,7 @@ export async function writeMemberCertificates(
   const exists = await disk.exists(certPath)
   if (!renewsAuthority && exists !== (await disk.exists(keyPath)))
     throw new Error(
-      `${exists ? keyPath : certPath} is missing: put it back, or make a new authority with -a, for all members`
+      `${exists ? keyPath : certPath} is missing: restore it, or create a new authority with -a, for all members`
     )
   const isNewAuthority = renewsAuthority || !exists
   if (isNewAuthority) {
@@ -57,7 +59,7 @@ export async function writeMemberCertificates(
   const { subject, validTo } = new X509Certificate(authority)
   const daysLeft = Math.floor((Date.parse(validTo) - Date.now()) / DAY_MS)
   const days = Math.min(MEMBER_DAYS, daysLeft)
-  if (days < 1) throw new Error(`${certPath} has expired: make a new authority`)
+  if (days < 1) throw new Error(`${certPath} has expired: create a new authority`)
   const issuer = {
     name: subject.replace(/^CN=/, ''),
     key: (await disk.readFile(keyPath)).toString()

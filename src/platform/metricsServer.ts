@@ -55,7 +55,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Liste
     const made = mutex.run(text)
     made.catch((error: unknown) => {
       const reason = reasonOf(error)
-      options.logger.warn('Collecting metrics failed', { reason })
+      options.logger.warn('LMQ7032: Collecting metrics failed', { reason })
     })
     return made
   }

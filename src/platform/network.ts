@@ -8,7 +8,7 @@ export interface Socket {
   readonly remotePort: number
   readonly localAddress: string
   readonly localPort: number
-  /** Bytes passed to `write` that the operating system has not taken yet. */
+  /** Bytes passed to `write` that the operating system has not accepted yet. */
   readonly bufferedBytes: number
   onConnect(callback: () => void): void
   onData(reception: Reception): void
@@ -21,7 +21,7 @@ export interface Socket {
    * Returns false to make the caller wait for `onDrain`.
    */
   write(buffers: readonly Buffer[]): boolean
-  /** Stops `onData`, which slows the peer down. */
+  /** Pauses `onData`, which applies backpressure to the peer. */
   pause(): void
   resume(): void
   /** Sends buffered data, then closes. */
@@ -47,8 +47,8 @@ export interface ListenOptions {
    */
   patienceMs?: number
   /**
-   * Whether connections are reset, not closed in order, when this process dies or by `destroy`, if
-   * the system supports it.
+   * Whether connections are reset instead of closed gracefully when this process dies or on
+   * `destroy`, if the system supports it.
    */
   resetOnDeath?: boolean
   /**
@@ -71,8 +71,8 @@ export interface ConnectOptions {
   /** Time limit for TLS, which replaces `timeoutMs` when TCP is connected, ms. */
   handshakeTimeoutMs?: number
   /**
-   * Whether the server serves RocketMQ's clients: the connection uses TLS if the settings say so.
-   * Others bring settings of their own.
+   * Whether the server serves RocketMQ's clients, in which case the connection uses TLS if the
+   * settings enable it. Other callers pass their own settings.
    */
   tls?: boolean | TlsSettings
 }

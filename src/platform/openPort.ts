@@ -31,7 +31,7 @@ export function openPort(
     server.once('error', reject)
     server.listen({ port, host, backlog: 4096 }, () => {
       server.off('error', reject)
-      server.on('error', () => {}) // a failed accept (EMFILE) costs that connection only
+      server.on('error', () => {}) // A failed accept (EMFILE) loses only that connection.
       if (encryption !== null) server.once('close', watchTlsFiles(encryption))
       resolve({
         port: (server.address() as net.AddressInfo).port,

@@ -2,7 +2,7 @@ import type { ConnectOptions, Network, Socket } from './network.ts'
 import { fill, type Reception } from './reception.ts'
 
 const LOCALHOST = 'localhost'
-/** Waiting bytes from which a writer is told to pause. */
+/** Buffered bytes at which a writer must pause. */
 const PAUSE_BYTES = 65_536
 const PORT_MAX = 65_535
 
@@ -18,7 +18,10 @@ export class OwnPorts {
   /** Ports of clients, for logs only. */
   #clientPort = 0
 
-  /** Returns a network whose ports can be reached, and which reaches those of all others. */
+  /**
+   * Returns a network that registers its ports here, and connects in memory to all registered
+   * ports.
+   */
   extend(network: Network): Network {
     return {
       ...network,
@@ -82,7 +85,7 @@ class MemorySocket implements Socket {
   #waitingBytes = 0
   #isPaused = false
   #isDelivering = false
-  /** The peer has sent all. */
+  /** Whether the peer has finished sending. */
   #isLast = false
   #wantsDrain = false
 
@@ -166,7 +169,7 @@ class MemorySocket implements Socket {
     this.#peer.#close(null)
   }
 
-  /** The owner is not called within its own call. */
+  /** Callbacks never run reentrantly. */
   #deliverSoon(): void {
     if (this.#isDelivering) return
     this.#isDelivering = true

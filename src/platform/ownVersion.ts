@@ -9,7 +9,7 @@ export function ownVersion(): string {
 }
 
 function readVersion(): string {
-  // The distance to package.json differs between sources, modules and joined programs.
+  // The distance to package.json differs between sources, modules and bundles.
   let directory = new URL('.', import.meta.url)
   for (;;) {
     try {

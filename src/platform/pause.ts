@@ -7,7 +7,7 @@ export function pause(clock: Clock, delayMs: number): Promise<void> {
   })
 }
 
-/** Resolves at the end of this turn of the event loop. */
+/** Resolves at the end of this event loop tick. */
 export function endOfTurn(clock: Pick<Clock, 'turnEnd'>): Promise<void> {
   return new Promise(resolve => clock.turnEnd(resolve))
 }

@@ -17,9 +17,9 @@ export function keepFilesPrivate(): void {
 }
 
 /**
- * Closes these entries of a directory to other users, with everything in them, and the directory
- * itself if it has no other entries. Skips a directory that is closed already: nobody gets past it.
- * Also skips what belongs to somebody else, such as a mounted volume.
+ * Removes other users' access to these entries of a directory, recursively, and to the directory
+ * itself if it has no other entries. Skips a directory that is already private, because it protects
+ * its contents. Also skips files owned by another user, such as a mounted volume.
  */
 export async function closeToOthers(directory: string, names: ReadonlySet<string>): Promise<void> {
   const found = await fs.readdir(directory)

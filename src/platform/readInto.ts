@@ -27,7 +27,8 @@ function slotsOf(socket: net.Socket): Slots | null {
 }
 
 /**
- * Reception of the last data. Node.js asks it for the next buffer before any other socket reads.
+ * The receive buffer of the last read. Node.js requests its next space before any other socket
+ * reads.
  */
 let last: Reception
 
@@ -42,7 +43,7 @@ function nextBuffer(): Buffer {
 }
 
 /**
- * Makes a socket read into the reception's memory. Otherwise Node.js allocates 64 KiB for each
+ * Makes a socket read directly into the receive buffer. Otherwise Node.js allocates 64 KiB for each
  * read, and at a hundred megabytes per second the garbage collector takes a fifth of the CPU time.
  * Node.js supports this (`onread`) only for outgoing connections, although accepted sockets can do
  * it too. If a version of Node.js keeps the option elsewhere, chunks are copied.
@@ -63,8 +64,8 @@ export function readInto(socket: net.Socket, reception: Reception): void {
 }
 
 /**
- * Replaces a reception from within its `received`. It has to pass data on nevertheless, if a
- * version of Node.js does not allow this.
+ * Replaces a receive buffer from within its `received`. The old one must still forward data, in
+ * case a version of Node.js does not allow this.
  */
 export function replaceReception(socket: net.Socket, reception: Reception): void {
   const internals = socket as unknown as Internals

@@ -2,7 +2,7 @@ import { performance } from 'node:perf_hooks'
 import timers from 'node:timers'
 import type { Clock, Timer } from './clock.ts'
 
-/** Longest time of Node.js' timers, ms. They take longer ones for 1 ms. */
+/** Maximum delay of Node.js timers, ms. Longer delays are treated as 1 ms. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 // Taken at load: fake timers in an application's tests would stop client and cluster.

@@ -4,7 +4,7 @@ import { DirectFile, NoDirectWrites } from './directFile.ts'
 import type { Disk, DiskFile, DiskSpace, FileInfo } from './disk.ts'
 import { makeDirectory } from './makeDirectory.ts'
 
-/** Most buffers in one `writev` (IOV_MAX on Linux). */
+/** Maximum number of buffers in one `writev` (IOV_MAX on Linux). */
 const BUFFERS_PER_WRITE_MAX = 1024
 
 /** Unit of `st_blocks` on all file systems. */
@@ -91,7 +91,7 @@ class RealFile implements DiskFile {
     try {
       this.#directDescriptor = await openDescriptor(this.path, O_WRONLY | O_DSYNC | O_DIRECT)
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'EINVAL') return null // the file system cannot
+      if ((error as NodeJS.ErrnoException).code === 'EINVAL') return null // The file system does not support it.
       this.#direct = null
       throw error
     }

@@ -10,7 +10,7 @@ const LIMITS_FILE = '/proc/self/limits'
 /** Assumed if the limit is unknown. */
 const OPEN_FILES = 2_048
 
-/** Set by tests of power loss, so that a restarted process takes its machine for rebooted. */
+/** Set by power loss tests, so that a restarted process believes that its machine has rebooted. */
 const BOOT_ID_VARIABLE = 'LEDGERMQ_BOOT_ID'
 
 export const realHost: Host = {

@@ -130,8 +130,8 @@ export function createRealNetwork(
           plainOnes.add(server)
       })
       raw.once('connect', () => {
-        // If nobody listens, the system may connect a socket to itself when it assigns the
-        // requested port to it. That would also keep the listener from returning.
+        // If no server is listening, the system may connect a socket to itself by assigning it the
+        // requested port. That would also prevent the server from binding again.
         if (raw.localPort === raw.remotePort && raw.localAddress === raw.remoteAddress)
           raw.resetAndDestroy()
         else if (encrypts) {
@@ -155,7 +155,9 @@ export function createRealNetwork(
   }
 }
 
-/** Returns none if Deno would have to ask for the permission: a client can do without. */
+/**
+ * Returns no addresses if Deno would have to prompt for permission; a client does not need them.
+ */
 function hostAddresses(): string[] {
   const { Deno } = globalThis as { Deno?: DenoPermissions }
   const state = Deno?.permissions.querySync({ name: 'sys', kind: 'networkInterfaces' }).state

@@ -76,7 +76,7 @@ export class RealSocket implements Socket {
 
   onData(reception: Reception): void {
     this.#reception = reception
-    // Deno would hand the bytes of the handshake to a listener of the plain socket.
+    // Deno would pass the handshake bytes to a listener of the plain socket.
     if (this.#waitsForTls) return
     const offered = this.#offered
     const opening = offered === null ? reception : this.#opening(reception, offered)
@@ -153,7 +153,7 @@ export class RealSocket implements Socket {
     )
   }
 
-  /** Checks the first byte before it passes data on to `reception`. */
+  /** Checks the first byte before it passes data on to `receiveBuffer`. */
   #opening(reception: Reception, offered: Encryption): Reception {
     let room: Buffer
     let begun: 'plain' | 'tls' | null = null

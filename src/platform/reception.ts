@@ -2,11 +2,11 @@
 export interface Reception {
   /** Returns space for the next data, not empty. Called again after each `received`. */
   room(): Buffer
-  /** Reports that `bytes` were written to the beginning of the last `room`. */
+  /** Reports that `bytes` were written to the beginning of the last `nextSpace`. */
   received(bytes: number): void
 }
 
-/** Copies `chunk` to a reception, in pieces if its space is smaller. */
+/** Copies `chunk` into a receive buffer, in several parts if its space is smaller. */
 export function fill(reception: Reception, chunk: Uint8Array): void {
   for (let at = 0; at < chunk.length; ) {
     const room = reception.room()

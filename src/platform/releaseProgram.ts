@@ -3,13 +3,12 @@ import { systemFunction } from './systemFunction.ts'
 
 /** Linux: MADV_DONTNEED. */
 const DONT_NEED = 4
-/** Time after which a start is over, with the first election and V8's collections, ms. */
+/** Time after which startup is complete, including the first election and V8's collections, ms. */
 const SETTLED_MS = 50_000
 
 /**
- * Gives back, once the start is over, the memory into which Linux has read the program Node.js
- * itself, some 30 MB. Most of it was needed for the start only; the rest comes back from the page
- * cache when it is used.
+ * After startup, releases the pages into which Linux has loaded the Node.js executable, about 30
+ * MB. Most were needed only for startup; the rest are paged in again from the page cache when used.
  */
 export function releaseProgramLater(): void {
   if (process.platform === 'linux') setTimeout(() => void release(), SETTLED_MS).unref()

@@ -7,8 +7,8 @@ import type { Disk } from './disk.ts'
 const CANNOT_RENAME = ['EBUSY', 'EXDEV', 'EACCES', 'EPERM', 'EROFS']
 
 /**
- * Replaces the content of a small file, durably when this resolves: atomically if a new file can
- * take its place, else by overwriting it. Rejects with the system error if neither works.
+ * Durably replaces the contents of a small file: atomically if a new file can be renamed over it,
+ * otherwise by overwriting it. Rejects with the system error if neither works.
  */
 export async function replaceFile(disk: Disk, path: string, data: Buffer): Promise<void> {
   try {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
 import { fileURLToPath } from 'node:url'
 
-/** A map is read again if the memory was needed meanwhile. */
+/** A map is read again if it was garbage collected. */
 const maps = new Map<string, WeakRef<SourceMap>>()
 
 /**

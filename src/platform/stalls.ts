@@ -1,10 +1,10 @@
 import type { Clock, Timer } from './clock.ts'
 
 const BEAT_MS = 250
-/** Shortest gap between two looks at the clock that counts as a stall, ms. */
+/** Shortest gap between two clock checks that counts as a stall, ms. */
 const STALL_MS = 1_000
 
-/** Notices that this process stood still: it was suspended, swapped out or blocked. */
+/** Detects that this process stalled: it was suspended, swapped out or blocked. */
 export class Stalls {
   readonly #clock: Clock
   readonly #listeners: (() => void)[] = []
@@ -17,7 +17,7 @@ export class Stalls {
     this.#clock = clock
   }
 
-  /** Begins to watch. */
+  /** Starts monitoring. */
   start(): void {
     this.#lookedMs = this.#clock.monotonicMs()
     this.#timer = this.#clock.every(BEAT_MS, () => {
@@ -26,7 +26,7 @@ export class Stalls {
     })
   }
 
-  /** Ends the watch. */
+  /** Stops monitoring. */
   stop(): void {
     this.#timer?.cancel()
     this.#timer = null
@@ -38,7 +38,7 @@ export class Stalls {
     this.#listeners.push(listener)
   }
 
-  /** Looks for a stall now. After one, sockets may be read before any timer runs. */
+  /** Checks for a stall now. After one, sockets may be read before any timer runs. */
   look(): void {
     if (this.#timer === null) return
     const nowMs = this.#clock.monotonicMs()
@@ -50,7 +50,7 @@ export class Stalls {
     for (const listener of this.#listeners) listener()
   }
 
-  /** Returns whether the process has run for less than `ms` since a stall, as of the last look. */
+  /** Returns whether the process has run for less than `ms` since a stall, as of the last check. */
   endedWithin(ms: number): boolean {
     return this.#awakeMs < ms
   }

@@ -26,9 +26,9 @@ export interface StreamListenOptions {
 }
 
 /**
- * Accepts connections as Node.js streams, for packages with a protocol of their own. Clients choose
- * whether to use TLS, unless the settings forbid one of both. Rejects with the system error
- * (EADDRINUSE, EACCES …).
+ * Accepts connections as Node.js streams, for packages that implement their own protocol. Clients
+ * choose whether to use TLS, unless the settings forbid one of the two. Rejects with the system
+ * error (EADDRINUSE, EACCES …).
  */
 export async function listenForStreams(
   options: StreamListenOptions,
@@ -36,7 +36,7 @@ export async function listenForStreams(
 ): Promise<Listener> {
   const encryption = new Encryption(options.tls, [options.protocol], options.logger)
   const { mode } = options.tls
-  /** Connections that `onStream` did not get yet, and that nobody else could close. */
+  /** Connections not yet passed to `onStream`, which nothing else could close. */
   const opening = new Set<net.Socket>()
   const server = net.createServer({ noDelay: true }, socket => {
     // Without a listener an error would end the process. The stream's owner is notified of its end.

@@ -10,18 +10,18 @@ import type { TlsSettings } from './tls.ts'
 /** Environment variable with a `Situation` as JSON. */
 export const SITUATION_VARIABLE = 'LEDGERMQ_SUPERVISOR'
 
-/** Exit status of a broker that wants to be started again at once (EX_TEMPFAIL). */
+/** Exit status with which a broker requests an immediate restart (EX_TEMPFAIL). */
 export const RESTART_STATUS = 75
 
-/** Facts for a broker that starts. */
+/** Context passed to a starting broker. */
 export interface Situation {
   /** Ports that are open already, because an earlier process served them. */
   readonly heldPorts: readonly number[]
-  /** End of the last process, such as `by SIGKILL`; null for the first one. */
+  /** How the previous process exited, such as `by SIGKILL`; null for the first one. */
   readonly lastEnd: string | null
 }
 
-/** Members that take a broker's connections while it is gone. */
+/** Members that take a broker's connections while it is down. */
 export interface StandIns {
   /** Addresses for clients, `host:port`; empty if clients have to wait for the broker. */
   readonly members: readonly string[]
@@ -36,20 +36,20 @@ export type FromBroker =
   | { type: 'close'; id: number }
   /** The broker has its own copy of a connection. */
   | { type: 'taken'; connection: number }
-  /** Signals are to be told by message from now on. */
+  /** From now on, signals must be forwarded as messages. */
   | { type: 'obedient' }
-  /** The broker was told to end, here or there, and must not be started again. */
+  /** The broker or its supervisor received a stop signal, so it must not be restarted. */
   | { type: 'ending' }
   /** The broker serves clients as well as any other member. */
   | { type: 'ready' }
   | { type: 'standIns'; standIns: StandIns }
-  /** The limit of connections for each address, which also holds while the broker is gone. */
+  /** The per-address connection limit, which also applies while the broker is down. */
   | { type: 'addressLimit'; max: number; exempt: readonly string[] }
 
 export type FromSupervisor =
   | { type: 'listening'; id: number; port: number }
   | { type: 'refused'; id: number; message: string; code: string | undefined; port: number }
-  /** Comes with a socket. `received`: Base64 of what was read from it already. */
+  /** Sent with a socket. `received` is the Base64 of the bytes already read from it. */
   | { type: 'connection'; connection: number; listener: number; received: string }
   /** `count`: how many of these the supervisor has received. */
   | { type: 'signal'; signal: NodeJS.Signals; count: number }
@@ -74,13 +74,14 @@ export class Supervisor {
     process.on('message', (message: FromSupervisor, socket?: net.Socket) =>
       this.#heard(message, socket)
     )
-    // The ports have gone with the supervisor, and another broker may start on this store at once.
+    // The ports closed with the supervisor, and another broker may start on this store immediately.
     process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
     void dieWithParent()
   }
 
   /**
-   * Opens a port there, or takes it over. Resolves to its number; rejects with the system error.
+   * Opens a port in the supervisor, or takes over an open one. Resolves to its number; rejects with
+   * the system error.
    */
   listen(port: number, host: string | undefined, take: TakeSocket): Promise<Listening> {
     const id = ++this.#lastId
@@ -101,7 +102,7 @@ export class Supervisor {
     if (process.connected) process.send?.(message)
   }
 
-  /** Calls back with each signal that the supervisor receives, and how many of it there were. */
+  /** Calls back with each signal that the supervisor receives, and its count so far. */
   onSignal(callback: (signal: NodeJS.Signals, count: number) => void): void {
     this.#onSignal = callback
     this.tell({ type: 'obedient' })

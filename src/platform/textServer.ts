@@ -23,7 +23,7 @@ export interface TextServerOptions {
   readonly host: string | undefined
   /** Port; 0 for any free one. */
   readonly port: number
-  /** Returns null for an unknown path. Exceptions are answered with 500 and their message. */
+  /** Returns null for an unknown path. An exception becomes a 500 response with its message. */
   readonly answer: (path: string) => Promise<TextAnswer | null>
 }
 

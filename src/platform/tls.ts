@@ -19,7 +19,7 @@ export interface TlsSettings {
    * TLS.
    */
   readonly mode: 'disabled' | 'permissive' | 'enforcing'
-  /** Whether servers use a self-made certificate, and nobody verifies any. */
+  /** Whether servers use a self-signed certificate and no certificates are verified. */
   readonly testMode: boolean
   /** Whether clients are asked for a certificate. */
   readonly clientCertificate: 'none' | 'optional' | 'require'
@@ -43,13 +43,15 @@ const NO_FILES: TlsFiles = {
 export interface MemberTls {
   readonly keyPath: string
   readonly certPath: string
-  /** Certificates of the authorities whose certificates the other members have. */
+  /** Certificates of the authorities that issued the other members' certificates. */
   readonly caPath: string
-  /** Whether connections without TLS are rejected; false while a running group gets it. */
+  /**
+   * Whether connections without TLS are rejected; false while TLS is rolled out to a running group.
+   */
   readonly isRequired: boolean
 }
 
-/** Returns settings by which both sides need a certificate. */
+/** Returns settings for mutual TLS. */
 export function memberTlsSettings({
   keyPath,
   certPath,

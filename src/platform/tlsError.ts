@@ -1,7 +1,7 @@
 /** Codes of OpenSSL's alerts and of certificates that are not accepted. */
 const CODES = /SSL|TLS|CERT|SIGNATURE|ISSUER|INVALID_CA/
 
-/** Returns whether a connection failed because of TLS: a repetition does not help. */
+/** Returns whether a connection failed because of TLS, in which case retrying does not help. */
 export function isTlsError(error: Error | null): boolean {
   return CODES.test((error as NodeJS.ErrnoException | null)?.code ?? '')
 }

@@ -37,7 +37,7 @@ export class FileIdentity implements TlsIdentity {
   readonly #logger: Logger
   #good: SecureContextOptions | null = null
   #lookedMs = Number.NEGATIVE_INFINITY
-  /** Start of the look whose result counts. An earlier one may end after it. */
+  /** Start time of the check whose result applies. An earlier check may finish after it. */
   #knownMs = Number.NEGATIVE_INFINITY
   /** Reason why the current files cannot be used; empty if they can. */
   #trouble = ''
@@ -65,7 +65,7 @@ export class FileIdentity implements TlsIdentity {
     return this.#good
   }
 
-  /** Logs a problem once, and its end. */
+  /** Logs a problem once, and again when it is resolved. */
   #told(trouble: string, lookedMs: number): void {
     if (lookedMs < this.#knownMs) return
     this.#knownMs = lookedMs
@@ -74,12 +74,12 @@ export class FileIdentity implements TlsIdentity {
     const side = this.#side
     if (trouble === '') this.#logger.info('TLS files valid again', { side })
     else if (this.#good === null)
-      this.#logger.error('TLS files invalid: connections fail until they are repaired', {
+      this.#logger.error('LMQ7033: TLS files invalid: connections fail until they are repaired', {
         side,
         trouble
       })
     else
-      this.#logger.error('New TLS files invalid: the previous certificate stays in use', {
+      this.#logger.error('LMQ7034: New TLS files invalid: the previous certificate stays in use', {
         side,
         trouble
       })

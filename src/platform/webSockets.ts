@@ -13,7 +13,7 @@ const OPEN_WITHIN_MS = 10_000
 
 /** Options of a port for WebSockets. */
 export interface WebSocketListenOptions extends Omit<StreamListenOptions, 'protocol'> {
-  /** Subprotocols that clients may ask for. */
+  /** Subprotocols that clients may request. */
   readonly subprotocols: readonly string[]
   /** Largest message in bytes. */
   readonly messageBytesMax: number

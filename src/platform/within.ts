@@ -5,9 +5,9 @@ const scope = createContext({ work: null })
 const script = new Script('work()')
 
 /**
- * Returns the result of synchronous work. Throws if it needs more than about `cpuMs` (a whole
- * number) of processor time. Time spent waiting for a processor does not count: the work then
- * starts again with more patience, so it must be repeatable. A call costs some 0.1 ms.
+ * Returns the result of synchronous work. Throws if it needs more than about `cpuMs` (an integer)
+ * of CPU time. Time spent waiting for a CPU does not count: the work is then restarted with a
+ * longer timeout, so it must be idempotent. A call costs about 0.1 ms.
  */
 export function within<T>(cpuMs: number, work: () => T): T {
   scope['work'] = work
@@ -20,7 +20,7 @@ export function within<T>(cpuMs: number, work: () => T): T {
         if ((error as { code?: string } | null)?.code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT')
           throw error
         const { user, system } = process.cpuUsage(before)
-        // The processor is never ours alone, so half is enough.
+        // The CPU is always shared, so half is enough.
         if ((user + system) / 1000 >= cpuMs / 2) break
       }
     }
@@ -30,7 +30,7 @@ export function within<T>(cpuMs: number, work: () => T): T {
   }
 }
 
-/** Work was given up because it exceeded its limit. */
+/** Work was aborted because it exceeded its limit. */
 export class TooMuchWorkError extends Error {
   constructor() {
     super('it takes too much work')

@@ -5,18 +5,18 @@ import process from 'node:process'
 import type { LiveConfig } from '../../broker/index.ts'
 import type { Logger } from '../../platform/index.ts'
 
-/** Sentence with which a broker says that it serves. */
+/** The line with which a broker reports that it is serving. */
 const SERVES = /boot success/
 
 export interface ContainerOptions {
   readonly logger: Logger
   /** Directory with `bin`. */
   readonly home: string
-  /** Each broker has a directory of its own below. */
+  /** Each broker has its own subdirectory. */
   readonly logDirectory: string
   /** Name servers for brokers whose files name none; undefined if unknown. */
   readonly nameServers: string | undefined
-  /** Reads a broker's configuration. Rejects with a sentence if it is invalid. */
+  /** Reads a broker's configuration. Rejects with an explanation if it is invalid. */
   readonly readConfig: (file: string) => Promise<LiveConfig>
 }
 
@@ -27,8 +27,8 @@ interface ContainedBroker {
 }
 
 /**
- * Runs several brokers on one machine, as RocketMQ's `BrokerContainer` does, but each in a process
- * of its own: they use more than one core, and none takes another one along.
+ * Runs several brokers on one machine, like RocketMQ's `BrokerContainer`, but each in its own
+ * process, so that they use more than one core and a crash affects only one of them.
  */
 export class BrokerContainer {
   readonly #options: ContainerOptions
@@ -41,17 +41,18 @@ export class BrokerContainer {
   }
 
   /**
-   * Starts a broker. Resolves to its identity when it serves; rejects with the reason if it ends.
+   * Starts a broker. Resolves to its identity once it is serving; rejects with the reason if it
+   * exits.
    */
   async add(file: string): Promise<string> {
     const config = await this.#options.readConfig(file)
     const identity = identityOf(config)
     const known = this.#brokers.get(identity)
-    if (known !== undefined) throw new Error(`${identity} runs already, from ${known.file}`)
+    if (known !== undefined) throw new Error(`${identity} is already running, from ${known.file}`)
     if (this.#isStopping) throw new Error('the container is stopping')
     const { home, logDirectory, nameServers, logger } = this.#options
     const child = spawn(join(home, 'bin', 'mqbroker'), ['-c', file], {
-      // The last one ends the broker when this process dies.
+      // The IPC channel terminates the broker when this process dies.
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
       env: {
         ...process.env,
@@ -71,7 +72,7 @@ export class BrokerContainer {
     }
     child.once('exit', (status, signal) => {
       if (!this.#brokers.delete(identity)) return
-      logger.error('Broker ended', { broker: identity, status, signal })
+      logger.error('LMQ7002: Broker exited', { broker: identity, status, signal })
     })
     logger.info('Broker added', { broker: identity, file })
     return identity
@@ -88,7 +89,7 @@ export class BrokerContainer {
     return true
   }
 
-  /** Stops all brokers, at the same time. A second call hurries them. */
+  /** Stops all brokers concurrently. A second call expedites the shutdown. */
   async stop(): Promise<void> {
     if (this.#isStopping) for (const { child } of this.#brokers.values()) child.kill('SIGTERM')
     this.#isStopping = true
@@ -116,7 +117,7 @@ function untilServing(child: ChildProcess): Promise<void> {
     child.stdout!.on('data', heard)
     child.once('error', reject)
     child.once('close', status =>
-      reject(new Error(`the broker ended with status ${status}; its output says why`))
+      reject(new Error(`the broker exited with status ${status}; see its output for the reason`))
     )
   })
 }

@@ -6,17 +6,17 @@ const LEADER_BROKER_ID = 0
 const CALL_TIMEOUT_MS = 2000
 
 export interface ClusterView {
-  /** Whether the name server answered. */
+  /** Whether the name server responded. */
   reachable: boolean
-  /** Living member that the name server lists as leader. */
+  /** The live member that the name server lists as leader. */
   leader: Member | null
   /** Number of registered brokers. */
   brokers: number
 }
 
 /**
- * Whether a running node is in no group and must be added by its operator. False if it does not
- * answer.
+ * Returns whether a running node is in no group and must be added by an operator; false if it does
+ * not respond.
  */
 export async function waitsToBeAdded(session: FastTrySession, member: Member): Promise<boolean> {
   const { layout, platform, credentials } = session

@@ -67,7 +67,7 @@ function startedByName(layout: Layout): Member[] {
   ]
 }
 
-/** Returns the founders, and those other members that were started before. */
+/** Returns the bootstrap members and any other members that were started before. */
 async function usualMembers({ layout, platform }: FastTrySession): Promise<Member[]> {
   const usual = [layout.namesrv, ...layout.brokers]
   for (const member of startedByName(layout)) {
@@ -117,7 +117,7 @@ async function startAll(session: FastTrySession): Promise<void> {
 async function startHistory(session: FastTrySession): Promise<void> {
   const { layout, platform, processes, print } = session
   if (layout.conf !== RAFT_CONF)
-    throw new Error(`A history is prepared for conf/${RAFT_CONF} only.`)
+    throw new Error(`Tiered storage is preconfigured for conf/${RAFT_CONF} only.`)
   const wasOn = await platform.disk.exists(layout.history.config.file)
   if (!wasOn && (await processes.pid(layout.namesrv)) !== null) await stopAll(session)
   await rememberConf(session)
@@ -131,7 +131,7 @@ async function startHistory(session: FastTrySession): Promise<void> {
   hints(session)
 }
 
-/** Writes which files the cluster was made from, for later commands. */
+/** Records which configuration files the cluster was created from, for later commands. */
 async function rememberConf({ layout, platform }: FastTrySession): Promise<void> {
   const { conf, stateDirectory } = layout
   try {
@@ -183,7 +183,7 @@ async function untilLeader(session: FastTrySession): Promise<{ leader: Member }>
     if (leader !== null && isWhole) return { leader }
     for (const member of await usualMembers(session)) {
       const lastWords = await session.processes.ending(member)
-      if (lastWords !== null) throw new Error(`${member.name} has ended:\n${lastWords}`)
+      if (lastWords !== null) throw new Error(`${member.name} has exited:\n${lastWords}`)
     }
     if (clock.monotonicMs() > deadlineMs) {
       throw new Error(
@@ -228,7 +228,9 @@ async function killOne({ processes, print }: FastTrySession, member: Member): Pr
   print((await processes.kill(member)) ? `${member.name} was killed.` : notRunning(member))
 }
 
-/** Kills a broker as a crash would, so that its supervisor restarts it; other programs for good. */
+/**
+ * Kills a broker as a crash would, so that its supervisor restarts it. Other programs stay down.
+ */
 async function killProcess(session: FastTrySession, member: Member): Promise<void> {
   const { layout, processes, print } = session
   const isBroker = layout.brokers.includes(member) || layout.further.includes(member)

@@ -2,9 +2,9 @@ import { dirname } from 'node:path'
 import type { Disk } from '../../platform/index.ts'
 
 /**
- * A configuration file below the state directory, copied from a sample. It may be changed (by
- * `updateBrokerConfig` or by hand), and is kept until the sample changes; `<file>.sample` beside it
- * has the text that it was copied from.
+ * A configuration file in the state directory, copied from a sample. It may be changed (by
+ * `updateBrokerConfig` or by hand) and is kept until the sample changes; `<file>.sample` next to it
+ * contains the text it was copied from.
  */
 export interface ConfigCopy {
   file: string
@@ -12,7 +12,7 @@ export interface ConfigCopy {
   sampleText: string
 }
 
-/** Returns the text that a start uses: that of the existing copy, else the sample's. */
+/** Returns the text to start with: the existing copy, or else the sample. */
 export async function effectiveText(copy: ConfigCopy, disk: Disk): Promise<string> {
   return (await keptText(copy, disk)) ?? copy.sampleText
 }
@@ -21,7 +21,7 @@ export async function effectiveText(copy: ConfigCopy, disk: Disk): Promise<strin
 export async function writeCopy(copy: ConfigCopy, disk: Disk): Promise<void> {
   if ((await keptText(copy, disk)) !== null) return
   await disk.makeDirectory(dirname(copy.file))
-  // In this order, an interrupted run is repeated.
+  // With this order, an interrupted run is redone next time.
   await disk.writeFileAtomic(copy.file, Buffer.from(copy.sampleText, 'latin1'))
   await disk.writeFileAtomic(sampleFile(copy), Buffer.from(copy.sampleText, 'latin1'))
 }

@@ -5,13 +5,16 @@ import type { FastTrySession } from './session.ts'
 
 const TOPIC = 'FastTryHistory'
 const GROUP = 'fast_try'
-/** Together more than two segments. */
+/** More than two segments in total. */
 const MESSAGES = 40
 const BODY_BYTES = 64 * 1024
 const LIMIT_MS = 90_000
 const POLL_MS = 500
 
-/** Sends some segments, waits until the first has left the disks, and reads from the bucket. */
+/**
+ * Sends a few segments of messages, waits until the first is trimmed from local disks, and reads it
+ * from the bucket.
+ */
 export async function readFromBucket(session: FastTrySession, leader: Member): Promise<void> {
   const { layout, platform, credentials, print } = session
   const { clock, random } = platform
@@ -33,7 +36,7 @@ export async function readFromBucket(session: FastTrySession, leader: Member): P
     while ((await logOffset('Min')) < position) {
       if (clock.monotonicMs() > endMs)
         throw new Error(
-          `It is still on the disks: see the logs in ${layout.stateDirectory}/logs. A cluster that was started without a history keeps its large segments: run "clean" first.`
+          `It is still on the disks: see the logs in ${layout.stateDirectory}/logs. A cluster that was started without tiered storage keeps its large segments: run "clean" first.`
         )
       await pause(clock, POLL_MS)
     }

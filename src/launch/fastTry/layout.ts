@@ -3,7 +3,7 @@ import type { Disk } from '../../platform/index.ts'
 import { compareText, parsePropertiesFile } from '../../protocol/index.ts'
 import { type ConfigCopy, effectiveText } from './configCopy.ts'
 
-/** `dLegerSelfId` of the three brokers that found the group. */
+/** `dLegerSelfId` of the three brokers that bootstrap the group. */
 const FOUNDER_IDS = ['n0', 'n1', 'n2'] as const
 /** `dLegerSelfId` of brokers that can be added. */
 const FURTHER_IDS = ['n3', 'n4'] as const
@@ -11,7 +11,7 @@ const FURTHER_IDS = ['n3', 'n4'] as const
 export const RAFT_CONF = 'dledger'
 /** Three groups, each with a member on each of three machines. */
 export const GROUPS_CONF = '3m-3g'
-/** All that can be started; those in the middle have masters and slaves. */
+/** All layouts that can be started; the middle ones have masters and slaves. */
 export const CONFS: readonly string[] = [
   RAFT_CONF,
   '2m-noslave',
@@ -20,7 +20,7 @@ export const CONFS: readonly string[] = [
   GROUPS_CONF
 ]
 /**
- * Ports of masters and slaves, whose files name none. Each needs three: see `vipChannelEnabled`.
+ * Ports of masters and slaves, whose files specify none. Each needs three: see `vipChannelEnabled`.
  */
 const FIRST_PORT = 10_911
 const PORT_DISTANCE = 20
@@ -33,11 +33,11 @@ const DASHBOARD_PORT = 8082
 const AMQP_PORT = 5_672
 const MQTT_PORTS = { mqttPort: 1_883, mqttTlsPort: 8_883, mqttWebSocketPort: 8_083 } as const
 /**
- * Settings that the interoperability suite of Eclipse Paho expects of a server: a filter that it
- * rejects, and a keep alive of its own.
+ * Settings that Eclipse Paho's interoperability suite expects of a server: a forbidden filter and a
+ * server keep alive.
  */
 const MQTT_SUITE = 'forbiddenFilters=test/nosubscribe\nkeepAliveMaxSeconds=60\ntopicAliasMaximum=32'
-/** The object store takes this port and the next seven. */
+/** The object store uses this port and the next seven. */
 const HISTORY_PORT = 8_333
 const HISTORY_KEYS = { accessKey: 'fast-try', secretKey: 'fast-try-secret' }
 /** Parent of the stores in the sample configuration files. */
@@ -68,9 +68,9 @@ export interface Layout {
   stateDirectory: string
   namesrvAddress: string
   namesrv: Member
-  /** Founders of the group, or all masters and slaves. */
+  /** The bootstrap members of the group, or all masters and slaves. */
   brokers: Member[]
-  /** Brokers that are started by name only, and from then on with the others. */
+  /** Spare brokers: started by name the first time, and with the others from then on. */
   further: Member[]
   /**
    * Proxy for gRPC clients, gateways for MQTT and AMQP, and dashboard; all are started on request.
@@ -79,7 +79,7 @@ export interface Layout {
   mqtt: Member
   amqp: Member
   dashboard: Member
-  /** Object store for the group's history; started on request too. */
+  /** Object store for the group's tiered storage; also started on request. */
   history: Member
 }
 
@@ -146,7 +146,7 @@ export async function readLayout(
     }
   }
   const isRaft = conf === RAFT_CONF
-  /** Returns the middle of the names of the folder's files with this beginning and end, sorted. */
+  /** Returns the sorted first capture group of each file name in the folder that matches `form`. */
   const filesLike = async (form: RegExp): Promise<string[]> =>
     (await disk.list(join(root, 'conf', conf)))
       .flatMap(({ name }) => form.exec(name)?.[1] ?? [])
@@ -180,7 +180,7 @@ export async function readLayout(
   const proxy: Member = {
     name: 'proxy',
     port: proxyPort,
-    // Without the other port it only serves fewer clients.
+    // It still starts without the remoting port, but serves fewer clients.
     ports: [proxyPort],
     config: proxyConfig,
     command: ['mqproxy', '-pc', proxyConfig.file, '-n', namesrvAddress],
@@ -274,7 +274,7 @@ historyPointMinutes=1
 `
 }
 
-/** Returns the folder of `conf` that the cluster in this directory was made from. */
+/** Returns the folder of `conf` that the cluster in this directory was created from. */
 async function confOf(stateDirectory: string, disk: Disk, wanted: string | null): Promise<string> {
   const file = confFile(stateDirectory)
   const present = (await disk.exists(file)) ? (await disk.readFile(file)).toString().trim() : null
@@ -290,7 +290,7 @@ export function confFile(stateDirectory: string): string {
   return join(stateDirectory, 'conf', 'cluster')
 }
 
-/** Parses PORT_OFFSET. Throws an Error with a sentence for an invalid value. */
+/** Parses PORT_OFFSET. Throws an Error that explains an invalid value. */
 export function parsePortOffset(text: string | undefined): number {
   if (text === undefined || text === '') return 0
   const offset = Number(text)

@@ -33,8 +33,8 @@ export class Processes {
   }
 
   /**
-   * Starts a member and resolves when its port answers.
-   * @throws Error with a sentence if a port is occupied or the process ends.
+   * Starts a member and resolves once its port accepts connections.
+   * @throws Error if a port is in use or the process exits.
    */
   async start(member: Member): Promise<void> {
     const { disk } = this.#platform
@@ -62,20 +62,20 @@ export class Processes {
     await this.#untilServing(child, member)
   }
 
-  /** Returns the last output of a member that ended; null while it runs. */
+  /** Returns the last output of a member that has exited, or null while it is running. */
   async ending(member: Member): Promise<string | null> {
     return (await this.pid(member)) === null ? lastLines(member) : null
   }
 
   /**
-   * Stops the member with SIGTERM and resolves when it is gone. Returns false if it was not
+   * Stops the member with SIGTERM and resolves once it has exited. Returns false if it was not
    * running.
    */
   async stop(member: Member): Promise<boolean> {
     return this.#end(member, 'SIGTERM')
   }
 
-  /** Kills the member with SIGKILL, for good. Returns false if it was not running. */
+  /** Kills the member with SIGKILL; it is not restarted. Returns false if it was not running. */
   async kill(member: Member): Promise<boolean> {
     return this.#end(member, 'SIGKILL')
   }
@@ -124,7 +124,7 @@ export class Processes {
       if (await this.answers(member.port)) return
       if (clock.monotonicMs() > deadlineMs) {
         throw new Error(
-          `${member.name} does not answer on port ${member.port} after ${START_TIMEOUT_MS / 1000} s. ` +
+          `${member.name} is not listening on port ${member.port} after ${START_TIMEOUT_MS / 1000} s. ` +
             `Its output is in ${member.outputFile}`
         )
       }
@@ -147,7 +147,7 @@ export class Processes {
       if (clock.monotonicMs() > deadlineMs) process.kill(pid, 'SIGKILL')
       await pause(clock, POLL_MS)
     }
-    // The main thread ends first; a thread that waits for the disk keeps the ports open.
+    // The main thread exits first; a thread blocked on disk I/O keeps the ports open.
     while ((await this.#anyAnswers(member.ports)) && clock.monotonicMs() < deadlineMs) {
       await pause(clock, POLL_MS)
     }
@@ -156,7 +156,7 @@ export class Processes {
   }
 }
 
-/** Whether the process lives and is the member, not another one with the same id. */
+/** Whether the process is alive and is the member, not another process that reused its pid. */
 function isOurs(pid: number, member: Member): boolean {
   try {
     process.kill(pid, 0)
@@ -169,7 +169,7 @@ function isOurs(pid: number, member: Member): boolean {
     commandLine = readFileSync(`/proc/${pid}/cmdline`, 'utf8')
     state = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.[0] ?? ''
   } catch (error) {
-    // Without /proc the process id is all there is.
+    // Without /proc only the pid can be checked.
     return !existsSync('/proc/self') || (error as NodeJS.ErrnoException).code !== 'ENOENT'
   }
   // A dying process loses its command line before its ports; a zombie has lost both.

@@ -9,20 +9,23 @@ import {
 } from '../../admin/index.ts'
 import { type Hook, type WantedGroup, type WantedTopic, type WantedUser, waitFor } from './hook.ts'
 
-/** Namespace of the name servers' table, with the groups that have got their share. */
+/**
+ * KV namespace on the name servers that lists the groups to which topics and users were already
+ * spread.
+ */
 const SPREAD = 'LEDGERMQ_SPREAD'
 const QUEUES = 8
 const TEST_TOPIC = 'LEDGERMQ_TEST'
 
-/** A group that leads and is registered. */
+/** A group that has a leader and is registered. */
 export interface RunningGroup extends WantedGroup {
   readonly brokerName: string
   readonly cluster: string
 }
 
 /**
- * Waits until each group has its voters, all are up, and clients find the leader at every name
- * server. Leaves out paused groups.
+ * Waits until each group has all its voters up and clients find its leader on every name server.
+ * Skips paused groups.
  */
 export async function healthyGroups(hook: Hook, seconds: number): Promise<RunningGroup[]> {
   const { brokers, nameServers } = hook.context.admin
@@ -31,7 +34,7 @@ export async function healthyGroups(hook: Hook, seconds: number): Promise<Runnin
     const { name, address } = group
     await waitFor(hook, seconds, async () => {
       const status = await brokers.raftStatus(address)
-      if (status.role !== 'leader') return `the Service ${name} leads to no leader`
+      if (status.role !== 'leader') return `the Service ${name} does not point to a leader`
       for (const member of status.members) {
         const state = member.role === 'voter' ? memberState(member, status) : 'catching up'
         // A slave at another site never votes, and no upgrade depends on it.
@@ -55,7 +58,10 @@ export async function healthyGroups(hook: Hook, seconds: number): Promise<Runnin
   return running
 }
 
-/** Gives a group its share once: topics that an operator places later stay where they are. */
+/**
+ * Spreads topics to a group only once, so that topics that an operator assigns later stay where
+ * they are.
+ */
 export async function spreadOnce({ context, api }: Hook, group: RunningGroup): Promise<void> {
   // The Service is as old as the group, unlike the StatefulSet.
   const service = await api.find<{ metadata: { uid: string } }>(`services/${group.name}`)
@@ -65,7 +71,9 @@ export async function spreadOnce({ context, api }: Hook, group: RunningGroup): P
   await context.admin.nameServers.putKv(SPREAD, group.brokerName, uid)
 }
 
-/** Creates or changes a user at one group. Its policies become the listed ones, if any are. */
+/**
+ * Creates or updates a user on one group. If policies are listed, they replace the existing ones.
+ */
 export async function ensureUser(
   { admin: { auth } }: CommandContext,
   at: string,
@@ -93,8 +101,8 @@ export async function ensureUser(
 }
 
 /**
- * Creates a topic at these groups, or changes it at those that have it. Never removes queues:
- * their messages would be out of reach.
+ * Creates a topic on these groups, or updates it on those that have it. Never removes queues,
+ * because their messages would become unreachable.
  */
 export async function ensureTopic(
   { context, plan }: Hook,
@@ -128,7 +136,7 @@ export async function ensureTopic(
       topicName: name,
       writeQueueNums: count,
       readQueueNums: Math.max(count, old?.readQueueNums ?? 0),
-      // Brokers refuse to set some attributes again, even to the same value.
+      // Brokers reject setting some attributes again, even to the same value.
       attributes: new Map(
         Object.entries(attributes).filter(([key, value]) => old?.attributes.get(key) !== value)
       )
@@ -140,7 +148,7 @@ export async function ensureTopic(
 /** Sends a message to each group by its route, as an application would, and reads it back. */
 export async function roundTrips(hook: Hook, groups: readonly RunningGroup[]): Promise<void> {
   const { context, plan } = hook
-  // All routes come first: the client does not fetch again one that it has just fetched.
+  // Wait for all routes first: the client does not refetch a route that it has just fetched.
   for (const { brokerName } of groups) {
     await ensureTopic(hook, [brokerName], { name: TEST_TOPIC, queues: 1 })
     await waitFor(hook, plan.timeoutSeconds, async () => {

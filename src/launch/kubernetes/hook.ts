@@ -17,7 +17,7 @@ export interface ClaimTemplate {
   }
 }
 
-/** A StatefulSet as the chart wants it. */
+/** The desired state of a StatefulSet. */
 export interface WantedSet {
   readonly name: string
   readonly replicas: number
@@ -30,7 +30,7 @@ export interface WantedGroup {
   readonly members: number
   /** `host:port` of the leader's Service. */
   readonly address: string
-  /** Whether it gets the topics and users of the cluster's other groups when it is new. */
+  /** Whether a new group receives the topics and users of the cluster's other groups. */
   readonly spreads: boolean
 }
 
@@ -75,8 +75,8 @@ export interface Hook {
 }
 
 /**
- * Waits until `obstacle` resolves to null, and prints each new one. A failed call counts as an
- * obstacle. Rejects with the last one after `seconds`.
+ * Waits until `blocker` resolves to null, and prints each new blocker. A failed call counts as one.
+ * Rejects with the last blocker after `seconds`.
  */
 export async function waitFor(
   { context }: Pick<Hook, 'context'>,
@@ -88,7 +88,7 @@ export async function waitFor(
   for (const progress = new LogOnce(); ; await pause(clock, LOOK_MS)) {
     const text = await obstacle().catch(reasonOf)
     if (text === null) return
-    if (clock.monotonicMs() >= untilMs) throw new Error(`gave up after ${seconds} s: ${text}`)
+    if (clock.monotonicMs() >= untilMs) throw new Error(`timed out after ${seconds} s: ${text}`)
     if (progress.hasChanged(text)) context.print('Waiting: %s%n', text)
   }
 }

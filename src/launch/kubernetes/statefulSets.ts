@@ -53,8 +53,8 @@ interface Claim extends ClaimTemplate {
 }
 
 /**
- * Says why a rolling update of the set is not safe; null if it is. Kubernetes would stop a member
- * while another one is down.
+ * Returns why a rolling update of the set is unsafe, or null if it is safe. Kubernetes would stop a
+ * member while another one is down.
  */
 export async function obstacleToUpdate({ api }: Hook, wanted: WantedSet): Promise<string | null> {
   const set = await api.find<StatefulSet>(`statefulsets/${wanted.name}`)
@@ -66,7 +66,7 @@ export async function obstacleToUpdate({ api }: Hook, wanted: WantedSet): Promis
   for (let ordinal = 0; ordinal < count; ordinal += 1) {
     const name = `${wanted.name}-${ordinal}`
     const pod = await api.find<Pod>(`pods/${name}`)
-    // An update has stopped at its first pod. The next one may repair it, and begins there too.
+    // An update is stuck at its first pod. The next update may fix it, and also starts there.
     const isStuck = ordinal === set.spec.replicas - 1 && currentRevision !== updateRevision
     if (isReady(pod)) ready += 1
     else if (!isStuck) down.push(name)
@@ -75,7 +75,7 @@ export async function obstacleToUpdate({ api }: Hook, wanted: WantedSet): Promis
   return down.length === 0 || ready === 0 ? null : `not ready: ${down.join(', ')}`
 }
 
-/** Says what the set's rolling update still has to do; null if it is complete. */
+/** Returns what the set's rolling update still has to do, or null if it is complete. */
 export async function obstacleToRollout({ api }: Hook, name: string): Promise<string | null> {
   const set = await api.find<StatefulSet>(`statefulsets/${name}`)
   if (set === null) return `there is no StatefulSet ${name}`
@@ -88,7 +88,7 @@ export async function obstacleToRollout({ api }: Hook, name: string): Promise<st
   return `${name}: ${availableReplicas} of ${replicas} pods are available`
 }
 
-/** @throws Error if the set is to get smaller volumes, which Kubernetes cannot make. */
+/** @throws Error if the desired volumes are smaller, because Kubernetes cannot shrink them. */
 export async function mustNotShrink({ api }: Hook, { name, claim }: WantedSet): Promise<void> {
   const set = await api.find<StatefulSet>(`statefulsets/${name}`)
   const present = set?.spec.volumeClaimTemplates?.[0]
@@ -99,15 +99,16 @@ export async function mustNotShrink({ api }: Hook, { name, claim }: WantedSet): 
 }
 
 /**
- * Gives a set the wanted template for claims, which the API refuses to change. Grows the claims one
- * at a time, then replaces the set while its pods run on. May be repeated after an interruption.
+ * Applies the desired claim template to a set, although the API does not allow changing it. Expands
+ * the claims one at a time, then replaces the set while its pods keep running. Safe to repeat after
+ * an interruption.
  */
 export async function alignClaims(hook: Hook, wanted: WantedSet): Promise<void> {
   const resource = `statefulsets/${wanted.name}`
   const before = await hook.api.find<StatefulSet>(resource)
   for (let ordinal = 0; ordinal < ORDINALS; ordinal += 1)
     await growClaim(hook, wanted, ordinal, ordinal < (before?.spec.replicas ?? 0))
-  // Growing takes minutes, in which the set may have changed.
+  // Expansion takes minutes, during which the set may have changed.
   const set = await hook.api.find<StatefulSet>(resource)
   if (set === null) return
   const present = set.spec.volumeClaimTemplates?.[0]
@@ -152,7 +153,7 @@ async function replaceSet(hook: Hook, set: StatefulSet, claim: ClaimTemplate): P
   await waitFor(hook, plan.timeoutSeconds, async () =>
     (await api.find(resource)) === null ? null : `${name} releases its pods`
   )
-  // Under another name, the installer's next server-side apply would be a conflict.
+  // With another field manager, the installer's next server-side apply would conflict.
   const owner = managedFields.find(
     ({ fieldsV1 }) => 'f:serviceName' in (fieldsV1?.['f:spec'] ?? {})
   )
@@ -165,12 +166,12 @@ async function replaceSet(hook: Hook, set: StatefulSet, claim: ClaimTemplate): P
   await waitFor(hook, plan.timeoutSeconds, () =>
     api.apply(resource, next, owner?.manager ?? 'helm').then(() => null)
   )
-  context.print('%s now asks for volumes of %s%n', name, sizeOf(claim))
+  context.print('%s now requests volumes of %s%n', name, sizeOf(claim))
 }
 
 /**
- * Restarts a pod from before its set had volumes. The set's controller tries to add the volume to
- * the running pod, is rejected, and then looks at no higher ordinal.
+ * Restarts a pod that was created before its set had volumes. The set's controller tries to add the
+ * volume to the running pod, is rejected, and then never proceeds to higher ordinals.
  */
 async function attachClaim(hook: Hook, wanted: WantedSet, ordinal: number): Promise<void> {
   const { api, context, plan } = hook

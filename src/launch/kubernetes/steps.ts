@@ -30,9 +30,9 @@ export function chartSteps(api: KubernetesApi): Command[] {
     }
   })
   return [
-    step('prepare', 'Make passwords, wait for ready pods, and grow their volumes', prepare),
+    step('prepare', 'Generate passwords, wait for ready pods, and grow their volumes', prepare),
     step('revert', 'Let the StatefulSets accept an older release, ready or not', revert),
-    step('finish', 'Wait for healthy groups, then give them their users and topics', finish),
+    step('finish', 'Wait for healthy groups, then create their users and topics', finish),
     step('test', 'Send a message to each group, and read it back', test),
     {
       name: 'address',
@@ -60,8 +60,8 @@ async function revert(hook: Hook): Promise<void> {
 }
 
 /**
- * Makes the passwords once. Templates cannot: without access to the cluster, as under Argo CD, they
- * would make new ones each time.
+ * Generates the passwords once. Templates cannot: without access to the cluster, as under Argo CD,
+ * they would generate new ones each time.
  */
 async function ensureCredentials({ context, api, plan }: Hook): Promise<void> {
   const name = plan.credentials
@@ -80,7 +80,7 @@ async function finish(hook: Hook): Promise<void> {
   const groups = await healthyGroups(hook, plan.timeoutSeconds)
   if (groups.length === 0) return
   for (const group of groups) if (group.spreads) await spreadOnce(hook, group)
-  // Proxies and gateways ask any group about a user, also one of another release.
+  // Proxies and gateways may query any group about a user, including a group of another release.
   const all = await context.admin.nameServers.clusterBrokers(groups[0]!.cluster)
   for (const [index, user] of plan.users.entries()) {
     const password = context.io.env[`PASSWORD_${index}`]?.trim() ?? ''

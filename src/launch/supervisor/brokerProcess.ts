@@ -10,19 +10,23 @@ import {
 } from '../../platform/supervision.ts'
 import { Ports } from './ports.ts'
 
-/** Pauses before restarts of a broker that does not run for `STEADY_MS`, ms. */
+/** Restart backoff for a broker that does not stay up for `STEADY_MS`, ms. */
 const PAUSES_MS = [0, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000]
 const STEADY_MS = 60_000
 /**
- * Pause before a restart while other members serve the clients, ms: their election comes first.
+ * Delay before a restart while other members serve the clients, ms, so that their election
+ * completes first.
  */
 const ELECTION_MS = 1_000
-/** Time for what a dead broker has said to be heard, ms. */
+/** Time for a dead broker's last IPC messages to arrive, ms. */
 const LAST_WORDS_MS = 10
-/** Restarts in a row that may fail with a reason (status 253) before the broker is given up. */
+/**
+ * Number of consecutive restarts that may fail with a reason (status 253) before the supervisor
+ * exits.
+ */
 const REFUSALS_MAX = 6
 
-/** Statuses of a broker that ended on purpose: stopped; rejected its start; cannot go on. */
+/** Exit statuses of a deliberate exit: stopped, start rejected, fatal error. */
 const STOPPED = 0
 const START_FAILED = 253
 const CANNOT_GO_ON = 255
@@ -30,7 +34,10 @@ const SIGNAL_STATUS = 128
 
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 
-/** Runs the broker, and starts it again if it dies. Ends as the broker does when it ends. */
+/**
+ * Runs the broker and restarts it if it dies. If the broker exits deliberately, exits in the same
+ * way.
+ */
 export class BrokerProcess {
   readonly #command: string
   readonly #args: readonly string[]
@@ -41,9 +48,12 @@ export class BrokerProcess {
   #hasServed: boolean = false
   #isObedient: boolean = false
   #isEnding: boolean = false
-  /** Signals received, by which repeated ones are told from those to a whole process group. */
+  /**
+   * Counts of received signals, which distinguish a repeated signal from one sent to the whole
+   * process group.
+   */
   readonly #signals = new Map<NodeJS.Signals, number>()
-  /** Deaths in a row. */
+  /** Consecutive crashes. */
   #deaths = 0
   #refusals = 0
 
@@ -51,7 +61,7 @@ export class BrokerProcess {
     this.#command = command
     this.#args = args
     for (const signal of SIGNALS) process.on(signal, () => this.#signalled(signal))
-    // Starts the debugger of a Node.js process; the broker is meant.
+    // SIGUSR1 starts the Node.js debugger; it is meant for the broker.
     process.on('SIGUSR1', () => this.#child?.kill('SIGUSR1'))
   }
 
@@ -60,7 +70,7 @@ export class BrokerProcess {
     this.#startedMs = performance.now()
     this.#isObedient = false
     const child = spawn(this.#command, this.#args, {
-      // Tells it from this process in lists.
+      // Distinguishes it from this process in process lists.
       argv0: 'mqbroker',
       stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
       env: { ...process.env, [SITUATION_VARIABLE]: JSON.stringify(situation) }
@@ -72,13 +82,13 @@ export class BrokerProcess {
       process.exit(1)
     })
     child.once('exit', (status, signal) => {
-      // Its last messages may still be on their way.
+      // Its last messages may still be in flight.
       setTimeout(() => this.#ended(status, signal), LAST_WORDS_MS)
     })
   }
 
   #tell(message: FromSupervisor, socket?: ChildSocket): void {
-    // A dead broker loses the message. `#ended` does what is left.
+    // A dead broker loses the message; `#ended` cleans up.
     this.#child?.send(message, socket, { keepOpen: true }, () => {})
   }
 
@@ -97,7 +107,7 @@ export class BrokerProcess {
     const count = (this.#signals.get(signal) ?? 0) + 1
     this.#signals.set(signal, count)
     const child = this.#child
-    if (child === null) process.exit(0) // between two lives of the broker
+    if (child === null) process.exit(0) // The broker is between restarts.
     if (this.#isObedient) this.#tell({ type: 'signal', signal, count })
     else child.kill(signal)
   }
@@ -121,14 +131,14 @@ export class BrokerProcess {
       this.#ports.hasStandIns ? ELECTION_MS : 0
     )
     this.#deaths += 1
-    process.stderr.write(`The broker ended ${end}. It restarts in ${pauseMs} ms.\n`)
+    process.stderr.write(`The broker ended ${end}. Restarting it in ${pauseMs} ms.\n`)
     setTimeout(() => this.start(end), pauseMs)
   }
 
-  /** Returns whether the broker is to stay down. */
+  /** Returns whether the broker should stay down. */
   #isFinal(status: number | null, signal: NodeJS.Signals | null): boolean {
     if (this.#isEnding || status === STOPPED || status === CANNOT_GO_ON) return true
-    // One that was killed may have served, and died before it said so.
+    // A broker that was killed may have been serving and died before reporting it.
     if (!this.#hasServed && signal === null) return true
     if (status === START_FAILED) this.#refusals += 1
     return this.#refusals >= REFUSALS_MAX || SIGNALS.some(name => name === signal)
@@ -137,10 +147,10 @@ export class BrokerProcess {
 
 type ChildSocket = Parameters<ChildProcess['send']>[1]
 
-/** Ends this process in the same way, for those who wait for it. */
+/** Terminates this process with the same signal, so that its parent sees it. */
 function endBy(signal: NodeJS.Signals): void {
   process.removeAllListeners(signal)
   process.kill(process.pid, signal)
-  // Signals that are ignored, or whose default is none.
+  // For signals that are ignored or have no default action.
   setTimeout(() => process.exit(SIGNAL_STATUS), 100)
 }

@@ -19,7 +19,7 @@ interface HeldPort {
   readonly server: net.Server
   /** The broker counts the connections that it serves itself. */
   readonly relayed: ConnectionsByAddress
-  /** The broker's number for it; null while no broker serves it. */
+  /** The broker's id for this listener; null while no broker serves it. */
   listener: number | null
 }
 
@@ -30,22 +30,28 @@ interface Given {
 }
 
 /**
- * The ports of the broker's clients. Each connection is given to the broker as soon as it is
- * accepted, so that no traffic passes here. While the broker is gone, others stand in for it.
+ * The broker's client ports. Each connection is handed to the broker as soon as it is accepted, so
+ * no traffic passes through this process. While the broker is down, connections are relayed to
+ * fallback brokers.
  */
 export class Ports {
-  /** By `host:port` as asked for. */
+  /** By the requested `host:port`. */
   readonly #ports = new Map<string, HeldPort>()
   readonly #relays = new Map<SupervisorRelay, HeldPort>()
-  /** Connections that the broker has not taken yet, by number. */
+  /** Connections that the broker has not accepted yet, by id. */
   readonly #given = new Map<number, Given>()
   readonly #tell: Tell
   #standIns: StandIns = { members: [], key: '', tls: null }
-  /** Whether the broker gets new connections, from its first start or its return on. */
+  /**
+   * Whether new connections go to the broker: from its first start, and again once it is ready
+   * after a restart.
+   */
   #isReady: boolean = true
   #lastConnection = 0
   readonly #rejection = new LogOnce()
-  /** Reports the first rejection of each outage: this process has no log that limits its lines. */
+  /**
+   * Reports only the first rejection of each outage, because this process has no rate-limited log.
+   */
   readonly #logger: Logger = {
     ...silentLogger,
     warn: (message, fields) => {
@@ -89,11 +95,11 @@ export class Ports {
         for (const [relay, port] of [...this.#relays])
           relay.handOver((client, received) => this.#give(port, client, received))
         break
-      default: // for the process
+      default: // The message is for `BrokerProcess`.
     }
   }
 
-  /** Called when the broker has ended and will be started again. */
+  /** Called when the broker has exited and will be restarted. */
   brokerEnded(): void {
     this.#isReady = false
     this.#rejection.reset()

@@ -10,37 +10,40 @@ import { pullAgain } from '../../protocol/pullAgain.ts'
 import { RequestCode } from '../../protocol/requestCodes.ts'
 import { ResponseCode } from '../../protocol/responseCodes.ts'
 
-/** Time for a member to take a connection, ms. It doubles when it runs out: all may be busy. */
+/**
+ * Timeout for a member to accept a connection, ms. It doubles on each timeout, because all members
+ * may be busy.
+ */
 const SEEK_MS = 500
 const SEEK_MS_MAX = 4_000
-/** Pause before the members are asked again, ms. */
+/** Delay before the members are tried again, ms. */
 const SEEK_PAUSE_MS = 100
 /** Longest time for which a client waits for a member or the broker, ms. */
 const WAIT_MS = 10_000
-/** Beginnings of the header of the first frame from another supervisor; 0.1.0 sent no CHALLENGE. */
+/** Header prefixes of the first frame from another supervisor; 0.1.0 sent no CHALLENGE. */
 const FIRST_HEADS = [CHALLENGE, INTRODUCTION].map(code => `{"code":${code},`)
 /** First byte of a TLS handshake; no frame begins with it. */
 const TLS_HANDSHAKE = 0x16
 
-/** Requests that wait for messages; the client repeats them at once if they find none. */
+/** Long-polling requests that the client repeats immediately if they find no messages. */
 const PULLS: ReadonlySet<number> = new Set([
   RequestCode.PULL_MESSAGE,
   RequestCode.LITE_PULL_MESSAGE
 ])
-/** Requests that wait for messages, and whose answer must not be lost. */
+/** Long-polling requests whose response must not be lost. */
 const POPS: ReadonlySet<number> = new Set([RequestCode.POP_MESSAGE, RequestCode.NOTIFICATION])
 
-/** Receives a client's connection with the bytes that were read from it already. */
+/** Receives a client's connection together with the bytes already read from it. */
 export type Give = (client: net.Socket, received: Buffer) => void
 
 /**
- * One client's connection while the broker is gone: its frames go to another member and back.
+ * One client's connection while the broker is down: its frames are relayed to another member.
  *
  *   silent ── first bytes ──▶ seeking ── a member takes it ──▶ relaying ─ handOver() ─▶ draining
- *      └──── handOver() ─────────┴─────────────────────▶ given ◀─────────── all answered ──┘
+ *      └──── handOver() ─────────┴─────────────────────▶ handed over ◀───── none pending ──┘
  *
  * Once the broker is back, no further request is read. The broker takes the connection over when
- * those under way are answered, so that the client notices nothing.
+ * those in flight have completed, so that the client notices nothing.
  */
 export class SupervisorRelay {
   readonly #client: net.Socket
@@ -48,7 +51,7 @@ export class SupervisorRelay {
   readonly #ended: () => void
   readonly #requests = new FrameReader()
   readonly #answers = new FrameReader()
-  /** Requests without an answer, by `opaque`. */
+  /** Pending requests by `opaque`. */
   readonly #open = new Map<number, RemotingCommand>()
   #untilMs = 0
   #seekMs = SEEK_MS
@@ -57,7 +60,7 @@ export class SupervisorRelay {
   #relays: boolean = false
   #give: Give | null = null
 
-  /** `client` is paused. `ended` is called once, when the relay has nothing to do any more. */
+  /** `client` is paused. `ended` is called once, when the relay is finished. */
   constructor(client: net.Socket, standIns: () => StandIns, ended: () => void) {
     this.#client = client
     this.#standIns = standIns
@@ -67,7 +70,7 @@ export class SupervisorRelay {
     client.resume()
   }
 
-  /** Passes the connection on as soon as no answer is lost by it. */
+  /** Hands the connection over as soon as no response would be lost. */
   handOver(give: Give): void {
     this.#give = give
     this.#drain()
@@ -76,11 +79,11 @@ export class SupervisorRelay {
   readonly #begun = (chunk: Buffer): void => {
     this.#client.pause()
     this.#requests.push(chunk)
-    // Two supervisors could pass a connection to and fro for ever.
+    // Two supervisors could otherwise relay a connection back and forth forever.
     const header = chunk.subarray(FRAME_PREFIX_BYTES)
     if (FIRST_HEADS.some(head => header.indexOf(head) === 0)) throw new Error('relayed already')
     this.#untilMs = performance.now() + WAIT_MS
-    // Only the broker itself can answer a TLS handshake.
+    // Only the broker itself can complete a TLS handshake.
     if (chunk[0] !== TLS_HANDSHAKE) this.#seek(0)
   }
 
@@ -114,7 +117,7 @@ export class SupervisorRelay {
     }, next)
   }
 
-  /** Resolves when the member at `address` has accepted the client. Rejects if it rejects. */
+  /** Resolves when the member at `address` has accepted the client, and rejects otherwise. */
   async #introduce(
     plain: net.Socket,
     address: string,
@@ -130,7 +133,7 @@ export class SupervisorRelay {
     return member
   }
 
-  /** Resolves to the answer; rejects if it is a rejection. */
+  /** Resolves to the response; rejects if it is an error response. */
   #ask(member: net.Socket, command: RemotingCommand): Promise<RemotingCommand> {
     for (const part of encodeCommand(command)) member.write(part)
     return new Promise((resolve, reject) => {
@@ -139,7 +142,7 @@ export class SupervisorRelay {
         const frame = this.#answers.next()
         const answer = frame === null ? null : decodeCommand(frame)
         if (answer?.code === ResponseCode.SUCCESS) resolve(answer)
-        else reject(new Error('refused'))
+        else reject(new Error('rejected'))
       })
     })
   }
@@ -148,7 +151,7 @@ export class SupervisorRelay {
     const client = this.#client
     this.#member = member
     this.#relays = true
-    // The client repeats what was under way on a new connection.
+    // The client retries its in-flight requests on a new connection.
     member.once('close', () => client.resetAndDestroy())
     member.on('data', this.#guarded(this.#answered))
     member.on('drain', () => this.#flow())
@@ -158,7 +161,7 @@ export class SupervisorRelay {
     this.#flow()
   }
 
-  /** Reads the client's next requests, unless the broker is to have them. */
+  /** Reads the client's next requests, unless they should go to the broker. */
   #flow(): void {
     if (this.#give === null) this.#client.resume()
   }
@@ -178,7 +181,7 @@ export class SupervisorRelay {
     this.#pass()
   }
 
-  /** Passes the client's whole frames on. */
+  /** Forwards the client's complete frames. */
   #pass(): void {
     for (let frame = this.#requests.next(); frame !== null; frame = this.#requests.next()) {
       const { code, opaque, flag, extFields } = decodeCommand(frame)
@@ -198,7 +201,9 @@ export class SupervisorRelay {
     this.#drain()
   }
 
-  /** Gives the connection to the broker if it waits for it and nothing else is under way. */
+  /**
+   * Hands the connection to the broker if a handover is pending and no other request is in flight.
+   */
   #drain(): void {
     const give = this.#give
     if (give === null || this.#client.destroyed) return

@@ -1,0 +1,190 @@
+import type { LogCodes } from './logCode.ts'
+
+/** LMQ7xxx: processes, connections, TLS, access control and name servers. */
+export const platformCodes: LogCodes = {
+  LMQ7001: {
+    level: 'warn',
+    summary: 'A request was rejected by authentication or authorization.',
+    remedy:
+      'Read `reason` and `address`. If the client is legitimate, correct its credentials or grant the permission.'
+  },
+  LMQ7002: {
+    level: 'error',
+    summary: 'A broker in a broker container exited unexpectedly.',
+    remedy: "Read that broker's log for the reason, then add it to the container again."
+  },
+  LMQ7003: {
+    level: 'warn',
+    summary: "The gateway's configuration file contains keys that have no effect.",
+    remedy: 'Check the listed `keys` for typos, or remove them.'
+  },
+  LMQ7004: {
+    level: 'warn',
+    summary: 'A stopping broker could not read its StatefulSet, so it stays a member of its group.',
+    remedy:
+      "Check the service account's permissions and the Kubernetes API. After a scale-down the leader removes the member."
+  },
+  LMQ7005: {
+    level: 'warn',
+    summary: 'The leader could not label its pod or remove a member whose pod was deleted.',
+    remedy:
+      "It retries every second. If this persists, read `reason` and check the service account's permissions."
+  },
+  LMQ7006: {
+    level: 'error',
+    summary: 'The graceful stop failed, and the process exits.',
+    remedy:
+      'Read `reason`. Acknowledged data is not affected; the next start recovers as after a crash.'
+  },
+  LMQ7007: {
+    level: 'error',
+    summary: 'An uncaught exception ends the process.',
+    remedy:
+      "This is a bug: report it with the stack trace. A broker's supervisor restarts the broker."
+  },
+  LMQ7008: {
+    level: 'error',
+    summary: 'The server could not start.',
+    remedy: 'Fix the cause given in `reason`, then start it again.'
+  },
+  LMQ7009: {
+    level: 'warn',
+    summary: '`metricsExporterType` selects an unsupported exporter, so no metrics are exported.',
+    remedy: 'Set it to PROM or DISABLE.'
+  },
+  LMQ7010: {
+    level: 'error',
+    summary: 'The metrics port could not be opened; the broker runs without metrics.',
+    remedy:
+      'Free the port, or change `metricsPromExporterPort` or `metricsPromExporterHost`, and restart the broker.'
+  },
+  LMQ7011: {
+    level: 'warn',
+    summary: 'The supervisor restarted the broker after a crash.',
+    remedy:
+      'Check `lastEnd` and the preceding log lines. SIGKILL often means that the machine or container ran out of memory.'
+  },
+  LMQ7012: {
+    level: 'warn',
+    summary: "The broker container's configuration contains an unknown key.",
+    remedy: 'Check it for a typo, or remove it.'
+  },
+  LMQ7013: {
+    level: 'warn',
+    summary: 'The HTTP port for load balancer probes could not be opened.',
+    remedy: 'Free the port or change `httpPort`, and restart the broker.'
+  },
+  LMQ7014: {
+    level: 'warn',
+    summary: "The proxy's configuration file contains keys that have no effect.",
+    remedy: 'Check the listed `keys` for typos, or remove them.'
+  },
+  LMQ7015: {
+    level: 'warn',
+    summary:
+      'The proxy uses a self-signed test certificate although a key or certificate is configured.',
+    remedy: 'Set `tlsTestModeEnable` to false.'
+  },
+  LMQ7016: {
+    level: 'warn',
+    summary: "The name server's configuration contains an unknown key.",
+    remedy: 'Check it for a typo, or remove it.'
+  },
+  LMQ7017: {
+    level: 'warn',
+    summary: "The name server's configuration enables a RocketMQ feature that is not supported.",
+    remedy: 'Remove the key; the message says what applies instead.'
+  },
+  LMQ7018: {
+    level: 'warn',
+    summary: 'A name server setting is out of range, and the nearest valid value is used.',
+    remedy: 'Set a value within the range.'
+  },
+  LMQ7019: {
+    level: 'warn',
+    summary: 'A request tried to change a name server key that cannot be changed over the network.',
+    remedy:
+      'Edit the configuration file and restart the name server. If the request was unexpected, find out who sent it.'
+  },
+  LMQ7020: {
+    level: 'warn',
+    summary: 'A configuration update for the name server contained an unknown key.',
+    remedy: 'Check the key for a typo.'
+  },
+  LMQ7021: {
+    level: 'error',
+    summary: 'Two live brokers with different logs are registered under the same broker name.',
+    remedy:
+      'Stop the one that should not run, or give it another `brokerName`. Until then clients may be routed to either log.'
+  },
+  LMQ7022: {
+    level: 'warn',
+    summary: "A broker's connection to the name server closed without unregistering.",
+    remedy:
+      'No action is needed if the broker restarts or reconnects. Otherwise check the broker and the network.'
+  },
+  LMQ7023: {
+    level: 'warn',
+    summary: 'A broker sent no heartbeat in time and was removed from the routes.',
+    remedy: 'Check whether the broker is down, paused or partitioned from this name server.'
+  },
+  LMQ7024: {
+    level: 'warn',
+    summary:
+      "Some topics of a broker's registration were ignored: their names are too long, or the route table is full.",
+    remedy: 'Delete unused topics. Clients find no route for the ignored ones.'
+  },
+  LMQ7025: {
+    level: 'warn',
+    summary: 'An empty broker was rejected because its broker name belongs to another log.',
+    remedy: 'Give it another `brokerName`, or add it to the existing group.'
+  },
+  LMQ7026: {
+    level: 'warn',
+    summary: "A broker's registration was rejected.",
+    remedy:
+      "Read `note`. A stale leader corrects itself; otherwise check the broker's name, id and address."
+  },
+  LMQ7027: {
+    level: 'warn',
+    summary: 'An empty broker took over a broker name that belonged to another log.',
+    remedy: "If that was not intended, stop it: it hides the other log's messages from clients."
+  },
+  LMQ7028: {
+    level: 'warn',
+    summary: 'Log lines were dropped because they exceeded the rate limit.',
+    remedy: 'Find the message that repeats in the preceding lines and fix its cause.'
+  },
+  LMQ7029: {
+    level: 'warn',
+    summary: 'A connection was rejected because its address has reached the connection limit.',
+    remedy:
+      'Check that client for leaked connections. For a NAT or load balancer, raise LEDGERMQ_CONNECTIONS_PER_ADDRESS or list it in LEDGERMQ_UNLIMITED_ADDRESSES.'
+  },
+  LMQ7030: {
+    level: 'warn',
+    summary: 'A log file cannot be written; lines are buffered and retried.',
+    remedy: 'Check the free space and permissions of the log directory (LEDGERMQ_LOG_DIR).'
+  },
+  LMQ7031: {
+    level: 'warn',
+    summary: 'Log lines were dropped because the log file or console was too slow or failing.',
+    remedy: 'Check the log disk, or the process that reads the standard output.'
+  },
+  LMQ7032: {
+    level: 'warn',
+    summary: 'A scrape of the metrics failed.',
+    remedy: 'No action is needed unless it repeats; then read `reason`.'
+  },
+  LMQ7033: {
+    level: 'error',
+    summary: 'The TLS key or certificate cannot be used, so TLS connections fail.',
+    remedy: 'Repair the named file. It is read again without a restart.'
+  },
+  LMQ7034: {
+    level: 'error',
+    summary: 'Changed TLS files cannot be used; the previous certificate stays in use.',
+    remedy:
+      'No action is needed while files are being replaced. Otherwise repair them before the next restart.'
+  }
+}
