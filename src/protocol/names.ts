@@ -7,11 +7,11 @@ export const GROUP_CHARACTERS_MAX = 255
 
 export const RETRY_PREFIX = '%RETRY%'
 export const DLQ_PREFIX = '%DLQ%'
-/** Begins the names of light queues (`MixAll.LMQ_PREFIX`). */
+/** Prefix of the names of light message queues (`MixAll.LMQ_PREFIX`). */
 const LIGHT_PREFIX = '%LMQ%'
 const HANDOVER_PREFIX = '%HANDOVER%'
 /**
- * Ends the names of RocketMQ's brokers whose place a group has taken (`mqadmin raftPromote`), so
+ * Suffix for the names of RocketMQ brokers that a group has replaced (`mqadmin raftPromote`), so
  * that no client finds them.
  */
 export const REPLACED_SUFFIX = '-replaced'
@@ -85,7 +85,7 @@ export function isGroupTopic(topic: string): boolean {
   return topic.startsWith(RETRY_PREFIX) || topic.startsWith(DLQ_PREFIX)
 }
 
-/** Group with which tools and consoles look at messages. */
+/** The group that tools and consoles use to inspect messages. */
 export const TOOLS_GROUP = 'TOOLS_CONSUMER'
 /** Group with which a migration copies queues. Every RocketMQ broker has it. */
 export const COPYING_GROUP = 'CID_RMQ_SYS_TRANS'
@@ -103,7 +103,7 @@ export const BUILT_IN_GROUPS: readonly string[] = [
 ]
 
 export const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_'
-/** Group of all gateways for other protocols, whose pulls are for many clients. */
+/** The group shared by all gateways for other protocols, whose pulls serve many clients. */
 export const GATEWAY_GROUP = `${SYSTEM_GROUP_PREFIX}GATEWAY`
 /** Groups of RocketMQ's tools and services. No setting excludes them. */
 const systemGroups: ReadonlySet<string> = new Set([
@@ -130,7 +130,7 @@ export function groupProblem(group: string): NameProblem | null {
   return problem(group, GROUP_CHARACTERS_MAX)
 }
 
-/** Returns RocketMQ's words for an invalid topic name. */
+/** Returns RocketMQ's error text for an invalid topic name. */
 export function topicProblemText(kind: NameProblem): string {
   if (kind === 'blank') return 'The specified topic is blank.'
   if (kind === 'tooLong') return 'The specified topic is longer than topic max length.'
@@ -149,8 +149,8 @@ export function retryTopic(group: string): string {
 
 /**
  * Returns the name under which a concurrent consumer of LedgerMQ's client locks its queues. Under
- * the group's own name, RocketMQ's brokers would take the group for an orderly one and make copies
- * of failed messages dead letters (`SendMessageProcessor.handleRetryAndDLQ`).
+ * the group's own name, RocketMQ's brokers would treat the group as orderly and dead-letter the
+ * copies of failed messages (`SendMessageProcessor.handleRetryAndDLQ`).
  */
 export function handoverName(group: string): string {
   return HANDOVER_PREFIX + group
@@ -170,7 +170,10 @@ export function replyTopic(cluster: string): string {
   return `${cluster}_${REPLY_TOPIC_POSTFIX}`
 }
 
-/** Returns whether the name is that of a light queue: positions in the log, without a topic. */
+/**
+ * Returns whether the name is that of a light message queue (LMQ): a list of log positions without
+ * a topic.
+ */
 export function isLightQueue(name: string): boolean {
   return name.startsWith(LIGHT_PREFIX)
 }
@@ -186,7 +189,7 @@ export function isLightQueueAt(bytes: Uint8Array, start: number, end: number): b
 const LITE_TOPIC_LENGTH_MAX = 64
 const HYPHEN = 0x2d
 const UNDERSCORE = 0x5f
-/** Bit that makes an ASCII letter a small one. */
+/** The bit that makes an ASCII letter lower case. */
 const LOWER_CASE = 0x20
 const LITE_TOPIC = /^[\w-]{1,64}$/
 
@@ -207,12 +210,12 @@ export function isLiteTopicNameAt(bytes: Uint8Array, start: number, end: number)
   return true
 }
 
-/** Returns the light queue of a lite topic (`LiteUtil.toLmqName` of 5.5). */
+/** Returns the light message queue of a lite topic (`LiteUtil.toLmqName` of 5.5). */
 export function lightQueueOf(parent: string, liteTopic: string): string {
   return `${LIGHT_PREFIX}$${parent}$${liteTopic}`
 }
 
-/** Returns the lite topic that has this light queue; null if it belongs to none. */
+/** Returns the lite topic that owns this light message queue, or null if there is none. */
 export function liteTopicOf(name: string): { parent: string; liteTopic: string } | null {
   const start = LIGHT_PREFIX.length + 1
   const end = name.lastIndexOf('$')

@@ -1,4 +1,4 @@
-/** Most wrong, missing or extra letters of a typing error. */
+/** Maximum edit distance of a typo. */
 const EDITS_MAX = 2
 /** Shortest name to compare: two letters are half of a shorter one. */
 const LENGTH_MIN = 6

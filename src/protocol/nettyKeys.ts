@@ -5,12 +5,12 @@ import { intKey, type Keys, keysNotHonoured, keysWithoutEffect, stringKey } from
  * files of brokers and name servers too.
  */
 export const nettyKeys = {
-  listenPort: intKey(10_911, 'start', 'Port for clients; 0 takes a free one.', 0, 65_535),
+  listenPort: intKey(10_911, 'start', 'Port for clients; 0 picks a free one.', 0, 65_535),
   bindAddress: stringKey('0.0.0.0', 'start', 'Address on which the port is opened.'),
   serverChannelMaxIdleTimeSeconds: intKey(
     120,
     'now',
-    'A silent connection is closed after this, s.',
+    'An idle connection is closed after this time, s.',
     1
   ),
   ...keysNotHonoured('Set -Dtls.enable=true in JAVA_OPT_EXT.', { useTLS: false }),
@@ -23,7 +23,7 @@ export const nettyKeys = {
     useEpollNativeSelector: false,
     serverNettyWorkerGroupEnable: true
   }),
-  ...keysWithoutEffect('Buffers are Node.js’.', {
+  ...keysWithoutEffect('Node.js manages the buffers.', {
     serverSocketBacklog: 1_024,
     serverSocketSndBufSize: 0,
     serverSocketRcvBufSize: 0,
@@ -35,7 +35,7 @@ export const nettyKeys = {
     enableShutdownGracefully: false
   }),
   ...keysWithoutEffect('See shutdownGraceSeconds.', { shutdownWaitTimeSeconds: 30 }),
-  ...keysWithoutEffect('Of the original’s outgoing connections.', {
+  ...keysWithoutEffect('Applies to RocketMQ’s outgoing connections only.', {
     channelNotActiveInterval: 60_000,
     clientAsyncSemaphoreValue: 65_535,
     clientOnewaySemaphoreValue: 65_535,

@@ -7,9 +7,9 @@ export interface DeclaredOption {
 }
 
 /**
- * Replaces the names of options in a command line by their long names. RocketMQ's parser
- * (`commons-cli`) also takes long names after one dash, their beginnings if no other name begins
- * alike, and `=` before any value. Other words, such as `-tTopic`, stay as they are.
+ * Replaces the option names in a command line with their long names. RocketMQ's parser
+ * (`commons-cli`) also accepts long names after one dash, unambiguous prefixes, and `=` before any
+ * value. Other arguments, such as `-tTopic`, are unchanged.
  */
 export function withLongNames(
   words: readonly string[],

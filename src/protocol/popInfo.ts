@@ -1,7 +1,7 @@
 /**
- * Texts of POP (`ExtraInfoUtil`): an answer describes its messages, and from that a client creates
- * the handle of each message, which it returns with the acknowledgement. Records are joined by `;`,
- * fields by one blank.
+ * POP's text formats (`ExtraInfoUtil`). A response describes its messages, and from that a client
+ * builds each message's receipt handle, which it returns with the acknowledgement. Records are
+ * joined by `;`, fields by one space.
  */
 import { ProtocolError } from './errors.ts'
 import { RETRY_PREFIX } from './names.ts'
@@ -29,7 +29,7 @@ export function popRetryTopics(topic: string, group: string): readonly [v1: stri
   return [popRetryTopic(topic, group, false), popRetryTopic(topic, group, true)]
 }
 
-/** Returns the topic whose retries a group pops from `topic`; else `topic` itself. */
+/** Returns the original topic if `topic` is a group's POP retry topic, otherwise `topic` itself. */
 export function poppedTopicOf(topic: string, group: string): string {
   const prefix = popRetryTopics('', group).find(each => topic.startsWith(each))
   return prefix === undefined ? topic : topic.slice(prefix.length)
@@ -51,7 +51,7 @@ export function markedTopic(topic: string, group: string, mark: string): string 
   )
 }
 
-/** Handle of a message in flight, property POP_CK. */
+/** Receipt handle of a message in flight, property POP_CK. */
 export interface PopHandle {
   /** First queue offset of the pop; identifies its checkpoint together with the pop time. */
   startOffset: number

@@ -75,7 +75,7 @@ export function decodeProperties(
   const properties = new Map<string, string>()
   if (start === end) return properties
   const text = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString('utf8')
-  // Without `split`, no list and no text for each pair is made.
+  // Avoiding `split` saves an array and a string for each pair.
   for (let at = 0, nameEnd = -1; at < text.length; ) {
     const found = text.indexOf('\u0002', at)
     const pairEnd = found < 0 ? text.length : found
@@ -153,7 +153,7 @@ export class PropertyFinder {
     this.#ranges = names.flatMap(() => [0, 0])
   }
 
-  /** Reads encoded properties by the rules of `decodeProperties`, and forgets the last ones. */
+  /** Scans encoded properties by the rules of `decodeProperties`, replacing the previous result. */
   scan(bytes: Buffer, start: number, end: number): void {
     const ranges = this.#ranges
     this.#bytes = bytes
@@ -184,10 +184,13 @@ export class PropertyFinder {
     return -1
   }
 
-  /** Returns a value; undefined if it is missing. Throws a RangeError for a name not looked for. */
+  /**
+   * Returns a value, or undefined if it is missing. Throws a RangeError for a name that was not
+   * registered.
+   */
   get(name: string): string | undefined {
     const place = this.#names.indexOf(name)
-    if (place < 0) throw new RangeError(`the property ${name} is not looked for`)
+    if (place < 0) throw new RangeError(`the property ${name} is not registered`)
     const start = this.#ranges[2 * place]!
     const end = this.#ranges[2 * place + 1]!
     if (start === end) return undefined

@@ -1,7 +1,7 @@
 import { type RemotingCommand, response } from './command.ts'
 import { ResponseCode } from './responseCodes.ts'
 
-/** Returns the answer that makes a client pull again from the same offset at once. */
+/** Returns the response that makes a client immediately pull again from the same offset. */
 export function pullAgain({ opaque, extFields }: RemotingCommand): RemotingCommand {
   const offset = extFields?.['queueOffset'] ?? '0'
   const fields = {

@@ -4,47 +4,50 @@
  * only.
  */
 export const RaftRequestCode = {
-  /** Status of the asked node. Answer: RaftStatusBody. */
+  /** Status of the queried node. Response: RaftStatusBody. */
   RAFT_STATUS: 710_001,
   /**
    * Fields: `op` (add, remove, update), `id`, `raftAddr` and `priority` (unchanged if omitted).
-   * Leader only. Answer: RaftAnswerBody.
+   * Leader only. Response: RaftResponseBody.
    */
   RAFT_CHANGE_MEMBER: 710_002,
-  /** Field: `id`; the best follower if empty or omitted. Leader only. Answer: RaftAnswerBody. */
+  /**
+   * Field: `id`; the best follower if empty or omitted. Leader only. Response: RaftResponseBody.
+   */
   RAFT_TRANSFER_LEADER: 710_003,
   /**
-   * Field: `ids`, voters that are gone for good, separated by commas. Holds for the asked node.
-   * Answer: RaftAnswerBody.
+   * Field: `ids`, the permanently lost voters, separated by commas. Applies to the receiving node.
+   * Response: RaftResponseBody.
    */
   RAFT_FORCE_RECOVER: 710_004,
   /**
-   * Makes a snapshot of the asked node for a backup. The answer's body is the snapshot's manifest
-   * (src/raft/log/manifest.ts); none of its messages was stored after `storeTime`, ms since 1970.
+   * Takes a snapshot of the receiving node for a backup. The response's body is the snapshot's
+   * manifest (src/raft/log/manifest.ts); none of its messages was stored after `storeTime`, ms
+   * since 1970.
    */
   RAFT_MAKE_BACKUP: 710_006,
   /**
-   * Fields: `snapshotId`, `name` of a file in the manifest, `offset`, `length`. The answer's body
-   * has 1 MiB at most.
+   * Fields: `snapshotId`, `name` of a file in the manifest, `offset`, `length`. The response's body
+   * is at most 1 MiB.
    */
   RAFT_READ_BACKUP: 710_007,
   /** Reports a complete backup. Field: `storeTime` of RAFT_MAKE_BACKUP. Forwarded to the leader. */
   RAFT_BACKUP_DONE: 710_008,
   /**
-   * Puts the group in the place of the RocketMQ master that it copies. Answered at once: ask again
-   * while the rejection is `running`. To the leader. Answer: RaftAnswerBody.
+   * Makes the group replace the RocketMQ master that it replicates. The response is immediate: poll
+   * while the rejection is `running`. Leader only. Response: RaftResponseBody.
    */
   RAFT_TAKE_OVER: 710_010,
-  /** The asked broker's part in takeovers between sites. Answer: SiteStatusBody. */
+  /** The queried broker's role in failovers between sites. Response: SiteStatusBody. */
   SITE_STATUS: 710_011,
   /**
-   * Makes the asked slave, which has no leader, a group of its own. Answered when that has begun;
-   * the broker then restarts. Answer: RaftAnswerBody.
+   * Turns the receiving slave, which has no leader, into a group of its own. The response is sent
+   * when that has begun; the broker then restarts. Response: RaftResponseBody.
    */
   SITE_TAKE_OVER: 710_012
 } as const
 
-/** Priority of a learner that never becomes a voter, as the slaves of a master. */
+/** Priority of a learner that never becomes a voter, like the slaves of a master. */
 export const SLAVE_PRIORITY = -1
 
 /** Returns whether a member is a learner that never becomes a voter. */
@@ -57,7 +60,7 @@ export function isSlaveId(id: string): boolean {
   return /^s\d+$/.test(id)
 }
 
-/** Rejections of membership changes that resolve themselves within moments: ask again. */
+/** Transient rejections of membership changes, which the caller should retry. */
 export const PASSING_REFUSALS: readonly string[] = [
   'notLeader',
   'notReady',

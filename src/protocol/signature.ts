@@ -59,7 +59,10 @@ export function isSignedWith(secretKey: string, request: RemotingCommand): boole
   return fits(null) || (UNIQUE_KEY_QUERY in fields && fits(UNIQUE_KEY_QUERY))
 }
 
-/** Whether a string's hexadecimal signature was made with this secret key, as gRPC clients do. */
+/**
+ * Whether a string's hexadecimal signature, as gRPC clients send it, was created with this secret
+ * key.
+ */
 export function isTextSignedWith(secretKey: string, text: string, signature: string): boolean {
   const expected = createHmac('sha1', secretKey).update(text, 'utf8').digest()
   return isSame(Buffer.from(signature, 'hex'), expected)

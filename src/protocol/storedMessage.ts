@@ -48,7 +48,7 @@ export interface StoredMessage {
   storeHost: Host
   reconsumeTimes: number
   preparedTransactionOffset: number
-  /** View of the body as stored, compressed if sysFlag says so. */
+  /** View of the body as stored, which is compressed if sysFlag indicates it. */
   body: Buffer
   topic: string
   properties: Map<string, string>
@@ -88,8 +88,8 @@ export function decodeStoredMessage(bytes: Buffer, at = 0, end = bytes.length): 
 }
 
 /**
- * Decodes all messages of an answer to a pull, query or view. Throws ProtocolError LMQ_BAD_BODY if
- * anything else is between or behind them.
+ * Decodes all messages in the response to a pull, query or view. Throws ProtocolError LMQ_BAD_BODY
+ * if anything else is between or after them.
  */
 export function decodeStoredMessages(bytes: Buffer): StoredMessage[] {
   const messages: StoredMessage[] = []

@@ -1,4 +1,4 @@
-/** Changes made by committed entries, as the broker is told after each apply. */
+/** The changes made by committed entries, as reported to the broker after each apply. */
 
 import type { LightArrival } from './light/lightChanges.ts'
 import type { Arrival } from './queues/arrival.ts'
@@ -18,7 +18,7 @@ export interface InheritedMessage {
 
 export interface TablesChange {
   topics: boolean
-  /** Names of deleted topics. One may have been created again since. */
+  /** Names of deleted topics. Some may have been recreated since. */
   deletedTopics: string[]
   /** Names of changed topics that are static. */
   staticTopics: string[]
@@ -30,20 +30,20 @@ export interface TablesChange {
 
 /** One value for each apply that changed any of it; valid during the call only. */
 export interface Applied extends TableChanges {
-  /** Queues that got messages. */
+  /** Queues that received messages. */
   readonly arrivals: readonly Arrival[]
-  /** Light queues that got messages: one for each message. */
+  /** Light message queues that received messages, one item per message. */
   readonly lightArrivals: readonly LightArrival[]
   readonly tables: Readonly<TablesChange>
-  /** Earliest due time of the new timed messages; infinite if there are none. */
+  /** Earliest due time of the new timer messages; infinite if there are none. */
   readonly earliestTimerMs: number
   /**
-   * While this node takes over the leadership: messages its predecessor may not have answered for.
+   * While this node becomes the leader: messages that its predecessor may not have acknowledged.
    */
   readonly inherited: readonly InheritedMessage[]
 }
 
-/** Collects them during an apply. */
+/** Collects the changes during an apply. */
 export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
   arrivals: readonly Arrival[] = []
   readonly lightArrivals: LightArrival[] = []

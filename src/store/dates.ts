@@ -1,10 +1,10 @@
 /**
- * Pace of store times while they are ahead of the time of day. Durations that count from a store
- * time, such as delay levels, are then off by a tenth at most.
+ * Rate at which store times advance while they are ahead of the wall clock. Durations that count
+ * from a store time, such as delay levels, are then off by at most a tenth.
  */
 const PACE = 0.9
 
-/** Smaller leads of the store time are no sign of a wrong clock, ms. */
+/** A smaller lead of the store time does not indicate a wrong clock, ms. */
 const WRONG_MS = 60_000
 
 /** Times of the last applied message. */
@@ -21,16 +21,16 @@ interface Clocks {
 }
 
 /**
- * The group's times of day, ms since 1970. Store times follow the time of day but never go back:
- * after most clocks were set back, they continue from the last store time until the time of day has
- * caught up.
+ * The group's wall-clock times, ms since 1970. Store times follow the wall clock but never
+ * decrease: after most clocks were set back, they continue from the last store time until the wall
+ * clock has caught up.
  */
 export class Dates {
   readonly #node: () => Clocks
   readonly #applied: { readonly stored: StoredAt }
   /** Times of the last message that this leader wrote or found. */
   #last: StoredAt = { storeMs: 0, logMs: 0 }
-  /** Clocks when the present correction was noticed; null if there is none. */
+  /** The clocks when the current correction was detected; null if there is none. */
   #noticed: { wallMs: number; logMs: number; aheadMs: number } | null = null
 
   constructor(node: () => Clocks, applied: { readonly stored: StoredAt }) {
@@ -38,10 +38,7 @@ export class Dates {
     this.#applied = applied
   }
 
-  /**
-   * Returns the time of day by the median of the members' wall clocks. It steps in both directions
-   * when they do.
-   */
+  /** Returns the median of the members' wall clocks. It steps in both directions when they do. */
   wallMs(): number {
     return this.#node().wallMs()
   }
@@ -53,7 +50,8 @@ export class Dates {
 
   /**
    * Returns how far store times are ahead because the clocks were set back by more than a minute,
-   * and the time of day and log time at which this was noticed; null if they are not. Leader only.
+   * with the wall-clock time and log time at which this was detected. Returns null if they are not
+   * ahead. Leader only.
    */
   correction(): { wallMs: number; logMs: number; aheadMs: number } | null {
     const wallMs = this.wallMs()
@@ -65,7 +63,10 @@ export class Dates {
     return this.#noticed
   }
 
-  /** Returns a store time that no message exceeds which this node has applied, as any member. */
+  /**
+   * Returns an upper bound for the store times of all messages that this node has applied, in any
+   * role.
+   */
   reachedMs(): number {
     return Math.max(this.storeMs(), Math.ceil(this.#applied.stored.storeMs))
   }
@@ -74,8 +75,9 @@ export class Dates {
   begin(): void {
     const { stored } = this.#applied
     const wallMs = this.wallMs()
-    // After a start of the whole group, the log's time may have gone ahead by two minutes within a
-    // second (`EntryClock`). Store times must not follow it unless the time of day is behind them.
+    // After the whole group has restarted, the log time may have jumped ahead by two minutes within
+    // a second (`EntryClock`). Store times must not follow it unless the wall clock lags behind
+    // them.
     const isBehind = wallMs <= stored.storeMs
     this.#last = isBehind ? stored : { storeMs: wallMs, logMs: this.#node().timeMs() }
   }

@@ -1,7 +1,7 @@
 /**
- * The feature level of a group, as Kafka's `metadata.version`: the highest level that its log has
- * used. It rises when a feature is first used and never falls, so a group that uses nothing new can
- * go back to an older version (docs/operating/upgrades.md).
+ * The feature level of a group, like Kafka's `metadata.version`: the highest level that its log has
+ * used. It increases when a feature is first used and never decreases, so a group that uses nothing
+ * new can be downgraded (docs/operating/upgrades.md).
  */
 
 import type { Logger } from '../platform/index.ts'
@@ -15,7 +15,7 @@ import { TEXT_VALUES, ValueMap } from './values/valueMap.ts'
 const RAISED = new ValueMap('featureLevel', TEXT_VALUES)
 
 interface Level {
-  /** What the level brings: the names that `require` takes, and their descriptions. */
+  /** The level's features: the names that `require` accepts, and their descriptions. */
   readonly features: Readonly<Record<string, string>>
   /** A member whose version supports the level announces this bit. */
   readonly capability: number
@@ -51,7 +51,7 @@ const LEVELS = [
 ] as const satisfies readonly Level[]
 
 type KeysOf<T> = T extends unknown ? keyof T : never
-/** A feature that older members cannot follow. */
+/** A feature that older members do not support. */
 export type GatedFeature = KeysOf<(typeof LEVELS)[number]['features']>
 
 /** The highest level that this version supports. */
@@ -76,7 +76,7 @@ export interface FeatureLevelHost {
   execute(command: Command): Promise<CommandResult>
 }
 
-/** The gate that a feature passes before it writes anything that older members cannot follow. */
+/** The gate that a feature passes before it writes anything that older members cannot apply. */
 export class FeatureLevel {
   readonly #host: FeatureLevelHost
   readonly #raising = new Map<number, Promise<void>>()
@@ -92,7 +92,10 @@ export class FeatureLevel {
     return Math.max(implied, ...Array.from(RAISED.keys(tables), Number))
   }
 
-  /** The highest level that all members support, as far as this one has heard from them. */
+  /**
+   * The highest level that all members support, as far as this member has been in contact with
+   * them.
+   */
   get supported(): number {
     const peers = this.#host.peers()
     const lacking = LEVELS.findIndex(level => outdated(peers, level, true).length > 0)
@@ -106,16 +109,17 @@ export class FeatureLevel {
   }
 
   /**
-   * Returns the ids of the members that do not support the feature. A member that this one has not
-   * heard from counts only if `trustsUnknown` is false: a dead member must not block a feature.
+   * Returns the ids of the members that do not support the feature. A member whose version is
+   * unknown counts only if `trustsUnknown` is false, because a dead member must not block a
+   * feature.
    */
   outdatedMembers(feature: GatedFeature, trustsUnknown = true): string[] {
     return outdated(this.#host.peers(), levelOf(feature), trustsUnknown)
   }
 
   /**
-   * Resolves when the log has the feature's level, and raises it if necessary. Leader only. Rejects
-   * with `UpgradeRequiredError` if a member does not support it, else as `Store.execute`.
+   * Resolves when the log has the feature's level, raising it if necessary. Leader only. Rejects
+   * with `UpgradeRequiredError` if a member does not support it, otherwise like `Store.execute`.
    */
   async require(feature: GatedFeature): Promise<void> {
     if (this.has(feature)) return

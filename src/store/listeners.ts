@@ -3,12 +3,12 @@ import type { RaftStatus } from '../raft/index.ts'
 import type { Applied } from './applied.ts'
 
 /**
- * Listeners of one kind of event. One that throws is logged: an error during an apply would stop
- * the log.
+ * The listeners of one kind of event. If one throws, the error is only logged, because an error
+ * during an apply would halt the log.
  */
 export class Listeners<T> {
   readonly #logger: Logger
-  /** Replaced, never changed: a listener may be removed during an event. */
+  /** Copied on write, because a listener may be removed during an event. */
   #all: readonly ((value: T) => void)[] = []
 
   constructor(logger: Logger) {
@@ -28,7 +28,7 @@ export class Listeners<T> {
       try {
         listener(value)
       } catch (error) {
-        this.#logger.error('A listener of the store failed', { error })
+        this.#logger.error('LMQ2016: A store event listener failed', { error })
       }
     }
   }

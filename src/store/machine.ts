@@ -1,7 +1,7 @@
 /**
- * Applies committed entries to consume queues, key index and tables, identically on every replica.
- * Each kind of state skips the entries that its checkpoint contains, so a replay from any earlier
- * entry gives the same state.
+ * The state machine. Applies committed entries to consume queues, key index and tables, identically
+ * on every replica. Each kind of state skips the entries that its checkpoint contains, so a replay
+ * from any earlier entry produces the same state.
  */
 
 import { isLightQueueAt, NO_GAPS } from '../protocol/index.ts'
@@ -41,7 +41,7 @@ export interface RestoredIndexes {
   queues: number
   keys: number
   /**
-   * Queues and key index are being built from the log's beginning, under tables that came with a
+   * Whether queues and key index are being built from the start of the log, with tables from a
    * snapshot.
    */
   isRebuilding: boolean
@@ -83,8 +83,8 @@ export class Machine {
   appliedPosition: number
   #term = 0
   /**
-   * Entries of earlier terms behind this index are committed by a leader that did not write them:
-   * their senders have not been answered.
+   * Entries of earlier terms after this index are committed by a leader that did not write them, so
+   * their senders have received no response.
    */
   #inheritsBehind = Number.POSITIVE_INFINITY
   #ends: readonly QueueEnd[]
@@ -92,9 +92,12 @@ export class Machine {
   #changes = new CollectedChanges()
   #own: (MessageBatch | CommandBatch)[] = []
   #ownResults: (readonly CommandResult[])[] = []
-  /** Light queues that this node found when it appended the entry, in the order of its messages. */
+  /**
+   * The light message queues that this node looked up when it appended the entry, in the order of
+   * its messages.
+   */
   #lightQueues = NO_QUEUES
-  /** Number of them that have their message. */
+  /** Number of them that have received their message. */
   #lightTaken = 0
 
   constructor(host: MachineHost, restored: RestoredIndexes, appliedPosition: number) {
@@ -129,7 +132,8 @@ export class Machine {
   }
 
   /**
-   * All members note what a leader left unanswered: any of them may lead when it is sent again.
+   * All members track the sends that a leader left pending, because any of them may be the leader
+   * when a send is retried.
    */
   roleChanged({ term, commitIndex }: RaftStatus): void {
     if (term <= this.#term) return
@@ -140,8 +144,8 @@ export class Machine {
   }
 
   /**
-   * Applies entries in order. Throws if the log contradicts the state: the node stops rather than
-   * diverge.
+   * Applies entries in order. Throws if the log contradicts the state, so that the node halts
+   * rather than diverges.
    */
   apply(entries: readonly Entry[]): void {
     for (let i = 0; i < entries.length; i++) this.#applyEntry(entries[i]!)
@@ -188,7 +192,7 @@ export class Machine {
     const message = this.#message
     const bytes = entry.bytes
     const { tables } = this.#host
-    // The tables are never behind the queues: an entry that is new to the tables is new to the
+    // The tables never lag behind the queues: an entry that is new to the tables is new to the
     // queues too.
     const fresh = entry.index > this.#restored.tables
     const intoQueues = entry.index > this.#restored.queues
@@ -200,7 +204,7 @@ export class Machine {
       if (wrong !== null) throw new Error(`entry ${entry.index}, byte ${at}: no message: ${wrong}`)
       if (message.physicalOffset !== entry.position + at) {
         throw new Error(
-          `entry ${entry.index}: a message at ${entry.position + at} says it lies at ${message.physicalOffset}`
+          `entry ${entry.index}: a message at ${entry.position + at} has the physical offset ${message.physicalOffset}`
         )
       }
       message.scanProperties()
@@ -230,7 +234,7 @@ export class Machine {
       }
       at += message.size
     }
-    if (at !== end) throw new Error(`entry ${entry.index}: ${end - at} bytes behind its messages`)
+    if (at !== end) throw new Error(`entry ${entry.index}: ${end - at} bytes after its messages`)
     if (fresh) tables.stored = { storeMs: message.storeTimestamp, logMs: entry.timeMs }
     if (intoQueues) {
       counters.putMessages += entry.count
@@ -262,11 +266,11 @@ export class Machine {
     const { gaps } = this.#host.tables
     if (entry.index > this.#restored.tables) this.#recordGap(topic, queueId, maxOffset, offset)
     const known = gaps.of(topic, queueId)
-    // A rebuild also meets messages of deleted topics, whose gaps the tables have forgotten.
+    // A rebuild also encounters messages of deleted topics, whose gaps the tables have removed.
     const mayBeDeleted = this.#rebuilds(entry) && (known !== NO_GAPS || offset > maxOffset)
     if (known.offsetOf(maxOffset) !== offset && !mayBeDeleted) {
       throw new Error(
-        `entry ${entry.index}: queue ${topic}/${queueId} has ${maxOffset} messages, the next says ${offset}`
+        `entry ${entry.index}: queue ${topic}/${queueId} has ${maxOffset} messages, but the next has offset ${offset}`
       )
     }
     queue.skipped = offset - maxOffset
@@ -279,7 +283,7 @@ export class Machine {
     if (offset > end && offset === epochs.floorOf(topic)) gaps.add(topic, queueId, end, offset)
   }
 
-  /** Adds the message to the light queues that it names. */
+  /** Adds the message to the light message queues that it names. */
   #dispatch({ topic }: ConsumeQueue): void {
     if (!feedsLightQueues(topic)) return
     const message = this.#message
@@ -297,7 +301,9 @@ export class Machine {
     }
   }
 
-  /** Adds the message to the light queue whose name is in its bytes from `start` to `end`. */
+  /**
+   * Adds the message to the light message queue whose name is in its bytes from `start` to `end`.
+   */
   #appendLight(start: number, end: number, offset: number, tags: number): void {
     const message = this.#message
     const { light, gaps } = this.#host.tables
@@ -308,7 +314,7 @@ export class Machine {
       queue = light.obtainByBytes(message.bytes, start, end)
     }
     let unit = offset
-    // An empty light queue begins at any offset, without a gap.
+    // An empty light message queue can begin at any offset, without a gap.
     if (offset !== queue.maxOffset && queue.maxOffset > 0) {
       this.#recordGap(queue.name, 0, queue.maxOffset, offset)
       unit = gaps.of(queue.name, 0).unitOf(offset)
@@ -322,7 +328,7 @@ export class Machine {
     return isRebuilding && index <= tables && index > queues
   }
 
-  /** Repeats what commands did to queues. The tables already reflect them. */
+  /** Replays the effects of commands on queues. The tables already reflect them. */
   #rebuildQueues(entry: Entry, start: number, end: number): void {
     for (const command of decodeCommands(entry.bytes, start, end)) this.#changeQueues(command)
   }
@@ -355,7 +361,7 @@ export class Machine {
     }
   }
 
-  /** Marks the queue's record to be written again. */
+  /** Marks the queue's record as dirty. */
   noteChanged(queue: ConsumeQueue): void {
     if (queue.changed) return
     queue.changed = true

@@ -63,7 +63,7 @@ export async function openStore(options: StoreOptions): Promise<Store> {
       Object.assign(lasting.pullLimits, pullLimits)
     },
     failed: reason => {
-      logger.error('The store has failed', { reason })
+      logger.error('LMQ2017: The store has failed', { reason })
       options.raft.onFatal?.(reason)
     }
   })
@@ -145,7 +145,7 @@ async function openLocked(
       await state.close()
       throw error
     }
-    logger.error('Derived state discarded; rebuilding it from the log', {
+    logger.error('LMQ2018: Derived state discarded; rebuilding it from the log', {
       directory,
       reason: error.message
     })
@@ -166,12 +166,12 @@ async function openLocked(
 function withSegmentsOf(segmentBytes: number, options: StoreOptions): StoreOptions {
   if (segmentBytes === options.raft.segmentBytes) return options
   options.logger.warn(
-    `mappedFileSizeCommitLog=${options.raft.segmentBytes} is ignored: the log in ${options.directory} was created with ${segmentBytes}`
+    `LMQ2019: mappedFileSizeCommitLog=${options.raft.segmentBytes} is ignored: the log in ${options.directory} was created with ${segmentBytes}`
   )
   return { ...options, raft: { ...options.raft, segmentBytes } }
 }
 
-/** Opens the state database. A damaged one is set aside and rebuilt from the log. */
+/** Opens the state database. A damaged one is quarantined and rebuilt from the log. */
 async function openState(options: StoreOptions): Promise<KeyValueStore> {
   const { platform, logger } = options
   const directory = join(options.directory, 'state')
@@ -181,7 +181,7 @@ async function openState(options: StoreOptions): Promise<KeyValueStore> {
   } catch (error) {
     if (!(error instanceof StateDamagedError)) throw error
     const aside = `${directory}.damaged`
-    logger.error('State database damaged: set aside, rebuilding it from the log', {
+    logger.error('LMQ2020: State database damaged; quarantined it and rebuilding it from the log', {
       directory,
       aside,
       reason: error.message
@@ -194,7 +194,7 @@ async function openState(options: StoreOptions): Promise<KeyValueStore> {
 }
 
 /**
- * Replaces the state by that of an installed snapshot (R-S). Each start repeats this until the
+ * Replaces the state with that of an installed snapshot (R-S). Every start repeats this until the
  * snapshot's log is in place.
  */
 async function installState(

@@ -29,7 +29,7 @@ import type { StoreParts } from './storeParts.ts'
 const STOP_GRACE_MS = 3_000
 
 export interface StoreRuntime {
-  /** Used share of the disk that holds the directory, 0…1. */
+  /** Used fraction of the disk that holds the directory, 0…1. */
   diskRatio: number
   diskFull: boolean
   /** Range of the log, in bytes. */
@@ -48,13 +48,13 @@ export interface StoreRuntime {
   counters: StoreCounters
 }
 
-/** The history as this member sees it. */
+/** The state of tiered storage on this member. */
 export interface HistoryRuntime {
   /** null if this member has no bucket. */
   readonly status: HistoryStatus | null
-  /** Bytes of the history that this member's queues and key index still lack. */
+  /** Bytes in tiered storage that this member's queues and key index do not cover yet. */
   readonly unindexedBytes: number
-  /** Reason why the leader cannot make room on the disks; null if it can, or need not. */
+  /** The reason why the leader cannot free disk space; null if it can, or does not need to. */
   readonly obstacle: string | null
 }
 
@@ -105,7 +105,7 @@ export class OpenedStore implements StateMachine {
         light: tables.light,
         counters,
         dates: this.dates,
-        waiterFailed: error => logger.error('A send could not be answered', { error }),
+        waiterFailed: error => logger.error('LMQ2021: Could not respond to a send', { error }),
         wake: enough => this.node.wake(enough),
         leaderId,
         gate: parts.gate,
@@ -269,8 +269,8 @@ export class OpenedStore implements StateMachine {
   }
 
   /**
-   * Begins the epoch, whose command raises the feature level by itself. It would stop older members
-   * and so might cost the quorum: with any of them, it is left to a later term.
+   * Begins the epoch, whose command implicitly raises the feature level. It would halt older
+   * members and might cost the quorum, so while there are any, it is deferred to a later term.
    */
   #beginEpoch(term: number): void {
     if (term === this.#termWithoutEpoch) return
@@ -279,7 +279,7 @@ export class OpenedStore implements StateMachine {
     else {
       this.#termWithoutEpoch = term
       this.#parts.logger.error(
-        'The log may have lost acknowledged messages, but older members cannot follow a new epoch: consumers that were ahead may skip new messages',
+        'LMQ2022: The log may have lost acknowledged messages, but older members do not support a new epoch: consumers that were ahead may skip new messages',
         { upgrade }
       )
     }
@@ -289,7 +289,7 @@ export class OpenedStore implements StateMachine {
     const epoch = nextEpoch(this.dates.wallMs(), this.queues.highestOffset())
     if (!this.tables.epochs.isDue) return epoch
     this.#parts.logger.warn(
-      'The log may have lost acknowledged messages: a new epoch begins, and queue offsets leap ahead so that no consumer skips a new message',
+      'LMQ2023: The log may have lost acknowledged messages: a new epoch begins, and queue offsets jump ahead so that no consumer skips a new message',
       { firstOffset: epoch.firstOffset }
     )
     return epoch
@@ -297,7 +297,7 @@ export class OpenedStore implements StateMachine {
 
   mustWait(): boolean {
     const { index } = this.#parts
-    // No checkpoint takes changes of the tables during a replay.
+    // During a replay, no checkpoint captures changes of the tables.
     if (!this.#machine.isReplaying) return this.tables.compacted.isFarBehind
     return this.#checkpoints.isBehind || index?.isBehind === true
   }
@@ -399,9 +399,12 @@ export class OpenedStore implements StateMachine {
         checkpoint && this.#started && this.node.durableIndex >= this.#machine.appliedIndex
       await this.#checkpoints.stop(durable && (await index?.tryFlush()) !== false)
     } catch (error) {
-      logger.error('The last checkpoint failed; the next start will apply more of the log', {
-        error
-      })
+      logger.error(
+        'LMQ2024: The final checkpoint failed; the next start will replay more of the log',
+        {
+          error
+        }
+      )
     }
     await historyStopped
     await index?.close()

@@ -21,15 +21,16 @@ export interface MessageInput {
   /** Encoded properties, at most 32 767 bytes. */
   properties: Uint8Array
   /**
-   * Place of the value of INNER_MULTI_DISPATCH in `properties` if it names light queues, -1 or
-   * undefined if not. The store adds the message's offsets there to the properties.
+   * Position of the value of INNER_MULTI_DISPATCH in `properties` if it names light message queues,
+   * otherwise -1 or undefined. The store adds the message's offsets in those queues to the
+   * properties.
    */
   lightAt?: number | undefined
   /** The stored message of which this is a copy. The store ignores it. */
   original?: Uint8Array | undefined
 }
 
-/** Messages of another log, as the body of an entry behind room for its header. */
+/** Messages from another log, laid out as an entry's body with space for the header before it. */
 export interface Copies {
   readonly bytes: Buffer
   readonly count: number
@@ -54,9 +55,9 @@ export interface AppendWaiter {
 }
 
 /**
- * Visits a pending append. `bytes` holds the stored message (the first of a batch) at `at`, without
- * its position and store time. `late`: the waiter was already told `timeout`, and is dropped unless
- * the visitor returns true.
+ * Visits a pending append. `bytes` contains the stored message (the first of a batch) at `at`,
+ * without its position and store time. `late` means that the waiter already received `timeout`, and
+ * is dropped unless the visitor returns true.
  */
 export type PendingVisitor = (
   waiter: AppendWaiter,
@@ -74,22 +75,20 @@ export interface BatchAppendWaiter extends AppendWaiter {
 
 /**
  * Outcome of an append that was accepted but not confirmed. Except after `notStarted`, the message
- * may still turn up later. `timeout`: not committed within 2.5 s. `notLeader`: this node lost the
- * leadership while the message was pending. `notStarted`: the entry never reached the log, because
- * the leadership was lost or the store stopped.
+ * may still be committed later. `timeout`: not committed within 2.5 s. `notLeader`: this node lost
+ * the leadership while the message was pending. `notStarted`: the entry never reached the log,
+ * because the leadership was lost or the store stopped.
  */
 export type AppendFailure = 'timeout' | 'notLeader' | 'notStarted'
 
 /**
- * Reason why an append was rejected. Nothing is stored, and the waiter is not told.
- * `notLeader`: this node is not the leader, or not ready yet (R-E9).
- * `busy`: 64 MiB or 10 000 sends are pending, derived state lags behind, or the `WriteGate` is
- * closed.
- * `diskFull`: above `diskFullPercent`.
- * `tooLarge`: the message or batch exceeds an entry, or a field exceeds its limit.
- * `illegal`: negative queue id, empty topic, or a host of the wrong length.
- * `topicDeleted`: a deletion of the topic is pending, and nobody has created it again.
- * `stopped`: the store is shutting down.
+ * The reason why an append was rejected. Nothing is stored, and the waiter is not notified.
+ * `notLeader`: this node is not the leader, or not ready yet (R-E9). `busy`: 64 MiB or 10 000 sends
+ * are pending, derived state lags behind, or the `WriteGate` is closed. `diskFull`: above
+ * `diskFullPercent`. `tooLarge`: the message or batch exceeds an entry, or a field exceeds its
+ * limit. `illegal`: negative queue id, empty topic, or a host of the wrong length. `topicDeleted`:
+ * a deletion of the topic is pending, and it has not been recreated. `stopped`: the store is
+ * shutting down.
  */
 export type AppendRefusal =
   | 'notLeader'

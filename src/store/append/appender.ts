@@ -1,10 +1,9 @@
 /**
- * The leader's way into the log. Assigns queue offsets, collects messages and commands into
- * entries, lets the Raft node pull them, and notifies the waiters after the apply. All of this is
- * speculative and is discarded when the leadership is lost (R-E9): the next leader starts from
- * applied state.
+ * The leader's write path. Assigns queue offsets, batches messages and commands into entries, lets
+ * the Raft node pull them, and notifies the waiters after the apply. All of this is speculative and
+ * is discarded when the leadership is lost (R-E9): the next leader starts from applied state.
  *
- *   append → open batch → closed → taken (index, term known) → applied: waiters told
+ *   append → open batch → closed → taken (index, term known) → applied: waiters notified
  */
 import type { Blocks, Clock, Timer } from '../../platform/index.ts'
 import { ENTRY_HEADER_BYTES, type Proposal, type ProposalSource } from '../../raft/index.ts'
@@ -79,8 +78,8 @@ export interface AppenderHost {
   /** See `Store.guardWrites`. */
   readonly gate: WriteGate
   /**
-   * Returns the reason to reject writes apart from leadership and limits, or null. `makesRoom`: see
-   * `Store.appendAtomic`.
+   * Returns the reason to reject writes other than leadership and limits, or null. For
+   * `freesSpace`, see `Store.appendAtomic`.
    */
   intakeRefusal(makesRoom: boolean): AppendRefusal | null
 }
@@ -91,7 +90,7 @@ export class Appender implements ProposalSource {
   readonly #slab: Slab
   /** Maximum size of the messages and commands of one entry. */
   readonly #appendBytesMax: number
-  /** The batch that still grows. */
+  /** The batch that is still being filled. */
   #open: MessageBatch | CommandBatch | null = null
   readonly #pending = new PendingBatches()
   readonly #writer = new MessageWriter()
@@ -195,8 +194,7 @@ export class Appender implements ProposalSource {
     waiter: BatchAppendWaiter,
     makesRoom = false
   ): AppendRefusal | null {
-    // The topic's queues start anew after its deletion, so the deletion must be the end of its
-    // entry.
+    // The topic's queues restart after its deletion, so the deletion must be the end of its entry.
     if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
     const encoded = commands.map(encodeCommand)
     this.#forgetCursors()
@@ -492,7 +490,7 @@ export class Appender implements ProposalSource {
     this.#pendingCommands -= batch.commandWaiters.length
   }
 
-  /** Bytes count until the entry is applied or given up, even if nobody waits any more. */
+  /** Bytes count until the entry is applied or abandoned, even if it has no waiters left. */
   #releaseBytes(batch: MessageBatch | CommandBatch): void {
     this.#pendingBytes -= batch.bytesHeld
     batch.bytesHeld = 0
@@ -528,13 +526,12 @@ export class Appender implements ProposalSource {
   }
 
   /**
-   * Fails waiters that timed out. The batch keeps its place, because the entry may still be
-   * applied.
+   * Fails waiters that timed out. The batch stays pending, because the entry may still be applied.
    */
   #checkTimeouts(): void {
     if (this.#host.gate.hasReopened()) this.#host.wake(true)
     const deadlineMs = this.#host.clock.monotonicMs() - APPEND_TIMEOUT_MS
-    // A stall of this process counts as one check: the answers may only have to be read.
+    // A stall of this process counts as one check: the responses may already be waiting to be read.
     const deadlineCheck = ++this.#checks - APPEND_TIMEOUT_MS / TIMEOUT_CHECK_MS
     const isLate = (batch: MessageBatch | CommandBatch): boolean =>
       batch.openedMs <= deadlineMs && batch.openedCheck <= deadlineCheck

@@ -2,8 +2,8 @@
  * Entries under construction. A batch of messages grows in a slab that consecutive batches share,
  * and becomes the log's own bytes without a copy:
  *
- *   slab | room for header | message | message | … | trailer? || room for header | message …
- *          ^ one batch                                          ^ the next one
+ *   slab | header space | message | message | … | trailer? || header space | message …
+ *          ^ one batch                                       ^ the next one
  */
 import type { Blocks } from '../../platform/index.ts'
 import { putInt32 } from '../../protocol/index.ts'
@@ -18,7 +18,8 @@ import type { AppendFailure, AppendWaiter, BatchAppendWaiter, PendingVisitor } f
 /** A batch is closed when it reaches this size. */
 export const BATCH_BYTES_TARGET = 1024 * 1024
 /**
- * Slab size in batches. A batch that meets the slab's end is closed, so a slab should hold several.
+ * Slab size in batches. A batch that reaches the slab's end is closed, so a slab should hold
+ * several.
  */
 const BLOCKS_A_SLAB = 4
 
@@ -44,7 +45,7 @@ export class Slab {
     this.blocks = blocks
   }
 
-  /** Makes room for a batch of at least `bytes`, header included. Returns its start. */
+  /** Reserves space for a batch of at least `bytes`, header included. Returns its start. */
   open(bytes: number): number {
     if (this.free + bytes > this.bytes.length) {
       const slabBytes = BLOCKS_A_SLAB * this.blocks.blockBytes
@@ -56,13 +57,13 @@ export class Slab {
   }
 }
 
-/** Common to both kinds of entries: their way from `take` to `apply`, and their waiters. */
+/** The lifecycle from `take` to `apply`, and the waiters, which both kinds of entries share. */
 abstract class PendingEntry {
   index = 0
   term = 0
   /** Monotonic ms. */
   openedMs = 0
-  /** Checks for timeouts that the appender had made at `openedMs`. */
+  /** Number of timeout checks that the appender had run at `openedMs`. */
   openedCheck = 0
   /** Waiters that have not been notified. */
   waiting = 0
@@ -96,7 +97,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   readonly kind = EntryKind.messages
   flags = 0
   count = 0
-  /** Light queues of its messages, in their order. */
+  /** Light message queues of its messages, in their order. */
   readonly lightQueues: LightQueue[] = []
   readonly #blocks: Blocks
   #slab: Buffer
@@ -105,8 +106,8 @@ export class MessageBatch extends PendingEntry implements Proposal {
   #waiters: AppendWaiter[] = []
   #batchWaiters: BatchAppendWaiter[] = []
   /**
-   * The waiters were told `timeout`. The ones that were kept are told when the entry is stored
-   * after all.
+   * Whether the waiters received `timeout`. Those that were kept are notified if the entry is
+   * stored after all.
    */
   #late = false
   /** Position of the entry's body in the log; 0 until it is known. */
@@ -150,7 +151,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
     return at
   }
 
-  /** Takes messages of another log, as the only ones of this entry. */
+  /** Adds messages from another log as the only ones in this entry. */
   copy(slab: Slab, messages: Uint8Array, count: number): void {
     const at = this.reserve(slab, messages.length)
     slab.bytes.set(messages, at)
@@ -289,9 +290,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
 
   #moved = false
 
-  /**
-   * Copies the entry to memory of its own, because the trailer does not fit behind the messages.
-   */
+  /** Copies the entry to its own buffer, because the trailer does not fit after the messages. */
   #move(moreBytes: number): void {
     const length = this.#end - this.#start
     const moved = Buffer.allocUnsafeSlow(length + moreBytes)

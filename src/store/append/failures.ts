@@ -1,8 +1,8 @@
 import { NotLeaderError } from '../../raft/index.ts'
 
 /**
- * Returns the error that the store's promises reject with. Any reason not listed means that another
- * node leads.
+ * Returns the error that the store's promises reject with. Any unlisted reason means that another
+ * node is the leader.
  */
 export function failureOf(reason: string, leaderId: string | null): Error {
   switch (reason) {

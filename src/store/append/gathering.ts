@@ -5,10 +5,10 @@ const SENDERS_MIN = 8
 const WAIT_MS = 1
 
 /**
- * Delays a batch for a moment, because senders that were just answered mostly send again at once
- * and should share an entry: an entry costs three nodes and their disks the same however small it
- * is. With 32 and 64 open sends the rate is 1.25 and 1.15 times as high, at three quarters of the
- * CPU.
+ * Lets a batch linger briefly, because senders that have just received a response usually send
+ * again immediately and should share an entry: an entry costs three nodes and their disks the same
+ * however small it is. With 32 and 64 sends in flight, throughput is 1.25 and 1.15 times as high,
+ * at three quarters of the CPU.
  */
 export class Gathering {
   readonly #clock: Clock
@@ -24,7 +24,7 @@ export class Gathering {
     this.#complete = complete
   }
 
-  /** `open`: sends that wait for an answer, including those answered now. */
+  /** `open` is the number of sends in flight, including those that get their response now. */
   answering(open: number): void {
     this.#expected = open
     if (open >= SENDERS_MIN) this.#untilMs = this.#clock.monotonicMs() + WAIT_MS
@@ -47,7 +47,7 @@ export class Gathering {
     if (this.#timer !== null && waiting >= this.#expected) this.#goOn()
   }
 
-  /** Ends the delay: no more sends will come. */
+  /** Ends the delay, because no more sends will arrive. */
   end(): void {
     this.#ended = true
     if (this.#timer !== null) this.#goOn()

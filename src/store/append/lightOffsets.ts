@@ -13,8 +13,8 @@ const OFFSET_BYTES_MAX = 17
 const NO_OFFSETS = new Uint8Array(0)
 
 /**
- * Assigns the offsets of messages in light queues, as this leader appends them. A message carries
- * them in INNER_MULTI_QUEUE_OFFSET, in the order of the queues' names.
+ * Assigns messages their offsets in light message queues as this leader appends them. A message
+ * stores them in INNER_MULTI_QUEUE_OFFSET, in the order of the queues' names.
  */
 export class LightOffsets {
   readonly #table: LightTable
@@ -23,10 +23,7 @@ export class LightOffsets {
   /** Queues of the messages that are being appended. */
   readonly #assigned: LightQueue[] = []
   #memory = memoryOf(4_096)
-  /**
-   * Starts of `#memory`, by length. With a new one for each message, garbage is collected more
-   * often.
-   */
+  /** Prefixes of `#memory`, by length. Allocating one per message would add garbage collections. */
   #starts: Uint8Array[] = []
 
   readonly #firstOffset: (queue: LightQueue) => number
@@ -38,16 +35,16 @@ export class LightOffsets {
   }
 
   /**
-   * Forgets offsets of messages that were lost with an earlier leadership, and those that were
-   * looked up before all earlier entries were applied.
+   * Invalidates the offsets of messages that were lost with an earlier leadership, and those that
+   * were looked up before all earlier entries were applied.
    */
   begin(): void {
     this.#part += 1
   }
 
   /**
-   * Returns the property that the message gets behind its own ones, valid until the next call;
-   * empty if it has none. To be followed by `accepted` or `refused`.
+   * Returns the property to append to the message's own, or an empty array. It is valid until the
+   * next call. Must be followed by `accepted` or `rejected`.
    */
   place({ topic, properties, lightAt }: MessageInput): Uint8Array {
     if (lightAt === undefined || lightAt < 0) return NO_OFFSETS
@@ -89,7 +86,7 @@ export class LightOffsets {
     return end
   }
 
-  /** As `place`, for messages of one entry. The properties stay valid. */
+  /** Like `assign`, for the messages of one entry. The returned properties stay valid. */
   placeAll(messages: readonly MessageInput[]): Uint8Array[] {
     return messages.map(message => {
       const pair = this.place(message)
@@ -103,11 +100,11 @@ export class LightOffsets {
     this.#assigned.length = 0
   }
 
-  /** Takes back the offsets: nothing was appended. */
+  /** Releases the offsets, because nothing was appended. */
   refused(): void {
     for (const queue of this.#assigned) {
       queue.nextOffset -= 1
-      // Nothing is pending, so an empty queue can be forgotten.
+      // Nothing is pending, so an empty queue can be evicted.
       if (queue.maxOffset === 0 && queue.nextOffset === this.#firstOffset(queue))
         queue.nextOffset = 0
       this.#table.forgetEmpty(queue)

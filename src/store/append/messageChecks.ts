@@ -1,4 +1,6 @@
-/** Checks what can be stored at all. The broker chooses codes and remarks for clients. */
+/**
+ * Checks whether a message can be stored at all. The broker chooses codes and remarks for clients.
+ */
 import { IPV4_HOST_BYTES, IPV6_HOST_BYTES, PROPERTIES_BYTES_MAX } from '../../protocol/index.ts'
 import { type AppendRefusal, type MessageInput, QUEUE_ID_MAX } from './append.ts'
 
@@ -9,7 +11,8 @@ import { type AppendRefusal, type MessageInput, QUEUE_ID_MAX } from './append.ts
 export const TOPIC_NAME_BYTES_MAX = 255
 
 /**
- * Returns the reason to reject a message, or null. `topicRefusal` checks its topic, once per topic.
+ * Returns the reason to reject a message, or null. `topicRejection` checks its topic, once per
+ * topic.
  */
 export function messageRefusal(
   message: MessageInput,

@@ -3,7 +3,7 @@ import type { MessageInput } from './append.ts'
 
 const NOTHING = new Uint8Array(0)
 
-/** Encodes messages. Refills one object for all of them. */
+/** Encodes messages, reusing one object for all of them. */
 export class MessageWriter {
   readonly #fields: MessageFields = {
     topicBytes: NOTHING,
@@ -23,8 +23,8 @@ export class MessageWriter {
   }
 
   /**
-   * Takes the message for the next `write`, and returns its size in the log. `lightOffsets` follows
-   * its properties.
+   * Sets the message for the next `write`, and returns its size in the log. `lightOffsets` is
+   * appended to its properties.
    */
   prepare(message: MessageInput, topicBytes: Uint8Array, lightOffsets: Uint8Array): number {
     const fields = this.#fields

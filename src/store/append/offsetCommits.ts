@@ -1,8 +1,8 @@
 /**
- * Consumer offsets on their way into the log (R-A2). The last value for a queue wins. One command
- * carries many, and is proposed 100 ms after the first at the latest. Dropped: unchanged values,
- * and values that a forwarding broker has held since before the offset was moved back. Everything
- * here ends with the leadership.
+ * Batches consumer offset commits for the log (R-A2). The last value for a queue wins. One command
+ * contains many, and is proposed at most 100 ms after the first. Unchanged values are dropped, as
+ * are values that a forwarding broker has held since before the offset was rewound. All state here
+ * is discarded when the leadership ends.
  */
 import type { Clock, Timer } from '../../platform/index.ts'
 import type { Command } from '../state/commands.ts'
@@ -17,7 +17,7 @@ const OFFSETS_PENDING_MAX = 50_000
 const SETTLING_MAX = 50_000
 /** Offsets are proposed at once when this many are collected. */
 const OFFSETS_COMMAND_MAX = 5_000
-/** Forwarding brokers hold a request for 2 s at most. */
+/** Forwarding brokers hold a request for at most 2 s. */
 const BACK_REMEMBERED_MS = 10_000
 
 interface Waiting extends ConsumerOffset {
@@ -38,7 +38,7 @@ interface OffsetWaiter {
 export interface OffsetCommitsHost {
   readonly clock: Clock
   readonly tables: StoreTables
-  /** This node leads and takes writes. */
+  /** Whether this node is the leader and accepts writes. */
   isReady(): boolean
   leaderId(): string | null
   propose(command: Command, waiter: CommandWaiter): AppendRefusal | null
@@ -46,13 +46,13 @@ export interface OffsetCommitsHost {
 
 export interface OffsetCommitOptions {
   /**
-   * Time for which a forwarding broker held the offset, ms. It is dropped if the queue's offset was
-   * moved back meanwhile.
+   * How long a forwarding broker held the offset, ms. It is dropped if the queue's offset was
+   * rewound meanwhile.
    */
   ageMs?: number
   /**
-   * Accept an offset below the stored one, as for an explicit UPDATE_CONSUMER_OFFSET. Offsets that
-   * come with pulls only move forward.
+   * Whether to accept an offset below the stored one, as for an explicit UPDATE_CONSUMER_OFFSET.
+   * Offsets that are sent with pulls only move forward.
    */
   mayGoBack?: boolean
 }
@@ -64,7 +64,7 @@ export class OffsetCommits {
   #waiters: OffsetWaiter[] = []
   /** Proposed and not applied yet, newest last. */
   readonly #inFlight: Sent[] = []
-  /** Monotonic time at which a queue's offset was last moved back, ms. */
+  /** Monotonic time at which a queue's offset was last rewound, ms. */
   readonly #backMs = new Map<string, number>()
   #timer: Timer | null = null
   #sentSeq = 0
@@ -148,7 +148,8 @@ export class OffsetCommits {
     for (const entry of waiting.values()) (entry.mayGoBack ? overwriting : forward).push(entry)
     this.#waiting = new Map()
     this.#waiters = []
-    // Even an empty command tells the waiters when everything in flight before it was applied.
+    // Even an empty command notifies the waiters when everything in flight before it has been
+    // applied.
     const commands: Command[] = []
     if (overwriting.length > 0) commands.push({ type: 'setOffsets', offsets: overwriting })
     if (forward.length > 0 || overwriting.length === 0)
@@ -171,7 +172,7 @@ export class OffsetCommits {
     const last = this.#inFlight.at(-1)
     if (last === undefined) return
     if (this.#settling.length >= SETTLING_MAX)
-      throw new Error(`${SETTLING_MAX} offset queries are waiting already`)
+      throw new Error(`${SETTLING_MAX} offset queries are already waiting`)
     await new Promise<void>(resolve => this.#settling.push({ seq: last.seq, resolve }))
   }
 
@@ -195,9 +196,10 @@ export class OffsetCommits {
       if (failure === null) waiter.done()
       else waiter.failed(failure)
     }
-    // Accepted from a client but not in the log: try again while this node leads.
+    // These were accepted from a client but are not in the log, so retry while this node is the
+    // leader.
     if ((failure === 'busy' || failure === 'timeout') && this.#tryAgain(sent))
-      // Callers that wait for these offsets now wait for the flush that repeats them.
+      // Callers that wait for these offsets now wait for the flush that retries them.
       for (const wait of this.#settling)
         if (wait.seq >= sent.seq) wait.seq = Math.max(wait.seq, this.#sentSeq + 1)
     if (this.#settling.length === 0) return
@@ -209,8 +211,8 @@ export class OffsetCommits {
   }
 
   /**
-   * Returns offsets to the next flush unless a newer value exists, which they would move back.
-   * Returns whether any remain.
+   * Requeues offsets for the next flush, unless they would rewind a newer value. Returns whether
+   * any were requeued.
    */
   #tryAgain({ seq, entries }: Sent): boolean {
     let any = false

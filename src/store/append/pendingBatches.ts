@@ -2,10 +2,10 @@ import type { CommandBatch, MessageBatch } from './batch.ts'
 
 type Batch = MessageBatch | CommandBatch
 
-/** Places freed at the head of the array before it is copied. */
+/** Number of freed slots at the head of the array before it is compacted. */
 const FREED_MAX = 256
 
-/** Batches between their closing and their apply, in log order. */
+/** Batches that are closed but not yet applied, in log order. */
 export class PendingBatches {
   /** Closed, and not taken by the Raft node yet. */
   readonly #closed: Batch[] = []

@@ -1,7 +1,7 @@
 /**
  * Proposes the deletion and creation of topics so that no queue offset is used twice (R-P2). The
- * deletion names the end of the old queues, and `beginQueues` starts the new ones there. Members of
- * older versions know that command, and so follow.
+ * deletion records the end of the old queues, and `beginQueues` starts the new ones there. Members
+ * of older versions know that command, so they stay consistent.
  */
 import { encodeCommand } from '../state/commandCodec.ts'
 import type { Command } from '../state/commands.ts'

@@ -10,7 +10,10 @@ export class TopicCursor {
   readonly next = new Map<number, number>()
   /** Offset at which the topic's new queues begin after the proposed deletions. */
   firstOffset = 0
-  /** Nobody has created the topic again since. Messages would end up in queues without a topic. */
+  /**
+   * Whether the topic was deleted and not recreated. Messages would end up in queues without a
+   * topic.
+   */
   deleted = false
   /** A deletion of the topic was proposed: the applied state may still have the old queues. */
   #ignoresApplied = false

@@ -2,11 +2,12 @@ import type { Clock } from '../../platform/index.ts'
 import { APPEND_TIMEOUT_MS } from './append.ts'
 
 /**
- * Keeps a leader from writing while another log may have replaced its own. Every entry of messages
- * or commands passes here on its way to the Raft node, whoever appended it and however long ago.
+ * Fences a leader's writes while another log may have replaced its own. Every entry of messages or
+ * commands passes through here before it reaches the Raft node, regardless of who appended it or
+ * when.
  *
  * Entries wait at a closed gate as they do for a missing quorum, so their writers need no special
- * case. After the append timeout new ones are rejected, which bounds those that wait.
+ * case. After the append timeout, new ones are rejected, which bounds the backlog.
  */
 export class WriteGate {
   /** Returns whether this node may write. */
@@ -19,7 +20,7 @@ export class WriteGate {
     this.#clock = clock
   }
 
-  /** Returns whether an entry may go to the log now. */
+  /** Returns whether an entry may be appended to the log now. */
   passes(): boolean {
     if (this.isOpen()) return true
     this.#closedMs ??= this.#clock.monotonicMs()
@@ -32,7 +33,7 @@ export class WriteGate {
     return this.#clock.monotonicMs() - this.#closedMs > APPEND_TIMEOUT_MS
   }
 
-  /** Notes that no entry waits any more, so that the first ones of a new term are accepted. */
+  /** Records that no entry is waiting, so that the first ones of a new term are accepted. */
   emptied(): void {
     this.#closedMs = null
   }

@@ -1,4 +1,4 @@
-/** Gets the bytes of one snapshot into a backup target, and verifies those that are there. */
+/** Copies one snapshot to a backup target, and verifies the parts that are already there. */
 import { crc32 } from 'node:zlib'
 import { type Manifest, manifestBytes, STATE_NAME } from '../../raft/index.ts'
 import {
@@ -21,7 +21,7 @@ const WRITE_ATTEMPTS = 4
 
 /** A running member. */
 export interface BackupSource {
-  /** Makes a snapshot; `timeMs` is the store time after it. */
+  /** Takes a snapshot; `timeMs` is the store time after it. */
   make(): Promise<{ readonly manifest: Buffer; readonly timeMs: number }>
   /** Returns at least one byte from `offset` on. */
   read(snapshotId: string, name: string, offset: number, length: number): Promise<Buffer>
@@ -30,14 +30,14 @@ export interface BackupSource {
 export interface CopyOptions {
   readonly source: BackupSource
   readonly target: BackupTarget
-  /** Whether to compare the checksums of all earlier parts. Default: of 1 GiB. */
+  /** Whether to verify the checksums of all earlier parts. By default, 1 GiB is verified. */
   readonly verifyAll?: boolean
   progress(doneBytes: number, allBytes: number): void
 }
 
 export class BackupCopy {
   copiedBytes = 0
-  /** What is wrong with parts that were in the target, by their names. */
+  /** The damage found in the target's existing parts, by part name. */
   readonly damage = new Map<string, string>()
   readonly #options: CopyOptions
   readonly #manifest: Manifest
@@ -52,7 +52,7 @@ export class BackupCopy {
     this.#allBytes = manifestBytes(manifest)
   }
 
-  /** Resolves to a catalog whose parts were all verified. `last`: that of the last run. */
+  /** Resolves to a catalog whose parts were all verified. `last` is the catalog of the last run. */
   async run(last: Catalog | null): Promise<Catalog> {
     const { segments, segmentBytes, start, endPosition, stateBytes } = this.#manifest
     const isNeeded = ({ first, end }: StoredPart): boolean =>
@@ -117,7 +117,7 @@ export class BackupCopy {
     return 0
   }
 
-  /** Returns consecutive parts with the segment's bytes: those `found`, or new ones. */
+  /** Returns consecutive parts that cover the segment, reusing those in `found`. */
   async #segment(first: number, size: number, found: readonly StoredPart[]): Promise<StoredPart[]> {
     const end = first + size
     const read = (from: number, to: number): Promise<Buffer> =>

@@ -15,10 +15,10 @@ import type { BackupTarget } from './backupTarget.ts'
 import { readIfThere } from './verify.ts'
 
 const DIGITS = 20
-/** Largest part. */
+/** Maximum size of a part. */
 export const PART_BYTES = 16 * 1024 * 1024
 
-/** A moment to which the group can be restored as it was. */
+/** A restore point: a moment to which the group can be restored. */
 export interface BackupPoint {
   /** Last entry of the log. */
   readonly index: number

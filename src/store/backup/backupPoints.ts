@@ -1,6 +1,6 @@
 /**
- * Finds the points of a backup target. A listing may be stale or end early, so it is only a hint
- * (R-H10): `latest/point` names the newest point, and each manifest the point before it.
+ * Finds the restore points of a backup target. A listing may be stale or incomplete, so it is only
+ * a hint (R-H10): `latest/point` names the newest point, and each manifest names the previous one.
  */
 import { crc32 } from 'node:zlib'
 import { decodeManifest, encodeManifest, type Manifest } from '../../raft/index.ts'
@@ -56,11 +56,13 @@ export async function readIfIntact(
 export async function readManifest(target: BackupTarget, point: BackupPoint): Promise<Manifest> {
   const manifest = await readIfIntact(target, point)
   if (manifest === null)
-    throw new Error(`${pointName(point)} is missing or damaged: give an earlier time with -t`)
+    throw new Error(`${pointName(point)} is missing or damaged: specify an earlier time with -t`)
   return manifest
 }
 
-/** Yields the intact points from the last of `known` backwards, also those that it lacks. */
+/**
+ * Yields the intact points backwards from the last of `known`, including those that `known` lacks.
+ */
 export async function* pointsFrom(
   target: BackupTarget,
   known: readonly BackupPoint[]

@@ -1,16 +1,22 @@
-/** Places for backups: flat files in few folders. */
+/** Backup destinations, which store flat files in a few folders. */
 import { join } from 'node:path'
 import type { Disk } from '../../platform/index.ts'
 
-/** For the broker's user only: backups hold bodies, and the group's users with their keys. */
+/**
+ * Only the broker's user has access: backups contain message bodies, and the group's users with
+ * their keys.
+ */
 const MODE = 0o600
 
 export interface BackupTarget {
-  /** Whether a failed write is known to leave the file of that name alone, also later. */
+  /** Whether a failed write is guaranteed never to change the file of that name. */
   readonly isAtomic?: boolean
   /** Returns the names of files in a folder; none if it is missing. Object stores may omit some. */
   list(folder: string): Promise<readonly string[]>
-  /** `name` is `folder/file`. Rejects with an error that `isMissing` knows if there is none. */
+  /**
+   * `name` is `folder/file`. If the file is missing, rejects with an error that `isMissing`
+   * recognizes.
+   */
   read(name: string): Promise<Buffer>
   /** Fills the buffers from byte `at` on. Resolves to the number of bytes; rejects as `read`. */
   readInto(name: string, at: number, buffers: readonly Buffer[]): Promise<number>

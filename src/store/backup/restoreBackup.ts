@@ -1,4 +1,4 @@
-/** Makes a group of one member from a backup. */
+/** Creates a single-member group from a backup. */
 import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
 import {
@@ -30,7 +30,7 @@ import { pointsFrom, readIfIntact, readManifest, readPoints } from './backupPoin
 import type { BackupTarget } from './backupTarget.ts'
 import { StoredBytes } from './storedBytes.ts'
 
-/** Allows for queues and key index, which take less. */
+/** Allows for the queues and the key index, which need less than this. */
 const ROOM_FACTOR = 1.3
 const MIB = 1024 * 1024
 
@@ -41,7 +41,7 @@ export interface BackupPlan {
   readonly base: BackupPoint | null
   /** The backups whose catalogs name the parts of the log. */
   readonly points: readonly BackupPoint[]
-  /** All messages stored until then are in it, ms since 1970. */
+  /** The restore includes all messages stored up to this time, ms since 1970. */
   readonly timeMs: number
 }
 
@@ -61,8 +61,8 @@ export interface RestoreBackupOptions extends Pick<StoreOptions, 'openState'> {
 }
 
 /**
- * Finds what to restore: the last backup, or everything that was stored until `untilMs`. Rejects
- * with a sentence if no backup reaches that time.
+ * Determines what to restore: the last backup, or everything stored up to `untilMs`. Rejects if no
+ * backup reaches that time.
  */
 export async function planBackupRestore(
   target: BackupTarget,
@@ -71,11 +71,13 @@ export async function planBackupRestore(
   const points = await readPoints(target)
   const last = points.at(-1)
   if (last === undefined)
-    throw new Error('there is no complete backup of this group: name another one with -g')
+    throw new Error('there is no complete backup of this group: specify another group with -g')
   if (untilMs === null || untilMs === last.timeMs)
     return planOf({ point: last, manifest: await readManifest(target, last) })
   if (untilMs > last.timeMs)
-    throw new Error(`the last backup is of ${dateText(last)}: give that time or an earlier one`)
+    throw new Error(
+      `the last backup is from ${dateText(last)}: specify that time or an earlier one`
+    )
   let after = points.findIndex(({ timeMs }) => timeMs > untilMs)
   while (after + 1 < points.length && (await readIfIntact(target, points[after]!)) === null)
     after += 1
@@ -91,7 +93,9 @@ export async function planBackupRestore(
   if (next === null && before !== null) return planOf(before)
   if (next === null) throw new Error('the manifests of all backups are missing or damaged')
   if (before === null && next.manifest.start.index > 0)
-    throw new Error(`the first backup is of ${dateText(next.point)}: give that time or a later one`)
+    throw new Error(
+      `the first backup is from ${dateText(next.point)}: specify that time or a later one`
+    )
   const whole =
     before === null ? withoutState(next.manifest) : joined(before.manifest, next.manifest)
   // The log was trimmed between the two backups.
@@ -148,9 +152,9 @@ function joined(before: Manifest, next: Manifest): Manifest | null {
 }
 
 /**
- * Ends the log behind the last message that was stored until `untilMs`, and the commands until
- * then. Those have only the log's time, so they are dated from the message before them, or from
- * `beforeMs`, the time of `before`.
+ * Truncates the log after the last message and the commands stored up to `untilMs`. Commands have
+ * only the log time, so their wall time is derived from the preceding message, or from `beforeMs`,
+ * the time of `before`.
  */
 async function cutAfter(
   log: StoredBytes,
@@ -160,7 +164,7 @@ async function cutAfter(
   untilMs: number
 ): Promise<Manifest> {
   let end: Pick<Manifest, 'index' | 'indexTerm' | 'headerCrc' | 'endPosition'> | null = before
-  /** Time of day minus log time, ms. */
+  /** Wall-clock time minus log time, ms. */
   let distanceMs: number | null = null
   let cut: Manifest | null = null
   for (const [at, segment] of whole.segments.entries()) {
@@ -211,8 +215,8 @@ function endingWith(
 }
 
 /**
- * Restores into an empty directory. Can be repeated after an interruption. Every entry is verified.
- * Rejects if the directory has a store, or if the disk lacks room.
+ * Restores into an empty directory, verifying every entry. It can be repeated after an
+ * interruption. Rejects if the directory contains a store, or if the disk lacks space.
  */
 export async function restoreBackup(options: RestoreBackupOptions): Promise<NewGroup> {
   const { platform, directory, logger, selfId, raftAddress, plan } = options
@@ -224,7 +228,7 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
   const neededBytes = manifestBytes(manifest) * ROOM_FACTOR
   if (freeBytes < neededBytes)
     throw new Error(
-      `${directory} needs room for ${Math.ceil(neededBytes / MIB)} MiB, but only ${Math.floor(freeBytes / MIB)} MiB are free`
+      `${directory} needs ${Math.ceil(neededBytes / MIB)} MiB, but only ${Math.floor(freeBytes / MIB)} MiB are free`
     )
   const bootId = await platform.host.bootId()
   const lock = await lockStore(disk, directory)
@@ -248,7 +252,7 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
   } finally {
     await lock.release()
   }
-  // A start would do this too, but would delay the broker.
+  // Startup would do this too, but that would delay the broker.
   await rebuildStore({
     platform,
     logger,

@@ -22,11 +22,11 @@ export class StoredBytes {
   readonly #target: BackupTarget
   #parts: readonly StoredPart[]
   readonly #findMore: () => Promise<StoredPart[]>
-  /** What is wrong with a part, by its name. */
+  /** The damage found in each part, by part name. */
   readonly #damage = new Map<string, string>()
   #last: { part: StoredPart; bytes: Buffer } | null = null
 
-  /** Earlier `parts` are preferred. `findMore` is asked when none of them has a byte. */
+  /** Earlier `parts` are preferred. `findMore` is called when none of them contains a byte. */
   constructor(
     target: BackupTarget,
     parts: readonly StoredPart[],
@@ -45,7 +45,8 @@ export class StoredBytes {
   ): Promise<StoredBytes> {
     const catalogued = async (point: BackupPoint | null): Promise<readonly StoredPart[]> =>
       point === null ? [] : ((await readCatalog(target, point))?.log ?? [])
-    // Backups replace damaged parts, and a history the pieces of a segment that was sealed.
+    // Backups replace damaged parts, and tiered storage replaces the chunks of a segment once it is
+    // sealed.
     const findMore = async (): Promise<StoredPart[]> => [
       ...(await catalogued(await readLatest(target))),
       ...(await readLogParts(target)),
@@ -117,7 +118,7 @@ function holds({ first, end }: StoredPart, position: number): boolean {
   return first <= position && position < end
 }
 
-/** Returns the parts that a history usually has of these segments, once they are sealed. */
+/** Returns the parts that tiered storage normally has for these segments once they are sealed. */
 function sealedParts({ segments, segmentBytes }: Manifest): StoredPart[] {
   const parts: StoredPart[] = []
   for (const { firstPosition } of segments) {

@@ -1,4 +1,4 @@
-/** Copies a snapshot of a running member to a backup target, as far as that lacks it. */
+/** Incrementally copies a snapshot of a running member to a backup target. */
 import {
   decodeManifest,
   ENTRY_HEADER_BYTES,
@@ -26,7 +26,10 @@ import { damageOf } from './verify.ts'
 export interface BackupOptions extends CopyOptions {
   /** Keeps the points of this period, and the last one before it. */
   readonly keepMs: number | null
-  /** Keeps so many of the newest points. A point stays if either says so, or if both are null. */
+  /**
+   * Keeps this many of the newest points. A point is kept if either rule keeps it, or if both are
+   * null.
+   */
   readonly keepCount?: number | null
 }
 
@@ -35,7 +38,7 @@ export interface BackupReport {
   /** Bytes of the log and the state as of this point. */
   readonly allBytes: number
   readonly copiedBytes: number
-  /** What was wrong with each part of earlier runs that had to be copied again. */
+  /** The damage of each part from earlier runs that had to be copied again. */
   readonly repaired: readonly string[]
   readonly removedPoints: number
   /** The oldest point that is left. */
@@ -43,8 +46,8 @@ export interface BackupReport {
 }
 
 /**
- * Resolves when all files of the new point were verified. Can be repeated after an interruption:
- * parts that were copied stay. Rejects with a sentence if the target has backups of another log.
+ * Resolves when all files of the new point are verified. It can be repeated after an interruption,
+ * and keeps the parts already copied. Rejects if the target contains backups of another log.
  */
 export async function takeBackup(options: BackupOptions): Promise<BackupReport> {
   const { source, target } = options
@@ -79,9 +82,9 @@ export async function takeBackup(options: BackupOptions): Promise<BackupReport> 
 
 /** Rejects if the member's log is not that of the last backup. */
 async function mustContinue(source: BackupSource, now: Manifest, before: Manifest): Promise<void> {
-  const another = 'back up to an empty place'
+  const another = 'back up to an empty location'
   if (now.configuration.clusterId !== before.configuration.clusterId)
-    throw new Error(`the place has backups of another group: ${another}`)
+    throw new Error(`the location contains backups of another group: ${another}`)
   if (now.index < before.index)
     throw new Error(
       `the broker has entries up to ${now.index}, the last backup has ${before.index}: back up a member that is not behind. If the group has lost entries, ${another}`
@@ -135,7 +138,7 @@ async function removeOld(
   const first = Math.max(0, Math.min(...firsts))
   const oldest = points[first] ?? newest
   if (first === 0) return { removedPoints: 0, oldest }
-  // A later backup may begin earlier: members trim their logs at different moments.
+  // A later backup may start earlier, because members trim their logs at different times.
   const start = points.slice(first).reduce((min, point) => Math.min(min, point.start), Infinity)
   const old = [...points, ...listed].filter(point => isBefore(point, oldest))
   for (const point of new Map(old.map(each => [pointName(each), each])).values()) {

@@ -1,7 +1,7 @@
-/** Reads files of a backup target or a bucket back. A confirmed write proves nothing (R-H1). */
+/** Reads back the files of a backup target or a bucket. A confirmed write proves nothing (R-H1). */
 import type { BackupTarget } from './backupTarget.ts'
 
-/** Bytes of one read. A multiple of the history's blocks. */
+/** Size of one read. A multiple of tiered storage's block size. */
 const READ_BYTES = 4 * 1024 * 1024
 
 /** Returns whether a read failed because the file or object does not exist. */
@@ -22,8 +22,8 @@ export function readIfThere(
 }
 
 /**
- * Resolves to what is wrong with a file, or to null. `isRight` gets its bytes in consecutive
- * chunks; without it, only the last byte is read. Rejects if the target fails.
+ * Resolves to a description of the file's damage, or to null. `isRight` receives its bytes in
+ * consecutive chunks; without it, only the last byte is read. Rejects if the target fails.
  */
 export async function damageOf(
   target: Pick<BackupTarget, 'readInto'>,

@@ -1,14 +1,14 @@
 /**
- * Writes derived state to the disk: changes of the tables, new units of the queues, and last the
+ * Writes derived state to disk: changes of the tables, new units of the queues, and finally the
  * index up to which both are complete. Only that last write makes the others valid.
  *
  *   capture (at applied index A) → wait until A is durable here (R-D5) → files of removed queues
  *     → queue units → one batch of the state database with A in it
  *
- * A failed step is repeated with the same capture: the state in memory stays correct, only a
+ * A failed step is retried with the same capture: the state in memory stays correct, and only a
  * restart would take longer. Files are also synced every 10 s, before the log is trimmed, when a
- * topic was deleted, and at a stop. After a power loss a start returns to the last synced index; no
- * queue was removed since then.
+ * topic was deleted, and at shutdown. After a power loss, startup resumes from the last synced
+ * index; no queue was removed since then.
  */
 import {
   type Clock,
@@ -33,9 +33,9 @@ import { encodeQueue, queueKey } from './tablesCodec.ts'
 const SYNC_INTERVAL_MS = 10_000
 const DURABLE_POLL_MS = 10
 /**
- * Checkpoints rest 19 times as long as they took. With ten thousand active queues, each with a file
- * of its own, one takes more than a second. At a fifth of the time they reduced sends by two thirds
- * (bench/usage.md, row `queues`).
+ * The pause between checkpoints is 19 times their duration. With ten thousand active queues, each
+ * with its own file, one takes more than a second. When they ran a fifth of the time, they reduced
+ * sends by two thirds (bench/usage.md, row `queues`).
  */
 const REST_FACTOR = 19
 const REST_MAX_MS = 30_000
@@ -46,10 +46,11 @@ const LOG_INTERVAL_MS = 30_000
 const HOT_UNITS_ALL = (32 * 1024 * 1024) / 20
 /** Corresponds to 80 MB of units. */
 const UNFLUSHED_MESSAGES_MAX = 4_000_000
-/** Above this limit no checkpoint rests longer than its interval. */
+/** Above this limit, no pause is longer than the checkpoint interval. */
 const UNFLUSHED_MESSAGES_REST = UNFLUSHED_MESSAGES_MAX / 4
 /**
- * The same for light queues: their records are encoded in one turn of the event loop, at 2 µs each.
+ * The same for light message queues, whose records are encoded in one event loop tick, at 2 µs
+ * each.
  */
 const LIGHT_CHANGES_REST = 20_000
 const HOT_UNITS_MIN = 32
@@ -121,7 +122,7 @@ export class Checkpoints {
     this.#failureLog = new LogThrottle(host.clock, LOG_INTERVAL_MS)
     this.checkpointIndex = restored.checkpointIndex
     this.#syncedIndex = restored.syncedIndex
-    // A killed process has left these units in the page cache. The next power loss would take them.
+    // A killed process has left these units in the page cache. The next power loss would lose them.
     for (const queue of queues) {
       if (queue.flushedOffset <= queue.syncedOffset) continue
       this.#unsynced.add(queue)
@@ -157,7 +158,7 @@ export class Checkpoints {
       await this.#enqueue(true, false)
       if (this.#syncedIndex >= target) return
     }
-    // Trimming the log relies on this: entries that a start would apply again must not be deleted.
+    // Trimming the log relies on this: entries that startup would replay must not be deleted.
     throw new Error(`the state up to entry ${target} could not be written yet`)
   }
 
@@ -172,13 +173,16 @@ export class Checkpoints {
    */
   amend(work: (changes: KeyValueChange[]) => Promise<void>): Promise<void> {
     return this.exclusively(async () => {
-      // A capture that is written again would have the queues' new records, but not the others.
+      // A retried capture would contain the queues' new records, but not the others.
       if (this.#capture !== null) throw new Error('the last checkpoint could not be written yet')
       await work(this.#amended)
     })
   }
 
-  /** Writes the last checkpoint. `clean`: the node stopped in order, and everything is durable. */
+  /**
+   * Writes the last checkpoint. `clean` means that the node shut down cleanly and everything is
+   * durable.
+   */
   async stop(clean: boolean): Promise<void> {
     this.#stopped = true
     this.#timer?.cancel()
@@ -224,7 +228,7 @@ export class Checkpoints {
   /** Logs a failure, but not each time: a disk may stay full for hours. */
   #failed(error: unknown): void {
     if (!this.#failureLog.isDue()) return
-    this.#host.logger.error('The checkpoint failed; trying again every second', { error })
+    this.#host.logger.error('LMQ2010: The checkpoint failed; retrying every second', { error })
   }
 
   /** Runs checkpoints one after the other. */
@@ -239,8 +243,8 @@ export class Checkpoints {
     this.#capture = capture
     while (this.#host.durableIndex() < capture.index) {
       await pause(this.#host.clock, DURABLE_POLL_MS)
-      // The log has stopped and will not become more durable. Give up the capture: a start applies
-      // these entries again.
+      // The log has stopped and will not become more durable. Abandon the capture: startup replays
+      // these entries.
       if (this.#stopped && this.#host.durableIndex() < capture.index) return
     }
     await this.#write(capture)
@@ -266,7 +270,7 @@ export class Checkpoints {
     this.#amended = []
     const removed = this.#removed
     this.#removed = []
-    // Remove these first: a topic may have been created again with the same name.
+    // Remove these first: a topic may have been recreated with the same name.
     for (const queue of removed) {
       changes.push({ key: queueKey(queue.topic, queue.queueId), value: null })
     }
@@ -319,7 +323,7 @@ export class Checkpoints {
     for (const topic of new Set(capture.removed.map(queue => queue.topic))) {
       await files.removeTopicDirectory(topic)
     }
-    // Only once, before queues that were created again with the same names have checksums.
+    // This must happen only once, before recreated queues with the same names have checksums.
     capture.removedChecks ??= await this.#checksOf(capture.removed)
     const turn = (): Promise<void> => endOfTurn(clock)
     capture.compactedRecords ??= (await capture.compacted?.records(state, turn)) ?? []
@@ -381,7 +385,7 @@ export class Checkpoints {
     const range = tables.timers.takeBuried()
     if (range === null) return
     state.compact(range.from, range.to).catch((error: unknown) => {
-      logger.warn('The state database could not be compacted', { error })
+      logger.warn('LMQ2011: Could not compact the state database', { error })
     })
   }
 
@@ -393,7 +397,7 @@ export class Checkpoints {
     return changes
   }
 
-  /** Frees memory: active queues keep a share, idle ones a few units. */
+  /** Frees memory: active queues keep an equal portion of the budget, idle ones a few units. */
   #cool(active: readonly ConsumeQueue[]): void {
     const share = Math.floor(HOT_UNITS_ALL / Math.max(1, active.length))
     const hotUnits = Math.max(HOT_UNITS_MIN, Math.min(HOT_UNITS_MAX, share))
@@ -408,7 +412,10 @@ function* chain<T>(...lists: Iterable<T>[]): Generator<T> {
   for (const list of lists) yield* list
 }
 
-/** Returns the lowest layout that holds the tables, which older versions may still read. */
+/**
+ * Returns the lowest layout version that can represent the tables, so that older versions may still
+ * read it.
+ */
 function layoutOf({
   epochs,
   gaps,

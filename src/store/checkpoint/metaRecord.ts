@@ -6,29 +6,29 @@ import { RecordKind } from './tablesCodec.ts'
 /** The only record of kind M. */
 export interface MetaRecord {
   /**
-   * Version of this format: 2 if the group uses light queues, which programs of version 1 would
-   * lose; 3 if it has a history; 4 if its offsets have gaps or will have.
+   * Version of this format: 2 if the group uses light message queues, which programs of version 1
+   * would lose; 3 if it uses tiered storage; 4 if its offsets have or will have gaps.
    */
   version: 1 | 2 | 3 | 4
-  /** Whether the group uses light queues; from version 3 on. */
+  /** Whether the group uses light message queues; since version 3. */
   light?: boolean
-  /** Whether the group has a history; from version 4 on. */
+  /** Whether the group uses tiered storage; since version 4. */
   history?: boolean
   /** Last entry that tables and queues contain. */
   appliedIndex: number
   /** End of that entry in the log, in bytes. */
   appliedPosition: number
   /**
-   * Last entry that the queues contain while they are being rebuilt under a state that came with a
-   * snapshot. Absent otherwise.
+   * Last entry that the queues contain while they are being rebuilt after a snapshot install.
+   * Absent otherwise.
    */
   queuesIndex?: number
-  /** Last entry whose queue units are fdatasynced. A start after a power loss returns to it. */
+  /** Last entry whose queue units are fdatasynced. After a power loss, startup resumes from it. */
   syncedIndex: number
   /** Last entry up to which the key index is complete. */
   indexedIndex: number
   bootId: string
-  /** Set by an orderly stop: everything is fdatasynced. */
+  /** Set by a clean shutdown: everything is fdatasynced. */
   clean: boolean
   /** Size of the queues' files in units, fixed for their lifetime. Absent: as configured. */
   queueFileUnits?: number

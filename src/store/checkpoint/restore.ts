@@ -20,11 +20,11 @@ import { decodeQueue, kindRange, RecordKind } from './tablesCodec.ts'
 export const FIRST_KEY = Buffer.from([0])
 export const LAST_KEY = Buffer.from([255])
 /**
- * Record kinds that must be deleted before the log is applied anew, because entries would not
- * overwrite them.
+ * Record kinds that must be deleted before the log is replayed, because entries would not overwrite
+ * them.
  */
 const LEFT_OVER = kindsWith(({ isCumulative }) => isCumulative === true)
-/** Record kinds of which there may be millions, in the order of their keys. A start skips them. */
+/** Record kinds of which there may be millions, in key order. Startup skips them. */
 const MANY = [RecordKind.queueBlock, ...kindsWith(({ load }) => load === undefined)].sort()
 
 function kindsWith(matches: (type: RecordType<Tables>) => boolean): string[] {
@@ -115,7 +115,7 @@ export async function restore(
   const filesWhole = meta.clean || (bootId !== '' && meta.bootId === bootId)
   if (!filesWhole) {
     logger.warn(
-      'The machine went down without a clean stop: consume queues restart at the last synced entry',
+      'LMQ2012: Unclean machine shutdown; rebuilding consume queues from the last synced entry',
       {
         appliedIndex: meta.appliedIndex,
         syncedIndex: meta.syncedIndex
@@ -130,11 +130,12 @@ export async function restore(
     const minOffset = Math.min(record.minOffset, maxOffset)
     const queue = queues.obtain(record.topic, record.queueId)
     if (!tables.compacted.has(record.topic)) queue.lacksFrom = record.lacksFrom ?? -1
-    // The queue is not built yet. Readers must not be told meanwhile that its messages are gone.
+    // The queue is not built yet. Meanwhile, it must not report to readers that its messages were
+    // deleted.
     if (isRebuilding && minOffset === maxOffset) ends.push({ queue, maxOffset })
     else queue.restore({ ...record, minOffset, maxOffset, maxCrc })
   }
-  // Keys of trimmed messages are not needed, unless the history keeps the messages.
+  // Keys of trimmed messages are not needed, unless tiered storage keeps the messages.
   const keysDone = Math.max((tables.history.head?.firstIndex ?? meta.trim.index) - 1, keysSaved)
   const indexes = {
     tables: meta.appliedIndex,

@@ -1,20 +1,20 @@
 /**
- * The state database as one file, for a member that gets a snapshot (R-S). It contains everything
- * except what the log can rebuild, in key order, as of the checkpoint named by its meta record.
- * Integers are big-endian:
+ * The state database as one file, for a member that receives a snapshot (R-S). It contains
+ * everything except what the log can rebuild, in key order, as of the checkpoint named by its meta
+ * record. Integers are big-endian:
  *
  *    0  u32  magic
- *    4  u32  version      1, or 2 if records name copies of messages (state/carried.ts), which
- *                         readers of version 1 would lose; 3 if the group uses light queues;
- *                         4 if it has a history; 5 if its queue offsets have gaps
+ *    4  u32  version      1, or 2 if records refer to relocated messages (state/relocated.ts),
+ *                         which readers of version 1 would lose; 3 with light message queues;
+ *                         4 with tiered storage; 5 if queue offsets have gaps
  *    8       records      u32 length of the key · u32 length of the value · key · value
  *       u32  0xffffffff   the end
  *       u64  number of records
  *
- * The snapshot's manifest has its CRC. Queues and key index are left out: the receiver builds them
- * from the log's segments, which it gets anyway. Only the end of each queue is included, so that a
- * queue whose messages are all trimmed continues there. With a history its start is used too: the
- * receiver builds the units before its log from the bucket.
+ * The snapshot's manifest contains its CRC. Queues and key index are omitted: the receiver builds
+ * them from the log's segments, which it receives anyway. Only the end of each queue is included,
+ * so that a queue whose messages are all trimmed continues there. With tiered storage its start is
+ * used too: the receiver builds the units before its log from the bucket.
  */
 
 import { crc32 } from 'node:zlib'
@@ -148,7 +148,8 @@ async function writeDump(
 
 /**
  * Fills an empty state database from a dump. Queues and key index are then built from the log's
- * first entry on. It can be repeated: the meta record, which makes the others valid, comes last.
+ * first entry on. It can be repeated, because the meta record, which makes the others valid, is
+ * written last.
  */
 export async function loadState(
   disk: Disk,
@@ -197,8 +198,8 @@ export async function loadState(
 }
 
 /**
- * Returns the record of a queue that has nothing here yet. Its first message in the log says where
- * it starts (machine.ts).
+ * Returns the record of a queue that is still empty here. Its first message in the log determines
+ * where it starts (machine.ts).
  */
 function endOfQueue(key: Buffer, value: Buffer, lacksHistory: boolean): KeyValueChange {
   const { topic, queueId, minOffset, maxOffset, lacksFrom = minOffset } = decodeQueue(key, value)
@@ -219,7 +220,7 @@ function endOfQueue(key: Buffer, value: Buffer, lacksHistory: boolean): KeyValue
 async function* recordsOf(file: DiskFile): AsyncGenerator<{ key: Buffer; value: Buffer }> {
   const input = new Input(file)
   const head = await input.take(HEADER_BYTES)
-  if (head.readUInt32BE(0) !== MAGIC) throw new Error(`${file.path} is no state of a snapshot`)
+  if (head.readUInt32BE(0) !== MAGIC) throw new Error(`${file.path} is not a snapshot state file`)
   const version = head.readUInt32BE(4)
   if (version < PLAIN_VERSION || version > GAPS_VERSION)
     throw new Error(

@@ -75,7 +75,8 @@ export function decodeQueue(key: Buffer, value: Buffer): QueueRecord {
     syncedOffset: getInt64(value, 16),
     maxCrc: hasChecks ? getUint32(value, 24) : 0,
     syncedCrc: hasChecks ? getUint32(value, 28) : 0,
-    // Records without checksums: those units stay unchecked, checksums start with the next one.
+    // In records without checksums, the existing units stay unchecked and checksums start with the
+    // next one.
     checkedFrom: hasChecks ? getInt64(value, 32) : getInt64(value, 8),
     ...(value.length > QUEUE_BYTES ? { lacksFrom: getInt64(value, QUEUE_BYTES) } : {})
   }

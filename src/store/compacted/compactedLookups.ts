@@ -1,4 +1,4 @@
-/** Lookups in all topics. Those in compacted topics also find messages that were carried. */
+/** Lookups in all topics. In compacted topics, they also find relocated messages. */
 import { getQueueId, getQueueOffset } from '../../protocol/index.ts'
 import type { QueueUnit } from '../queues/consumeQueue.ts'
 import {
@@ -21,7 +21,7 @@ export class CompactedLookups extends Lookups {
     this.lastMessages = new LastMessages(host)
   }
 
-  /** Returns the place of the copy for a message that was carried. */
+  /** For a relocated message, returns the position of its copy. */
   override async unit(topic: string, queueId: number, offset: number): Promise<QueueUnit | null> {
     const unit = await super.unit(topic, queueId, offset)
     const { compacted, trim } = this.#host.tables
@@ -36,7 +36,7 @@ export class CompactedLookups extends Lookups {
     return await super.isInDisk(topic, queueId, offset)
   }
 
-  /** Returns the time of the next message for an offset in a gap. */
+  /** For an offset in a gap, returns the time of the next message. */
   override async storeTimeAt(...args: Parameters<Lookups['storeTimeAt']>): Promise<number> {
     const [topic, queueId, offset] = args
     const end = this.#carriedEnd(topic, queueId)
@@ -68,7 +68,7 @@ export class CompactedLookups extends Lookups {
     return low
   }
 
-  /** Adds last messages that the key index has lost with their first place in the log. */
+  /** Adds last messages that the key index lost when their original position was trimmed. */
   override async query(query: KeyQuery): Promise<KeyQueryResult> {
     const result = await super.query(query)
     const { topic, key, maxMessages, beginTimestamp, endTimestamp } = query
@@ -89,13 +89,18 @@ export class CompactedLookups extends Lookups {
     return result
   }
 
-  /** Returns the offset below which a queue has carried messages only; 0 unless it is compacted. */
+  /**
+   * Returns the offset below which a queue has only relocated messages; 0 unless it is compacted.
+   */
   #carriedEnd(topic: string, queueId: number): number {
     const { tables, readable } = this.#host
     return tables.compacted.has(topic) ? (readable.find(topic, queueId)?.minOffset ?? 0) : 0
   }
 
-  /** Returns the store time of the first carried message in [from, to); null if none is read. */
+  /**
+   * Returns the store time of the first relocated message in [from, to), or null if none can be
+   * read.
+   */
   async #carriedTime(
     topic: string,
     queueId: number,

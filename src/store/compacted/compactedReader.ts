@@ -1,10 +1,12 @@
 /**
- * Pulls of all topics. A queue of a compacted topic begins at offset 0 for ever, and has two parts:
+ * Serves pulls for all topics. A queue of a compacted topic always begins at offset 0, and has two
+ * parts:
  *
  *   0 ··  7 ·· 19 ······ 230 ·· | start … max
  *   last messages, from copies  | all messages, as in any queue
  *
- * A carried message keeps its offset. So it comes only to consumers that have not passed it.
+ * A relocated message keeps its offset, so it is delivered only to consumers that have not passed
+ * it.
  */
 import { type PullLimits, type PullRequest, type PullResult, PullStatus } from '../read/pull.ts'
 import { emptyResult } from '../read/pullResults.ts'
@@ -17,7 +19,7 @@ import type { CompactedView } from './compactedTable.ts'
 import type { LastMessages } from './lastMessages.ts'
 import type { LastMessage } from './records.ts'
 
-/** Most copies that one pull reads for its filter. */
+/** Maximum number of copies that one pull reads for its filter. */
 const FILTER_READS_MAX = 64
 const SKIPPING: readonly PullStatus[] = [
   PullStatus.OFFSET_TOO_SMALL,
@@ -49,7 +51,7 @@ export class CompactedReader extends Reader {
     if (offset < queue.minOffset) return this.#pullCarried(request, queue, queue.minOffset)
     const result = super.pull(request)
     if (!(result instanceof Promise)) return fromZero(result)
-    // The client would skip messages that were trimmed during the read, but carried before.
+    // The client would skip messages that were relocated and then trimmed during the read.
     return result.then(read =>
       SKIPPING.includes(read.status) && !queue.removed
         ? this.#pullCarried(request, queue, read.nextBeginOffset)
@@ -57,7 +59,7 @@ export class CompactedReader extends Reader {
     )
   }
 
-  /** `start`: the next offset from which the log has all messages. */
+  /** `start` is the offset from which the log contains all messages. */
   async #pullCarried(
     request: PullRequest,
     queue: ReadableQueue,
@@ -101,7 +103,7 @@ export class CompactedReader extends Reader {
       bytes += message.length
       place = last.place
     }
-    // The first copy was carried on and trimmed during the read.
+    // The first copy was relocated again and trimmed during the read.
     if (queue.removed || (chunks.length === 0 && next === lasts[0]?.offset))
       return await this.pull(request)
     const empty = fromZero(emptyResult(PullStatus.NO_MATCHED_MESSAGE, queue, next))
@@ -125,8 +127,8 @@ export class CompactedReader extends Reader {
   }
 
   /**
-   * Resolves to null if the copy has moved on. If it is unreadable, rejects for the first message
-   * of an answer, and resolves to null for others: the client comes back for the rest.
+   * Resolves to null if the copy has been relocated again. If it is unreadable, rejects for the
+   * first message of a response and resolves to null for the others, which the client pulls again.
    */
   async #read(
     request: PullRequest,

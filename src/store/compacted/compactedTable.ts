@@ -1,6 +1,7 @@
 /**
- * Last messages of the keys in compacted topics. They are in the state database only (records.ts).
- * An apply notes the changes and reads nothing. The next checkpoint merges them (merge.ts).
+ * The last message of each key in compacted topics. These are kept only in the state database
+ * (records.ts). An apply records the changes and reads nothing. The next checkpoint merges them
+ * (merge.ts).
  */
 import { ByteRange, findProperty, getBodyRange, TOMBSTONE } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
@@ -11,21 +12,27 @@ import { tagsHash } from '../tagsCode.ts'
 import { type KeyChange, KeyChanges, type Totals } from './merge.ts'
 import { firstKey, idOf, keyName, topicKey } from './records.ts'
 
-/** Unwritten changes, or their values' bytes, from which checkpoints do not rest. */
+/**
+ * Number of unwritten changes, or bytes of their values, above which checkpoints run without a
+ * pause.
+ */
 const URGENT_CHANGES = 10_000
 const URGENT_BYTES = 4 * 1024 * 1024
 /** Above this many unwritten changes, sends to compacted topics are rejected as busy. */
 const UNWRITTEN_MAX = 100_000
-/** Above this many, entries wait to be applied: nobody rejects sends for a follower. */
+/** Above this many, applying entries is paused, because a follower cannot reject sends. */
 const UNWRITTEN_APPLY_MAX = 2 * UNWRITTEN_MAX
-/** Records of a deleted topic that one checkpoint removes. */
+/** Maximum number of a deleted topic's records that one checkpoint removes. */
 const CLEARED_AT_ONCE = 20_000
 
 const TOMBSTONE_NAME = Buffer.from(TOMBSTONE)
 const TRUE = Buffer.from('true')
 const range = new ByteRange()
 
-/** Names a key's last message by its place in the log. */
+/**
+ * Identifies a key's last message by its log position. The field names are part of a stored
+ * command.
+ */
 export interface LastRef {
   /** `keyName` as Latin-1 text. */
   readonly name: string
@@ -34,9 +41,9 @@ export interface LastRef {
 
 /** Read-only view of `CompactedTable`. Totals are those of the last checkpoint. */
 export interface CompactedView {
-  /** Bytes that last messages take in the log, by topic. Includes values that wait. */
+  /** Bytes that last messages occupy in the log, by topic. Includes values awaiting delivery. */
   readonly shares: SharesView
-  /** Bytes of values that `shares` does not count yet. */
+  /** Bytes of values that `usage` does not count yet. */
   readonly unwrittenBytes: number
   /** Whether sends to compacted topics must wait for a checkpoint. */
   readonly isBehind: boolean
@@ -50,7 +57,7 @@ interface Topic extends Totals {
   readonly id: number
   /** null if the topic was deleted. */
   name: string | null
-  /** Key up to which the records of a deleted topic are gone. */
+  /** Key up to which the records of a deleted topic have been removed. */
   clearedTo: Buffer
 }
 
@@ -157,7 +164,7 @@ export class CompactedTable implements CompactedView {
     this.#recent.byTopic.set(topic, new KeyChanges(topic.id))
   }
 
-  /** Loads a topic's own record at the start. */
+  /** Loads a topic's own record at startup. */
   load(key: Buffer, value: Buffer): void {
     const id = idOf(key)
     const record = JSON.parse(value.toString('utf8')) as Totals & { topic: string | null }
@@ -185,14 +192,14 @@ export class CompactedTable implements CompactedView {
     getBodyRange(copy.bytes, copy.at, range)
     const wrong = original.read(copy.bytes, range.start, range.end)
     if (wrong !== null)
-      throw new Error(`the copy at ${copy.physicalOffset} holds no message: ${wrong}`)
+      throw new Error(`the copy at ${copy.physicalOffset} contains no message: ${wrong}`)
     original.scanProperties()
     const name = Buffer.from(copy.bytes.subarray(original.topicStart, original.topicEnd))
     const topic = this.#topics.get(name.toString())
     if (topic !== undefined) this.#note(topic, 'copy', original, copy)
   }
 
-  /** Forgets keys, unless they have got newer messages. */
+  /** Removes keys, unless they have received newer messages. */
   forget(topicName: string, lasts: readonly LastRef[]): void {
     const topic = this.#topics.get(topicName)
     if (topic === undefined) return
@@ -204,7 +211,7 @@ export class CompactedTable implements CompactedView {
     this.#recent.count += lasts.length
   }
 
-  /** `holder`: the message itself, or its copy. */
+  /** The last parameter is the message itself, or its copy. */
   #note(
     topic: Topic,
     kind: KeyChange['kind'],
@@ -270,7 +277,10 @@ export class CompactedTable implements CompactedView {
   }
 }
 
-/** Removes some records of a deleted topic. Resolves to the key to go on at; null at the end. */
+/**
+ * Removes some records of a deleted topic. Resolves to the key at which to continue, or null at the
+ * end.
+ */
 async function clearSome(
   state: KeyValueStore,
   { id, clearedTo }: Topic,

@@ -1,6 +1,7 @@
 /**
- * Finds last messages of compacted topics in the state database. It lags by a checkpoint, but knows
- * all messages below the start of a queue: the trimmer writes one before it moves that start.
+ * Finds the last messages of compacted topics in the state database. The database lags by one
+ * checkpoint, but knows all messages below the start of a queue, because the trimmer writes a
+ * checkpoint before it advances that start.
  */
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import type { Tables } from '../state/tables.ts'
@@ -25,7 +26,7 @@ export class LastMessages {
     this.#state = state
   }
 
-  /** Returns the first `max` carried messages of a queue with offsets in [`from`, `to`). */
+  /** Returns the first `max` relocated messages of a queue with offsets in [`from`, `to`). */
   async carried(
     { topic, queueId }: { readonly topic: string; readonly queueId: number },
     from: number,
@@ -61,7 +62,7 @@ export class LastMessages {
   async firstPlace(appliedPosition: number): Promise<number> {
     const { compacted, trim } = this.#tables
     if (!compacted.isUsed) return Number.POSITIVE_INFINITY
-    // Taken first: a checkpoint may move changes from memory to the database during the reads.
+    // Read this first: a checkpoint may move changes from memory to the database during the reads.
     let first = Math.min(appliedPosition, compacted.firstUnwrittenPlace)
     for (const topic of compacted.topics())
       first = (await this.places(topic, trim.position, first, 1))[0] ?? first

@@ -17,14 +17,14 @@ import {
   queueIdOf
 } from './records.ts'
 
-/** Changes that are merged in one turn of the event loop, at some microseconds each. */
+/** Changes that are merged per event loop tick, at a few microseconds each. */
 const CHANGES_A_TURN = 500
 const KINDS = ['value', 'tombstone', 'copy', 'forget'] as const
 const encodedLast = Buffer.alloc(LAST_BYTES)
 /** Last message · u8 kind · i64 from. */
 const encodedChange = Buffer.alloc(LAST_BYTES + 9)
 
-/** Number of last messages, and the bytes that their copies take in the log. */
+/** The number of last messages, and the bytes that their copies occupy in the log. */
 export interface Totals {
   keys: number
   bytes: number
@@ -119,7 +119,7 @@ function next(last: LastMessage | null, change: Buffer): LastMessage | null {
     case 'tombstone':
       // No consumer needs to learn that a key without a value was deleted.
       return last === null ? null : decodeLast(change)
-    // A newer message may have come since the leader read the old one.
+    // A newer message may have arrived since the leader read the old one.
     case 'copy':
       return isMeant ? decodeLast(change) : last
     case 'forget':

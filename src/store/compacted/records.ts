@@ -1,14 +1,14 @@
 /**
- * Records of compacted topics in the state database. A start reads only those of kind c.
+ * Records of compacted topics in the state database. Startup reads only those of kind c.
  *
  *   c id                           {topic, keys, bytes}; topic is null once it was deleted
  *   k id 'k' u16 queueId · key     the key's last message
- *   k id 'p' i64 place             any value: the log holds a last message here
- *   k id 'o' u16 queueId · i64 offset   a last message that was carried
+ *   k id 'p' i64 position          any value: the log contains a last message here
+ *   k id 'o' u16 queueId · i64 offset   a last message that was relocated
  *
- * `id` (u48) is new for each topic, also if its name was used before. A last message is
- * i64 offset · i64 place · u32 size · i32 hash of the tag · u8 0 for a value, 1 for a copy,
- * 2 for a tombstone that is no copy.
+ * `id` (u48) is new for each topic, even if its name was used before. A last message is i64 offset
+ * · i64 position · u32 size · i32 hash of the tag · u8 0 for a value, 1 for a copy, 2 for a
+ * tombstone that is not a copy.
  */
 import { hash } from 'node:crypto'
 import { getInt32, getInt64, putInt32, putInt64 } from '../../protocol/index.ts'
@@ -18,7 +18,7 @@ export const COMPACTED_KEY_RECORD = 'k'
 
 const ID_BYTES = 6
 export const LAST_BYTES = 25
-/** Longer keys are stored as their SHA-256, so that a record has a limit. */
+/** Longer keys are stored as their SHA-256, so that the record size is bounded. */
 const PLAIN_KEY_BYTES_MAX = 64
 
 /** The last message of a key: its value, or a tombstone. */
@@ -30,7 +30,7 @@ export interface LastMessage {
   readonly size: number
   readonly tags: number
   readonly isCopy: boolean
-  /** False for a tombstone that is no copy: it takes no room, as any message that expires. */
+  /** False for a tombstone that is not a copy: like any message that expires, it uses no quota. */
   readonly takesRoom: boolean
 }
 
@@ -86,7 +86,7 @@ export function offsetKey(id: number, queueId: number, offset: number): Buffer {
   return key
 }
 
-/** Writes it to the start of `value`, and returns that. */
+/** Encodes `last` at the start of `value`, and returns `value`. */
 export function encodeLast(last: LastMessage, value: Buffer): Buffer {
   const { offset, place, size, tags, isCopy, takesRoom } = last
   putInt64(value, 0, offset)

@@ -15,7 +15,7 @@ export interface Own {
 
 export interface View {
   readonly compacted: CompactedView
-  /** Delayed, timed and transactional values of compacted topics. */
+  /** Delayed, timer and transactional values of compacted topics. */
   readonly waitingValues: { readonly counts: SharesView; readonly bytes: number }
 }
 
@@ -26,7 +26,10 @@ export interface Log {
   }
 }
 
-/** It has no `save`: checkpoint.ts merges its changes with the records, which takes reads. */
+/**
+ * This table has no `save`: checkpoint.ts merges its changes with the records, which requires
+ * reads.
+ */
 export const compactionTable = {
   create({ valueTable }): Own {
     const compacted = new CompactedTable()
@@ -34,7 +37,7 @@ export const compactionTable = {
   },
   view: ({ compacted, waitingValues }): View => ({ compacted, waitingValues }),
   commands: {
-    /** Forgets keys of a compacted topic whose last messages, tombstones, are still these. */
+    /** Removes keys of a compacted topic if these tombstones are still their last messages. */
     forgetKeys: command({
       number: 60,
       apply({ compacted }: Own, { topic, lasts }: { topic: string; lasts: readonly LastRef[] }) {
@@ -50,7 +53,7 @@ export const compactionTable = {
     },
     [COMPACTED_KEY_RECORD]: {}
   },
-  // A request that crossed the topic's creation must not end its compaction.
+  // A request that raced with the topic's creation must not turn off its compaction.
   rejectsTopic: ({ compacted }, { topicName, attributes }) =>
     compacted.has(topicName) && !isCompacted(attributes),
   topicPut({ compacted, topicsVersion }, { topicName, attributes }) {

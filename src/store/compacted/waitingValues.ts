@@ -1,6 +1,7 @@
 /**
- * Reserves room for delayed, timed and transactional values of compacted topics: once accepted,
- * they cannot be rejected at their delivery. Each has a value of `putValue` until its wait ends:
+ * Reserves quota for delayed, timer and transactional values of compacted topics, because once
+ * accepted they cannot be rejected on delivery. Each has a `putValue` entry until it is delivered
+ * or discarded:
  *
  *   key     its log position, or `level/offset` in a delay level
  *   value   `bytes topic`
@@ -17,9 +18,9 @@ const NAMESPACE = 'waitingValues'
 const topicName = Buffer.from(MessageProperty.REAL_TOPIC)
 
 export class WaitingValues {
-  /** Number of waiting values, by topic. */
+  /** Number of values awaiting delivery, by topic. */
   readonly counts = new Shares()
-  /** Their part of the compacted topics' `shares`. */
+  /** Their portion of the compacted topics' `usage`. */
   bytes = 0
   readonly #compacted: CompactedTable
   readonly #values: ValueTable
@@ -33,7 +34,10 @@ export class WaitingValues {
     })
   }
 
-  /** Called when a message begins to wait. `level` counts from 1; 0 unless it is in one. */
+  /**
+   * Called when a message is stored for later delivery. `level` is its delay level, from 1, or 0 if
+   * it has none.
+   */
   begin(message: StoredMessageView, level = 0): void {
     if (!this.#compacted.isUsed) return
     const topic = propertyOf(message, topicName)
@@ -42,7 +46,7 @@ export class WaitingValues {
     this.#put(key, `${message.size + COPY_BYTES} ${topic}`)
   }
 
-  /** Called when the timed or half message at this position waits no longer. */
+  /** Called when the timer or half message at this position is no longer pending. */
   end(position: number): void {
     if (this.bytes > 0) this.#put(String(position), null)
   }
@@ -54,7 +58,8 @@ export class WaitingValues {
       for (let offset = from; offset < to; offset++) this.#put(prefix + offset, null)
       return
     }
-    // A level without progress leaps to the start of its queue, which may be billions on.
+    // A level without progress jumps to the start of its queue, which may be billions of offsets
+    // ahead.
     for (const key of this.#values.of(NAMESPACE).keys())
       if (key.startsWith(prefix) && Number(key.slice(prefix.length)) < to) this.#put(key, null)
   }
@@ -63,7 +68,7 @@ export class WaitingValues {
     this.#values.put(NAMESPACE, key, value)
   }
 
-  /** Counts a value that was set, also at a start, or removed. */
+  /** Counts a value that was set, loaded at startup, or removed. */
   #count(value: string | null | undefined, by: 1 | -1): void {
     if (value === null || value === undefined) return
     const bytes = Number.parseInt(value, 10)

@@ -22,8 +22,8 @@ export interface KeyValueStore {
 }
 
 /**
- * Value of records whose key says all. It is not empty: classic-level 3.0.0 leaks 32 bytes for each
- * empty value that it writes.
+ * Value of records whose key contains all the information. It is not empty, because classic-level
+ * 3.0.0 leaks 32 bytes for each empty value that it writes.
  */
 export const NO_VALUE: Buffer = Buffer.alloc(1)
 
@@ -34,8 +34,8 @@ export interface KeyValueChange {
 }
 
 /**
- * Another process holds the directory, or it cannot be read. The message says which, and what to
- * do.
+ * Another process has locked the directory, or it cannot be read. The message states which, and
+ * what to do.
  */
 export class StateOpenError extends Error {
   override readonly name = 'StateOpenError'

@@ -1,8 +1,8 @@
 /**
  * Verifies a LevelDB before it is opened: the manifest is readable, each of its tables exists and
  * has valid blocks, and the logs have no gap. LevelDB itself would use a damaged block, and skip a
- * gap. Batches behind the gap would then count while those in it would not: a state that never
- * existed.
+ * gap. Batches after the gap would then apply while those in it would not, producing a state that
+ * never existed.
  */
 import { join } from 'node:path'
 import { type Disk, reasonOf } from '../../platform/index.ts'
@@ -24,7 +24,7 @@ const EditTag = {
   previousLog: 9
 } as const
 
-/** Place at which to truncate a log so that the rest is a state that existed. */
+/** The position at which to truncate a log so that the remainder is a state that once existed. */
 export interface LevelCut {
   readonly name: string
   readonly atBytes: number
@@ -74,7 +74,7 @@ interface Version {
   readonly logNumber: number
 }
 
-/** Reads the manifest. Throws an error that says what is wrong if there is no usable one. */
+/** Reads the manifest. Throws a descriptive error if there is no usable one. */
 async function readVersion(disk: Disk, directory: string): Promise<Version> {
   const current = (await read(disk, join(directory, 'CURRENT'))).toString('latin1')
   if (!/^MANIFEST-\d+\n$/.test(current)) throw new Error('CURRENT does not name a manifest')

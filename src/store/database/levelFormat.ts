@@ -72,7 +72,7 @@ export class VarintReader {
   slice(): Buffer {
     const length = this.number()
     this.at += length
-    if (this.at > this.bytes.length) throw new RangeError('a slice reaches over the end')
+    if (this.at > this.bytes.length) throw new RangeError('a slice runs past the end')
     return this.bytes.subarray(this.at - length, this.at)
   }
 }
@@ -95,7 +95,7 @@ export function unsnappy(input: Buffer): Buffer {
       }
       length += 1
       if (at + length > input.length || done + length > output.length) {
-        throw new RangeError('a literal reaches over the end')
+        throw new RangeError('a literal runs past the end')
       }
       done += input.copy(output, done, at, at + length)
       at += length
@@ -112,7 +112,7 @@ export function unsnappy(input: Buffer): Buffer {
       at += bytes
     }
     if (back === 0 || back > done || done + length > output.length) {
-      throw new RangeError('a copy reaches over the end')
+      throw new RangeError('a copy runs past the end')
     }
     for (let i = 0; i < length; i++, done++) output[done] = output[done - back]!
   }
@@ -133,11 +133,11 @@ export interface LevelLogRecord {
 export interface LevelLog {
   readonly records: readonly LevelLogRecord[]
   /**
-   * Start of the first damaged fragment; -1 if there is none. Zeros, and a fragment cut off by the
-   * end of the file, count as the end.
+   * Start of the first damaged fragment; -1 if there is none. Zeros, and a fragment truncated by
+   * the end of the file, count as the end.
    */
   readonly badAt: number
-  /** Whole records follow the damaged fragment. */
+  /** Whether complete records follow the damaged fragment. */
   readonly goesOn: boolean
 }
 

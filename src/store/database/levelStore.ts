@@ -17,9 +17,9 @@ import {
 import { checkLevel, type LevelCut } from './levelCheck.ts'
 
 const BLOCK_PAIRS_MAX = 1000
-/** Changes handed over before other work gets its turn. Each takes some microseconds. */
+/** Changes added to a batch before yielding to the event loop. Each takes a few microseconds. */
 const CHANGES_A_TURN = 256
-/** A batch keeps the memory of its largest write, so a larger one is not used again. */
+/** A batch keeps the memory of its largest write, so a batch above this size is not reused. */
 const REUSED_BYTES_MAX = 16 * 1024 * 1024
 /**
  * LevelDB maps its open tables into memory: by default up to 2 GiB. These are its lowest settings,
@@ -84,12 +84,12 @@ async function openLevel(
 }
 
 function roomAdvice(cause = ''): string {
-  return cause.includes('No space left on device') ? ': make room, then start again' : ''
+  return cause.includes('No space left on device') ? ': free up disk space, then start again' : ''
 }
 
 /**
- * Truncates the logs. The state up to the cut existed once, and the Raft log has everything after
- * it.
+ * Truncates the logs. The state up to that point once existed, and the Raft log contains everything
+ * after it.
  */
 async function cutLevel(
   disk: Disk,
@@ -97,7 +97,7 @@ async function cutLevel(
   { name, atBytes, behind }: LevelCut,
   logger: Logger
 ): Promise<void> {
-  logger.warn('The log of the state database is damaged and was truncated there', {
+  logger.warn('LMQ2013: The log of the state database is damaged and was truncated', {
     directory,
     name,
     atBytes,
@@ -172,7 +172,7 @@ class LevelStore implements KeyValueStore {
   }
 
   async getMany(keys: Buffer[]): Promise<(Buffer | undefined)[]> {
-    // Only a write opens it again, and a checkpoint reads before it writes.
+    // Only a write reopens the database, and a checkpoint reads before it writes.
     if (this.#failed && this.#level.status !== 'open') await this.write([], { sync: false })
     return await this.#level.getMany(keys)
   }
@@ -217,9 +217,10 @@ class LevelStore implements KeyValueStore {
   }
 
   /**
-   * Reopens the database. A failed write, as on a full disk, may leave half a record in LevelDB's
-   * log: a start would lose everything after it. Also, LevelDB rejects all writes after a failed
-   * sync or compaction. A reopened database turns its log into a table and starts a new log.
+   * Reopens the database. A failed write, for example on a full disk, may leave half a record in
+   * LevelDB's log, and a restart would lose everything after it. LevelDB also rejects all writes
+   * after a failed sync or compaction. A reopened database turns its log into a table and starts a
+   * new log.
    */
   async #openAnew(): Promise<void> {
     if (this.#closed) throw new Error(`the state database ${this.#directory} is closed`)
@@ -230,7 +231,7 @@ class LevelStore implements KeyValueStore {
       )
     }
     await this.#level.close()
-    // An empty database in the place of one that is gone would lose the state at the next start.
+    // Creating an empty database to replace a missing one would lose the state at the next start.
     this.#level = await openLevel(this.#directory, this.#platform.disk, this.#logger, false)
     this.#failed = false
     this.#logger.info('The state database was reopened after a failed write', {

@@ -6,7 +6,7 @@ const BLOCK_MASK = (1 << BLOCK_BITS) - 1
 const FIRST_BLOCK_BITS = 9
 const HEADER_BYTES = 2
 const DELETED = 255
-/** Comparisons of a sort in one turn of the event loop, about a millisecond. */
+/** Comparisons of a sort per event loop tick, about a millisecond. */
 const COMPARISONS_A_TURN = 16_384
 
 /**
@@ -55,7 +55,7 @@ export class PackedChanges implements Iterable<KeyValueChange> {
     }
   }
 
-  /** Sorts by key; changes of one key keep their order. Awaits `turn` now and then. */
+  /** Sorts by key, keeping the order of each key's changes. Awaits `yieldTick` periodically. */
   async sort(turn: () => Promise<void>): Promise<void> {
     let from = this.#starts
     let to = from.slice()

@@ -17,7 +17,9 @@ const OFFSETS_PER_MS = 1_000
 /** Range of the offsets that epochs take from the clock. The upper half is left for growth. */
 const EPOCH_OFFSET_MIN = 1e14
 const EPOCH_OFFSET_MAX = 2 ** 52
-/** Leap for a clock that is behind the offsets: at least the first, plus up to the second. */
+/**
+ * The jump if the clock lags behind the offsets: at least the first value, plus up to the second.
+ */
 const BLIND_LEAP_MIN = 2 ** 36
 const BLIND_LEAP_SPREAD = 2 ** 40
 
@@ -47,7 +49,7 @@ export class EpochTable implements EpochsView {
   #epochs: readonly Epoch[] = []
   readonly #put: (key: string, value: string | null) => void
 
-  /** `put` stores a value of `EPOCHS_ROOM`, which comes back through `load`. */
+  /** `put` stores a value in `EPOCHS_NAMESPACE`, which is passed back through `load`. */
   constructor(put: (key: string, value: string | null) => void) {
     this.#put = put
   }

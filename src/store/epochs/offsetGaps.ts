@@ -1,4 +1,7 @@
-/** The offsets that queues have skipped (R-F2). Queue files have no holes: reads translate. */
+/**
+ * The offsets that queues have skipped (R-F2). Queue files have no holes, so reads translate
+ * offsets.
+ */
 import { type Gap, NO_GAPS, QueueGaps } from '../../protocol/index.ts'
 
 export const GAPS_ROOM = 'offsetGaps'
@@ -15,7 +18,7 @@ export class GapTable implements GapsView {
   readonly #topics = new Map<string, Map<number, QueueGaps>>()
   readonly #put: (key: string, value: string | null) => void
 
-  /** `put` stores a value of `GAPS_ROOM`, which comes back through `load`. */
+  /** `put` stores a value in `GAPS_NAMESPACE`, which is passed back through `load`. */
   constructor(put: (key: string, value: string | null) => void) {
     this.#put = put
   }
@@ -39,7 +42,7 @@ export class GapTable implements GapsView {
     this.#put(`${queueId}@${topic}`, JSON.stringify(list))
   }
 
-  /** Forgets the gaps of a deleted topic or light queue. */
+  /** Removes the gaps of a deleted topic or light message queue. */
   remove(topic: string): void {
     for (const id of this.#topics.get(topic)?.keys() ?? []) this.#put(`${id}@${topic}`, null)
   }

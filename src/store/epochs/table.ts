@@ -14,7 +14,7 @@ export interface Own {
 
 export interface ForksView {
   readonly epochs: EpochsView
-  /** Offsets that queues have skipped. `Store.queues` computes with them. */
+  /** Offsets that queues have skipped. `Store.queues` takes them into account. */
   readonly gaps: GapsView
 }
 
@@ -28,7 +28,7 @@ export const epochTable = {
   },
   view: ({ epochs, gaps }): ForksView => ({ epochs, gaps }),
   commands: {
-    /** Begins an epoch after a fork (R-F2). Members that do not know epochs stop here. */
+    /** Begins an epoch after a fork (R-F2). Members that do not support epochs halt here. */
     beginEpoch: command({
       number: 80,
       apply({ epochs }: Own, epoch: Epoch) {

@@ -1,7 +1,7 @@
 /**
- * Topic epochs (R-P1): what separates a topic from deleted ones of the same name. An epoch begins
- * at a log position and at a queue offset. It is saved as a value of `putValue`, so checkpoints and
- * snapshots include it.
+ * Topic epochs (R-P1) separate a topic from deleted ones of the same name. An epoch begins at a log
+ * position and at a queue offset. It is saved as a `putValue` entry, so checkpoints and snapshots
+ * include it.
  */
 
 import { compareText, isLightQueue, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
@@ -12,7 +12,7 @@ import { jsonValues, ValueMap } from '../values/valueMap.ts'
 const EPOCHS = new ValueMap('topicEpochs', jsonValues<Epoch>())
 /** Epoch of all names whose own records were evicted. No topic has this name. */
 const EVICTED = ''
-/** Most records of deleted topics, besides those whose names are in use again. */
+/** Maximum number of records of deleted topics, not counting those whose names are in use again. */
 export const DELETED_TOPICS_MAX = 10_000
 const EVICTED_AT_ONCE = 1_000
 /** Limit for the group names of one record, characters. */
@@ -77,7 +77,8 @@ export class TopicEpochs {
   /** Returns whether a message stored at this log position was sent to a since deleted topic. */
   isDeleted(topic: string, position: number): boolean {
     if (position < this.#epochOf(topic).position) return true
-    // A send that crossed the deletion lies after it. Retry topics come and go with their groups.
+    // A send that raced with the deletion lies after it. Retry topics are created and deleted with
+    // their groups.
     const isMissing = !this.#records.hasTopic(topic) && !topic.startsWith(RETRY_PREFIX)
     return isMissing && this.#recorded(topic) !== null
   }
@@ -108,7 +109,7 @@ export class TopicEpochs {
 
   /**
    * Merges the oldest records above the limit into one epoch for all names that are not in use.
-   * Offsets stay unique that way: a new topic only begins at a higher one than it would need.
+   * Offsets stay unique that way: a new topic merely begins at a higher offset than necessary.
    */
   evict(): void {
     if (EPOCHS.size(this.#records) <= DELETED_TOPICS_MAX) return

@@ -5,8 +5,8 @@
  *        ├─────────┤ gap ├──────┼───────────────────┼──────────────▶ log
  *          in the bucket only     in both             on the disks only
  *
- * A gap is a range that was deleted from the disks before the bucket had it. The record is saved as
- * values of `putValue`, so checkpoints and snapshots include it.
+ * A gap is a range that was deleted from the disks before it was uploaded. The record is saved as
+ * `putValue` entries, so checkpoints and snapshots include it.
  */
 
 import { isLightQueue, isSystemTopic } from '../../protocol/index.ts'
@@ -16,14 +16,14 @@ import { jsonValues, NUMBER_VALUES, ValueMap } from '../values/valueMap.ts'
 
 const HEAD = new ValueMap('history', jsonValues<HistoryHead>())
 const HEAD_KEY = 'head'
-/** Position of the latest deletion whose record was dropped. */
+/** Position of the latest deletion whose record was evicted. */
 const FORGOTTEN = new ValueMap('history', NUMBER_VALUES)
 const FORGOTTEN_KEY = 'forgotten'
 /** By first position. */
 const SEGMENTS = new ValueMap('historySegments', jsonValues<StoredSegment>())
 /** Positions of deletions, by topic. */
 const DELETED = new ValueMap('historyDeleted', NUMBER_VALUES)
-/** Records of deleted topics, besides those whose names are in use again. */
+/** Maximum number of records of deleted topics, not counting those whose names are in use again. */
 export const DELETED_NAMES_MAX = 10_000
 
 /** A sealed segment whose parts are all in the bucket. */
@@ -32,21 +32,24 @@ export interface StoredSegment extends CopiedSegment {
   readonly folder: string
   /** Log time of its last entry, ms. */
   readonly lastTimeMs: number
-  /** Store times of its first and last message, ms. Without messages, the last one before it. */
+  /**
+   * Store times of its first and last message, ms. If it has none, that of the last earlier
+   * message.
+   */
   readonly firstStoreMs: number
   readonly lastStoreMs: number
   /** Attempt number in the object names of each part (R-H9). Absent if all are 0. */
   readonly attempts?: readonly number[]
 }
 
-/** A moment to which the group can be restored from the bucket. */
+/** A restore point: a moment to which the group can be restored from the bucket. */
 export interface HistoryPoint {
   /** Last entry, and its end. */
   readonly index: number
   readonly position: number
   /** First byte of the log that a restore needs. */
   readonly start: number
-  /** Log time at which it was made, ms. */
+  /** Log time at which it was created, ms. */
   readonly timeMs: number
 }
 
@@ -66,8 +69,8 @@ export interface HistoryHead {
 
 export type HistoryChange =
   /**
-   * Continues in a new folder. The local log is uploaded again, so that points need one folder
-   * only; until then the old records stand. `after`: the folder before it.
+   * Continues in a new folder. The local log is uploaded again, so that restore points need only
+   * one folder; until then, the old records remain valid. `after` is the previous folder.
    */
   | {
       kind: 'begin'
@@ -81,12 +84,12 @@ export type HistoryChange =
   /** Parts of a stored segment were lost in the bucket, and uploaded again. */
   | { kind: 'repaired'; folder: string; firstPosition: number; attempts: readonly number[] }
   | { kind: 'point'; folder: string; point: HistoryPoint }
-  /** Gives up the segments before a position. */
+  /** Expires the segments before a position. */
   | { kind: 'expire'; position: number }
   /** Has no effect until everything before the local log has expired. */
   | { kind: 'end' }
 
-/** Read-only view of `HistoryTable`. */
+/** Read-only view of `TieredTable`. */
 export type HistoryView = Readonly<
   Pick<
     HistoryTable,
@@ -126,7 +129,7 @@ export class HistoryTable {
     return segment.firstPosition + (this.head?.segmentBytes ?? 0)
   }
 
-  /** Position up to which a trim makes no gap. It is beyond `stored` after a change of folders. */
+  /** Position up to which a trim leaves no gap. It is beyond `stored` after a change of folders. */
   get storedUntil(): number {
     const last = this.segments.at(-1)
     return Math.max(this.head?.stored ?? 0, last === undefined ? 0 : this.endOf(last))
@@ -154,11 +157,15 @@ export class HistoryTable {
     return end < (this.head?.stored ?? 0) ? end : -1
   }
 
-  /** Returns the position before which the topic's messages belong to a deleted one of its name. */
+  /**
+   * Returns the position before which the topic's messages belong to a deleted topic of the same
+   * name.
+   */
   bornAt(topic: string): number {
     const recorded = DELETED.get(this.#values, topic)
     if (recorded !== undefined) return recorded
-    // Any name that is not in use may be a forgotten one. These two kinds need no settings.
+    // Any name that is not in use may have had its record evicted. These two kinds need no
+    // settings.
     const isInUse = this.#values.hasTopic(topic) || isSystemTopic(topic) || isLightQueue(topic)
     return isInUse ? 0 : this.#forgotten
   }
@@ -167,20 +174,25 @@ export class HistoryTable {
     return FORGOTTEN.get(this.#values, FORGOTTEN_KEY) ?? 0
   }
 
-  /** Called before a topic's settings are put. A new topic must not inherit a forgotten one. */
+  /**
+   * Called before a topic's settings are stored. A new topic must not inherit the messages of an
+   * evicted one.
+   */
   topicPut(topic: string): void {
     const position = this.bornAt(topic)
     if (position > 0) this.#values.apply(DELETED.put(topic, position))
   }
 
-  /** Called when the topic's settings are gone, unless the deletion is older than the history. */
+  /**
+   * Called after the topic's settings were removed, unless the deletion predates tiered storage.
+   */
   topicDeleted(topic: string, position: number): void {
     if (!this.isOn || position <= this.bornAt(topic)) return
     this.#values.apply(DELETED.put(topic, position))
     this.#forgetOldest()
   }
 
-  /** Drops the oldest records above the limit: a history may never expire. */
+  /** Evicts the oldest records above the limit, because tiered storage may never expire. */
   #forgetOldest(): void {
     if (DELETED.size(this.#values) <= DELETED_NAMES_MAX) return
     const unused = [...DELETED.entries(this.#values)].filter(
@@ -194,7 +206,7 @@ export class HistoryTable {
     this.#values.apply(FORGOTTEN.put(FORGOTTEN_KEY, Math.max(oldest, this.#forgotten)))
   }
 
-  /** Returns whether anything changed. `position`: that of the command's entry. */
+  /** Returns whether anything changed. `position` is that of the command's entry. */
   apply(
     change: HistoryChange,
     trim: { readonly index: number; readonly position: number },
@@ -242,8 +254,8 @@ export class HistoryTable {
   }
 
   /**
-   * Whether a gap would now cost the older segments too. Deletions of topics before `beganAt` are
-   * known from uploads only, and without them a topic could be mixed up with an earlier one.
+   * Whether a gap would now also lose the older segments. Topic deletions before `beganAt` are
+   * known only from uploads, and without them a topic could be confused with an earlier one.
    */
   get gapTakesAll(): boolean {
     return this.head !== null && this.storedUntil < this.head.beganAt

@@ -1,4 +1,4 @@
-/** The store's hook for `src/history`, which is loaded only if the broker has a bucket. */
+/** The store's hook for `src/tiered`, which is loaded only if the broker has a bucket. */
 import type { Logger, Platform } from '../../platform/index.ts'
 import type { RaftNode, SavedState } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
@@ -34,17 +34,19 @@ export interface HistoryHost extends Omit<WholeLogHost, 'bucket'> {
   saveState(path: string): Promise<SavedState>
 }
 
-/** State of this member's work with the bucket. */
+/** The status of tiered storage on this member. */
 export interface HistoryStatus {
-  /** Time since the bucket last had everything that was due, ms; 0 unless this member leads. */
+  /** Time since the uploads were last caught up, ms; 0 unless this member is the leader. */
   readonly behindMs: number
-  /** Reasons of failures that last; null while the work succeeds. */
+  /** Reasons for persistent failures; null while the task succeeds. */
   readonly uploadProblem: string | null
   readonly removalProblem: string | null
   readonly indexProblem: string | null
-  /** Reason of a read that failed in the last minute; null if none did. */
+  /** The reason why a read failed in the last minute; null if none did. */
   readonly readProblem: string | null
-  /** Reason why the object store has not passed the probe; null if it has, or may yet. */
+  /**
+   * The reason why the object store failed the probe; null if it passed or is still being probed.
+   */
   readonly probeProblem: string | null
   /** Describes the stored objects that the leader has found missing or damaged; null if none. */
   readonly lostObjects: string | null
@@ -63,7 +65,7 @@ export interface History {
   readonly status: HistoryStatus
   readonly verifier: TrimVerifier
   start(): void
-  /** Resolves when it uses the store no more. */
+  /** Resolves when it no longer uses the store. */
   stop(): Promise<void>
 }
 

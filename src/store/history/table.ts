@@ -27,13 +27,17 @@ export const historyTable = {
   create: (tables): Own => ({ history: new HistoryTable(topicRecordsOf(tables)) }),
   view: ({ history }): View => ({ history }),
   commands: {
-    /** Changes the record of the group's bucket. Members that do not know histories stop here. */
+    /**
+     * Changes the record of the group's bucket. Members that do not support tiered storage halt
+     * here.
+     */
     history: command({ number: 70, apply })
   },
   loaded: ({ history }) => history.loaded(),
   topicPut: ({ history }, { topicName }) => history.topicPut(topicName),
   topicDeleted: ({ history }, topic, { position }) => history.topicDeleted(topic, position),
   invariants: {
-    'only a history has segments': ({ history }) => history.isOn || history.segments.length === 0
+    'segments exist only with tiered storage': ({ history }) =>
+      history.isOn || history.segments.length === 0
   }
 } satisfies Table<Needs>

@@ -1,13 +1,13 @@
 /**
  * Progress of groups in topics that are ordered by key. A group has a cursor in the log, and a
- * record for each key that has open messages before the cursor. A message before the cursor is done
- * unless its key's record says otherwise:
+ * record for each key that has unacknowledged messages before the cursor. A message before the
+ * cursor is done unless its key's record indicates otherwise:
  *
  *   log     a1  b1  a2  c1  a3  b2  a4 │ c2  a5 …
  *           └ out   └ next             └ cursor        a: out [a1], next a2, waiting 3
  *
- * So a record has the same size however much waits behind its key. The leader decides every change
- * (broker/keyed). This table only checks that the leader knew the state that it changes.
+ * A record therefore has the same size however large its key's backlog is. The leader decides every
+ * change (broker/keyed). This table only checks that the leader knew the state that it changes.
  *
  *   K topic@group       {serial, cursor, timeMs}
  *   K topic@group@key   KeyState
@@ -24,28 +24,31 @@ export interface KeyMessage {
   readonly queueId: number
   readonly offset: number
   deliveries: number
-  /** Number that the last delivery counts as, once it was given back. */
+  /** The attempt number that the last delivery counts as, once it was released. */
   failures?: number | undefined
-  /** Its last failure, if its consumer told one. */
+  /** Its last failure, if its consumer reported one. */
   failure?: Failure | undefined
 }
 
-/** Messages of a key that were given out and not acknowledged. */
+/** The messages of a key that were delivered but not acknowledged. */
 export interface KeyOut {
   /** In log order, at least one. */
   readonly messages: KeyMessage[]
-  /** Number of the first messages that the last delivery still has. */
+  /** Number of leading messages that are still in flight in the last delivery. */
   given: number
-  /** `paused`: the consumer gave them back. `held`: the key waits for an operator. */
+  /**
+   * `given`: in flight. `paused`: the consumer released them. `held`: the key waits for an
+   * operator.
+   */
   state: 'given' | 'paused' | 'held'
-  /** Time of day of the last delivery, ms. Identifies it in handles. */
+  /** Wall-clock time of the last delivery, ms. Identifies it in receipt handles. */
   popTime: number
   /** Log time of the last delivery, ms. */
   sinceMs: number
-  /** Log time at which it ends, ms. */
+  /** Log time at which its invisible time ends, ms. */
   visibleMs: number
   worker: string
-  /** Client's id for the pop, until the client shows that it got the answer. */
+  /** The client's id for the pop, until the client shows that it received the response. */
   attempt?: string | undefined
   /** As in `PopTake`. */
   gateway?: number | undefined
@@ -54,7 +57,7 @@ export interface KeyOut {
 }
 
 export interface KeyState {
-  /** The key's messages from this position on wait. */
+  /** The key's messages from this position on are awaiting delivery. */
   readonly next: number
   /** Number of those before the cursor. It may be too high after a trim. */
   readonly waiting: number
@@ -68,7 +71,10 @@ type Offsets = readonly (readonly [queueId: number, offset: number])[]
 export interface KeyedChange {
   readonly topic: string
   readonly group: string
-  /** Counts the changes from 1. A change that does not follow the last one has no effect. */
+  /**
+   * Sequence number of the change, from 1. A change that does not follow the last one has no
+   * effect.
+   */
   readonly serial: number
   /** For the first change: the consumer offsets that the leader began with, -1 for none. */
   readonly expected: Offsets
@@ -134,7 +140,10 @@ export class KeyedTable implements KeyedView {
     return true
   }
 
-  /** Removes a group's progress: it continues at its consumer offsets. False if it had none. */
+  /**
+   * Removes a group's progress, so that it resumes from its consumer offsets. Returns false if it
+   * had none.
+   */
   forget(topic: string, group: string): boolean {
     const progress = this.#all.size === 0 ? undefined : this.#all.get(`${topic}@${group}`)
     if (progress === undefined) return false
@@ -144,7 +153,7 @@ export class KeyedTable implements KeyedView {
     return true
   }
 
-  /** As `forget`; undefined stands for all groups, or all topics. */
+  /** Like `clear`; undefined stands for all groups, or all topics. */
   remove(group: string | undefined, topic: string | undefined): void {
     for (const each of this.#all.values())
       if ((group ?? each.group) === each.group && (topic ?? each.topic) === each.topic)
@@ -205,7 +214,10 @@ export class KeyedTable implements KeyedView {
     }
   }
 
-  /** Marks a record as changed. One that came and went between two captures leaves no trace. */
+  /**
+   * Marks a record as changed. One that was created and deleted between two captures is never
+   * written.
+   */
   #note(name: string, existed: boolean, value: object | null): void {
     const isStored = this.#dirty.get(name)?.isStored ?? existed
     if (value === null && !isStored) this.#dirty.delete(name)
@@ -222,12 +234,12 @@ export function failureBytes(failure: Failure): number {
   return Buffer.byteLength(JSON.stringify(failure))
 }
 
-/** Returns the position of a key's first open message, or a lower limit of it. */
+/** Returns the position of a key's first unacknowledged message, or a lower bound for it. */
 export function firstOpen({ next, out }: KeyState): number {
   return out === undefined || out.isVoid === true ? next : out.messages[0]!.position
 }
 
-/** Returns the number of a key's open messages before the cursor. */
+/** Returns the number of a key's unacknowledged messages before the cursor. */
 export function openMessages({ waiting, out }: KeyState): number {
   return waiting + (out === undefined || out.isVoid === true ? 0 : out.messages.length)
 }

@@ -21,7 +21,10 @@ export interface Own {
 export interface View {
   /** Progress in topics that are ordered by key. */
   readonly keyed: KeyedView
-  /** Returns groups that have an ordered batch for any queue, or a key with open messages. */
+  /**
+   * Returns the groups that have an ordered batch in any queue, or a key with unacknowledged
+   * messages.
+   */
   groupsWithOrders(): ReadonlySet<string>
 }
 
@@ -50,7 +53,7 @@ function apply(tables: Needs, { change }: { change: KeyedChange }, { timeMs }: E
   return true
 }
 
-/** A record does not say where its waiting messages lie, so all of them count. */
+/** A record does not contain the positions of its undelivered messages, so all of them count. */
 function backlogOf({ topic, group, keys }: KeyedProgress, from: number, to: number): Backlog {
   let messages = 0
   let firstPosition = to

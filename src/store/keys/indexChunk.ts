@@ -59,7 +59,7 @@ export class IndexChunk {
   readonly #times: Float64Array
   /** Number of the newest record, from 1, by the last bits of its hash; 0 for none. */
   readonly #newest: Uint32Array
-  /** Number of the record before, with the same last bits. */
+  /** Number of the previous record with the same last bits. */
   readonly #before: Uint32Array
   readonly range = new RecordRange()
   records = 0

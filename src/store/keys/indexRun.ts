@@ -24,7 +24,10 @@ const STREAM_BYTES = 16 * PAGE_BYTES
 /** Record of a run in the state database. Its file is `index/<sequence, 20 digits>`. */
 export interface RunRecord {
   sequence: number
-  /** 0 for a run written from memory. Merging several runs of a level gives one of the next. */
+  /**
+   * 0 for a run written from memory. Merging several runs of a level produces one of the next
+   * level.
+   */
   level: number
   records: number
   completeIndex: number
@@ -36,7 +39,7 @@ export interface RunRecord {
   checked?: boolean
 }
 
-/** The run's file is damaged. It is being rebuilt from the log: try again. */
+/** The run's file is damaged and is being rebuilt from the log. The caller should retry. */
 export class RunDamagedError extends Error {
   override readonly name = 'RunDamagedError'
   readonly sequence: number

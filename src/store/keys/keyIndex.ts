@@ -1,11 +1,11 @@
 /**
- * Finds messages by key. It has one record for UNIQ_KEY and for each word of KEYS, as RocketMQ's
- * `IndexFile`.
+ * Finds messages by key. It has one record for UNIQ_KEY and one for each word of KEYS, like
+ * RocketMQ's `IndexFile`.
  *
  *   apply → chunk (memory, unsorted) → sorted chunks → run on disk → merged runs of higher levels
  *                                    ^ four at a time, when their entries are durable here (R-D5)
  *
- * After a start, everything after the last run is indexed again from the log.
+ * After a restart, everything after the last run is reindexed from the log.
  */
 import { join } from 'node:path'
 import { type Disk, type DiskFile, type Logger, Mutex } from '../../platform/index.ts'
@@ -35,8 +35,8 @@ const LEVEL_RUNS = 4
  */
 const LEVEL_MAX = 3
 /**
- * A run is written at the latest when its messages span this much of the log. That limits what a
- * start has to index again.
+ * A run is written once its messages span this much of the log, which limits the reindexing at
+ * startup.
  */
 const RUN_LOG_BYTES = 256 * 1024 * 1024
 /** Above this limit the disk is too slow, and sends are rejected. */
@@ -123,7 +123,7 @@ export class KeyIndex implements KeySink {
     return this.#runs.length
   }
 
-  /** Whether more is waiting for the disk than allowed. */
+  /** Whether the backlog of unwritten chunks exceeds its limit. */
   get isBehind(): boolean {
     return this.#sorted.length >= SORTED_CHUNKS_MAX
   }
@@ -155,7 +155,7 @@ export class KeyIndex implements KeySink {
     this.#mutex
       .run(() => this.#maintain(durableIndex))
       .catch((error: unknown) => {
-        this.#logger.error('The key index could not be written; trying again', {
+        this.#logger.error('LMQ2014: Could not write the key index; retrying', {
           directory: this.#directory,
           error
         })
@@ -174,20 +174,22 @@ export class KeyIndex implements KeySink {
     while (this.#sorted.length > 0) await this.#writeRun(Math.min(RUN_CHUNKS, this.#sorted.length))
   }
 
-  /** As `flush`, for a stop. Returns false if it failed: the next start indexes the keys again. */
+  /**
+   * Like `flush`, for shutdown. Returns false if it failed; the next start then reindexes the keys.
+   */
   async tryFlush(): Promise<boolean> {
     try {
       await this.flush()
       return true
     } catch (error) {
-      this.#logger.error('The key index could not be written before the stop', { error })
+      this.#logger.error('LMQ2015: Could not write the key index before shutdown', { error })
       return false
     }
   }
 
   /**
-   * Saves the keys of all entries before `firstIndex`, which starts at `position`: a start could
-   * not index them again after a trim. `durable` resolves to the last durable entry, once that
+   * Saves the keys of all entries before `firstIndex`, which starts at `position`, because they
+   * could not be reindexed after a trim. `durable` resolves to the last durable entry, once that
    * includes all that were applied when it was called.
    */
   async saveBefore(
@@ -262,8 +264,8 @@ export class KeyIndex implements KeySink {
 
   /**
    * Replaces a damaged run. `fill` adds the keys of all messages between its positions again, and
-   * may wait. It awaits `room` now and then, which writes full chunks. New runs are written and
-   * merged meanwhile.
+   * may wait. It periodically awaits `awaitCapacity`, which writes full chunks. New runs are
+   * written and merged meanwhile.
    */
   async replace(damaged: RunRecord, fill: FillKeys): Promise<void> {
     if (!this.#runs.includes(damaged)) return
@@ -310,7 +312,7 @@ export class KeyIndex implements KeySink {
       if (sorted.length >= RUN_CHUNKS) await write()
     })
     seal()
-    // Write at least one run: its record says up to where the index is complete.
+    // Write at least one run: its record specifies how far the index is complete.
     if (sorted.length > 0 || (runs.length === 0 && damaged !== null)) await write()
   }
 
@@ -343,7 +345,7 @@ export class KeyIndex implements KeySink {
     this.#startPosition = position
     await this.#mutex.settled()
     const gone = this.#runs.filter(run => run.lastPosition < position)
-    // Keep the last run: its record says up to where the index is complete.
+    // Keep the last run: its record specifies how far the index is complete.
     if (gone.length > 0 && gone.length === this.#runs.length) gone.pop()
     if (gone.length === 0) return
     await this.#state.write(

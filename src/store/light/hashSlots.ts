@@ -1,13 +1,13 @@
 import { NO_RECORD } from './records.ts'
 
 const SLOTS_MIN = 2_048
-/** Share of the slots that may be taken. */
+/** Maximum load factor. */
 const LOAD_MAX = 0.75
 
 /**
- * Hash table from 32-bit hashes to records, which leaves the comparison of keys to its caller. A
- * slot has the hash beside the record: a look-up of a random one among a million touches no memory
- * of other records, at some 100 ns each.
+ * A hash table from 32-bit hashes to records, which leaves the comparison of keys to its caller. A
+ * slot stores the hash next to the record, so a random lookup among a million touches no other
+ * record's memory, which would cost about 100 ns each.
  */
 export class HashSlots {
   /** Pairs of a hash and a record + 1, which is 0 in free slots. Their number is a power of two. */
@@ -16,8 +16,8 @@ export class HashSlots {
   #taken = 0
 
   /**
-   * Returns the first slot from `slot` on whose record may have the hash, or -1. Begin with the
-   * hash itself, and continue one behind the last slot.
+   * Returns the first slot from `slot` on whose record may have the hash, or -1. Start with the
+   * hash itself, and continue with the slot after the last result.
    */
   find(hash: number, slot: number): number {
     const slots = this.#slots
@@ -53,13 +53,13 @@ export class HashSlots {
       if (old[at + 1] !== 0) this.#put(old[at]!, old[at + 1]!)
   }
 
-  /** Removes a record that is there. */
+  /** Removes an existing record. */
   remove(hash: number, record: number): void {
     const slots = this.#slots
     const mask = this.#mask
     let free = hash & mask
     while (this.recordAt(free) !== record) free = (free + 1) & mask
-    // Moves back what would not be found behind a free slot.
+    // Shifts back the entries that would be unreachable past a free slot.
     for (let at = (free + 1) & mask; this.recordAt(at) !== NO_RECORD; at = (at + 1) & mask) {
       const fromHome = (at - slots[2 * at]!) & mask
       if (fromHome < ((at - free) & mask)) continue

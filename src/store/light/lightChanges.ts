@@ -1,32 +1,32 @@
 import type { LightQueue } from './lightQueue.ts'
 
-/** Subscribes a client to light queues for its group, and ends subscriptions. */
+/** Subscribes a client to light message queues for its group, and ends subscriptions. */
 export interface LightSubscribe {
   readonly group: string
   readonly clientId: string
   readonly add: readonly string[]
   readonly remove: readonly string[]
-  /** The added queues are taken away from the group's other clients. */
+  /** Whether the added queues are revoked from the group's other clients. */
   readonly exclusive: boolean
-  /** Offsets that the group gets in its queues. */
+  /** Offsets to set for the group in its queues. */
   readonly offsets: readonly (readonly [name: string, offset: number])[]
 }
 
 /** Removes a queue. */
 export interface LightDrop {
   readonly name: string
-  /** Only if it has this end, and no clients; null: in any case. */
+  /** Drop the queue only if it has this end and no clients; null drops it unconditionally. */
   readonly maxOffset: number | null
 }
 
-/** A client that lost a light queue to another one of its group. */
+/** A client that lost a light message queue to another client of its group. */
 export interface TakenOver {
   readonly clientId: string
   readonly group: string
   readonly name: string
 }
 
-/** A light queue that got a message. */
+/** A light message queue that received a message. */
 export class LightArrival {
   readonly queue: LightQueue
   readonly arrivedFrom: number

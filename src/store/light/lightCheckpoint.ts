@@ -12,26 +12,26 @@ import { type LightMemory, LightQueue, Saved } from './lightQueue.ts'
 import { NO_UNIT } from './unitPool.ts'
 
 /**
- * Messages in the journal for each queue, until its record is written again. More of them make
- * a start longer, fewer make sends slower.
+ * Journal entries per queue before its record is rewritten. More slow down startup, fewer slow down
+ * sends.
  */
 const JOURNAL_SHARE = 4
 /** The same for all queues together, if they are few. */
 const JOURNAL_MIN = 262_144
 
-/** Collects what checkpoints write of light queues, and reads it at a start. */
+/** Collects what checkpoints write for light message queues, and reads it at startup. */
 export class LightCheckpoint {
   readonly #records: LightMemory
   readonly #encoder = new LightEncoder()
   readonly #journal = new LightJournal()
   #changed: LightQueue[] = []
-  /** Record that has the next turn: queues in the journal are written again. */
+  /** The next record in the round robin that rewrites the queues in the journal. */
   #renewing = 0
   /** End of this round. Later queues are in later records of the journal. */
   #renewingUntil = 0
   /** First record of the journal that this round does not replace. */
   #renewedUntil = 0
-  /** Messages until the next queue's turn. */
+  /** Number of messages until the next queue is rewritten. */
   #untilRenewal = 1
   #renewed: KeyValueChange[] = []
   /** Keys of queues and blocks to delete. */
@@ -50,14 +50,14 @@ export class LightCheckpoint {
     return this.#changed.length + this.#renewed.length
   }
 
-  /** The next checkpoint writes the queue. */
+  /** Marks the queue for the next checkpoint. */
   note(queue: LightQueue): void {
     if (queue.isGone || queue.saved === Saved.soon) return
     queue.saved = Saved.soon
     this.#changed.push(queue)
   }
 
-  /** Notes the queue's last message, which is not its first. */
+  /** Records the queue's last message, which is not its first. */
   took(queue: LightQueue, position: number, size: number, tags: number): void {
     const isLong = queue.maxOffset - queue.memoryFrom >= 2 * BLOCK_UNITS
     if (isLong || queue.saved === Saved.nowhere) this.note(queue)
@@ -80,8 +80,8 @@ export class LightCheckpoint {
   }
 
   /**
-   * Encodes the record of one queue that is in the journal. When all have had their turn, the older
-   * part of the journal is not needed any more.
+   * Encodes the record of one queue that is in the journal. After a full round, the older part of
+   * the journal is no longer needed.
    */
   #renewNext(): void {
     const records = this.#records

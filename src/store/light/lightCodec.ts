@@ -45,7 +45,7 @@ export function blockKey(name: string, block: number): Buffer {
   return key
 }
 
-/** Names of groups and clients whose bytes are remembered. */
+/** Maximum number of group and client names whose encoded bytes are cached. */
 const TEXTS_MAX = 4_096
 
 /** Encodes records into memory that it reuses. */
@@ -137,8 +137,7 @@ export function lightNumberOf(value: Buffer): number {
 }
 
 /**
- * Fills in a new queue. `clientOf` returns the client of a group, `shared` one string for all equal
- * ones.
+ * Fills in a new queue. `clientOf` returns the client of a group, and `shared` interns a string.
  */
 export function decodeLightQueue(
   queue: LightQueue,

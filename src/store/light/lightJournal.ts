@@ -1,6 +1,7 @@
 /**
- * Messages that reached light queues since the records of these queues were written. A million
- * queues that each get a message now and then would otherwise cost a record for each message:
+ * A journal of the messages that reached light message queues since those queues' records were
+ * written. Without it, a million queues that each receive an occasional message would cost one
+ * record per message:
  *
  *   Z u48 sequence   (u48 queue's number · u48 offset · u48 position · u32 size · i32 tags
  *                    · u32 stored, s) …, big-endian
@@ -67,7 +68,7 @@ export class LightJournal {
       into.push({ key: journalKey(this.#first), value: null })
   }
 
-  /** Reads a record. They come in the order of their keys. */
+  /** Reads a record. Records are loaded in key order. */
   load(key: Buffer, value: Buffer, item: LightItem): void {
     if (this.sequence === 0) this.#first = getUint48(key, 1)
     this.sequence = getUint48(key, 1) + 1

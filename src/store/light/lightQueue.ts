@@ -4,14 +4,15 @@ import { NO_RECORD } from './records.ts'
 import { NO_UNIT } from './unitPool.ts'
 
 /**
- * Returns whether messages of this topic are in the light queues that they name. Those that wait or
- * failed are not: they name the ones from which they came, or to which they will go.
+ * Returns whether messages of this topic are added to the light message queues that they name.
+ * Delayed and failed messages are not: they name the queues from which they came, or to which they
+ * will be delivered.
  */
 export function feedsLightQueues(topic: string): boolean {
   return !isSystemTopic(topic) && !isGroupTopic(topic)
 }
 
-/** Where the state database has a light queue. */
+/** Where the state database stores a light message queue. */
 export const Saved = {
   nowhere: 0,
   /** The next checkpoint writes a record. */
@@ -25,20 +26,20 @@ export type Saved = (typeof Saved)[keyof typeof Saved]
 export type LightMemory = LightRecords<LightClient>
 
 /**
- * A queue of positions in the log without files of its own (RocketMQ's `%LMQ%…`, a light message
- * queue):
+ * A light message queue (LMQ, RocketMQ's `%LMQ%…`): a queue of log positions without files of its
+ * own.
  *
- *   unit   min                         memoryFrom            max
- *    0 … gone | in the state database ......| in memory ......|
+ *   unit      min                         memoryFrom            max
+ *    0 … trimmed | in the state database ......| in memory ......|
  *
- * Its offsets number the units. Those of its readers are the messages' offsets, which are higher if
+ * Its offsets number the units. Its readers' offsets are those of the messages, which are higher if
  * the queue has gaps (offsetGaps.ts).
  *
- * This object leads to its record, and there may be several for one queue. After the queue's
+ * This object is a handle to the queue's record, and one queue may have several. After the queue's
  * removal it is empty.
  */
 export class LightQueue {
-  /** Number of its record. Another queue may have it after this one is gone. */
+  /** Number of its record, which may be reused after this queue is removed. */
   readonly record: number
   readonly #records: LightMemory
   readonly #page: Float64Array
@@ -72,12 +73,12 @@ export class LightQueue {
     this.#halves[2 * this.#at + half] = value
   }
 
-  /** Whether the queue was removed. One that has its name now is another one. */
+  /** Whether the queue was removed. A queue that now has the same name is a different one. */
   get isGone(): boolean {
     return this.#get(Field.number) !== this.#number
   }
 
-  /** Names the queue in the journal. */
+  /** Identifies the queue in the journal. */
   get number(): number {
     return this.#number
   }
@@ -87,7 +88,7 @@ export class LightQueue {
     return this.#name
   }
 
-  /** Returns the name behind an ASCII character. */
+  /** Returns the name, prefixed with an ASCII character. */
   nameBytes(before: string): Buffer {
     return this.#records.names.bytesAt(this.#getHalf(Half.name), before)
   }
@@ -97,7 +98,7 @@ export class LightQueue {
     return !this.isGone && this.#records.names.isAt(this.#getHalf(Half.name), bytes, start, end)
   }
 
-  /** First unit whose message is still in the log, as far as `LightTable.settle` has looked. */
+  /** First unit whose message is still in the log, as of the last `LightTable.settle`. */
   get minOffset(): number {
     return this.isGone ? 0 : this.#get(Field.minOffset)
   }
@@ -199,7 +200,7 @@ export class LightQueue {
     return new LightReader(this.#records, added)
   }
 
-  /** Forgets readers without offset and clients. */
+  /** Removes readers that have neither an offset nor clients. */
   pruneReaders(): void {
     let kept: LightReader | null = null
     for (let reader = this.readers; reader !== null; ) {
@@ -213,7 +214,7 @@ export class LightQueue {
     this.#setHalf(Half.readers, kept?.record ?? NO_RECORD)
   }
 
-  /** Forgets messages and readers, and takes another number. Keeps `nextOffset`. */
+  /** Clears messages and readers, and assigns a new number. Keeps `nextOffset`. */
   beginAnew(number: number): void {
     while (this.first !== NO_UNIT) this.drop()
     for (let reader = this.readers; reader !== null; ) {
@@ -279,7 +280,7 @@ export class LightClient {
   readonly id: string
   readonly group: string
   readonly queues: ClientQueues
-  /** Shared by all queues that have no other client. */
+  /** A list of just this client, shared by all queues that have no other. */
   readonly alone: readonly LightClient[] = [this]
 
   constructor(group: string, id: string, records: LightMemory) {
@@ -310,7 +311,7 @@ class ClientQueues implements Iterable<LightQueue> {
     this.#numbers.add(record)
   }
 
-  /** Returns false if the queue is not there. */
+  /** Returns false if the queue is not in the set. */
   delete({ record }: LightQueue): boolean {
     return this.#numbers.delete(record)
   }

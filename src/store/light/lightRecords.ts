@@ -4,7 +4,7 @@ import { NamePool } from './namePool.ts'
 import { NO_RECORD, Records } from './records.ts'
 import { NO_UNIT, UnitPool } from './unitPool.ts'
 
-/** Fields of a light queue's record. */
+/** Fields of a light message queue's record. */
 export const Field = {
   /** 0 if the record is free. */
   number: 0,
@@ -15,7 +15,7 @@ export const Field = {
 } as const
 /** Halves of its other fields. */
 export const Half = {
-  /** Place of the name. */
+  /** Position of the name in the pool. */
   name: 10,
   first: 11,
   last: 12,
@@ -31,8 +31,9 @@ export const ReaderField = { offset: 0, next: 1 } as const
 const READER_FIELDS = 2
 
 /**
- * Light queues in memory. There may be a million, so none has an object or a string that stays.
- * They are found by the bytes of their names. `Client` stands for one that subscribes to them.
+ * Light message queues in memory. There may be a million, so none has a long-lived object or
+ * string. They are looked up by the bytes of their names. `Client` is the type of their
+ * subscribers.
  */
 export class LightRecords<Client> {
   readonly queues = new Records(FIELDS)
@@ -49,7 +50,7 @@ export class LightRecords<Client> {
   readonly #seed: number
   readonly #nobody: readonly Client[] = []
 
-  /** Whoever does not know `secret` cannot choose names that all have the same hash. */
+  /** `secret` seeds the hash, so that an attacker cannot choose names that all collide. */
   constructor(secret: string) {
     this.#seed = topicSeed(Buffer.from(secret))
   }
@@ -66,7 +67,7 @@ export class LightRecords<Client> {
     return NO_RECORD
   }
 
-  /** Adds a queue that is not there. Returns its record. */
+  /** Adds a queue that does not exist yet. Returns its record. */
   add(bytes: Uint8Array, start: number, end: number, number = this.lastNumber + 1): number {
     this.lastNumber = Math.max(this.lastNumber, number)
     this.count += 1

@@ -1,8 +1,9 @@
 /**
- * Light queues: each has the positions of its messages, the offsets of its groups, and the clients
- * that subscribe to it. A message in an ordinary queue names the light queues that have it too, in
- * INNER_MULTI_DISPATCH, and its offsets there. Part of the replicated tables: derived from the log
- * up to the same entry, and in the state database and in snapshots as it is.
+ * Light message queues (LMQ). Each has the positions of its messages, the offsets of its groups,
+ * and the clients that subscribe to it. A message in an ordinary queue names the light message
+ * queues that also contain it in INNER_MULTI_DISPATCH, together with its offsets there. This is one
+ * of the replicated tables: it is derived from the log up to the same entry, and stored in full in
+ * the state database and in snapshots.
  */
 import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
@@ -21,14 +22,14 @@ import { LightRecords } from './lightRecords.ts'
 import { NO_RECORD } from './records.ts'
 import { NO_UNIT } from './unitPool.ts'
 
-/** Most units that one read gets from memory. */
+/** Maximum number of units that one read takes from memory. */
 const SPAN_UNITS = 1_024
 
-/** Read-only view of the light queues. Do not keep it over a turn. */
+/** Read-only view of the light message queues. Do not keep it beyond one event loop tick. */
 export interface LightView {
   /**
-   * Whether the group uses light queues. Before, INNER_MULTI_DISPATCH means nothing: earlier
-   * versions did not know it.
+   * Whether the group uses light message queues. Until it does, INNER_MULTI_DISPATCH is ignored, as
+   * in earlier versions.
    */
   readonly isOn: boolean
   readonly count: number
@@ -40,8 +41,8 @@ export interface LightView {
   client(group: string, id: string): LightClient | undefined
   clients(): IterableIterator<LightClient>
   /**
-   * Returns the queues whose names begin with `prefix`. It can be used over many turns: queues that
-   * are added meanwhile may be left out.
+   * Returns the queues whose names begin with `prefix`. The iterator may be used across event loop
+   * ticks; queues that are added meanwhile may be omitted.
    */
   all(prefix?: string): IterableIterator<LightQueue>
 }
@@ -49,7 +50,7 @@ export interface LightView {
 export class LightTable implements LightView {
   isOn = false
   subscriptions = 0
-  /** Position of the log's start: messages before it are gone. */
+  /** Start position of the log. Earlier messages were deleted. */
   startPosition = 0
   readonly #records: LightMemory
   readonly #clients = new Map<string, LightClient>()
@@ -133,12 +134,12 @@ export class LightTable implements LightView {
     if (isFirst) queue.minOffset = queue.maxOffset = queue.memoryFrom = offset
     if (offset !== queue.maxOffset)
       throw new Error(
-        `light queue ${queue.name} has ${queue.maxOffset} messages, the next says ${offset}`
+        `light queue ${queue.name} has ${queue.maxOffset} messages, but the next has offset ${offset}`
       )
     queue.take(message.physicalOffset, message.size, tags)
     queue.maxOffset += 1
     queue.storedS = Math.floor(message.storeTimestamp / 1_000)
-    // The journal does not say where a queue begins.
+    // The journal does not record where a queue begins.
     if (isFirst) this.#checkpoint.note(queue)
     else this.#checkpoint.took(queue, message.physicalOffset, message.size, tags)
     return new LightArrival(queue, tags)
@@ -162,8 +163,8 @@ export class LightTable implements LightView {
   }
 
   /**
-   * Returns a queue that all members have. The leader, and one that was it, also has those of
-   * messages that are not applied.
+   * Returns a queue that exists on all members. A current or former leader also has the queues of
+   * unapplied messages.
    */
   #applied(name: string): LightQueue | undefined {
     const queue = this.#find(name)
@@ -274,7 +275,7 @@ export class LightTable implements LightView {
     this.forgetEmpty(queue)
   }
 
-  /** Raises the queue's start if its first messages are gone from the log. */
+  /** Advances the queue's start if its first messages were trimmed from the log. */
   settle(queue: LightQueue): void {
     const { units } = this.#records
     const start = this.startPosition
@@ -295,7 +296,7 @@ export class LightTable implements LightView {
     return true
   }
 
-  /** Reads the unit's block. Returns false if its messages are gone from the log. */
+  /** Reads the unit's block. Returns false if its messages were trimmed from the log. */
   async loadSpan(
     state: KeyValueStore,
     queue: LightQueue,
@@ -355,7 +356,7 @@ export class LightTable implements LightView {
     return known ?? group
   }
 
-  /** Forgets a queue that has no messages and readers, and gets no message. */
+  /** Removes a queue that has no messages, no readers and no pending message. */
   forgetEmpty(queue: LightQueue): void {
     if (queue.isGone) return
     // A message that this leader has appended, and that is not applied yet, decides where the queue

@@ -1,6 +1,9 @@
 import { keyHash } from '../keys/keyHash.ts'
 
-/** Names begin at multiples of 8 bytes, and are counted in these: places fit into 32 bits. */
+/**
+ * Names start at multiples of 8 bytes, and positions count in these units, so that they fit into 32
+ * bits.
+ */
 const UNIT_BITS = 3
 const PAGE_BITS = 13
 const PAGE_UNITS = 1 << PAGE_BITS
@@ -8,17 +11,17 @@ const PAGE_MASK = PAGE_UNITS - 1
 const LENGTH_BYTES = 2
 
 /**
- * Names as bytes in shared memory, each behind its length of two bytes. They fit into a page: a
- * message's properties have 32 KiB at most.
+ * Stores names as bytes in shared memory, each after its two-byte length. A name always fits into a
+ * page, because a message's properties are at most 32 KiB.
  */
 export class NamePool {
   readonly #pages: Buffer[] = []
   /** Where the next name begins in the last page, in units. */
   #end = PAGE_UNITS
-  /** Freed places by their size in units. */
+  /** Freed positions by their size in units. */
   readonly #free = new Map<number, number[]>()
 
-  /** Stores the name that `bytes` has from `start` to `end`. Returns its place. */
+  /** Stores the name in `bytes` from `start` to `end`. Returns its position. */
   add(bytes: Uint8Array, start: number, end: number): number {
     const units = unitsOf(end - start)
     const place = this.#free.get(units)?.pop() ?? this.#take(units)
@@ -39,7 +42,7 @@ export class NamePool {
     return (this.#pages.length - 1) * PAGE_UNITS + this.#end - units
   }
 
-  /** Frees the place for another name of about the same length. */
+  /** Frees the position for another name of about the same length. */
   remove(place: number): void {
     const units = unitsOf(this.#lengthAt(place))
     const free = this.#free.get(units)
@@ -58,7 +61,7 @@ export class NamePool {
     return keyHash(seed, this.#pageOf(place), start, start + this.#lengthAt(place))
   }
 
-  /** Returns a copy of the name behind an ASCII character. */
+  /** Returns a copy of the name, prefixed with an ASCII character. */
   bytesAt(place: number, before: string): Buffer {
     const length = this.#lengthAt(place)
     const page = this.#pageOf(place)
@@ -73,7 +76,7 @@ export class NamePool {
     return this.#lengthAt(place) === end - start && this.#beginsWith(place, bytes, start, end)
   }
 
-  /** Whether the name at `place` begins with this one. */
+  /** Whether the name at `position` begins with `prefix`. */
   hasPrefix(place: number, prefix: Uint8Array): boolean {
     return (
       this.#lengthAt(place) >= prefix.length && this.#beginsWith(place, prefix, 0, prefix.length)
@@ -83,7 +86,7 @@ export class NamePool {
   #beginsWith(place: number, bytes: Uint8Array, start: number, end: number): boolean {
     const page = this.#pageOf(place)
     const at = startOf(place) + LENGTH_BYTES - start
-    // Names that differ do so at the end.
+    // Names usually differ at the end.
     for (let from = end - 1; from >= start; from--)
       if (page[at + from] !== bytes[from]) return false
     return true
@@ -100,7 +103,7 @@ export class NamePool {
   }
 }
 
-/** Returns the first byte of the place in its page. */
+/** Returns the position's byte offset in its page. */
 function startOf(place: number): number {
   return (place & PAGE_MASK) << UNIT_BITS
 }

@@ -6,9 +6,9 @@ const PAGE_MASK = PAGE_RECORDS - 1
 export const NO_RECORD = -1
 
 /**
- * Records of numbers side by side in memory. As objects, a million would take several times as
- * much, and V8 would visit all of them whenever it collects garbage. Each field has 64 bits, or is
- * two halves with a 32-bit integer each.
+ * Numeric records packed in typed arrays. As objects, a million would take several times as much
+ * memory, and V8 would visit all of them in every garbage collection. Each field has 64 bits, or
+ * consists of two 32-bit integer halves.
  */
 export class Records {
   readonly #width: number
@@ -64,7 +64,7 @@ export class Records {
     this.halvesOf(record)[2 * this.placeOf(record) + half] = value
   }
 
-  /** Returns the array that holds the record, and stays the same. */
+  /** Returns the array that holds the record. A record never moves to another array. */
   pageOf(record: number): Float64Array {
     return this.#pages[record >>> PAGE_BITS]!
   }
@@ -74,7 +74,7 @@ export class Records {
     return this.#halves[record >>> PAGE_BITS]!
   }
 
-  /** Returns the place of the record's first field in its array. */
+  /** Returns the index of the record's first field in its array. */
   placeOf(record: number): number {
     return (record & PAGE_MASK) * this.#width
   }

@@ -49,8 +49,8 @@ export const lightTable = {
   view: ({ light }): { readonly light: LightView } => ({ light }),
   commands: {
     /**
-     * From here on, messages reach the light queues that they name. Members that do not know light
-     * queues stop here, rather than lose them.
+     * From here on, messages are added to the light message queues that they name. Members that do
+     * not support those halt here, rather than lose them.
      */
     beginLight: command({ number: 50, apply: begin }),
     lightSubscribe: command({ number: 51, apply: subscribe }),
@@ -68,7 +68,7 @@ export const lightTable = {
   saved: ({ light }) => light.flushed(),
   loaded: ({ light }) => light.loaded(),
   changes: {
-    /** Clients that lost a light queue to another one. */
+    /** Clients that lost a light message queue to another client. */
     takenOver: ({ light }): readonly TakenOver[] => light.takeTakenOver()
   },
   deletingTopic({ topics, light, orders }, topic) {

@@ -38,7 +38,7 @@ function lock(
   { group, clientId, queues }: LockRequest,
   { timeMs }: EntryInfo
 ): CommandResult {
-  // Another kind of ordered delivery must be idle for as long as a lock lives.
+  // Any other kind of ordered delivery must have been idle for the lifetime of a lock.
   const free = queues.filter(
     ({ topic }) => !tables.notify('isDelivering', topic, group, timeMs - LOCK_LIVE_MS)
   )

@@ -1,4 +1,4 @@
-/** Consumer offsets. Those of light queues are stored with their queues. */
+/** Consumer offsets. Those of light message queues are stored with their queues. */
 import type { LightTable } from '../light/lightTable.ts'
 import { RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type Table } from '../state/table.ts'
@@ -24,7 +24,7 @@ export interface Own {
   movedBack: ConsumerOffset[]
 }
 
-/** What a table needs to call the functions of this file. */
+/** The state that a table needs in order to call the functions of this file. */
 export interface OffsetTables extends Own, Dispatcher {
   readonly light: LightTable
 }
@@ -43,14 +43,14 @@ export function offsetOf(tables: OffsetTables, { group, topic, queueId }: GroupQ
   return tables.offsetRecords.entries.get(offsetsKey(topic, group))?.get(queueId) ?? -1
 }
 
-/** Sets a consumer offset, and nothing that depends on it. Not for light queues. */
+/** Sets a consumer offset without updating dependent state. Not for light message queues. */
 export function putOffset({ offsetRecords }: Own, queue: GroupQueue, offset: number): void {
   const key = offsetsKey(queue.topic, queue.group)
   const queues = offsetRecords.entries.get(key) ?? new Map<number, number>()
   offsetRecords.set(key, queues.set(queue.queueId, offset))
 }
 
-/** Moves an offset for a pop. Returns false if it was set meanwhile: that value stays. */
+/** Advances an offset for a pop. Returns false, and keeps the value, if it was set meanwhile. */
 export function moveOffset(
   tables: OffsetTables,
   queue: GroupQueue,
@@ -179,7 +179,7 @@ export const offsetTable = {
   },
   save: ({ offsetRecords }, into) => offsetRecords.save(into),
   changes: {
-    /** Consumer offsets that were set back, or whose setting ended an ordered delivery. */
+    /** Consumer offsets that were rewound, or whose update ended an ordered delivery. */
     offsetsBack(tables): readonly ConsumerOffset[] {
       const moved = tables.movedBack
       if (moved.length > 0) tables.movedBack = []

@@ -64,13 +64,15 @@ export const topicTable = {
     /** `ifAbsent`: keeps an existing topic, because two senders may create it at the same time. */
     putTopic: command({ number: 1, apply: putTopic }),
     /**
-     * Removes the settings, the queues and all consumer offsets of the topic, and begins its next
-     * epoch at `endOffset`, which the leader fills in. null, and absent in old logs: no new epoch.
+     * Removes the topic's settings, queues and consumer offsets, and begins its next epoch at
+     * `endOffset`, which the leader fills in. If that is null, or absent as in old logs, no new
+     * epoch begins.
      */
     deleteTopic: command({ number: 2, apply: deleteTopic }),
     /**
-     * Starts empty queues at these offsets: they were imported and their earlier messages are gone,
-     * or they continue those of a deleted topic. Queues are no table: machine.ts applies it.
+     * Starts empty queues at these offsets, because they were imported without their earlier
+     * messages, or continue those of a deleted topic. Queues are not a table, so machine.ts applies
+     * this command.
      */
     beginQueues: command({
       number: 14,

@@ -41,7 +41,7 @@ export interface QueueReport {
 export interface StoreReport {
   /** null if there is a `logProblem`. */
   readonly log: LogInspection | null
-  /** Reason why a start would reject the log; null if it would not. */
+  /** The reason why startup would reject the log; null if it would not. */
   readonly logProblem: string | null
   readonly state: LevelReport
   /** null if the state database is damaged: it is rebuilt together with these files. */
@@ -53,7 +53,10 @@ export interface StoreReport {
   readonly isWhole: boolean
 }
 
-/** Rejects with StateOpenError if a broker runs on the store, or if there is none. */
+/**
+ * Rejects with StateOpenError if a broker is running on the store, or if the directory is not a
+ * store.
+ */
 export async function checkStore(options: CheckOptions): Promise<StoreReport> {
   const { platform, directory, progress } = options
   const { disk } = platform
@@ -74,7 +77,7 @@ export async function checkStore(options: CheckOptions): Promise<StoreReport> {
 export async function mustBeStore({ disk }: Platform, directory: string): Promise<void> {
   if (await disk.exists(join(directory, 'raft'))) return
   throw new StateOpenError(
-    `${directory} is no store: it lacks the directory raft. Give the storePathRootDir of the broker's configuration`
+    `${directory} is not a store: it lacks the directory raft. Specify the storePathRootDir from the broker's configuration`
   )
 }
 

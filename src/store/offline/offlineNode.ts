@@ -1,6 +1,6 @@
 /**
- * A Raft node for offline tools. It applies entries known to be committed and durable, and takes no
- * part in the group.
+ * A Raft node for offline tools. It applies entries known to be committed and durable, and does not
+ * participate in the group.
  */
 import {
   type ChangeAnswer,
@@ -115,7 +115,7 @@ export class OfflineNode implements RaftNode {
   }
 
   async handOver(): Promise<{ ok: boolean; reason: string }> {
-    return { ok: false, reason: 'the node does not run' }
+    return { ok: false, reason: 'the node is not running' }
   }
 
   copies(): null {
@@ -129,7 +129,7 @@ export class OfflineNode implements RaftNode {
   }
 
   forceRecover(): ChangeAnswer {
-    return { refusal: 'offline', text: 'the node does not run', leaderId: null }
+    return { refusal: 'offline', text: 'the node is not running', leaderId: null }
   }
 
   async replication(): Promise<Replication> {
@@ -154,11 +154,11 @@ export class OfflineNode implements RaftNode {
   }
 
   async snapshotForBackup(): Promise<Buffer> {
-    throw new Error('the node does not run')
+    throw new Error('the node is not running')
   }
 
   async manifestOf(): Promise<never> {
-    throw new Error('the node does not run')
+    throw new Error('the node is not running')
   }
 
   async readForBackup(): Promise<null> {

@@ -12,7 +12,7 @@ export interface RestoreOptions extends CheckOptions {
   readonly selfId: string
   /** host:port for traffic within the group, as in dLegerPeers. */
   readonly raftAddress: string
-  /** The plan that the operator has agreed to. */
+  /** The plan that the operator has confirmed. */
   readonly plan: RestorePlan
 }
 
@@ -29,12 +29,12 @@ export interface RestorePlan {
   readonly lastTerm: number
   readonly knownCommit: number
   /**
-   * Reason to suspect that acknowledged entries are missing at the end although nothing there is
+   * A reason to suspect that acknowledged entries are missing at the end although nothing there is
    * damaged; null if there is none.
    */
   readonly doubt: string | null
   readonly faults: readonly Fault[]
-  /** First entry that must be given up; null if there is none. */
+  /** First entry that must be discarded; null if there is none. */
   readonly cutFrom: number | null
 }
 
@@ -46,10 +46,10 @@ export async function planRestore(options: CheckOptions): Promise<RestorePlan> {
   const report = await checkStore(options)
   const { log } = report
   if (log === null) {
-    throw new UnusableLogError(`no group can be made from this store: ${report.logProblem}`)
+    throw new UnusableLogError(`cannot create a group from this store: ${report.logProblem}`)
   }
   if (log.hardState === null || log.lastIndex === 0) {
-    throw new UnusableLogError('no group can be made from this store: its log is empty')
+    throw new UnusableLogError('cannot create a group from this store: its log is empty')
   }
   const faults = log.segments.flatMap(segment => segment.faults)
   const cutFrom = faults.length === 0 ? null : Math.min(...faults.map(fault => fault.index))
@@ -76,19 +76,19 @@ function mustHaveState({ report, firstIndex, cutFrom }: RestorePlan): void {
   const { derived } = report
   if (derived === null) {
     throw new UnusableLogError(
-      `no group can be made from this store: its log begins with entry ${firstIndex}, and the state database with the effects of earlier entries is damaged`
+      `cannot create a group from this store: its log begins with entry ${firstIndex}, and the state database with the effects of earlier entries is damaged`
     )
   }
   if (cutFrom !== null && derived.appliedIndex >= cutFrom) {
     throw new UnusableLogError(
-      `no group can be made from this store: entries from ${cutFrom} on are lost, but the state database includes entries up to ${derived.appliedIndex} and cannot be rebuilt, because the log begins with entry ${firstIndex}`
+      `cannot create a group from this store: entries from ${cutFrom} on are lost, but the state database includes entries up to ${derived.appliedIndex} and cannot be rebuilt, because the log begins with entry ${firstIndex}`
     )
   }
 }
 
 /**
- * Makes a slave's store that of a master: everything in its log counts as committed. Rejects with
- * UnusableLogError if the log is damaged; `restoreGroup` gives up the damaged part.
+ * Promotes a slave's store to that of a master: everything in its log counts as committed. Rejects
+ * with UnusableLogError if the log is damaged; `restoreGroup` discards the damaged part.
  */
 export async function promoteSlave(options: Founder): Promise<NewGroup> {
   const lock = await lockStore(options.platform.disk, options.directory)
@@ -123,8 +123,8 @@ export async function restoreGroup(options: RestoreOptions): Promise<NewGroup> {
   try {
     const { derived } = plan.report
     if (plan.cutFrom !== null && (derived === null || derived.appliedIndex >= plan.cutFrom)) {
-      // These files include entries that are given up. Others will get their indexes, and a start
-      // could not tell the difference.
+      // These files include discarded entries. New entries will reuse their indexes, and startup
+      // could not detect the difference.
       for (const name of DERIVED_DIRECTORIES) await disk.remove(join(directory, name))
       await disk.syncDirectory(directory)
     }
