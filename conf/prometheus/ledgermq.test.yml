@@ -80,13 +80,13 @@ tests:
   - name: full disks, lost messages and a shared broker name alert until they are over
     interval: 15s
     input_series:
-      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="otherFilesFillDisk", severity="warning", says="Files of other programs fill the disk, and no message is deleted for them"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="otherFilesFillDisk", severity="warning", says="Files of other programs fill the disk; no messages are deleted to make space for them"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="diskTooSmall", severity="warning", says="The disk is smaller than the others'', and too small for the group''s log"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="retentionCutShort", severity="warning", says="Messages were deleted before fileReservedTime, because the disks are too small"}', values: '0x8 1x20 0x20' }
-      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="deletedUnconsumed", severity="warning", says="Unconsumed messages were deleted to make room"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="deletedUnconsumed", severity="warning", says="Unconsumed messages were deleted to free disk space"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="expiredUnconsumed", severity="warning", says="Unconsumed messages have expired"}', values: '0x8 1x20 0x20' }
-      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="messagesDropped", severity="warning", says="Waiting messages could not be delivered and were dropped"}', values: '0x8 1x20 0x20' }
-      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="transactionsGivenUp", severity="warning", says="Transactions were given up because nobody decided them"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="messagesDropped", severity="warning", says="Delayed or retried messages could not be delivered and were dropped"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="transactionsGivenUp", severity="warning", says="Transactions were abandoned because no producer committed or rolled them back"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="nameHeldByOther", severity="critical", says="Another broker has the same brokerName, so clients do not find this one"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="nameTakenOver", severity="warning", says="This broker started empty and took over the name of one whose messages it lacks"}', values: '0x8 1x20 0x20' }
     alert_rule_test:
@@ -94,10 +94,10 @@ tests:
       - eval_time: 5m
         alertname: LedgerMQCondition
         exp_alerts:
-          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: otherFilesFillDisk, says: 'Files of other programs fill the disk, and no message is deleted for them' }
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: otherFilesFillDisk, says: 'Files of other programs fill the disk; no messages are deleted to make space for them' }
             exp_annotations:
-              summary: 'n0: Files of other programs fill the disk, and no message is deleted for them'
-              action: &remedy 'mqadmin check has the details, docs/operating/production.md the remedy.'
+              summary: 'n0: Files of other programs fill the disk; no messages are deleted to make space for them'
+              action: &remedy 'mqadmin check has the details, docs/operating/monitoring.md the remedy.'
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: diskTooSmall, says: 'The disk is smaller than the others'', and too small for the group''s log' }
             exp_annotations:
               summary: 'n0: The disk is smaller than the others'', and too small for the group''s log'
@@ -106,21 +106,21 @@ tests:
             exp_annotations:
               summary: 'n0: Messages were deleted before fileReservedTime, because the disks are too small'
               action: *remedy
-          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: deletedUnconsumed, says: 'Unconsumed messages were deleted to make room' }
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: deletedUnconsumed, says: 'Unconsumed messages were deleted to free disk space' }
             exp_annotations:
-              summary: 'n0: Unconsumed messages were deleted to make room'
+              summary: 'n0: Unconsumed messages were deleted to free disk space'
               action: *remedy
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: expiredUnconsumed, says: 'Unconsumed messages have expired' }
             exp_annotations:
               summary: 'n0: Unconsumed messages have expired'
               action: *remedy
-          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: messagesDropped, says: 'Waiting messages could not be delivered and were dropped' }
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: messagesDropped, says: 'Delayed or retried messages could not be delivered and were dropped' }
             exp_annotations:
-              summary: 'n0: Waiting messages could not be delivered and were dropped'
+              summary: 'n0: Delayed or retried messages could not be delivered and were dropped'
               action: *remedy
-          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: transactionsGivenUp, says: 'Transactions were given up because nobody decided them' }
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: transactionsGivenUp, says: 'Transactions were abandoned because no producer committed or rolled them back' }
             exp_annotations:
-              summary: 'n0: Transactions were given up because nobody decided them'
+              summary: 'n0: Transactions were abandoned because no producer committed or rolled them back'
               action: *remedy
           - exp_labels: { severity: critical, cluster: C, node_id: b, instance: n0, condition: nameHeldByOther, says: 'Another broker has the same brokerName, so clients do not find this one' }
             exp_annotations:
@@ -143,7 +143,7 @@ tests:
           - exp_labels: { severity: critical, cluster: C, node_id: b, instance: n0, condition: diskFull, says: The disk is full }
             exp_annotations:
               summary: 'n0: The disk is full'
-              action: 'mqadmin check has the details, docs/operating/production.md the remedy.'
+              action: 'mqadmin check has the details, docs/operating/monitoring.md the remedy.'
       - { eval_time: 9m, alertname: LedgerMQCondition, exp_alerts: [] }
 
   - name: all brokers of one group die, and come back

@@ -30,7 +30,7 @@ import type { BrokerParts } from './parts.ts'
 import type { AccessControl } from './security/acl/index.ts'
 import { AccountChanges, AuthService, brokerGate } from './security/auth/index.ts'
 
-/** Period of clients' heartbeats, 30 s, and some time to spare, ms. */
+/** The clients' heartbeat interval of 30 s plus a margin, in ms. */
 const HEARTBEATS_MS = 35_000
 
 /**
@@ -196,7 +196,7 @@ export class Broker implements AdminContext {
     return this.isLeader() && this.#features.lacksSlave()
   }
 
-  /** Resolves to the metrics of all features, by the Prometheus names of RocketMQ 5.3. */
+  /** Resolves to the metrics of all features, under the Prometheus names of RocketMQ 5.3. */
   async metrics(): Promise<readonly MetricFamily[]> {
     const families = new Families(this.config)
     for (const feature of this.#features.all) await feature.metrics?.(families)
@@ -221,10 +221,10 @@ export class Broker implements AdminContext {
   }
 
   /**
-   * Stops gracefully: hands the leadership over, answers accepted requests, then forwards until
-   * clients have moved or `shutdownGraceSeconds` are over. A second call, or a lack of peers that
-   * can lead, ends it at once. Resolves when all is closed. Before that, `leaves` is asked whether
-   * this broker is to leave its group for good.
+   * Stops gracefully: transfers the leadership, responds to accepted requests, then forwards until
+   * clients have moved or `shutdownGraceSeconds` have elapsed. It stops immediately on a second
+   * call, or if no peer can lead. Resolves when everything is closed. Before that, it calls
+   * `leaves` to learn whether this broker leaves its group permanently.
    */
   stop(leaves?: () => Promise<boolean>): Promise<void> {
     if (this.#stopping !== null) {

@@ -4,8 +4,8 @@ import type { LargeAnswers } from '../core/largeAnswers.ts'
 import type { RuntimeRates } from '../core/stats/index.ts'
 
 /**
- * The whole broker. Only code that needs parts of several layers names it; everything else names
- * the lowest context that suffices.
+ * The whole broker. Only code that needs several layers depends on it; other code uses the lowest
+ * context that suffices.
  */
 export interface AdminContext extends ClusterContext, ConsumeContext {
   readonly lite: LightUse

@@ -7,20 +7,25 @@ interface Probed extends Pick<CoreContext, 'platform' | 'store'> {
   readonly member: Member
 }
 
-/** Committed entries that a serving member may lack. An entry holds up to some MB of messages. */
+/**
+ * Maximum number of committed entries that a ready member may lag by. An entry contains up to a few
+ * MB.
+ */
 const BEHIND_MAX = 100
-/** Longest wait for a change, ms. keepalived asks every second. */
+/** Maximum wait for a change, in ms. keepalived polls every second. */
 const CHANGE_WAIT_MS = 800
-/** A change of this age is answered at once, ms: the asker may not know it yet. */
+/**
+ * A change this recent is reported immediately, because the caller may not know of it yet. In ms.
+ */
 const NEWS_MS = 1_500
 const CHANGE_POLL_MS = 20
 
 /**
- * Answers the probes of load balancers and orchestrators, with the paths of Patroni: `/live` while
- * the process runs, `/ready` while it serves clients, `/leader` while it leads and takes writes.
+ * Responds to probes of load balancers and orchestrators, using Patroni's paths: `/live` while the
+ * process runs, `/ready` while it serves clients, `/leader` while it leads and accepts writes.
  * `/leader/changes` is `/leader`, but waits up to 0.8 s for a change (keepalived). `/haproxy` is
- * `/leader`, but 404 for a member that forwards to the leader (`disable-on-404`).
- * `broker` is null while it starts. Returns null for other paths.
+ * `/leader`, but 404 for a member that forwards to the leader (`disable-on-404`). `broker` is null
+ * during startup. Returns null for other paths.
  */
 export async function answerProbe(broker: Probed | null, path: string): Promise<TextAnswer | null> {
   switch (path) {
@@ -52,7 +57,7 @@ function ready(broker: Probed | null): TextAnswer {
   return leaderId === null ? failed(leaderless ?? 'no leader is known') : passed('serving')
 }
 
-/** Resolves when the broker begins or ceases to take writes, or after 0.8 s. */
+/** Resolves when the broker starts or stops accepting writes, or after 0.8 s. */
 async function change(broker: Probed): Promise<void> {
   const { clock } = broker.platform
   const beganMs = clock.monotonicMs()
@@ -68,7 +73,7 @@ async function change(broker: Probed): Promise<void> {
 async function leader(broker: Probed | null): Promise<TextAnswer> {
   if (broker === null) return failed('starting')
   if (broker.member.acceptsWrites()) {
-    // A leader that was cut off, or stood still, may not know yet that there is another one.
+    // A leader that was partitioned or paused may not know yet that it has been replaced.
     const confirmed = broker.store.raft.readIndex().then(
       () => true,
       () => false

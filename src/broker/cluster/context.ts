@@ -4,15 +4,15 @@ import type { SecurityContext } from '../security/context.ts'
 import type { CopiedMaster } from './copiedMaster.ts'
 import type { Registration } from './registration/index.ts'
 
-/** This broker's part in takeovers between sites. */
+/** This broker's state in failovers between sites. */
 export interface SiteState {
-  /** Why the lease of `siteWitness` is over, so that no writes are taken; null if it is not. */
+  /** Why the `siteWitness` lease has expired, which blocks writes; null if it has not. */
   readonly leaseProblem: string | null
   /** Whether this broker is empty, and has to join the other site as a slave. */
   readonly follows: boolean
   /** See `RestoredStore`. */
   readonly restored: { readonly awaitsMembers: boolean }
-  /** Returns the stores that were set aside and are still on the disk. */
+  /** Returns the quarantined stores that are still on the disk. */
   setAside(): Promise<SetAside[]>
 }
 
@@ -24,7 +24,7 @@ export interface ClusterContext extends MetadataContext, SecurityContext {
   readonly sites: SiteState
   /** Returns 0 while this node leads and accepts writes, else the number in dLegerSelfId + 1. */
   brokerId(): number
-  /** Returns whether this is a slave whose master is gone. */
+  /** Returns whether this is a slave whose master is unavailable. */
   lacksMaster(): boolean
   /** Returns whether this is a SYNC_MASTER without a slave. */
   lacksSlave(): boolean

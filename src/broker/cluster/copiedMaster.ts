@@ -2,19 +2,19 @@
 export interface CopiedMaster {
   /** `host:port` of the master. */
   readonly master: string
-  /** Whether the master serves the clients still. */
+  /** Whether the master still serves the clients. */
   readonly isCopying: boolean
-  /** Why this node does not copy, as a sentence; null if it does, or need not. */
+  /** Why this node is not copying; null if it is, or does not need to. */
   readonly trouble: string | null
   /** Resolves to null unless this node copies. */
   status(): Promise<CopyStatus | null>
-  /** Begins to take the master's place, or tells how far that is. */
+  /** Starts the cutover from the master, or reports its progress. */
   takeOver(): Promise<TakeOverAnswer>
 }
 
 export interface CopyStatus {
   readonly master: string
-  /** Bytes of the master's log that are copied, and its end; 0 if the master does not answer. */
+  /** Bytes of the master's log that are copied, and its end; 0 if the master does not respond. */
   readonly position: number
   readonly end: number
   /** Time of the last data from the master, ms since 1970. */
@@ -22,7 +22,8 @@ export interface CopyStatus {
 }
 
 /**
- * `refusal`: null when the group has the master's place; `running`: ask again for the next step.
+ * `refusal` is null once the group has replaced the master. If it is `running`, call again for the
+ * next step.
  */
 export interface TakeOverAnswer {
   readonly refusal: 'running' | 'failed' | 'notLeader' | 'notReady' | null

@@ -5,11 +5,11 @@ import { ensureKeys } from '../core/members/keys.ts'
 import type { ClusterContext } from './context.ts'
 import type { Member } from './member.ts'
 
-/** Time after which a failed attempt is repeated, ms. It doubles each time up to the longest. */
+/** Initial retry backoff in ms. It doubles after each failure, up to the maximum. */
 const RETRY_MIN_MS = 1_000
 const RETRY_MAX_MS = 60_000
 
-/** The system topics, built-in groups and initial users. */
+/** Creates the system topics, built-in groups and initial users. */
 export function firstState(broker: ClusterContext, member: Member): Feature {
   const make = (term: LeaderTerm): void =>
     void makeFirstState(broker, () => term.isActive && !member.isStopping)
@@ -20,9 +20,9 @@ export function firstState(broker: ClusterContext, member: Member): Feature {
 }
 
 /**
- * Creates the topics, groups and users that a broker group has from its first leader on. Repeats it
- * until it succeeds or `isLeading` returns false: without its system topics, a group makes no
- * topics for senders. Registers after each attempt, as existing topics must not wait for it.
+ * Creates the topics, groups and users that every broker group needs. Retries until it succeeds or
+ * `isLeading` returns false: without its system topics, a group cannot auto-create topics for
+ * producers. Registers after each attempt, so that existing topics are not delayed.
  */
 async function makeFirstState(broker: ClusterContext, isLeading: () => boolean): Promise<void> {
   let retryMs = RETRY_MIN_MS
@@ -30,7 +30,9 @@ async function makeFirstState(broker: ClusterContext, isLeading: () => boolean):
     const isMade = await ensureFirstState(broker).then(
       () => true,
       (error: unknown) => {
-        broker.logger.warn('System topics not created, trying again', { reason: reasonOf(error) })
+        broker.logger.warn('LMQ3010: Failed to create the system topics; retrying', {
+          reason: reasonOf(error)
+        })
         return false
       }
     )

@@ -8,23 +8,23 @@ type Needs = Pick<
 >
 
 /**
- * Limit for answering accepted sends before the leadership is handed over, ms. The store gives each
+ * Timeout for draining accepted sends before the leadership transfer, in ms. The store allows each
  * 2.5 s.
  */
 const DRAIN_MS = 3_000
 const DRAIN_LOOK_MS = 5
-/** Period of checks whether the clients of a stopping broker have gone, ms. */
+/** Interval for checking whether the clients of a stopping broker have disconnected, in ms. */
 const GRACE_LOOK_MS = 250
 
 /**
- * `moved`: another member leads and can be forwarded to. `alone`: none leads or could take over.
- * `hurried`: a second stop() ended the attempt.
+ * `moved`: another member leads and requests can be forwarded to it. `alone`: no member leads or
+ * could take over. `hurried`: a second stop() aborted the attempt.
  */
 export type HandoverOutcome = 'moved' | 'alone' | 'hurried'
 
 /**
- * The steps of a stopping broker: answer accepted requests, hand over the leadership, forward. Used
- * once.
+ * The graceful shutdown of a broker: drain accepted requests, transfer the leadership, forward.
+ * Single use.
  */
 export class Handover {
   readonly #broker: Needs
@@ -63,7 +63,7 @@ export class Handover {
     return done ? 'moved' : 'alone'
   }
 
-  /** Waits until accepted sends are answered. New requests wait for the next leader. */
+  /** Waits until accepted sends have completed. New requests wait for the next leader. */
   async #drain(): Promise<void> {
     const { store } = this.#broker
     await this.#waitWhile(() => store.ready && store.runtime().pendingSends > 0, DRAIN_MS)
@@ -71,8 +71,8 @@ export class Handover {
   }
 
   /**
-   * Forwards until the clients have moved or the grace is over. `lastLedMs` (monotonic) is when
-   * this node last led: clients may come here for the grace period after it.
+   * Forwards until the clients have moved or the grace period ends. `lastLedMs` (monotonic) is when
+   * this node last led: clients may still connect here for the grace period after it.
    */
   async forwardForAWhile(lastLedMs: number): Promise<void> {
     const { config, logger, store } = this.#broker
@@ -95,7 +95,7 @@ export class Handover {
   }
 
   /**
-   * Waits for answers to forwarded requests before connections are closed, up to
+   * Waits for the responses to forwarded requests before connections are closed, up to
    * forwardTimeoutMillis.
    */
   async settle(): Promise<void> {
@@ -105,7 +105,7 @@ export class Handover {
     )
   }
 
-  /** Waits until `holds` returns false, the time is over, or `hurry` is called. */
+  /** Waits until `condition` returns false, the timeout expires, or `expedite` is called. */
   async #waitWhile(holds: () => boolean, timeoutMs: number): Promise<void> {
     const { clock } = this.#broker.platform
     const untilMs = clock.monotonicMs() + timeoutMs

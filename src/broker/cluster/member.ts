@@ -30,15 +30,15 @@ const NO_FAST_PATHS: FastPaths = { send: notTaken, pull: notTaken }
  * terms, and decides whether requests are served here, forwarded or rejected.
  */
 export class Member {
-  /** The current leadership; one that has ended while this member does not lead. */
+  /** The current leader term; an ended one while this member does not lead. */
   term: LeaderTerm
   /**
-   * Monotonic time at which this node last began or ceased to lead, ms. Clients may come here for a
-   * while after it.
+   * Monotonic time at which this node last gained or lost the leadership, in ms. Clients may still
+   * connect here for a while after it.
    */
   roleChangedMs: number = Number.NEGATIVE_INFINITY
   migration: Migration | null = null
-  /** Times in which this process stood still. */
+  /** Periods in which this process was stalled. */
   readonly stalls: Stalls
   readonly #broker: ClusterContext
   readonly #sites: Sites
@@ -86,7 +86,7 @@ export class Member {
     this.migration = open(this.#broker, (...request) => this.#forwarder.submit(...request))
   }
 
-  /** Installs the handlers. Before that, the server responds to no broker requests. */
+  /** Installs the handlers. Until then, the server does not respond to broker requests. */
   install(
     features: readonly Feature<never>[],
     handlers: readonly Handler[],
@@ -141,7 +141,7 @@ export class Member {
     return this.#handover !== null
   }
 
-  /** Why this node serves no new clients, as a sentence; null if it does. */
+  /** Why this node serves no new clients, or null if it does. */
   get refusalReason(): string | null {
     return this.isStopping ? 'this broker is stopping' : this.#dispatcher.refusalReason
   }
@@ -170,11 +170,11 @@ export class Member {
   readonly acceptsNewWrites = (): boolean =>
     this.#acceptsHeldWrites() && this.#forwarder.heldRequests === 0
 
-  /** Routes sends and pulls past the dispatcher, unless it rejects or forwards all requests. */
+  /** Lets sends and pulls bypass the dispatcher, unless it rejects or forwards all requests. */
   #routeFrames(): void {
     const { server, gate } = this.#broker
     const { refusalReason, forwardToMaster } = this.#dispatcher
-    // Only the dispatcher reads the fields by which a proxy demands checks.
+    // Only the dispatcher reads the fields with which a proxy requests access checks.
     const isFast = refusalReason === null && forwardToMaster === null && !gate.hasDemands
     const { send, pull } = isFast ? this.#fastPaths : NO_FAST_PATHS
     server.handleFrame(RequestCode.SEND_MESSAGE, send)
@@ -265,8 +265,8 @@ export class Member {
   }
 
   /**
-   * Hands the leadership over, forwards until the clients have moved, and ends the last term.
-   * `leaves` is asked whether this broker leaves its group for good.
+   * Transfers the leadership, forwards until the clients have moved, and ends the last term.
+   * `leaves` returns whether this broker leaves its group permanently.
    */
   async handOver(leaves?: () => Promise<boolean>): Promise<HandoverOutcome> {
     const { registration, server } = this.#broker
@@ -296,7 +296,7 @@ export class Member {
     const { platform, server, store } = this.#broker
     this.#forwarder.stop()
     this.stalls.stop()
-    // The last responses are written then.
+    // Lets the last responses be written.
     await endOfTurn(platform.clock)
     await server.stop()
     this.migration?.close()

@@ -7,7 +7,7 @@ import type { CopiedMaster } from './copiedMaster.ts'
 
 /** Serves the clients while this group copies a RocketMQ master. `src/migration` implements it. */
 export interface Migration extends CopiedMaster {
-  /** Passes a client's request on to the master. */
+  /** Forwards a client's request to the master. */
   take(handler: Handler, request: RemotingCommand, caller: Caller): null
   /** Called when a client's connection is closed. */
   closed(client: Connection): void
@@ -26,7 +26,7 @@ export type OpenMigration = (broker: ClusterContext, submit: Submit) => Migratio
 
 const NAMESPACE = 'source'
 
-/** The log's values that tell whether a migration has begun and ended. */
+/** Replicated values that record whether a migration has begun and ended. */
 export const MigrationValue = {
   NAMESPACE,
   NUMBERS: new ValueMap(NAMESPACE, NUMBER_VALUES),
@@ -36,8 +36,9 @@ export const MigrationValue = {
 } as const
 
 /**
- * Returns whether the group is still the slave of a RocketMQ master. `isNamed`: its configuration
- * names one. If that line is lost, a group that has begun to copy must not serve what it has.
+ * Returns whether the group is still the slave of a RocketMQ master. `isNamed` is whether its
+ * configuration names one. If that setting is lost, a group that has begun to copy must not serve
+ * its partial data.
  */
 export function isCopying({ tables }: Store, isNamed: boolean): boolean {
   const { NUMBERS, POSITION, ADDRESSES, TAKEN } = MigrationValue

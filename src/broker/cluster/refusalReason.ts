@@ -1,8 +1,8 @@
 import type { RaftStatus } from '../../raft/index.ts'
 
 /**
- * Returns why a node serves no clients, as a sentence; null if it does. `copies`: its group copies
- * a RocketMQ master, and this node does not pass clients' requests on to that one.
+ * Returns why a node serves no clients, or null if it does. `copies` means that its group copies a
+ * RocketMQ master and this node does not forward clients' requests to that master.
  */
 export function refusalReasonOf(
   { membership, lacksState }: RaftStatus,
@@ -15,6 +15,6 @@ export function refusalReasonOf(
   if (membership === 'waiting' && isSlave)
     return 'this slave serves no clients until it has the log of its master'
   if (copies)
-    return 'this group copies a RocketMQ master, and serves clients when it has taken that one’s place'
+    return 'this group copies a RocketMQ master, and serves clients once it has replaced that master'
   return null
 }

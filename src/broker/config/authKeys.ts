@@ -10,7 +10,7 @@ export const authKeys = {
   authenticationEnabled: booleanKey(
     false,
     'start',
-    'Clients sign their requests as users that mqadmin createUser makes.'
+    'Clients sign their requests as users created with mqadmin createUser.'
   ),
   authorizationEnabled: booleanKey(
     false,
@@ -30,11 +30,11 @@ export const authKeys = {
   initAuthenticationUser: stringKey(
     '',
     'start',
-    'A super user that is made when it is missing: {"username":"…","password":"…"}.'
+    'A super user that is created if it is missing: {"username":"…","password":"…"}.'
   ),
   innerClientAuthenticationCredentials: stringKey(
     '',
     'start',
-    'Another one: {"accessKey":"…","secretKey":"…"}. The broker signs with it at name servers and other groups.'
+    'A second super user: {"accessKey":"…","secretKey":"…"}. The broker signs its requests to name servers and other groups with it.'
   )
 } as const satisfies Keys

@@ -12,7 +12,7 @@ import {
 export const brokerKeys = {
   rocketmqHome: stringKey('', 'start', 'Installation directory; environment ROCKETMQ_HOME.'),
   namesrvAddr: stringKey('', 'now', 'Name servers, host:port separated by ";".'),
-  brokerIP1: stringKey('', 'start', 'Address told to clients; default: an address of this host.'),
+  brokerIP1: stringKey('', 'start', 'Address advertised to clients; default: an address of this host.'),
   brokerIP2: stringKey(
     '',
     'start',
@@ -27,7 +27,7 @@ export const brokerKeys = {
   brokerId: longKey(
     0,
     'start',
-    'Of a SLAVE: its own number, from 1 on. Others have 0 as leader, else the number in dLegerSelfId + 1.',
+    'For a SLAVE: its own number, from 1. Other brokers use 0 as leader, otherwise the number in dLegerSelfId + 1.',
     -1
   ),
   brokerPermission: intKey(
@@ -40,30 +40,30 @@ export const brokerKeys = {
   defaultTopicQueueNums: intKey(
     8,
     'first',
-    'Queues of TBW102 when it is made; later: mqadmin updateTopic.',
+    'Queues of TBW102 when it is created; later use mqadmin updateTopic.',
     1,
     65_535
   ),
-  autoCreateTopicEnable: booleanKey(true, 'now', 'A send to an unknown topic makes it.'),
+  autoCreateTopicEnable: booleanKey(true, 'now', 'A send to an unknown topic creates it.'),
   clusterTopicEnable: booleanKey(
     true,
     'first',
-    'The topic named like the cluster may be inherited from when it is made; later: mqadmin updateTopicPerm.'
+    'The topic named after the cluster is created with the inherit permission; later use mqadmin updateTopicPerm.'
   ),
   brokerTopicEnable: booleanKey(
     true,
     'first',
-    'The topic named like the broker may be inherited from when it is made; later: mqadmin updateTopicPerm.'
+    'The topic named after the broker is created with the inherit permission; later use mqadmin updateTopicPerm.'
   ),
   autoCreateSubscriptionGroup: booleanKey(
     true,
     'now',
-    'An unknown consumer group is made when it is met.'
+    'An unknown consumer group is created on first use.'
   ),
   msgTraceTopicName: stringKey('RMQ_SYS_TRACE_TOPIC', 'start', 'Topic for message traces.'),
-  traceTopicEnable: booleanKey(false, 'start', 'Make the trace topic at the first start.'),
-  traceOn: booleanKey(true, 'now', 'Value of TRACE_ON in send answers.'),
-  regionId: stringKey('DefaultRegion', 'now', 'Value of MSG_REGION in send answers.'),
+  traceTopicEnable: booleanKey(false, 'start', 'Create the trace topic at the first start.'),
+  traceOn: booleanKey(true, 'now', 'Value of TRACE_ON in send responses.'),
+  regionId: stringKey('DefaultRegion', 'now', 'Value of MSG_REGION in send responses.'),
   pullThreadPoolQueueCapacity: intKey(
     100_000,
     'now',
@@ -73,34 +73,34 @@ export const brokerKeys = {
   endTransactionPoolQueueCapacity: intKey(
     100_000,
     'now',
-    'Ends of transactions that may be under way; further ones are rejected.'
+    'Maximum number of commits and rollbacks in flight; further ones are rejected.'
   ),
   rejectTransactionMessage: booleanKey(false, 'now', 'Reject half messages with NO_PERMISSION.'),
   longPollingEnable: booleanKey(
     true,
     'now',
-    'Hold a pull as long as it asks for, else shortPollingTimeMills.'
+    'Hold a pull for as long as it requests; otherwise for shortPollingTimeMills.'
   ),
   shortPollingTimeMills: longKey(
     1_000,
     'now',
-    'Hold of a pull with longPollingEnable=false, ms.',
+    'How long a pull is held with longPollingEnable=false, ms.',
     0,
     60_000
   ),
-  notifyConsumerIdsChangedEnable: booleanKey(true, 'now', 'Tell the members when a group changes.'),
-  registerBrokerTimeoutMills: intKey(6_000, 'now', 'Patience with a name server, ms.', 100, 60_000),
+  notifyConsumerIdsChangedEnable: booleanKey(true, 'now', 'Notify the members when a consumer group changes.'),
+  registerBrokerTimeoutMills: intKey(6_000, 'now', 'Timeout of a registration with a name server, ms.', 100, 60_000),
   registerNameServerPeriod: intKey(
     30_000,
     'start',
-    'Between registrations, ms; taken as 10000 to 60000.',
+    'Interval between registrations, ms; clamped to 10000 to 60000.',
     1
   ),
   slaveReadEnable: booleanKey(false, 'now', 'Slow readers are sent to a follower.'),
   waitTimeMillsInTransactionQueue: longKey(
     3_000,
     'now',
-    'An end of a transaction waits so long while the store is busy, ms.'
+    'How long a commit or rollback waits while the store is busy, ms.'
   ),
   startAcceptSendRequestTimeStamp: longKey(
     0,
@@ -120,17 +120,17 @@ export const brokerKeys = {
   transactionTimeOut: longKey(
     6_000,
     'now',
-    'A half message so old is asked about, unless it says another time itself, ms.'
+    'Age at which a half message is first checked, unless it specifies its own time, ms.'
   ),
   transactionCheckMax: intKey(
     15,
     'now',
-    'After so many questions it goes to TRANS_CHECK_MAX_TIME_TOPIC.'
+    'Number of checks after which a half message moves to TRANS_CHECK_MAX_TIME_TOPIC.'
   ),
   transactionCheckInterval: longKey(
     30_000,
     'now',
-    'Between two questions about one half message, ms.',
+    'Interval between two checks of a half message, ms.',
     1
   ),
   storeReplyMessageEnable: booleanKey(true, 'now', 'Store replies (324, 325) too.'),
@@ -142,44 +142,44 @@ export const brokerKeys = {
   recallMessageEnable: booleanKey(
     false,
     'now',
-    'Let producers take back messages that wait for a time (370).'
+    'Let producers recall timer messages before they are due (370).'
   ),
   allowRecallWhenBrokerNotWriteable: booleanKey(
     true,
     'now',
-    'Also while brokerPermission takes the right to write away.'
+    'Allow recalls even while brokerPermission forbids writes.'
   ),
   channelExpiredTimeout: longKey(
     120_000,
     'now',
-    'A consumer without a heartbeat for so long is disconnected, ms.',
+    'Time without a heartbeat after which a consumer is disconnected, ms.',
     1_000
   ),
   litePullMessageEnable: booleanKey(true, 'now', 'Serve LITE_PULL_MESSAGE (361).'),
   rejectPullConsumerEnable: booleanKey(
     false,
     'now',
-    'Serve no consumers that pull by themselves, but those of the system.'
+    'Reject pull consumers, except those of system groups.'
   ),
   enableCreateSysGroup: booleanKey(
     true,
     'now',
-    'Groups named CID_RMQ_SYS_… are made when they are met.'
+    'Groups named CID_RMQ_SYS_… are created on first use.'
   ),
   validateSystemTopicWhenUpdateTopic: booleanKey(
     true,
     'now',
-    'Reject changes and deletion of system topics; false: those in which messages wait are kept all the same.'
+    'Reject changes and deletion of system topics. Those that contain pending messages cannot be deleted even with false.'
   ),
   batchDeleteTopicMaxRate: doubleKey(
     10,
     'now',
-    'Topics a second that a request with a list deletes; 0: no limit.'
+    'Topics per second that a batch request deletes; 0: no limit.'
   ),
   batchDeleteSubscriptionGroupMaxRate: doubleKey(
     10,
     'now',
-    'Groups a second that a request with a list deletes; 0: no limit.'
+    'Groups per second that a batch request deletes; 0: no limit.'
   ),
   enableMixedMessageType: booleanKey(
     false,
@@ -189,24 +189,24 @@ export const brokerKeys = {
   useServerSideResetOffset: booleanKey(
     false,
     'now',
-    'Resets are stored at the broker, which tells them to the next pull (5.3); false: connected clients are told, as in 4.9.'
+    'Resets are stored at the broker and returned to the next pull (5.3); false: connected clients are notified, as in 4.9.'
   ),
   enableSlaveActingMaster: booleanKey(
     false,
     'now',
-    'Of a SLAVE: while its master is gone, it registers as id 0 with topics to read only, and locks queues for ordered consumers.'
+    'For a SLAVE: while its master is down, it registers as id 0 with read-only topics, and locks queues for orderly consumers.'
   ),
   haMaxGapNotInSync: intKey(
     268_435_456,
     'now',
-    'A follower that is so far behind, bytes, is shown as out of step by mqadmin haStatus.'
+    'Lag from which mqadmin haStatus shows a follower as out of sync, bytes.'
   ),
   // RocketMQ's `setMetricsExporterType` takes the number.
   metricsExporterType: numberedKey(
     ['DISABLE', 'OTLP_GRPC', 'PROM', 'LOG'],
     'DISABLE',
     'start',
-    'PROM: Prometheus may ask for metrics at metricsPromExporterPort. The other two are not there; the start says so.'
+    'PROM: Prometheus can scrape metrics at metricsPromExporterPort. The other two exporters are not supported, which is logged at startup.'
   ),
   metricsPromExporterPort: intKey(5_557, 'start', 'Port of PROM.', 0, 65_535),
   metricsPromExporterHost: stringKey(
@@ -215,11 +215,11 @@ export const brokerKeys = {
     'Address that PROM listens at; empty: brokerIP1.'
   ),
   metricsLabel: stringKey('', 'start', 'Labels that every metric has: name:value, with commas.'),
-  metricsOtelCardinalityLimit: intKey(50_000, 'start', 'Values that one metric has at most.', 1),
+  metricsOtelCardinalityLimit: intKey(50_000, 'start', 'Maximum number of series per metric.', 1),
   brokerConfigPath: stringKey('', 'start', 'The file given with -c.'),
   configBlackList: stringKey(
     'configBlackList;brokerConfigPath',
     'start',
-    'Keys that 25 may not change, ";" between.'
+    'Keys that UPDATE_BROKER_CONFIG (25) may not change, separated by ";".'
   )
 } as const satisfies Keys

@@ -15,7 +15,7 @@ export class ConfigFileError extends Error {
 
 /**
  * Writes changes of a running broker to its properties file, so that they survive a restart.
- * RocketMQ writes the whole file anew; here only the changed lines are replaced, and comments are
+ * RocketMQ rewrites the whole file; here only the changed lines are replaced, and comments are
  * kept.
  */
 export class ConfigFile {

@@ -1,11 +1,11 @@
 import { enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
 
-/** Keys of the history in an object store (docs/operating/tiered-storage.md). RocketMQ does not have them. */
+/** Keys for tiered storage (docs/operating/tiered-storage.md). RocketMQ does not have them. */
 export const historyKeys = {
   historyBucket: stringKey(
     '',
     'start',
-    's3://bucket/path for old segments; the same at all members. none gives up an existing history.'
+    's3://bucket/path for tiered storage; the same on all members. none abandons existing tiered storage.'
   ),
   historyEndpoint: stringKey(
     '',
@@ -22,13 +22,13 @@ export const historyKeys = {
   historyReservedTime: intKey(
     0,
     'now',
-    'Time for which the bucket keeps messages, h; 0: no limit. fileReservedTime is that of the disks.'
+    'Retention in tiered storage, h; 0: no limit. fileReservedTime is the retention on the disks.'
   ),
   historyWhenDiskFull: enumKey(
     ['DELETE_CONSUMED', 'REFUSE_SENDS', 'DELETE_ANY'],
     'DELETE_CONSUMED',
     'now',
-    'Segments that full disks may lose although the bucket lacks them: consumed ones, none, or any.'
+    'Which segments may be deleted from full disks before they are uploaded: consumed ones, none, or any.'
   ),
   historyEncryption: stringKey(
     '',
@@ -39,24 +39,24 @@ export const historyKeys = {
   historyPointMinutes: intKey(
     60,
     'now',
-    'Interval at which the state and the end of the log are uploaded; a restore reaches that far, min.',
+    'Interval between restore points, at which the state and the tail of the log are uploaded, min.',
     1,
     10_080
   ),
   historyReadBytesPerSecond: longKey(
     8_388_608,
     'now',
-    'Rate at which a leader that takes sends downloads for consumers, bytes/s; 0: no limit.'
+    'Download rate limit for consumers while the leader handles sends, bytes/s; 0: no limit.'
   ),
   historyCacheBytes: longKey(
     67_108_864,
     'start',
-    'Memory for what was read from the bucket, bytes.',
+    'Size of the read cache for tiered storage, bytes.',
     16_777_216
   )
 } as const satisfies Keys
 
-/** Address of the bucket, and what the store does with new objects. */
+/** Address of the bucket, and how the object store encrypts new objects. */
 export interface BucketSettings {
   readonly place: string
   readonly endpoint: string
@@ -65,7 +65,10 @@ export interface BucketSettings {
   readonly kmsKeyId: string
 }
 
-/** Value of `historyBucket` that ends a history. An empty one could be an oversight. */
+/**
+ * The value of `historyBucket` that disables tiered storage permanently. An empty value could be an
+ * oversight.
+ */
 export const NO_HISTORY = 'none'
 
 type Values = Record<
@@ -85,7 +88,7 @@ export function bucketSettings(values: Values, problems: string[]): BucketSettin
   if (place === '' || place === NO_HISTORY) return null
   const encryption = values.historyEncryption.trim()
   const kmsKeyId = values.historyKmsKeyId.trim()
-  // The value is not quoted: it may hold a password.
+  // The value is not quoted because it may contain a password.
   if (!/^s3:\/\/[\w.-]+(\/\S*)?$/.test(place))
     problems.push('historyBucket: use s3://bucket/path, or none')
   if ((values.historyAccessKey === '') !== (values.historySecretKey === ''))

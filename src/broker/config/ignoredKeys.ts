@@ -1,7 +1,11 @@
-/** RocketMQ's keys that do nothing here, with its defaults. Its files and tools may name them. */
+/**
+ * RocketMQ's keys that have no effect here, with its defaults. Its files and tools may use them.
+ */
 import { keysNotHonoured, keysWithoutEffect } from '../../protocol/index.ts'
 
-/** Another value asks for a missing feature, and causes a warning with this sentence. */
+/**
+ * A non-default value requests an unsupported feature, and logs a warning with this explanation.
+ */
 export const unsupportedKeys = {
   ...keysNotHonoured('Java classes around the store. For tiered storage set historyBucket.', {
     messageStorePlugIn: ''
@@ -10,7 +14,7 @@ export const unsupportedKeys = {
   ...keysNotHonoured('Address servers over HTTP are not read.', {
     fetchNamesrvAddrByAddressServer: false
   }),
-  ...keysNotHonoured('Slow groups are never cut off.', {
+  ...keysNotHonoured('Slow groups are never disabled.', {
     disableConsumeIfConsumerReadSlowly: false
   }),
   ...keysNotHonoured('Subscriptions are those that the members of a group name.', {
@@ -32,19 +36,19 @@ export const unsupportedKeys = {
     coldDataFlowControlEnable: false,
     coldCtrStrategyEnable: false
   }),
-  ...keysNotHonoured('Messages that name a time are always taken in and delivered.', {
+  ...keysNotHonoured('Timer messages are always accepted and delivered.', {
     timerStopEnqueue: false,
     timerStopDequeue: false
   }),
   ...keysNotHonoured(
-    'Accounts of aclEnable are not made users; make them with mqadmin createUser.',
+    'Accounts of aclEnable are not converted to users; create them with mqadmin createUser.',
     { migrateAuthFromV1Enabled: false }
   )
 }
 
-/** Any value is accepted. `mqadmin updateBrokerConfig` answers with the sentence. */
+/** Any value is accepted. `mqadmin updateBrokerConfig` prints the explanation. */
 export const ignoredKeys = {
-  ...keysWithoutEffect('Size of a thread pool of the original; there are no such pools here.', {
+  ...keysWithoutEffect('Size of a RocketMQ thread pool; there are no such pools here.', {
     sendMessageThreadPoolNums: 4,
     putMessageFutureThreadPoolNums: 4,
     pullMessageThreadPoolNums: 20,
@@ -60,7 +64,7 @@ export const ignoredKeys = {
     loadBalanceProcessorThreadPoolNums: 32
   }),
   ...keysWithoutEffect(
-    'Length of a thread pool queue of the original; the store takes 10 000 sends or 64 MiB at a time.',
+    'Capacity of a RocketMQ thread pool queue; the store accepts 10 000 sends or 64 MiB at a time.',
     {
       sendThreadPoolQueueCapacity: 10_000,
       putThreadPoolQueueCapacity: 10_000,
@@ -78,12 +82,12 @@ export const ignoredKeys = {
   ...keysWithoutEffect('Offsets are commands in the log here.', {
     flushConsumerOffsetInterval: 5_000
   }),
-  ...keysWithoutEffect('Not used by the original either.', {
+  ...keysWithoutEffect('RocketMQ does not use it either.', {
     flushConsumerOffsetHistoryInterval: 60_000,
     highSpeedMode: false,
     maxDelayTime: 40
   }),
-  ...keysWithoutEffect('Billing of the original’s makers.', {
+  ...keysWithoutEffect('Billing in commercial RocketMQ.', {
     commercialEnable: true,
     commercialBaseCount: 1,
     commercialBigCount: 1,
@@ -93,18 +97,20 @@ export const ignoredKeys = {
     accountStatsEnable: true,
     accountStatsPrintZeroValues: true
   }),
-  ...keysWithoutEffect('Answers are always made of views of the log’s memory.', {
+  ...keysWithoutEffect('Responses always reference the log’s buffers without copying.', {
     transferMsgByHeap: true
   }),
-  ...keysWithoutEffect('Registration never asks first.', { forceRegister: true }),
+  ...keysWithoutEffect('The broker always registers without querying first.', {
+    forceRegister: true
+  }),
   ...keysWithoutEffect('The registration is sent as plain JSON.', { compressedRegister: false }),
-  ...keysWithoutEffect('Of disableConsumeIfConsumerReadSlowly.', {
+  ...keysWithoutEffect('Belongs to disableConsumeIfConsumerReadSlowly.', {
     consumerFallbehindThreshold: 17_179_869_184
   }),
   ...keysWithoutEffect('Nothing waits in thread pool queues here.', {
     brokerFastFailureEnable: true
   }),
-  ...keysWithoutEffect('Of brokerFastFailureEnable.', {
+  ...keysWithoutEffect('Belongs to brokerFastFailureEnable.', {
     waitTimeMillsInSendQueue: 200,
     waitTimeMillsInPullQueue: 5_000,
     waitTimeMillsInLitePullQueue: 5_000,
@@ -113,7 +119,7 @@ export const ignoredKeys = {
     waitTimeMillsInAdminBrokerQueue: 5_000
   }),
   ...keysWithoutEffect(
-    'SQL92 filters look at each message when it is pulled; no bit maps are kept.',
+    'SQL92 filters evaluate each message when it is pulled; no bitmaps are kept.',
     { enableCalcFilterBitMap: false, expectConsumerNumUseFilter: 32, maxErrorRateOfBloomFilter: 20 }
   ),
   ...keysWithoutEffect('Filters live as long as their group is connected.', {
@@ -130,31 +136,31 @@ export const ignoredKeys = {
     broadcastOffsetExpireSecond: 120,
     broadcastOffsetExpireMaxSecond: 300
   }),
-  ...keysWithoutEffect('Members are told of each other at once, as with true.', {
+  ...keysWithoutEffect('Members are notified of group changes immediately, as with true.', {
     realTimeNotifyConsumerChange: true,
     enableFastChannelEventProcess: false
   }),
   ...keysWithoutEffect('Producers are always known; see maxClientsPerGroup.', {
     enableRegisterProducer: true
   }),
-  ...keysWithoutEffect('What a slow connection has not read is limited for each.', {
+  ...keysWithoutEffect('The write buffer of each connection is always limited.', {
     enableNetWorkFlowControl: false
   }),
   ...keysWithoutEffect('Ends of transactions are commands in the log.', {
     transactionOpMsgMaxSize: 4_096,
     transactionOpBatchInterval: 3_000
   }),
-  ...keysWithoutEffect('What waits is limited by maxPopPollingSize.', {
+  ...keysWithoutEffect('Long-polling pops are limited by maxPopPollingSize.', {
     popPollingMapSize: 100_000
   }),
-  ...keysWithoutEffect('A pop that waits is woken by a match.', {
+  ...keysWithoutEffect('A long-polling pop is woken by a match.', {
     popLongPollingForceNotifyInterval: 800
   }),
   ...keysWithoutEffect('See the level of the log.', { enablePopLog: false }),
-  ...keysWithoutEffect('Batches of acknowledgements (200151) are always taken.', {
+  ...keysWithoutEffect('Batches of acknowledgements (200151) are always accepted.', {
     enablePopBatchAck: false
   }),
-  ...keysWithoutEffect('What is in flight is in memory and in the log; there is no other buffer.', {
+  ...keysWithoutEffect('In-flight state is in memory and in the log; there is no other buffer.', {
     enablePopBufferMerge: false,
     popCkStayBufferTime: 10_000,
     popCkStayBufferTimeOut: 3_000,
@@ -164,13 +170,13 @@ export const ignoredKeys = {
     popConsumerKVServiceLog: false,
     popConsumerFSServiceInit: true
   }),
-  ...keysWithoutEffect('A revival is tried until it is done.', { popReviveMaxAttemptTimes: 16 }),
-  ...keysWithoutEffect('Acknowledgements are answered when they are committed.', {
+  ...keysWithoutEffect('A revival is retried until it succeeds.', { popReviveMaxAttemptTimes: 16 }),
+  ...keysWithoutEffect('Acknowledgements complete when they are committed.', {
     appendAckAsync: false
   }),
-  ...keysWithoutEffect('Pops are answered when they are committed.', { appendCkAsync: false }),
+  ...keysWithoutEffect('Pops complete when they are committed.', { appendCkAsync: false }),
   ...keysWithoutEffect(
-    'Every message comes back when its own time is over; there is no revive topic.',
+    'Every message is redelivered when its invisible time expires; there is no revive topic.',
     {
       enableSkipLongAwaitingAck: false,
       reviveAckWaitMs: 180_000,
@@ -181,9 +187,12 @@ export const ignoredKeys = {
       popReviveMaxReturnSizePerRead: 16_384
     }
   ),
-  ...keysWithoutEffect('A pop in order that waits is woken when its queue is free, as with true.', {
-    enableNotifyAfterPopOrderLockRelease: true
-  }),
+  ...keysWithoutEffect(
+    'A long-polling orderly pop is woken when its queue is unlocked, as with true.',
+    {
+      enableNotifyAfterPopOrderLockRelease: true
+    }
+  ),
   ...keysWithoutEffect('The members of a Raft group elect their leader.', {
     controllerAddr: '',
     fetchControllerAddrByDnsLookup: false,
@@ -204,7 +213,7 @@ export const ignoredKeys = {
   ...keysWithoutEffect('Members that do not lead forward; see forwardTimeoutMillis.', {
     forwardTimeout: 3_000
   }),
-  ...keysWithoutEffect('A lock of a queue is in the log, at a majority, as with true.', {
+  ...keysWithoutEffect('Queue locks are replicated to a quorum, as with true.', {
     lockInStrictMode: false
   }),
   ...keysWithoutEffect('Replication goes through the Raft group.', {
@@ -228,16 +237,19 @@ export const ignoredKeys = {
     allAckInSyncStateSet: false,
     duplicationEnable: false
   }),
-  ...keysWithoutEffect('Tables are in the log, each change of them.', {
+  ...keysWithoutEffect('Every change of a table is in the log.', {
     consumerOffsetUpdateVersionStep: 500,
     delayOffsetUpdateVersionStep: 200,
     configManagerVersion: 'V1'
   }),
-  ...keysWithoutEffect('A new topic is registered alone, at once; the rest every 30 s.', {
-    enableSingleTopicRegister: false,
-    enableSplitRegistration: false,
-    splitRegistrationSize: 800
-  }),
+  ...keysWithoutEffect(
+    'A new topic is registered individually and immediately; the rest every 30 s.',
+    {
+      enableSingleTopicRegister: false,
+      enableSplitRegistration: false,
+      splitRegistrationSize: 800
+    }
+  ),
   ...keysWithoutEffect('Address servers over HTTP are not read.', {
     fetchNamesrvAddrInterval: 10_000,
     updateNameServerAddrPeriod: 120_000,
@@ -246,14 +258,14 @@ export const ignoredKeys = {
   }),
   ...keysWithoutEffect('See storePathCommitLog.', { storePathDLedgerCommitLog: '' }),
   ...keysWithoutEffect(
-    'SQL92 filters look at the messages themselves; there are no queue extension files.',
+    'SQL92 filters evaluate the messages themselves; there are no queue extension files.',
     {
       enableConsumeQueueExt: false,
       mappedFileSizeConsumeQueueExt: 50_331_648,
       bitMapLengthConsumeQueueExt: 64
     }
   ),
-  ...keysWithoutEffect('Of the original’s flush threads; here see flushDiskType.', {
+  ...keysWithoutEffect('Belongs to RocketMQ’s flush threads; see flushDiskType.', {
     commitIntervalCommitLog: 200,
     flushCommitLogTimed: true,
     flushIntervalConsumeQueue: 1_000,
@@ -272,15 +284,17 @@ export const ignoredKeys = {
     debugLockEnable: false,
     osPageCacheBusyTimeOutMills: 1_000
   }),
-  ...keysWithoutEffect('Retention looks once a minute.', { cleanResourceInterval: 10_000 }),
-  ...keysWithoutEffect('Segments go in one step.', { deleteCommitLogFilesInterval: 100 }),
-  ...keysWithoutEffect('Queue files go in one step.', { deleteConsumeQueueFilesInterval: 100 }),
+  ...keysWithoutEffect('Retention runs once a minute.', { cleanResourceInterval: 10_000 }),
+  ...keysWithoutEffect('Segments are deleted in one step.', { deleteCommitLogFilesInterval: 100 }),
+  ...keysWithoutEffect('Queue files are deleted in one step.', {
+    deleteConsumeQueueFilesInterval: 100
+  }),
   ...keysWithoutEffect('Nothing is mapped.', {
     destroyMapedFileIntervalForcibly: 120_000,
     redeleteHangedFileInterval: 120_000
   }),
   ...keysWithoutEffect('Statistics of the lag are always kept.', { diskFallRecorded: true }),
-  ...keysWithoutEffect('The index is never behind.', { putMsgIndexHightWater: 600_000 }),
+  ...keysWithoutEffect('The index never lags.', { putMsgIndexHightWater: 600_000 }),
   ...keysWithoutEffect('Checksums are always compared.', { checkCRCOnRecover: true }),
   ...keysWithoutEffect('Keys are always indexed.', { messageIndexEnable: true }),
   ...keysWithoutEffect('The index follows the log.', { messageIndexSafe: false }),
@@ -303,12 +317,12 @@ export const ignoredKeys = {
     isEnableBatchPush: false,
     enableBatchPush: false
   }),
-  ...keysWithoutEffect('Light queues are always there.', {
+  ...keysWithoutEffect('Light message queues (LMQ) are always enabled.', {
     enableLmq: false,
     enableMultiDispatch: false,
     enableLmqStats: false
   }),
-  ...keysWithoutEffect('Nothing is mapped; what is read again and again stays in memory.', {
+  ...keysWithoutEffect('Nothing is mapped; frequently read data stays in memory.', {
     mappedFileSwapEnable: true,
     commitLogForceSwapMapInterval: 43_200_000,
     commitLogSwapMapInterval: 3_600_000,
@@ -359,18 +373,18 @@ export const ignoredKeys = {
     enabledAppendPropCRC: false,
     forceVerifyPropCRC: false
   }),
-  ...keysWithoutEffect('Segments and queue files go in one step.', {
+  ...keysWithoutEffect('Segments and queue files are deleted in one step.', {
     deleteFileBatchMax: 10,
     maxBatchDeleteFilesNum: 50,
     logicalDiskSpaceCleanForciblyThreshold: '0.8',
     replicasPerDiskPartition: 1
   }),
-  ...keysWithoutEffect('A start reads on from the last checkpoint.', {
+  ...keysWithoutEffect('Recovery replays the log from the last checkpoint.', {
     recoverConcurrently: false,
     recoverThreadPoolNums: 32,
     maxRecoveryCommitlogFiles: 30
   }),
-  ...keysWithoutEffect('Of coldDataFlowControlEnable.', {
+  ...keysWithoutEffect('Belongs to coldDataFlowControlEnable.', {
     coldDataScanEnable: false,
     timerColdDataCheckIntervalMs: 60_000,
     usePIDColdCtrStrategy: true,
@@ -450,7 +464,7 @@ export const ignoredKeys = {
     useSeparateStorePathForRocksdbCQ: false,
     useSingleRocksDBForAllConfigs: false
   }),
-  ...keysWithoutEffect('Belongs to the tiered store, which messageStorePlugIn names.', {
+  ...keysWithoutEffect('Belongs to RocketMQ’s tiered store plug-in; see historyBucket.', {
     tieredStorageLevel: 'NOT_IN_DISK',
     recordGetMessageResult: false,
     tieredStoreCommitLogMaxSize: 1_073_741_824,
@@ -482,7 +496,7 @@ export const ignoredKeys = {
     objectStoreAccessKey: '',
     objectStoreSecretKey: ''
   }),
-  ...keysWithoutEffect('Of an exporter of metrics that is not there.', {
+  ...keysWithoutEffect('Belongs to an unsupported metrics exporter.', {
     metricsGrpcExporterTarget: '',
     metricsGrpcExporterHeader: '',
     metricGrpcExporterTimeOutInMills: 3_000,
@@ -550,7 +564,7 @@ export const ignoredKeys = {
     popRocksdbWriteBufferSize: 33_554_432,
     useSeparateRetryQueue: false
   }),
-  ...keysWithoutEffect('A notice needs no filter.', {
+  ...keysWithoutEffect('A notification needs no filter.', {
     maxMessageFilterNumForNotification: 64,
     useMessageFilterForNotification: true
   }),

@@ -29,7 +29,7 @@ export interface ConfigUpdate {
 
 export type ConfigListener = (changed: readonly string[]) => void
 
-/** A key is on the black list of UPDATE_BROKER_CONFIG (25): answered with NO_PERMISSION. */
+/** A key is on the blacklist of UPDATE_BROKER_CONFIG (25); the response is NO_PERMISSION. */
 export class ConfigForbiddenError extends Error {
   readonly code = 'LMQ_CONFIG_FORBIDDEN'
   readonly key: string

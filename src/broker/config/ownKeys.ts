@@ -6,7 +6,7 @@ export const ownKeys = {
   leaderAddress: stringKey(
     '',
     'now',
-    'host:port that a load balancer or a virtual address leads to this group’s leader: name servers tell it to clients; empty: the leader’s own.'
+    'host:port of a load balancer or virtual IP that routes to this group’s leader; name servers advertise it to clients. Empty: the leader’s own address.'
   ),
   reportedVersion: enumKey(
     ['V4_9_8', 'V5_3_3', 'V5_5_0'],
@@ -17,7 +17,7 @@ export const ownKeys = {
   rocketmqMaster: stringKey(
     '',
     'start',
-    'listenPort, as host:port, of a running RocketMQ master, or of all members of a DLedger group, separated by ";". This group copies it until raftPromote puts it in that one’s place (docs/start/migration.md).'
+    'listenPort, as host:port, of a running RocketMQ master, or of all members of a DLedger group, separated by ";". This group copies it until raftPromote replaces it (docs/start/migration.md).'
   ),
   httpPort: intKey(
     0,
@@ -39,22 +39,22 @@ export const ownKeys = {
   raftJoin: booleanKey(
     false,
     'start',
-    'A member that its group does not know asks to be added, as mqadmin raftAddMember does. With no other member in dLegerPeers it finds the group by the name servers.'
+    'A member that its group does not know requests to join, like mqadmin raftAddMember. With no other member in dLegerPeers it finds the group through the name servers.'
   ),
   siteWitness: stringKey(
     '',
     'now',
-    'host:port of a name server that keeps two sites from both taking writes; the same at all members and slaves (docs/operating/second-site.md).'
+    'host:port of a name server that prevents two sites from both accepting writes; the same on all members and slaves (docs/operating/second-site.md).'
   ),
   raftSecret: stringKey(
     '',
     'start',
-    'Members of the group prove to each other that they know it; the same at all of them.'
+    'Shared secret with which the members of the group authenticate each other.'
   ),
   raftSecretRequired: booleanKey(
     true,
     'start',
-    'With raftSecret: members without it are rejected. false while a running group gets its secret.'
+    'With raftSecret: members without it are rejected. Use false while rolling the secret out to a running group.'
   ),
   raftTlsKeyPath: stringKey(
     '',
@@ -70,19 +70,19 @@ export const ownKeys = {
   raftTlsRequired: booleanKey(
     true,
     'start',
-    'With raftTlsKeyPath: members without TLS are rejected. false while a running group gets it.'
+    'With raftTlsKeyPath: members without TLS are rejected. Use false while rolling TLS out to a running group.'
   ),
   shutdownGraceSeconds: intKey(
     35,
     'now',
-    'A stopping member of a group forwards for so long, until its clients have moved to the new leader, s.',
+    'How long a stopping member forwards requests while its clients move to the new leader, s.',
     0,
     600
   ),
   forwardHoldMillis: intKey(
     2 * ELECTION_TIMEOUT_MS,
     'now',
-    'A request waits so long for a leader before it is rejected, ms.',
+    'How long a request waits for a leader before it is rejected, ms.',
     0,
     10_000
   ),
@@ -102,7 +102,7 @@ export const ownKeys = {
   forwardTimeoutMillis: intKey(
     3_000,
     'now',
-    'Patience with the leader’s answer to a forwarded request, ms.',
+    'Timeout for the leader’s response to a forwarded request, ms.',
     100,
     60_000
   ),
@@ -114,7 +114,7 @@ export const ownKeys = {
   transactionReservedTime: intKey(
     72,
     'now',
-    'Time after which an undecided transaction is given up, however many checks are left, h.',
+    'Time after which an unresolved transaction is abandoned, however many checks are left, h.',
     1,
     8_760
   ),
@@ -128,14 +128,14 @@ export const ownKeys = {
   cancelReservedTime: intKey(
     1,
     'now',
-    'Least time for which a cancelled message is reported as cancelled, h. Retention waits for it.',
+    'Minimum time for which a cancelled message is reported as cancelled, h. Retention waits for it.',
     0,
     8_760
   ),
   sendRetryWindowMillis: intKey(
     30_000,
     'now',
-    'A send that was not answered is remembered for so long, so that its repetition is stored once, ms; 0: not at all.',
+    'How long a send without a response is remembered, so that its retry is deduplicated, ms; 0: off.',
     0,
     600_000
   ),
@@ -148,7 +148,7 @@ export const ownKeys = {
   snapshotBytesPerSecond: longKey(
     67_108_864,
     'start',
-    'How fast snapshots leave for members that fell behind the beginning of the log, bytes a second in all; a quarter of it while commits are slow.',
+    'Total rate limit for snapshots sent to members that fell behind the start of the log, bytes/s; a quarter of it while commits are slow.',
     65_536,
     10_737_418_240
   ),
@@ -162,14 +162,14 @@ export const ownKeys = {
   certificateWarningDays: intKey(
     30,
     'now',
-    'The broker warns of a certificate that expires within this time, days; 0: only when it has.',
+    'The broker warns of a certificate that expires within this time, days; 0: only once it has expired.',
     0,
     3_650
   ),
   scrubBytesPerSecond: longKey(
     8_388_608,
     'start',
-    'How fast everything on the disk is read in the background to find damage, bytes a second; an eighth of it while sends wait; 0 = never.',
+    'Rate at which the background scrub reads the disk to find corruption, bytes/s; an eighth of it while sends are pending; 0: off.',
     0,
     10_737_418_240
   ),
@@ -188,34 +188,34 @@ export const ownKeys = {
   maxTopics: intKey(
     50_000,
     'now',
-    'Topics of clients. A host makes no more by sending than are free; retry and dead-letter topics do not count.',
+    'Maximum number of client topics. A host may auto-create no more than remain free; retry and dead-letter topics do not count.',
     16,
     10_000_000
   ),
   maxCompactedBytes: longKey(
     0,
     'now',
-    'Bytes of last values in all compacted topics; 0: a third of the store’s room on the disk. A topic keeps no more than are free; further values are rejected.',
+    'Quota for the latest values of all compacted topics, bytes; 0: a third of the store’s disk capacity. A topic may use no more than remains free; further values are rejected.',
     0
   ),
   maxTransactionsInDoubt: intKey(
     500_000,
     'now',
-    'Half messages without an end. A group has no more than are free; further ones are rejected as busy.',
+    'Maximum number of unresolved half messages. A group may use no more than remain free; further ones are rejected as busy.',
     1,
     100_000_000
   ),
   maxRepeatingJobs: intKey(
     20_000,
     'now',
-    'Repeating jobs; one counts for each 4 KiB and each tick within a minute. An account, or without accounts a topic, has no more than are free.',
+    'Quota for recurring jobs; a job counts once per 4 KiB and per tick within a minute. An account, or without accounts a topic, may use no more than remains free.',
     0,
     1_000_000
   ),
   maxGroups: intKey(
     50_000,
     'now',
-    'Consumer groups. When they are so many, those that nobody uses make room for new ones.',
+    'Maximum number of consumer groups. At the limit, unused groups are evicted for new ones.',
     16,
     10_000_000
   ),

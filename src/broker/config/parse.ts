@@ -26,7 +26,7 @@ export function parseConfig(
   return { ...parsed, values: { ...defaultValues(), ...defaults, ...given } }
 }
 
-/** As `keySpec`. With a bucket, a segment may leave the disks at once. */
+/** Like `keySpec`. With tiered storage, a segment may be deleted from the disks immediately. */
 export function specOf(name: string, hasBucket: boolean): KeySpec | undefined {
   const spec = keySpec(name)
   return hasBucket && name === 'fileReservedTime' ? { ...spec!, min: 0 } : spec

@@ -8,7 +8,8 @@ export interface PeerAddress {
 const PEER_TEXT = /^([A-Za-z0-9_.]+)-(.+):(\d{1,5})$/
 
 /**
- * Parses `dLegerPeers`: `n0-127.0.0.1:40911;n1-…`. Returns a sentence about the first invalid part.
+ * Parses `dLegerPeers`: `n0-127.0.0.1:40911;n1-…`. Returns an error message for the first invalid
+ * part.
  */
 export function parsePeers(text: string): PeerAddress[] | string {
   const peers: PeerAddress[] = []
@@ -23,7 +24,7 @@ export function parsePeers(text: string): PeerAddress[] | string {
       port: Number(match[3])
     }
     if (peer.port > 65_535) return `"${piece}" names port ${peer.port}, the highest is 65535`
-    if (peers.some(other => other.id === peer.id)) return `${peer.id} stands there twice`
+    if (peers.some(other => other.id === peer.id)) return `${peer.id} is listed twice`
     peers.push(peer)
   }
   return peers.length === 0 ? 'it is empty' : peers

@@ -14,37 +14,39 @@ const INERT = [
 ]
 
 /**
- * Logs at the start which keys of the file have no effect: a warning for each unknown key, which
- * may be a typing error, and for each unsupported feature; one line for all others.
+ * Logs at startup which keys of the file have no effect: a warning for each unknown key, which may
+ * be a typo, and for each unsupported feature; one line for all others.
  */
 export function reportKeys(config: LiveConfig, logger: Logger): void {
   for (const key of config.unknown) if (!INERT.includes(key)) warnOfUnknown(key, logger)
   const inert = config.unknown.filter(key => INERT.includes(key))
   reportWithoutEffect([...config.withoutEffect, ...inert], logger)
   for (const { name, text, taken } of config.limited)
-    logger.warn(`${name} = ${text} is out of range: ${taken} is used`)
+    logger.warn(`LMQ3033: ${name} = ${text} is out of range: ${taken} is used`)
   reportContradictions(config, logger)
 }
 
 /** Logs settings that belong together in RocketMQ's files but mean something else here. */
 function reportContradictions({ settings, values }: LiveConfig, logger: Logger): void {
   if (values.aclEnable && values.authenticationEnabled)
-    logger.warn('aclEnable has no effect with authenticationEnabled: only users are checked')
+    logger.warn(
+      'LMQ3034: aclEnable has no effect with authenticationEnabled: only users are checked'
+    )
   if (values.dLegerPeers !== '' && !values.enableDLegerCommitLog)
     logger.warn(
-      'dLegerPeers has no effect without enableDLegerCommitLog=true: this broker is in no group'
+      'LMQ3035: dLegerPeers has no effect without enableDLegerCommitLog=true: this broker is in no group'
     )
   const { rootDirectory, logDirectory } = settings
   if (!`${logDirectory}/`.startsWith(`${rootDirectory.replace(/\/+$/, '')}/`))
     logger.warn(
-      `storePathCommitLog = ${logDirectory} has no effect: the log lies below storePathRootDir, in ${rootDirectory}/raft`
+      `LMQ3036: storePathCommitLog = ${logDirectory} has no effect: the log is stored under storePathRootDir, in ${rootDirectory}/raft`
     )
 }
 
 function warnOfUnknown(key: string, logger: Logger): void {
   const near = nearestKey(key)
   logger.warn(
-    `Unknown key in the configuration: ${key}${near === null ? '' : `; did you mean ${near}?`}`,
+    `LMQ3037: Unknown key in the configuration: ${key}${near === null ? '' : `; did you mean ${near}?`}`,
     { key }
   )
 }
@@ -55,7 +57,7 @@ export function reportWithoutEffect(names: readonly string[], logger: Logger): v
   for (const key of names) {
     const spec = keySpec(key)
     if (spec?.effect === 'missing')
-      logger.warn(`Not supported: ${key}. ${spec.doc}`, { key, as: String(spec.default) })
+      logger.warn(`LMQ3038: Not supported: ${key}. ${spec.doc}`, { key, as: String(spec.default) })
     else plain.push(key)
   }
   if (plain.length > 0) logger.info('Keys without effect', { keys: plain.join(' ') })

@@ -28,14 +28,17 @@ export interface Settings {
   readonly storeAddress: string
   /** Host in `haServerAddr`, at which other members reach a master or slave. */
   readonly haHost: string
-  /** `haMasterAddress`, host:port; null to ask the name servers. */
+  /** `haMasterAddress` as host:port; null to query the name servers. */
   readonly masterAddress: string | null
   readonly listenHost: string
   readonly listenPort: number
   readonly nameServers: readonly string[]
   /** Master, or members of a DLedger group, that this group copies; none if it copies nothing. */
   readonly rocketmqMasters: readonly string[]
-  /** `host:port` at which clients find the leader, whoever leads; null for its own. */
+  /**
+   * The `host:port` at which clients reach whichever member leads; null to use the leader's own
+   * address.
+   */
   readonly leaderAddress: string | null
   /** Port for the probes of load balancers. */
   readonly httpPort: number
@@ -45,8 +48,8 @@ export interface Settings {
   readonly selfId: string
   readonly peers: readonly PeerAddress[]
   /**
-   * `raftJoin`: a member that its group does not know asks to be added. If `peers` has no other
-   * member, it never founds a group.
+   * `raftJoin`: a member that its group does not know requests to join. If `peers` has no other
+   * member, it never bootstraps a group.
    */
   readonly joins: boolean
   readonly preferredLeaderId: string | null
@@ -65,7 +68,7 @@ export interface Settings {
   /** Hours of the day, 0 to 23. */
   readonly deleteHours: readonly number[]
   readonly fileReservedMs: number
-  /** null if this broker has no bucket. */
+  /** Null if this broker has no tiered storage. */
   readonly history: BucketSettings | null
   /** `historyBucket=none`. */
   readonly historyEnds: boolean
@@ -91,7 +94,7 @@ export interface Settings {
 
 const REGISTER_PERIOD_MIN_MS = 10_000
 const REGISTER_PERIOD_MAX_MS = 60_000
-/** Between the broker's port and that of its probes. RocketMQ's slaves use the one in between. */
+/** Offset from the broker's port to its probe port. RocketMQ's slaves use the port in between. */
 const HTTP_DISTANCE = 2
 const MS_PER_HOUR = 3_600_000
 /** `BrokerController.initialize`: a shorter haMasterAddress counts as none. */
@@ -157,7 +160,7 @@ function hours(text: string, problems: string[]): number[] {
   return list
 }
 
-// Host names have dots. A name with one has no topic of its own.
+// Host names contain dots. A broker whose name contains one gets no topic of its own.
 const NAME_TEXT = /^[%|a-zA-Z0-9_.-]+$/
 
 function checkName(key: string, value: string, problems: string[]): void {
@@ -192,7 +195,7 @@ function partOf({ enableDLegerCommitLog, brokerRole }: ConfigValues): BrokerPart
 function checkSlave(values: ConfigValues, problems: string[]): void {
   if (values.brokerId <= 0 && values.enableControllerMode)
     problems.push(
-      'enableControllerMode = true: brokers of one name need no controller, they form a group. Give each of them enableDLegerCommitLog=true, dLegerGroup=<brokerName>, dLegerPeers=n0-host:port;n1-host:port;n2-host:port and its own dLegerSelfId (docs/operating/raft.md)'
+      'enableControllerMode = true: brokers of one name need no controller, they form a group. Configure each of them with enableDLegerCommitLog=true, dLegerGroup=<brokerName>, dLegerPeers=n0-host:port;n1-host:port;n2-host:port and its own dLegerSelfId (docs/operating/raft.md)'
     )
   else if (values.brokerId <= 0)
     problems.push(
@@ -273,7 +276,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
   const delayLevelsMs = parseDelayLevels(values.messageDelayLevel)
   if (delayLevelsMs === null)
     problems.push(
-      `messageDelayLevel = ${values.messageDelayLevel}: use numbers with s, m, h or d separated by blanks, such as 1s 5s 10m`
+      `messageDelayLevel = ${values.messageDelayLevel}: use numbers with s, m, h or d separated by spaces, such as 1s 5s 10m`
     )
   if (values.storePathRootDir.trim() === '')
     problems.push('storePathRootDir is missing: name the directory for everything that is stored')

@@ -5,91 +5,91 @@ export const storeKeys = {
   storePathRootDir: stringKey(
     '',
     'start',
-    'Everything that a node stores lies below; default ~/store.'
+    'Root directory of everything that a node stores; default ~/store.'
   ),
-  storePathCommitLog: stringKey('', 'none', 'The log lies in {storePathRootDir}/raft.'),
+  storePathCommitLog: stringKey('', 'none', 'The log is stored in {storePathRootDir}/raft.'),
   mappedFileSizeCommitLog: longKey(
     1_073_741_824,
     'first',
-    'Size of one segment of the log, bytes, from the first start on; the same at all members.',
+    'Size of one log segment, bytes; fixed at the first start and the same on all members.',
     65_536,
     2_147_483_648
   ),
   mappedFileSizeConsumeQueue: intKey(
     6_000_000,
     'first',
-    'Size of one consume queue file, bytes, from the first start on; rounded up to a multiple of 20.',
+    'Size of one consume queue file, bytes; fixed at the first start and rounded up to a multiple of 20.',
     20,
     1_073_741_824
   ),
   flushIntervalCommitLog: intKey(
     500,
     'start',
-    'With ASYNC_FLUSH: between two flushes, ms.',
+    'With ASYNC_FLUSH: interval between flushes, ms.',
     1,
     60_000
   ),
-  deleteWhen: stringKey('04', 'now', 'Hours of the day at which old segments go, ";" between.'),
+  deleteWhen: stringKey('04', 'now', 'Hours of the day at which expired segments are deleted, separated by ";".'),
   fileReservedTime: intKey(
     72,
     'now',
-    'Age at which a segment may go, hours; 0 only with historyBucket.',
+    'Retention: age at which a segment may be deleted, hours; 0 only with historyBucket.',
     1,
     876_000
   ),
   diskMaxUsedSpaceRatio: intKey(
     75,
     'now',
-    'Above this share of a full disk old segments go, per cent; 10 to 95.'
+    'Disk usage above which expired segments are deleted at any hour, percent; 10 to 95.'
   ),
   diskSpaceCleanForciblyRatio: intKey(
     85,
     'now',
-    'Above this share of a full disk the oldest segments go whatever their age, per cent; taken as 30 to 98.'
+    'Disk usage above which the oldest segments are deleted regardless of age, percent; clamped to 30 to 98.'
   ),
   diskSpaceWarningLevelRatio: intKey(
     90,
     'now',
-    'Above this share of a full disk sends are rejected, per cent; taken as 35 to 99.'
+    'Disk usage above which sends are rejected, percent; clamped to 35 to 99.'
   ),
   cleanFileForciblyEnable: booleanKey(
     true,
     'now',
-    'When the disk is nearly full the oldest segments go whatever their age; false: sends are rejected instead.'
+    'When the disk is nearly full, the oldest segments are deleted regardless of age; false: sends are rejected instead.'
   ),
   maxMessageSize: intKey(4_194_304, 'now', 'Largest body, bytes.', 1, 16_000_000),
   maxTransferBytesOnMessageInMemory: intKey(
     262_144,
     'now',
-    'Most bytes of one pull from memory.',
+    'Maximum bytes of one pull from memory.',
     1,
     16_000_000
   ),
   maxTransferCountOnMessageInMemory: intKey(
     32,
     'now',
-    'Most messages of one pull from memory.',
+    'Maximum messages of one pull from memory.',
     1,
     100_000
   ),
   maxTransferBytesOnMessageInDisk: intKey(
     65_536,
     'now',
-    'Most bytes of one pull from disk.',
+    'Maximum bytes of one pull from disk.',
     1,
     16_000_000
   ),
   maxTransferCountOnMessageInDisk: intKey(
     8,
     'now',
-    'Most messages of one pull from disk.',
+    'Maximum messages of one pull from disk.',
     1,
     100_000
   ),
   maxFilterMessageSize: intKey(
     16_000,
     'now',
-    'Bytes of a queue, 20 for each message, that one filtered pull looks at.',
+    'Bytes of a consume queue, 20 per message, that one filtered pull scans.',
     20,
     1_000_000
   ),
@@ -100,11 +100,11 @@ export const storeKeys = {
     1,
     100
   ),
-  maxMsgsNumBatch: intKey(64, 'now', 'Most messages of a query by key.', 1, 100_000),
+  maxMsgsNumBatch: intKey(64, 'now', 'Maximum messages of a query by key.', 1, 100_000),
   defaultQueryMaxNum: intKey(
     32,
     'now',
-    'Messages of a query by key that names no number.',
+    'Maximum messages of a query by key that specifies no limit.',
     1,
     100_000
   ),
@@ -118,17 +118,17 @@ export const storeKeys = {
   haMasterAddress: stringKey(
     '',
     'start',
-    'Of a SLAVE: brokerIP2:haListenPort of its master; default: as the name servers and the master say.'
+    'For a SLAVE: brokerIP2:haListenPort of its master; default: as reported by the name servers and the master.'
   ),
   haSlaveFallbehindMax: intKey(
     268_435_456,
     'now',
-    'A slave that is so far behind, bytes, does not count for a SYNC_MASTER.'
+    'Lag from which a slave does not count for a SYNC_MASTER, bytes.'
   ),
   inSyncReplicas: intKey(
     0,
     'now',
-    'Logs that must have a message before a SYNC_MASTER acknowledges it, its own included; 0: as RocketMQ 4.9, its own and one slave’s.',
+    'Replicas that must have a message before a SYNC_MASTER acknowledges it, including itself; 0: as RocketMQ 4.9, itself and one slave.',
     0,
     16
   ),
@@ -147,7 +147,7 @@ export const storeKeys = {
   slaveTimeout: intKey(
     3_000,
     'now',
-    'A SYNC_MASTER waits so long for a slave before it answers FLUSH_SLAVE_TIMEOUT, ms.',
+    'How long a SYNC_MASTER waits for a slave before it responds with FLUSH_SLAVE_TIMEOUT, ms.',
     0,
     600_000
   ),
@@ -159,12 +159,12 @@ export const storeKeys = {
   warmMapedFileEnable: booleanKey(
     false,
     'start',
-    'Fill the segment in use and the next one with zeros beforehand: even latency on disks whose first write to a block is slow, for the space of two segments.'
+    'Pre-fill the active segment and the next one with zeros. This evens out latency on disks whose first write to a block is slow, and costs the space of two segments.'
   ),
   offsetCheckInSlave: booleanKey(
     false,
     'now',
-    'A follower may tell a reader that its offset is out of range.'
+    'A follower may report to a consumer that its offset is out of range.'
   ),
   enableDLegerCommitLog: booleanKey(
     false,
@@ -175,14 +175,14 @@ export const storeKeys = {
   dLegerPeers: stringKey('', 'start', 'All members: n0-host:port;n1-host:port;…'),
   dLegerSelfId: stringKey('', 'start', 'Which of dLegerPeers this broker is.'),
   preferredLeaderId: stringKey('', 'start', 'Member that leads when it can.'),
-  enableLmqQuota: booleanKey(false, 'now', 'maxLmqConsumeQueueNum counts.'),
+  enableLmqQuota: booleanKey(false, 'now', 'Enforce maxLmqConsumeQueueNum.'),
   maxLmqConsumeQueueNum: intKey(
     20_000,
     'now',
-    'With enableLmqQuota: most light queues; without it 2 000 000.'
+    'With enableLmqQuota: maximum number of light message queues (LMQ); without it 2 000 000.'
   ),
-  timerWheelEnable: booleanKey(true, 'now', 'Take messages that name a time (TIMER_…).'),
-  timerMaxDelaySec: intKey(259_200, 'now', 'Furthest time that a message may name, s from now.', 1),
+  timerWheelEnable: booleanKey(true, 'now', 'Accept timer messages (TIMER_…).'),
+  timerMaxDelaySec: intKey(259_200, 'now', 'Maximum delay of a timer message, s.', 1),
   timerPrecisionMs: intKey(
     1_000,
     'now',

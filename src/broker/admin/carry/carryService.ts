@@ -6,26 +6,28 @@ import { storedBytes } from '../../core/stats/index.ts'
 
 type Needs = Pick<CoreContext, 'platform' | 'logger' | 'store' | 'term'>
 
-/** Most bytes of one entry. The first message is always taken. */
+/** Maximum size of one entry, in bytes. The first message is always included. */
 const ENTRY_BYTES_MAX = 262_144
-/** Largest share of the log for waiting messages. Above it, copying them would free too little. */
+/**
+ * Maximum fraction of the log that pinned messages may occupy. Above it, copying frees too little.
+ */
 const SHARE_MAX = 0.5
 
 /**
- * Frees the log of old messages that still wait. If the retention finds such a message in its way,
- * the leader stores all of them up to the end of that segment anew at the end of the log. Each
- * feature does that for its own (`Feature.pinned`).
+ * Relocates pinned messages so that old segments can be deleted. When such a message blocks
+ * retention, the leader copies all pinned messages up to the end of that segment to the end of the
+ * log. Each feature does so for its own messages (`Feature.pinned`).
  *
- * One entry of 256 KiB is written at a time. Nothing is moved while waiting messages take more than
- * half of the log, so the log never writes more old messages than new ones.
+ * One entry of 256 KiB is written at a time. Nothing is relocated while pinned messages occupy more
+ * than half of the log, so the log never writes more old messages than new ones.
  */
 export class CarryService {
   readonly #broker: Needs
   readonly #kinds: () => readonly PinnedMessages[]
-  /** Position up to which messages were requested. Requests during a run are served next. */
+  /** Position up to which relocation was requested. Requests during a run are served next. */
   #wanted = 0
   #running: boolean = false
-  /** Whether the log was told that too many messages wait. */
+  /** Whether the warning about too many pinned messages was logged. */
   #isCrowded: boolean = false
 
   constructor(broker: Needs, kinds: () => readonly PinnedMessages[]) {
@@ -53,12 +55,12 @@ export class CarryService {
         if (!(await this.#isWorthwhile())) return
         await this.#carry(done)
         await this.#settle()
-        // Asks again if something else is in the way behind them.
+        // Requests another relocation if later messages block retention.
         await store.cleanExpired()
       }
     } catch (error) {
       if (!store.ready) return
-      logger.warn('Old messages that are still needed were not carried on, trying again later', {
+      logger.warn('LMQ3001: Failed to relocate pinned messages; retrying later', {
         reason: reasonOf(error)
       })
     } finally {
@@ -74,7 +76,7 @@ export class CarryService {
     const counts: Record<string, number> = {}
     for (const kind of this.#kinds())
       counts[kind.name] = await kind.relocate(before, copies => this.#appendAll(copies))
-    this.#broker.logger.info('Old messages that are still needed were carried on', {
+    this.#broker.logger.info('Relocated pinned messages', {
       before,
       ...counts
     })
@@ -100,10 +102,10 @@ export class CarryService {
     return copied
   }
 
-  /** Appends copies. They may be stored twice, so an entry with an open fate needs no care. */
+  /** Appends copies. Duplicates are harmless, so an unknown outcome needs no special handling. */
   async #append(messages: readonly MessageInput[]): Promise<void> {
     const outcome = await this.#broker.term.append(messages, { makesRoom: true })
-    if (!outcome.stored) throw new Error(`the log did not take them: ${outcome.reason}`)
+    if (!outcome.stored) throw new Error(`the log rejected the copies: ${outcome.reason}`)
     await pause(this.#broker.platform.clock, RELOCATION_PAUSE_MS)
   }
 
@@ -118,11 +120,14 @@ export class CarryService {
     this.#isCrowded = bytes > SHARE_MAX * logBytes
     if (!this.#isCrowded) return true
     if (wasCrowded) return false
-    logger.warn('Old segments stay: more than half of the log are messages that wait', {
-      waitingBytes: bytes,
-      ...sizes,
-      logBytes
-    })
+    logger.warn(
+      'LMQ3002: Old segments are retained: pinned messages occupy more than half of the log',
+      {
+        waitingBytes: bytes,
+        ...sizes,
+        logBytes
+      }
+    )
     return false
   }
 }

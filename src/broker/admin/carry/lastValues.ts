@@ -12,14 +12,17 @@ import { compactedBytesSpare } from '../../produce/intake/index.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'storeHost'>
 
-/** Last messages that are looked up together. */
+/** Maximum number of latest messages per lookup. */
 const PLACES_MAX = 8_192
-/** Tombstones that one command forgets, at up to 450 bytes each. */
+/** Maximum number of tombstones that one command removes, at up to 450 bytes each. */
 const FORGOTTEN_MAX = 128
-/** Longest time for which a tombstone waits for a consumer group, from its store time, ms. */
+/** Maximum time a tombstone is retained for a consumer group, from its store time, in ms. */
 const TOMBSTONE_MS_MAX = 7 * 86_400_000
 
-/** Last messages of the keys in compacted topics. Each gets a copy, which its key refers to. */
+/**
+ * Pins the latest message of each key in compacted topics. After relocation the key refers to the
+ * copy.
+ */
 export function pinnedLastValues(broker: CoreContext): PinnedMessages {
   const { store } = broker
   return {
@@ -41,11 +44,11 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
 }
 
 /**
- * Yields copies of the last messages of a compacted topic that lie before a log position.
+ * Yields copies of a compacted topic's latest messages that are stored before a log position.
  *
- * A tombstone is copied once if `spareBytes` allow it: until the trim, a consumer that nobody knows
- * yet may read the deleted value. It is copied again only while a group has not consumed it.
- * Otherwise its key is forgotten.
+ * A tombstone is copied once if `spareBytes` allows it: until the trim, a consumer that is not
+ * known yet may read the deleted value. It is copied again only while a group has not consumed it.
+ * Otherwise its key is removed.
  */
 export async function* lastCopies(
   { store, storeHost }: Needs,

@@ -7,7 +7,7 @@ const KEY = 'time'
 
 /** Records a complete backup of everything up to `timeMs`. Rejects as `Store.execute`. */
 export async function recordBackup({ store }: CoreContext, timeMs: number): Promise<void> {
-  // Store time may be ahead of the time of day.
+  // Store time may be ahead of the wall clock.
   await store.execute(BACKUP.put(KEY, Math.min(timeMs, store.dates.wallMs())))
 }
 

@@ -1,12 +1,12 @@
-/** Details of the conditions of a history. Each function returns null while all is well. */
+/** Details of the tiered storage conditions. Each function returns null if there is no problem. */
 import { NO_BUCKET, type Store } from '../../../store/index.ts'
 
 const MIB = 1024 * 1024
-/** Time for which uploads may fail, and for which they may lag without failing, ms. */
+/** How long uploads may fail, and how long they may lag without failing, in ms. */
 const FAILING_MS = 30_000
 const LAGGING_MS = 900_000
 
-/** Returns the bytes of the log that the bucket lacks, the growing segment included. */
+/** Returns the bytes of the log that are not uploaded yet, including the active segment. */
 export function unstoredBytes(store: Store): number {
   const { logStartPosition, logEndPosition } = store.runtime()
   return Math.max(0, logEndPosition - (store.tables.history.head?.stored ?? logStartPosition))

@@ -15,41 +15,47 @@ import {
 import { bucketProblem, indexingLeft, uploadLag } from './history.ts'
 
 /**
- * Something that an operator has to know. One entry in the list below makes it a line in the log, a
- * finding of `mqadmin check`, a value of the metric `ledgermq_condition`, and an alert. Its remedy
- * is a row in docs/operating/monitoring.md, which a test demands.
+ * A state that needs an operator's attention. Each entry in the list below becomes a log line, a
+ * finding of `mqadmin check`, a value of the metric `ledgermq_condition`, and an alert. A test
+ * requires a row with its remedy in docs/operating/monitoring.md.
  */
 export interface Condition {
-  /** Label of the metric; in camel case. */
+  /** Stable code that begins the log line and the finding; listed in src/admin/codes/conditions.ts. */
+  readonly code: `LMQ${number}`
+  /** Label value of the metric, in camel case. */
   readonly name: string
   /** `critical`: clients are rejected, or will be soon. */
   readonly severity: 'warning' | 'critical'
-  /** The log line, and the start of what `mqadmin check` says. Never changes while it holds. */
+  /** Text of the log line and of the finding of `mqadmin check`. It is constant. */
   readonly says: string
-  /** Whether it holds for all members alike. `mqadmin check` then hears it from the leader only. */
+  /**
+   * Whether it applies to all members alike. If so, only the leader reports it to `mqadmin check`.
+   */
   readonly ofGroup?: boolean
   /**
-   * Returns the details if the condition holds for this broker now, '' if there are none; null if
-   * it does not hold. Called every few seconds, so it looks only at what is known already.
+   * Returns the details if the condition is active on this broker ('' if there are none), or null
+   * if it is not. It is called every few seconds, so it must only read state that is already known.
    */
   find(broker: ClusterContext): string | null | Promise<string | null>
 }
 
 const HOUR_MS = 3_600_000
 const MIB = 1024 * 1024
-/** Topics with lost messages that a finding names. The broker's log has more. */
+/** Maximum number of topics with lost messages in a finding. The broker's log lists more. */
 const TOPICS_NAMED = 3
-/** Clocks that differ by less are as good as equal, ms. */
+/** Clock skew below this is ignored, in ms. */
 const CLOCK_OFF_MS = 1_000
 
 export const conditions: readonly Condition[] = [
   {
+    code: 'LMQ4001',
     name: 'diskFull',
     severity: 'critical',
     says: 'The disk is full',
     find: ({ store }) => (isFull(store) ? `${store.diskUsage.usedPercent} %` : null)
   },
   {
+    code: 'LMQ4002',
     name: 'diskFillsUp',
     severity: 'warning',
     says: 'The disk is nearly full',
@@ -60,21 +66,24 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4003',
     name: 'otherFilesFillDisk',
     severity: 'warning',
-    says: 'Files of other programs fill the disk, and no message is deleted for them',
+    says: 'Files of other programs fill the disk; no messages are deleted to make space for them',
     find({ store }) {
       const { foreignBytes } = store.diskUsage
       return foreignBytes > 0 ? `${Math.ceil(foreignBytes / MIB)} MiB` : null
     }
   },
   {
+    code: 'LMQ4004',
     name: 'diskTooSmall',
     severity: 'warning',
     says: "The disk is smaller than the others', and too small for the group's log",
     find: ({ store }) => (store.diskUsage.trimTo > 0 ? store.diskUsage.smaller : null)
   },
   {
+    code: 'LMQ4005',
     name: 'retentionCutShort',
     severity: 'warning',
     says: 'Messages were deleted before fileReservedTime, because the disks are too small',
@@ -82,59 +91,68 @@ export const conditions: readonly Condition[] = [
     find: broker => recentLosses(broker, 'early')
   },
   {
+    code: 'LMQ4006',
     name: 'historyBehind',
     severity: 'warning',
-    says: 'The bucket of the history lacks a part of the log, which the disks must keep',
+    says: 'Uploads to tiered storage lag behind the log, which the disks must retain',
     ofGroup: true,
     find: ({ store }) => uploadLag(store)
   },
   {
+    code: 'LMQ4007',
     name: 'historyFillsDisk',
     severity: 'critical',
-    says: 'Segments that the bucket lacks fill the disks and may not be deleted, so sends will be rejected',
+    says: 'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected',
     ofGroup: true,
     find: ({ store }) => store.history.obstacle
   },
   {
+    code: 'LMQ4008',
     name: 'historyGap',
     severity: 'warning',
-    says: 'Messages were deleted to make room before the bucket had them',
+    says: 'Messages were deleted to free disk space before they were uploaded to tiered storage',
     ofGroup: true,
     find: broker => recentLosses(broker, 'gap')
   },
   {
+    code: 'LMQ4009',
     name: 'historyBucketFails',
     severity: 'warning',
-    says: 'The bucket of the history cannot be read or cleared',
+    says: 'Objects in tiered storage cannot be read or deleted',
     find: ({ store }) => bucketProblem(store)
   },
   {
+    code: 'LMQ4010',
     name: 'historyStoreUnfit',
     severity: 'warning',
-    says: 'The object store of the history has not passed the probe, so this member uploads nothing',
+    says: 'The object store for tiered storage has not passed the probe, so this member uploads nothing',
     find: ({ store }) => store.history.status?.probeProblem ?? null
   },
   {
+    code: 'LMQ4011',
     name: 'historyObjectsLost',
     severity: 'critical',
-    says: 'Objects of the history are missing or damaged in the bucket',
+    says: 'Objects in tiered storage are missing or damaged',
     ofGroup: true,
     find: ({ store }) => store.history.status?.lostObjects ?? null
   },
   {
+    code: 'LMQ4012',
     name: 'historyIndexing',
     severity: 'warning',
-    says: 'This member cannot serve all of the history yet',
+    says: 'This member has not indexed all of tiered storage yet',
     find: ({ store }) => indexingLeft(store)
   },
   {
+    code: 'LMQ4013',
     name: 'deletedUnconsumed',
     severity: 'warning',
-    says: 'Unconsumed messages were deleted to make room',
+    says: 'Unconsumed messages were deleted to free disk space',
     ofGroup: true,
     find: broker => recentLosses(broker, 'disk')
   },
   {
+    code: 'LMQ4014',
     name: 'expiredUnconsumed',
     severity: 'warning',
     says: 'Unconsumed messages have expired',
@@ -142,35 +160,40 @@ export const conditions: readonly Condition[] = [
     find: broker => recentLosses(broker, 'expired')
   },
   {
+    code: 'LMQ4015',
     name: 'messagesDropped',
     severity: 'warning',
-    says: 'Waiting messages could not be delivered and were dropped',
+    says: 'Delayed or retried messages could not be delivered and were dropped',
     ofGroup: true,
     find: broker => recentLosses(broker, 'dropped')
   },
   {
+    code: 'LMQ4016',
     name: 'transactionsGivenUp',
     severity: 'warning',
-    says: 'Transactions were given up because nobody decided them',
+    says: 'Transactions were abandoned because no producer committed or rolled them back',
     ofGroup: true,
     find: broker => recentLosses(broker, 'transaction')
   },
   {
+    code: 'LMQ4017',
     name: 'sessionsFull',
     severity: 'critical',
-    says: 'The room for MQTT sessions is full',
+    says: 'The quota for MQTT sessions is exhausted',
     find: ({ store }) => sessionsFiller(store.tables)
   },
   {
+    code: 'LMQ4018',
     name: 'retainedFull',
     severity: 'warning',
-    says: 'A topic has no room for more retained messages',
+    says: 'A topic has exhausted its quota for retained messages',
     find: ({ store }) => retainedFiller(store.tables)
   },
   {
+    code: 'LMQ4019',
     name: 'compactedFull',
     severity: 'warning',
-    says: 'A compacted topic has little room for more values',
+    says: 'A compacted topic has nearly exhausted its quota',
     ofGroup: true,
     find(broker) {
       const { shares } = broker.store.tables.compacted
@@ -181,6 +204,7 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4020',
     name: 'damagedFiles',
     severity: 'warning',
     says: 'Files are damaged',
@@ -191,6 +215,7 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4021',
     name: 'leaderUnlisted',
     severity: 'critical',
     says: 'No name server lists the leader, so clients do not find it',
@@ -201,30 +226,35 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4022',
     name: 'nameServerFails',
     severity: 'warning',
     says: 'A name server does not list this broker',
     find: ({ registration }) => registration.failures.join('; ') || null
   },
   {
+    code: 'LMQ4023',
     name: 'nameHeldByOther',
     severity: 'critical',
     says: 'Another broker has the same brokerName, so clients do not find this one',
     find: ({ registration }) => registration.rival
   },
   {
+    code: 'LMQ4024',
     name: 'twoLogs',
     severity: 'critical',
-    says: 'Another log has the same name, and both may take writes',
+    says: 'Another log has the same name, and both may accept writes',
     find: ({ registration }) => registration.otherLogs.join(', ') || null
   },
   {
+    code: 'LMQ4025',
     name: 'restoreUnconfirmed',
     severity: 'critical',
     says: 'Writes are rejected, because the group of this restored store may still have its log',
     find: ({ sites }) => (sites.restored.awaitsMembers ? '' : null)
   },
   {
+    code: 'LMQ4026',
     name: 'nameTakenOver',
     severity: 'warning',
     says: 'This broker started empty and took over the name of one whose messages it lacks',
@@ -235,6 +265,7 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4027',
     name: 'memberRefused',
     severity: 'warning',
     says: 'Another member rejects the connection, or is rejected',
@@ -244,6 +275,7 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4028',
     name: 'clockOff',
     severity: 'warning',
     says: 'The clock differs from those of most members',
@@ -255,9 +287,10 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4029',
     name: 'clocksSetBack',
     severity: 'warning',
-    says: 'The clocks were set back, so store times are ahead of the time of day',
+    says: 'The clocks were set back, so store times are ahead of the wall clock',
     ofGroup: true,
     find({ store, config }) {
       const correction = store.ready ? store.dates.correction() : null
@@ -268,30 +301,35 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4030',
     name: 'certificateExpired',
     severity: 'critical',
     says: 'The certificate for other members has expired',
     find: broker => expired(broker, memberCertificates(broker))
   },
   {
+    code: 'LMQ4031',
     name: 'certificateExpires',
     severity: 'warning',
     says: 'The certificate for other members expires soon',
     find: broker => expiring(broker, memberCertificates(broker))
   },
   {
+    code: 'LMQ4032',
     name: 'clientCertificateExpired',
     severity: 'critical',
     says: 'The certificate for clients has expired',
     find: broker => expired(broker, clientCertificates(broker))
   },
   {
+    code: 'LMQ4033',
     name: 'clientCertificateExpires',
     severity: 'warning',
     says: 'The certificate for clients expires soon',
     find: broker => expiring(broker, clientCertificates(broker))
   },
   {
+    code: 'LMQ4034',
     name: 'certificateUnreadable',
     severity: 'warning',
     says: 'A certificate cannot be read',
@@ -299,6 +337,7 @@ export const conditions: readonly Condition[] = [
       unreadable(broker, [...memberCertificates(broker), ...clientCertificates(broker)])
   },
   {
+    code: 'LMQ4035',
     name: 'backupOld',
     severity: 'warning',
     says: 'The last backup is too old',
@@ -310,21 +349,24 @@ export const conditions: readonly Condition[] = [
     }
   },
   {
+    code: 'LMQ4036',
     name: 'consumersMoved',
     severity: 'warning',
     says: 'Consumers have read messages that the log no longer has, and were moved to the first new one',
     find: ({ offsets, config }) => offsets.moved.summary(config.values.lossWarningHours * HOUR_MS)
   },
   {
+    code: 'LMQ4037',
     name: 'siteLeaseOver',
     severity: 'critical',
     says: 'Writes are rejected, because another site may have taken over',
     find: broker => (broker.isLeader() ? broker.sites.leaseProblem : null)
   },
   {
+    code: 'LMQ4038',
     name: 'siteSetAside',
     severity: 'warning',
-    says: 'A store was set aside when another site took over',
+    says: 'A store was quarantined after a failover to another site',
     async find({ sites }) {
       const stores = await sites.setAside()
       const texts = stores.map(
@@ -335,7 +377,7 @@ export const conditions: readonly Condition[] = [
   }
 ]
 
-/** Returns this node as a member of its group; null if it belongs to none. */
+/** Returns this node's status in its group, or null if it belongs to none. */
 function ownPart({ raft }: ClusterContext['store']): MemberStatus | null {
   const { members, selfId } = raft.status()
   return members.find(({ id }) => id === selfId) ?? null

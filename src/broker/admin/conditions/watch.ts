@@ -3,16 +3,16 @@ import type { ClusterContext } from '../../cluster/context.ts'
 import { type Condition, conditions } from './list.ts'
 
 const PERIOD_MS = 10_000
-/** Time after which the log repeats what still holds. */
+/** Interval at which active conditions are logged again. */
 const REPEAT_MS = 3_600_000
 
-/** A condition that holds now. */
+/** An active condition. */
 export interface Finding {
   readonly condition: Condition
   readonly details: string
 }
 
-/** Returns the conditions that hold for this broker now. */
+/** Returns the conditions that are active on this broker. */
 export async function findings(broker: ClusterContext): Promise<Finding[]> {
   const found: Finding[] = []
   for (const condition of conditions) {
@@ -22,7 +22,7 @@ export async function findings(broker: ClusterContext): Promise<Finding[]> {
   return found
 }
 
-/** Writes to the log when a condition begins to hold, when it ends, and each hour in between. */
+/** Logs a condition when it becomes active, every hour while it is, and when it clears. */
 export class ConditionLog {
   readonly #broker: ClusterContext
   readonly #poll: PeriodicTask
@@ -49,7 +49,7 @@ export class ConditionLog {
     try {
       found = await findings(this.#broker)
     } catch (error) {
-      logger.warn('The state of the broker could not be judged; trying again', {
+      logger.warn('LMQ3003: Failed to evaluate the health conditions; retrying', {
         reason: reasonOf(error)
       })
       return
@@ -58,13 +58,16 @@ export class ConditionLog {
     for (const { condition, details } of found) {
       if (!this.#throttle.isDue(condition.name)) continue
       const fields = { condition: condition.name, ...(details === '' ? {} : { details }) }
-      if (condition.severity === 'critical') logger.error(condition.says, fields)
-      else logger.warn(condition.says, fields)
+      const line = `${condition.code}: ${condition.says}`
+      if (condition.severity === 'critical') logger.error(line, fields)
+      else logger.warn(line, fields)
     }
     for (const condition of this.#active) {
       if (found.some(finding => finding.condition === condition)) continue
       this.#throttle.reset(condition.name)
-      logger.info(`No longer: ${condition.says}`, { condition: condition.name })
+      logger.info(`Condition ${condition.code} cleared: ${condition.says}`, {
+        condition: condition.name
+      })
     }
     this.#active = found.map(({ condition }) => condition)
   }

@@ -3,7 +3,7 @@ import type { Families, Labels } from '../../core/families.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 
-/** Names of 5.3 for the fields of heartbeats. */
+/** RocketMQ 5.3's label values for the consume types in heartbeats. */
 const consumeModes: Readonly<Record<string, string>> = {
   CONSUME_ACTIVELY: 'pull',
   CONSUME_PASSIVELY: 'push',

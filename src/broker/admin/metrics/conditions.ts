@@ -3,12 +3,12 @@ import type { ClusterContext } from '../../cluster/context.ts'
 import type { Families } from '../../core/families.ts'
 import { backupAgeMs, conditions, findings } from '../conditions/index.ts'
 
-/** Adds what an operator has to know. The alert `LedgerMQCondition` fires for each of them. */
+/** Adds the health conditions. The alert `LedgerMQCondition` fires for each active one. */
 export async function conditionMetrics(broker: ClusterContext, families: Families): Promise<void> {
   const found = new Set((await findings(broker)).map(({ condition }) => condition))
   families.gauge(
     'ledgermq_condition',
-    '1 while something holds that an operator has to know; docs/operating/monitoring.md has the remedies',
+    '1 while the condition is active; docs/operating/monitoring.md has the remedies',
     conditions.map(condition => {
       const { name, severity, says } = condition
       return [{ condition: name, severity, says }, found.has(condition) ? 1 : 0]
@@ -22,17 +22,17 @@ export async function conditionMetrics(broker: ClusterContext, families: Familie
   )
   families.gauge(
     'ledgermq_time_seconds',
-    'Time of day by the clocks of most members, since 1970',
+    'Unix time according to the majority of members',
     broker.store.dates.wallMs() / 1000
   )
 }
 
-/** Adds the group's lost messages. All members tell the same, also after a restart. */
+/** Adds the group's lost messages. All members report the same values, even after a restart. */
 export function lossMetrics({ store }: ClusterContext, families: Families): void {
   const total = (cause: LossCause): number => store.losses.of(cause)?.total ?? 0
   families.counter(
     'ledgermq_messages_deleted_early_total',
-    'Messages that the group deleted before fileReservedTime to make room, consumed or not',
+    'Messages that the group deleted before fileReservedTime to free disk space, consumed or not',
     [[{}, total('early')]]
   )
   families.counter(

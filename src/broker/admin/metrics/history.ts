@@ -2,7 +2,7 @@ import type { CoreContext } from '../../core/context.ts'
 import type { Families } from '../../core/families.ts'
 import { unstoredBytes } from '../conditions/index.ts'
 
-/** Adds the state of the history, if the group has one. */
+/** Adds the state of tiered storage, if the group uses it. */
 export function historyMetrics({ store }: CoreContext, families: Families): void {
   const { head, segments } = store.tables.history
   if (head === null) return
@@ -10,11 +10,15 @@ export function historyMetrics({ store }: CoreContext, families: Families): void
   const gauge = (name: string, help: string, value: number): void =>
     families.gauge(`ledgermq_history_${name}`, help, value)
   gauge('bytes', 'Sealed segments in the bucket', segments.length * head.segmentBytes)
-  gauge('unstored_bytes', 'Log behind the last of them', unstoredBytes(store))
-  gauge('unindexed_bytes', 'History that this member has yet to index', unindexedBytes)
+  gauge('unstored_bytes', 'Bytes of the log that are not uploaded yet', unstoredBytes(store))
+  gauge(
+    'unindexed_bytes',
+    'Bytes in tiered storage that this member has not indexed yet',
+    unindexedBytes
+  )
   if (head.point !== null) {
     const ageMs = Math.max(0, store.raft.timeMs() - head.point.timeMs)
-    gauge('point_age_seconds', 'Age of the last moment that can be restored', ageMs / 1000)
+    gauge('point_age_seconds', 'Age of the latest restore point', ageMs / 1000)
   }
   const requests = [...(status?.requests ?? [])]
   families.counter(
@@ -32,7 +36,7 @@ export function historyMetrics({ store }: CoreContext, families: Families): void
   )
   families.counter(
     'ledgermq_history_gap_messages_total',
-    'Messages that the group deleted before the bucket had them, consumed or not',
+    'Messages that the group deleted before they were uploaded, consumed or not',
     [[{}, store.losses.of('gap')?.total ?? 0]]
   )
 }

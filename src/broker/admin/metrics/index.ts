@@ -12,9 +12,9 @@ import { requestMetrics } from './requests.ts'
 import { stateMetrics } from './state.ts'
 
 /**
- * The metrics that 5.3 exports with `metricsExporterType`, by their Prometheus names;
- * docs/reference/compatibility.md lists those that are missing. Own ones begin with `ledgermq_`.
- * Features add further ones.
+ * Exports the metrics that RocketMQ 5.3 exports with `metricsExporterType`, under their Prometheus
+ * names; docs/reference/compatibility.md lists the missing ones. LedgerMQ's own metrics begin with
+ * `ledgermq_`. Features add more.
  */
 export function brokerMetrics(broker: ClusterContext & ConsumeContext): Feature {
   return {

@@ -25,12 +25,10 @@ export async function lagMetrics(broker: ConsumeContext, families: Families): Pr
     )
   const age = (sinceMs: number): number => Math.max(0, nowMs - sinceMs)
   gauge('lag_messages', 'Messages that are not consumed', lag => lag.messages)
-  gauge('lag_latency_milliseconds', 'Age of the oldest one that is not consumed', lag =>
-    age(lag.sinceMs)
-  )
+  gauge('lag_latency_milliseconds', 'Age of the oldest unconsumed message', lag => age(lag.sinceMs))
   gauge('inflight_messages', 'Messages delivered and not consumed', lag => lag.inFlight)
-  gauge('ready_messages', 'Messages that were not given out', lag => lag.messages - lag.inFlight)
-  gauge('queueing_latency_milliseconds', 'Age of the oldest one that was not given out', lag =>
+  gauge('ready_messages', 'Messages that are not delivered yet', lag => lag.messages - lag.inFlight)
+  gauge('queueing_latency_milliseconds', 'Age of the oldest undelivered message', lag =>
     age(lag.unreadSinceMs)
   )
 }
@@ -54,13 +52,13 @@ async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
     await lagOn([topic], isRetry)
     if (!isRetry) await lagOn(popRetryTopics(topic, group), true)
   }
-  // The limit of values drops the last ones.
+  // The cardinality limit drops the last values.
   return lags.sort((a, b) => b.messages - a.messages)
 }
 
 /**
- * Returns `topic@group` for the subscriptions of connected groups. For the others, it is what the
- * log says that they read, which outlives their last consumer and the leader.
+ * Returns `topic@group` for the subscriptions of connected groups. For other groups it uses the
+ * topics recorded in the log, which outlive the last consumer and the leader.
  */
 function consumed({ consumers, groups, store }: ConsumeContext): Set<string> {
   const keys = new Set<string>()

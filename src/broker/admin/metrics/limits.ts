@@ -2,13 +2,13 @@ import type { CoreContext } from '../../core/context.ts'
 import type { Families, Labels, Values } from '../../core/families.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 
-/** Adds how full the shared limits are, and who fills them. RocketMQ has no such limits. */
+/** Adds the usage of the shared quotas and their top owners. RocketMQ has no such quotas. */
 export function limitMetrics({ limits }: CoreContext, families: Families): void {
   const each = (value: (limit: FairLimit) => number): Values =>
     limits.all.map(limit => [{ limit: limit.name }, value(limit)])
   families.gauge(
     'ledgermq_limit_used',
-    'What all owners together have of a limit',
+    'Total usage of a limit by all owners',
     each(limit => limit.shares.total)
   )
   families.gauge(
@@ -16,7 +16,7 @@ export function limitMetrics({ limits }: CoreContext, families: Families): void 
     'The limit',
     each(limit => limit.max)
   )
-  families.gauge('ledgermq_limit_largest_share', 'What the largest owner has', largest(limits.all))
+  families.gauge('ledgermq_limit_largest_share', 'Usage by the largest owner', largest(limits.all))
   families.counter(
     'ledgermq_limit_refusals_total',
     'Requests rejected by a limit',

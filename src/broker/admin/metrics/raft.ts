@@ -12,7 +12,7 @@ export async function raftMetrics({ store }: CoreContext, families: Families): P
     families.counter(`ledgermq_raft_${name}_total`, help, [[{}, value]])
 
   families.gauge('ledgermq_build_info', 'Always 1', [[{ version: ownVersion() }, 1]])
-  flag('leads', '1 on the leader that takes writes', status.ready)
+  flag('leads', '1 on the leader that accepts writes', status.ready)
   flag('has_leader', '1 while this member knows a leader', status.leaderId !== null)
   flag('impaired', '1 while damage or a power loss keeps this member from leading', isImpaired())
   families.gauge('ledgermq_raft_term', 'Current term', status.term)
@@ -23,9 +23,9 @@ export async function raftMetrics({ store }: CoreContext, families: Families): P
   )
   total('elections', 'Elections in which this member was a candidate', counters.elections)
   total('entries', 'Log entries that were committed while this member led', counters.commits)
-  total('commit_seconds', 'Sum of their times from append to commit', counters.commitMsSum / 1000)
+  total('commit_seconds', 'Total time from append to commit', counters.commitMsSum / 1000)
   total('syncs', 'Syncs of the log to the disk', counters.syncs)
-  total('sync_seconds', 'Sum of their times', counters.syncMsSum / 1000)
+  total('sync_seconds', 'Total duration of log syncs', counters.syncMsSum / 1000)
 
   // Only the leader knows these; a sum over all members counts them once.
   const { leads, endPosition, followers } = await store.raft.replication()
@@ -34,7 +34,7 @@ export async function raftMetrics({ store }: CoreContext, families: Families): P
     others.map(member => [{ member: member.id }, value(member)])
   families.gauge(
     'ledgermq_raft_member_up',
-    '1 for each other member that answers the leader',
+    '1 for each other member that responds to the leader',
     ofMembers(({ active }) => (active ? 1 : 0))
   )
   families.gauge(

@@ -16,11 +16,19 @@ export async function stateMetrics(broker: CoreContext, families: Families): Pro
   const { totalBytes, freeBytes } = await platform.disk.space(config.settings.rootDirectory)
   const ofDisk = (name: string, help: string, value: number): void =>
     families.gauge(`rocketmq_storage_${name}`, help, [[ON_DISK, value]])
-  ofDisk('size_bytes', 'Used space of the disk that the store lies on', totalBytes - freeBytes)
-  families.gauge('ledgermq_disk_bytes', 'Size of that disk', totalBytes)
+  ofDisk('size_bytes', 'Used space of the disk that contains the store', totalBytes - freeBytes)
+  families.gauge('ledgermq_disk_bytes', 'Size of the disk that contains the store', totalBytes)
   const { pendingBytes } = store.runtime()
-  ofDisk('flush_behind_bytes', 'Bytes of the log that no majority has on its disks', pendingBytes)
-  ofDisk('dispatch_behind_bytes', 'Bytes of the log that are not in their queues', pendingBytes)
+  ofDisk(
+    'flush_behind_bytes',
+    'Bytes of the log that are not yet durable on a quorum',
+    pendingBytes
+  )
+  ofDisk(
+    'dispatch_behind_bytes',
+    'Bytes of the log that are not yet dispatched to their queues',
+    pendingBytes
+  )
   const earliestMs = await store.lookups.earliestLogTime()
   if (earliestMs > 0)
     ofDisk(

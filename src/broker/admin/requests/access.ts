@@ -135,8 +135,8 @@ export const accessAdminHandlers: readonly Handler<SecurityContext>[] = [
 
 /**
  * CHECK_ACCESS: applies this broker's users and policies to a client of a proxy or gateway, and
- * tells which users have changed. With the field `client`, the connection is that client's from now
- * on.
+ * reports which users have changed. With the field `client`, the connection acts for that client
+ * from now on.
  */
 export const checkAccess: Handler<SecurityContext> = {
   code: CHECK_ACCESS,
@@ -153,7 +153,7 @@ export const checkAccess: Handler<SecurityContext> = {
     const hasQuestion = body !== null && body.length > 0
     const refusal = hasQuestion ? refusalOf(AccessQuestion.decode(body), broker) : null
     const news = broker.accountChanges.news(optionalInt(extFields, 'since') ?? 0)
-    const fields = refusal === null ? null : { refusal: refusal.remark ?? 'it may not' }
+    const fields = refusal === null ? null : { refusal: refusal.remark ?? 'permission denied' }
     return response(ResponseCode.SUCCESS, null, fields, AccessNews.encode(news))
   }
 }

@@ -44,7 +44,7 @@ function field(request: RemotingCommand, name: string): string {
   return (optionalText(request.extFields, name) ?? '').trim()
 }
 
-/** Returns whether a super user asks. Without authentication everybody counts as one. */
+/** Returns whether the caller is a super user. Without authentication every caller is. */
 function isBySuper(request: RemotingCommand, { auth, gate }: SecurityContext): boolean {
   return (
     !gate.authenticates(request) ||

@@ -63,7 +63,7 @@ const updateConfig: Handler<ClusterContext> = {
         return response(ResponseCode.NO_PERMISSION, error.message)
       if (error instanceof ConfigError) return invalidParameter(request, error.message)
       if (error instanceof ConfigFileError) {
-        broker.logger.error(error.message, { keys: [...entries.keys()].join(' ') })
+        broker.logger.error(`LMQ3004: ${error.message}`, { keys: [...entries.keys()].join(' ') })
         return response(ResponseCode.SYSTEM_ERROR, error.message)
       }
       throw error
@@ -82,7 +82,7 @@ function whatIsLeft(update: ConfigUpdate, isKept: boolean): string | null {
     left.push(
       isKept
         ? `${atNextStart.join(', ')}: takes effect after a restart`
-        : `${atNextStart.join(', ')}: read at the start, and this broker has no file that keeps it; start it with -c FILE`
+        : `${atNextStart.join(', ')}: only read at startup, and this broker has no configuration file to save it in; start it with -c FILE`
     )
   for (const key of [...atFirstStart, ...withoutEffect])
     left.push(`${key}: no effect. ${keySpec(key)!.doc}`)
@@ -108,8 +108,8 @@ function logUpdate(broker: ClusterContext, update: ConfigUpdate, by: string): vo
   if (update.atNextStart.length > 0)
     broker.logger.warn(
       file === null
-        ? 'Read at the start only, and there is no file that keeps them'
-        : 'Read at the start only: restart for them to take effect',
+        ? 'LMQ3005: These settings are only read at startup, and there is no configuration file to save them in'
+        : 'LMQ3006: These settings are only read at startup; restart the broker to apply them',
       { keys: update.atNextStart.join(' ') }
     )
 }

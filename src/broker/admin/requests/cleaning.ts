@@ -4,8 +4,8 @@ import type { MetadataContext } from '../../metadata/context.ts'
 import { success } from './refusals.ts'
 
 /**
- * CLEAN_EXPIRED_CONSUMEQUEUE (306): always answers 0, as RocketMQ does if it finds nothing. Queue
- * entries are removed together with the log that they point to, so none is ever left.
+ * CLEAN_EXPIRED_CONSUMEQUEUE (306): always responds with 0, as RocketMQ does if it finds nothing.
+ * Queue entries are removed together with the log that they point to, so none is ever left.
  */
 const cleanExpiredQueues: Handler<MetadataContext> = {
   code: RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE,

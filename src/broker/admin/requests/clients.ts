@@ -30,8 +30,8 @@ import { messageRefusal } from '../../security/auth/index.ts'
 import { success, systemError } from './refusals.ts'
 
 /**
- * GET_CONSUMER_CONNECTION_LIST (203): members connected to this node. Tools choose the way to reset
- * offsets by the answer's code 206.
+ * GET_CONSUMER_CONNECTION_LIST (203): members connected to this node. Tools use response code 206
+ * to choose how to reset offsets.
  */
 const consumerConnections: Handler<MetadataContext> = {
   code: RequestCode.GET_CONSUMER_CONNECTION_LIST,
@@ -153,7 +153,7 @@ const consumeDirectly: Handler<MetadataContext> = {
 }
 
 const CLIENT_TIMEOUT_MS = 5_000
-/** Members asked in parallel. */
+/** Maximum number of members queried in parallel. */
 const PARALLEL_MAX = 64
 
 /**
@@ -189,7 +189,10 @@ const consumerStatus: Handler<MetadataContext> = {
   }
 }
 
-/** Returns a member's offsets; null if it does not answer, so that the others' still count. */
+/**
+ * Returns a member's offsets, or null if it does not respond, so that the other members are still
+ * reported.
+ */
 async function offsetsOf(
   member: ClientInfo,
   fields: { topic: string; group: string },
@@ -203,7 +206,7 @@ async function offsetsOf(
     if (answer.code !== ResponseCode.SUCCESS || answer.body === null) return null
     return GetConsumerStatusBody.decode(answer.body).messageQueueTable
   } catch (error) {
-    broker.logger.warn('Client did not return its offsets', {
+    broker.logger.warn('LMQ3007: Client did not return its offsets', {
       group: fields.group,
       clientId: member.clientId,
       reason: reasonOf(error)
@@ -212,13 +215,13 @@ async function offsetsOf(
   }
 }
 
-/** Timeout for a client that is asked on behalf of a tool, ms. */
+/** Timeout for a request that is relayed to a client on behalf of a tool, in ms. */
 const RELAY_TIMEOUT_MS = 10_000
 
 /**
- * Forwards a tool's request to one client of a group and returns its answer unchanged: some clients
- * write invalid JSON, so bodies stay bytes. Pending requests of a connection are limited by
- * `remoting`.
+ * Forwards a tool's request to one client of a group and returns its response unchanged: some
+ * clients write invalid JSON, so bodies are not parsed. `remoting` limits the pending requests per
+ * connection.
  */
 async function relayToConsumer(
   to: { group: string; clientId: string },

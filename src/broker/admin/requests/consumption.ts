@@ -19,7 +19,7 @@ import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { success, topicUnknown } from './refusals.ts'
 
-/** GET_CONSUME_STATS (208): how far a group is behind, by queue. */
+/** GET_CONSUME_STATS (208): a group's lag per queue. */
 const consumeStats: Handler<AdminContext> = {
   code: RequestCode.GET_CONSUME_STATS,
   needsLeader: false,
@@ -60,8 +60,8 @@ function topicsToShow(
 }
 
 /**
- * Returns the topics that a connected group subscribes to now, as it is not behind in others; null
- * if the group is not connected.
+ * Returns the topics that a connected group currently subscribes to, since it has no lag in others.
+ * Returns null if the group is not connected.
  */
 function liveTopics(group: string, broker: AdminContext): { has(topic: string): boolean } | null {
   const live = broker.consumers.find(group)?.subscriptions
@@ -160,7 +160,7 @@ const brokerConsumeStats: Handler<AdminContext> = {
 }
 
 /**
- * Adds one entry for all queues of a topic, without what is in flight. An offset beyond the end of
+ * Adds one entry for all queues of a topic, without in-flight counts. An offset beyond the end of
  * its queue does not hide the lag of the others.
  */
 async function addSum(

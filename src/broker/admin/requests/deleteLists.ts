@@ -11,9 +11,11 @@ import { removeGroup } from './groups.ts'
 import { groupProblemText, invalidParameter, success } from './refusals.ts'
 import { deletionRefusal, removeTopic } from './topics.ts'
 
-/** Most names in one request. */
+/** Maximum number of names in one request. */
 const NAMES_MAX = 1_000
-/** Time for which a member waits for the leader's answer, ms: the longest list at 2 a second. */
+/**
+ * How long a member waits for the leader's response, in ms: the longest list at 2 names per second.
+ */
 const HELD_MS = 500_000
 
 /**
@@ -70,7 +72,9 @@ function listRefusal(
   return names.map(refusalOf).find(refusal => refusal !== null) ?? null
 }
 
-/** Removes the names in turn, at most `perSecond` of them; without pauses if that is 0 or less. */
+/**
+ * Removes the names one by one, at most `perSecond` per second; unthrottled if that is 0 or less.
+ */
 async function paced(
   names: readonly string[],
   perSecond: number,

@@ -58,7 +58,7 @@ const updateGroup: Handler<AdminContext> = {
   }
 }
 
-/** Most groups in one request. */
+/** Maximum number of groups in one request. */
 const GROUPS_MAX = 1_000
 
 /**
@@ -91,8 +91,8 @@ const updateGroupList: Handler<AdminContext> = {
 }
 
 /**
- * DELETE_SUBSCRIPTIONGROUP (207). Deletes the offsets too if `removeOffset` (4.9) or `cleanOffset`
- * (5.3) is set. An unknown group is no error.
+ * DELETE_SUBSCRIPTIONGROUP (207). Also deletes the offsets if `removeOffset` (4.9) or `cleanOffset`
+ * (5.3) is set. An unknown group is not an error.
  */
 const deleteGroup: Handler<AdminContext> = {
   code: RequestCode.DELETE_SUBSCRIPTIONGROUP,
@@ -116,7 +116,7 @@ export async function removeGroup(
   const { store } = broker
   // As in RocketMQ 5.5. The offsets of a lite group would keep lite topics from expiring.
   const cleanOffsets = wantsClean || liteGroupOf(broker.groups.find(group)) !== null
-  // The group's offsets are past the messages in flight, so nobody gets them again.
+  // The group's offsets are past its in-flight messages, so these are never redelivered.
   const lost = [...store.tables.pops.all()]
     .filter(pop => pop.group === group)
     .map(pop => ({ topic: pop.topic, messages: pop.remainingOffsets().length }))
@@ -138,7 +138,7 @@ export async function removeGroup(
 /** The bit for reading in RocketMQ's table of forbidden operations. */
 const READ_BIT = 4
 
-/** GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201): the replicated table. Every member answers. */
+/** GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201): the replicated table. Any member can respond. */
 const groupTable: Handler<AdminContext> = {
   code: RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
   needsLeader: false,
@@ -255,7 +255,9 @@ function groupRefusal(
   return misfit === null ? null : invalidParameter(request, `group[${wanted.groupName}] ${misfit}`)
 }
 
-/** Returns what is wrong with a retry policy, by which clients of 5.x wait; null if it is valid. */
+/**
+ * Validates a retry policy, which 5.x clients use for their backoff. Returns the problem, or null.
+ */
 function policyProblem(policy: GroupRetryPolicy): string | null {
   const { exponentialRetryPolicy: growing, customizedRetryPolicy: listed } = policy
   for (const delayMs of listed?.next ?? [])
@@ -296,7 +298,7 @@ async function putGroup(
   const known = broker.groups.find(settings.groupName) !== undefined
   const put = () => broker.store.execute({ type: 'putGroup', group: settings })
   await (known ? put() : broker.groups.place(settings.groupName, put))
-  broker.logger.info(known ? 'Subscription group changed' : 'Subscription group made', {
+  broker.logger.info(known ? 'Subscription group changed' : 'Subscription group created', {
     group: settings.groupName,
     consumeEnable: settings.consumeEnable,
     by: caller.address

@@ -20,8 +20,8 @@ import { subscriptionDataOf } from './clients.ts'
 import { success, systemError } from './refusals.ts'
 
 /**
- * VIEW_MESSAGE_BY_ID (33): sent to the address in the message's id, which may be a follower by now,
- * so every member answers.
+ * VIEW_MESSAGE_BY_ID (33): sent to the address in the message id, which may be a follower by now,
+ * so any member can respond.
  */
 const viewMessage: Handler<MetadataContext> = {
   code: RequestCode.VIEW_MESSAGE_BY_ID,
@@ -36,7 +36,7 @@ const viewMessage: Handler<MetadataContext> = {
   }
 }
 
-/** Bytes of a frame reserved for the answer's header. */
+/** Bytes of a frame reserved for the response header. */
 const HEADER_ROOM_BYTES = 65_536
 
 /** QUERY_MESSAGE (12): by key, or by unique key with `_UNIQUE_KEY_QUERY`. */
@@ -63,7 +63,7 @@ const queryMessage: Handler<MetadataContext> = {
       indexLastUpdatePhyoffset: String(found.lastUpdatePhysicalOffset)
     }
     const lack =
-      found.incomplete === undefined ? null : `the history was not searched: ${found.incomplete}`
+      found.incomplete === undefined ? null : `tiered storage was not searched: ${found.incomplete}`
     if (found.messages.length === 0 && lack !== null) return systemError(lack)
     if (found.messages.length === 0)
       return response(
@@ -88,7 +88,7 @@ function newestThatFit(messages: readonly Buffer[]): readonly Buffer[] {
   return messages.slice(first)
 }
 
-/** Most units in one answer. Clients ask for more from a later index. */
+/** Maximum number of units in one response. Clients request more from a later index. */
 const UNITS_MAX = 10_000
 
 /** QUERY_CONSUME_QUEUE (321): units of a queue, and whether a group's filter accepts them. */
@@ -106,7 +106,8 @@ const queryConsumeQueue: Handler<MetadataContext> = {
       return systemError(`${queueId}@${topic} is not exist!`)
     const maxQueueIndex = broker.store.queues.maxOffset(topic, queueId)
     const minQueueIndex = broker.store.queues.minOffset(topic, queueId)
-    // RocketMQ answers SUCCESS without a body, and its own tool fails with a NullPointerException.
+    // RocketMQ responds with SUCCESS and no body, and its own tool fails with a
+    // NullPointerException.
     if (index < minQueueIndex || index >= maxQueueIndex)
       return systemError(`Index ${index} of ${queueId}@${topic} is not exist!`)
     const subscription = broker.consumers.find(group)?.subscriptions.get(topic)

@@ -29,17 +29,17 @@ import type { AdminContext } from '../context.ts'
 import { success, systemError } from './refusals.ts'
 import { logicalOffsetsByTime, storeLogicalOffsets } from './staticReset.ts'
 
-/** An offset takes some 15 bytes of an answer, where a queue's statistics take 150 or more. */
+/** An offset takes about 15 bytes of a response, whereas a queue's statistics take 150 or more. */
 const OFFSETS_PER_QUEUE_OF_STATS = 10
 
 type Target = Pick<Reset, 'topic' | 'group' | 'timestamp' | 'force'>
 
 /**
  * INVOKE_BROKER_TO_RESET_OFFSET (222): resets a group by time, or one queue to an offset with
- * `queueId` and `offset` (5.3). The group's delivery mode carries it out. Members that pull are
- * told (220). If none is connected, tools of 4.9 set the offsets themselves after code 206; for
- * tools of 5.x the broker does it. With useServerSideResetOffset the broker always does it, offsets
- * may move forward, and the next pull is told.
+ * `queueId` and `offset` (5.3). The group's delivery mode performs the reset. Pulling members are
+ * notified (220). If none is connected, 4.9 tools set the offsets themselves after code 206; for
+ * 5.x tools the broker does it. With useServerSideResetOffset the broker always does it, offsets
+ * may move forward, and the next pull returns the new offset.
  */
 const resetOffset: Handler<AdminContext> = {
   code: RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
@@ -213,7 +213,7 @@ const cloneOffset: Handler<AdminContext> = {
   }
 }
 
-/** Stands for Long.MAX_VALUE: the compared group is behind, so nothing needs correction. */
+/** Represents Long.MAX_VALUE: the compared group lags behind, so nothing needs correction. */
 const NOTHING_TO_CORRECT = 2 ** 63
 
 /**

@@ -78,7 +78,7 @@ const raftStatus: Handler<ClusterContext> = {
   }
 }
 
-/** Returns a membership change, or a sentence about what is wrong with the fields. */
+/** Parses a membership change. Returns an error message if the fields are invalid. */
 function parseChange(fields: Record<string, string>): MembershipChange | string {
   const { op = '', id = '', raftAddr = '', priority = '' } = fields
   if (!ID.test(id)) return `id = ${id}: use a name as in dLegerSelfId, such as n3`
@@ -139,7 +139,7 @@ const forceRecover: Handler<ClusterContext> = {
     const ids = (request.extFields?.['ids'] ?? '').split(',').map(id => id.trim())
     if (ids.length > IDS_MAX || !ids.every(id => ID.test(id)))
       return invalidParameter(request, `ids = ${ids}: use names such as n1,n2`)
-    broker.logger.warn('Forced recovery requested: voters declared permanently lost', {
+    broker.logger.warn('LMQ3008: Forced recovery requested: voters declared permanently lost', {
       ids: ids.join(),
       by: caller.address
     })
@@ -170,7 +170,7 @@ const readBackup: Handler<ClusterContext> = {
     const range = { snapshotId, name, offset: Number(offset), length: Number(length) }
     const bytes = await broker.store.raft.readForBackup(range)
     if (bytes === null)
-      return systemError(`the snapshot ${snapshotId} is no longer kept: begin the backup again`)
+      return systemError(`the snapshot ${snapshotId} is no longer available: restart the backup`)
     return success(bytes)
   }
 }

@@ -21,7 +21,7 @@ export function invalidParameter(request: RemotingCommand, remark: string): Remo
   )
 }
 
-/** Allowed whole numbers: smallest, largest, and their meaning if it is not obvious. */
+/** Allowed integer ranges: minimum, maximum, and their meaning if it is not obvious. */
 export type Ranges<T> = readonly (readonly [
   field: keyof T & string,
   min: number,
@@ -29,7 +29,7 @@ export type Ranges<T> = readonly (readonly [
   meaning?: string
 ])[]
 
-/** Returns a sentence about the first number out of range; null if all are allowed. */
+/** Returns an error message for the first number that is out of range, or null if all are valid. */
 export function rangeProblem<T extends object>(settings: T, ranges: Ranges<T>): string | null {
   for (const [field, min, max, meaning] of ranges) {
     const value = settings[field]
@@ -43,7 +43,10 @@ export function systemError(remark: string): RemotingCommand {
   return response(ResponseCode.SYSTEM_ERROR, remark)
 }
 
-/** Returns the answer for a limit, an old member or a bad attribute. Throws other errors again. */
+/**
+ * Returns the response for a reached limit, an outdated member or a bad attribute. Rethrows other
+ * errors.
+ */
 export function changeFailed(error: unknown): RemotingCommand {
   if (
     error instanceof LimitReachedError ||
@@ -58,7 +61,7 @@ export function success(body: Buffer | null = null): RemotingCommand {
   return response(ResponseCode.SUCCESS, null, null, body)
 }
 
-/** Returns RocketMQ's refusal to change a system topic. */
+/** Returns RocketMQ's remark for rejecting a change to a system topic. */
 export function systemTopicText(topic: string): string {
   return `The topic[${topic}] is conflict with system topic.`
 }
@@ -67,7 +70,7 @@ export function topicUnknown(topic: string): RemotingCommand {
   return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${topic}] not exist`)
 }
 
-/** Returns what is wrong with a group's name. */
+/** Returns the error message for an invalid group name. */
 export function groupProblemText(kind: NameProblem): string {
   return topicProblemText(kind).replaceAll('topic', 'group')
 }

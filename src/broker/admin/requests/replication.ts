@@ -63,7 +63,7 @@ const haStatus: Handler<ClusterContext> = {
       const haClientRuntimeInfo = HAClientRuntimeInfo.of({
         masterAddr,
         maxOffset: endPosition,
-        // A ping is read and answered at once.
+        // A ping is read and acknowledged immediately.
         lastReadTimestamp: leaderPingedMs,
         lastWriteTimestamp: leaderPingedMs,
         transferredByteInSecond: replication.receivedBytesInSecond

@@ -61,5 +61,5 @@ async function ask(
 ): Promise<Record<string, string>> {
   const answer = await handlers.get(code)!.handle(brokerRequest(code, fields), caller, broker)
   if (answer?.code === ResponseCode.SUCCESS) return answer.extFields ?? {}
-  throw new Error(answer?.remark ?? `queue ${fields['queueId']} cannot be asked now, try again`)
+  throw new Error(answer?.remark ?? `queue ${fields['queueId']} cannot be queried now, try again`)
 }

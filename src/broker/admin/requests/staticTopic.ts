@@ -16,8 +16,8 @@ import { putTopic, topicRefusal, topicSettingsOf, wantedTopic } from './topicSet
  * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.0): creates a topic with logical queues, or moves them.
  * The mapping is part of the topic in the log.
  *
- * `endsAreFinal` in the answer says that the ends of queues that have left this group will not
- * change: all sends that it accepted before are stored. RocketMQ cannot promise that.
+ * `endsAreFinal` in the response states that the end offsets of queues that have left this group
+ * will not change: all sends that it accepted earlier are stored. RocketMQ cannot guarantee that.
  */
 export const updateStaticTopic: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
@@ -41,7 +41,7 @@ export const updateStaticTopic: Handler<AdminContext> = {
       if (refusal !== null) return refusal
       const settings = { ...topicSettingsOf(wanted, present), mapping }
       await putTopic(settings, caller, broker)
-      // Sends that were accepted under the old mapping are before this in the log.
+      // Sends that were accepted under the old mapping precede this command in the log.
       await broker.store.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
       await broker.registration.topicsChanged([topicName])
       return response(ResponseCode.SUCCESS, null, { endsAreFinal: 'true' })

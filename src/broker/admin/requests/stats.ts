@@ -119,7 +119,7 @@ function log(broker: AdminContext): Part {
     consumeQueueDiskRatio: ratio,
     commitLogMinOffset: runtime.logStartPosition,
     commitLogMaxOffset: runtime.logEndPosition,
-    // A message enters its queue when it is committed, so uncommitted ones are behind.
+    // A message enters its queue when it is committed, so uncommitted ones count as dispatch lag.
     dispatchBehindBytes: runtime.pendingBytes,
     dispatchMaxBuffer: 0,
     pageCacheLockTimeMills: 0,
@@ -174,8 +174,8 @@ function delays(broker: AdminContext): Part {
 }
 
 /**
- * Returns figures of 5.3's timer wheel. Here no wheel can lag behind its queue, so only the waiting
- * messages count.
+ * Returns the statistics of 5.3's timer wheel. No wheel can lag behind its queue here, so only the
+ * number of pending timer messages is set.
  */
 function timers(broker: AdminContext): Part {
   return {
@@ -194,14 +194,17 @@ async function memberTls({ config, platform }: AdminContext): Promise<Part> {
   return { raftTlsExpires: await expiryOf(platform.disk, files.certPath).catch(() => 0) }
 }
 
-/** Returns what an operator has to know, as `warning.<name>` or `critical.<name>`. */
+/**
+ * Returns the active conditions as `warning.<name>` or `critical.<name>`. The code is part of the
+ * text, so tools of any version can show the findings of members of any version.
+ */
 async function conditionsOf(broker: AdminContext): Promise<Part> {
   const part: Part = {}
   for (const { condition, details } of await findings(broker)) {
-    const { name, severity, says, ofGroup } = condition
+    const { code, name, severity, says, ofGroup } = condition
     const { leaderId, selfId } = broker.store.raft.status()
     if (ofGroup === true && leaderId !== null && leaderId !== selfId) continue
-    part[`${severity}.${name}`] = details === '' ? says : `${says}: ${details}`
+    part[`${severity}.${name}`] = `${code}: ${says}${details === '' ? '' : `: ${details}`}`
   }
   return part
 }
@@ -238,8 +241,7 @@ export function distributionText(buckets: Float64Array): string {
 }
 
 /**
- * Returns the latency in ms that `share` (0 to 1) of the sends do not exceed, interpolated within a
- * bucket; 0 without sends.
+ * Returns the latency in ms at `quantile` (0 to 1), interpolated within a bucket; 0 without sends.
  */
 export function latencyAt(share: number, buckets: Float64Array, longestMs: number): number {
   let total = 0

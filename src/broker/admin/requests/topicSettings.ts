@@ -76,8 +76,8 @@ export function wantedTopic(fields: ExtFields): TopicConfig {
 }
 
 /**
- * Returns why the topic cannot be created or changed like this; null if it can. `mapping` are the
- * logical queues of a static topic.
+ * Returns the rejection if the topic cannot be created or changed as requested, or null. `mapping`
+ * contains the logical queues of a static topic.
  */
 export function topicRefusal(
   request: RemotingCommand,
@@ -89,11 +89,14 @@ export function topicRefusal(
   const problem = topicProblem(name)
   if (problem !== null) return invalidParameter(request, topicProblemText(problem))
   if (isLightQueue(name))
-    return invalidParameter(request, `${name} is a light queue, which need not be created`)
+    return invalidParameter(
+      request,
+      `${name} is a light message queue (LMQ), which need not be created`
+    )
   if (broker.config.values.validateSystemTopicWhenUpdateTopic && broker.topics.isSystem(name))
     return invalidParameter(request, systemTopicText(name))
   const present = broker.topics.find(name)
-  // A topic that came with more, from a RocketMQ store for example, can still be changed.
+  // A topic that already has more queues, for example from a RocketMQ store, can still be changed.
   const queuesMax = Math.max(TOPIC_QUEUES_MAX, present === undefined ? 0 : queueCount(present))
   const misfit = rangeProblem(wanted, [
     ['readQueueNums', 0, queuesMax],
@@ -116,8 +119,8 @@ export function topicRefusal(
 }
 
 /**
- * Returns the topic's new settings. `wanted` has changes of attributes, such as `+message.type`.
- * Throws AttributeError.
+ * Returns the topic's new settings. `requested` contains attribute changes, such as
+ * `+message.type`. Throws AttributeError.
  */
 export function topicSettingsOf(
   wanted: TopicConfig,
@@ -128,7 +131,7 @@ export function topicSettingsOf(
   const attributes = alterAttributes(before, changes, attributeRules)
   if (isOrderedByKey(attributes) && attributes[TYPE_ATTRIBUTE] === 'LITE')
     throw new AttributeError(
-      `${ORDER_BY}=KEY is not for a lite parent: its lite topics are ordered`
+      `${ORDER_BY}=KEY is not supported for a lite parent: its lite topics are ordered`
     )
   return {
     ...settings,
@@ -148,22 +151,23 @@ export async function putTopic(
 ): Promise<void> {
   const present = broker.topics.find(settings.topicName)
   const misfit = isCompacted(settings.attributes) ? compactionMisfit(settings) : null
-  if (misfit !== null) throw new AttributeError(`${CLEANUP_POLICY}=COMPACTION is not for ${misfit}`)
+  if (misfit !== null)
+    throw new AttributeError(`${CLEANUP_POLICY}=COMPACTION is not supported for ${misfit}`)
   if (present === undefined) {
     if (broker.topics.isFull)
       throw new LimitReachedError(
-        `topic[${settings.topicName}] was not made: maxTopics is ${broker.config.values.maxTopics}`
+        `topic[${settings.topicName}] was not created: maxTopics is ${broker.config.values.maxTopics}`
       )
   } else if (sameTopic(present, settings)) return
-  // A new queue of a static topic continues a logical one: its offsets are those of the segment
-  // before.
+  // A new queue of a static topic continues a logical queue: it keeps the offsets of the previous
+  // segment.
   else if (!isStatic(settings)) await beginNewQueues(present, settings, broker)
   const { featureLevel } = broker.store
   if (isLiteParent(settings)) await featureLevel.require('lightQueues')
   if (isOrderedByKey(settings.attributes)) await featureLevel.require('orderByKey')
   if (isCompacted(settings.attributes)) await featureLevel.require('compaction')
   await broker.store.execute({ type: 'putTopic', topic: settings })
-  broker.logger.info(present === undefined ? 'Topic made' : 'Topic changed', {
+  broker.logger.info(present === undefined ? 'Topic created' : 'Topic changed', {
     topic: settings.topicName,
     readQueues: settings.readQueueNums,
     writeQueues: settings.writeQueueNums,
@@ -172,7 +176,7 @@ export async function putTopic(
   })
 }
 
-/** Returns the kind of the topic if its readers would miss carried values; else null. */
+/** Returns the kind of the topic if its readers would miss relocated values, or null. */
 function compactionMisfit(settings: TopicSettings): string | null {
   const { topicName, attributes, mapping } = settings
   if (isGroupTopic(topicName) || isSystemTopic(topicName))
@@ -183,9 +187,10 @@ function compactionMisfit(settings: TopicSettings): string | null {
 }
 
 /**
- * Gives the topic's groups an offset at the start of each queue that is added or becomes readable,
- * which may have messages from before it was taken away. A disconnected group then finds them
- * later. In RocketMQ it has no offset and starts at the end, unless the queue is young.
+ * Commits an offset for the topic's groups at the start of each queue that is added or becomes
+ * readable; the queue may contain messages from before it was removed. A disconnected group then
+ * finds them later. In RocketMQ the group has no offset and starts at the end, unless the queue is
+ * new.
  */
 async function beginNewQueues(
   present: TopicSettings,

@@ -45,7 +45,7 @@ import {
   wantedTopic
 } from './topicSettings.ts'
 
-/** UPDATE_AND_CREATE_TOPIC (17). Name servers are told before the answer. */
+/** UPDATE_AND_CREATE_TOPIC (17). Name servers are notified before the response is sent. */
 const updateTopic: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_CREATE_TOPIC,
   needsLeader: true,
@@ -63,7 +63,7 @@ const updateTopic: Handler<AdminContext> = {
   }
 }
 
-/** Most topics in one request. */
+/** Maximum number of topics in one request. */
 const TOPICS_MAX = 1_000
 /** Removals of retained messages that are proposed together. */
 const RETAINED_PER_ENTRY = 1_000
@@ -100,7 +100,7 @@ const updateTopicList: Handler<AdminContext> = {
 
 /**
  * DELETE_TOPIC_IN_BROKER (215): deletes settings, queues and all groups' offsets (5.3; 4.9 leaves
- * the offsets). A new topic of this name gets nothing of it (R-P3). An unknown topic is no error.
+ * the offsets). A recreated topic inherits none of them (R-P3). An unknown topic is not an error.
  */
 const deleteTopic: Handler<AdminContext> = {
   code: RequestCode.DELETE_TOPIC_IN_BROKER,
@@ -114,15 +114,15 @@ const deleteTopic: Handler<AdminContext> = {
   }
 }
 
-/** Returns the answer that refuses to delete a topic; null if it may go. */
+/** Returns the rejection if the topic may not be deleted, or null. */
 export function deletionRefusal(
   request: RemotingCommand,
   topic: string,
   broker: AdminContext
 ): RemotingCommand | null {
   if (topic.trim() === '') return invalidParameter(request, topicProblemText('blank'))
-  // The broker's own topics hold waiting messages, so they are protected whatever the settings
-  // say.
+  // The broker's own topics contain pending messages, so they are protected regardless of the
+  // settings.
   const { validateSystemTopicWhenUpdateTopic: validates } = broker.config.values
   if (isForbiddenForSending(topic) || (validates && broker.topics.isSystem(topic)))
     return invalidParameter(request, systemTopicText(topic))
@@ -134,7 +134,7 @@ export async function removeTopic(
   caller: Caller,
   broker: AdminContext
 ): Promise<void> {
-  // The deletion records the groups that have offsets (R-P1), so pending commits go first.
+  // The deletion records the groups that have offsets (R-P1), so pending commits are flushed first.
   broker.store.offsets.flush()
   const { clearRetryTopicWhenDeleteTopic: clearsRetries } = broker.config.values
   const groups = clearsRetries ? broker.store.tables.groupsOf(topic) : []
@@ -142,7 +142,7 @@ export async function removeTopic(
   const lost = broker.store.lossesOfTopic(topic)
   if (isLiteParent(broker.topics.find(topic))) await broker.lite.clear(topic)
   const { changed } = await broker.store.losses.execute({ type: 'deleteTopic', topic }, lost)
-  // Messages in flight may have timed out meanwhile, and brought their retry topics back.
+  // In-flight messages may have timed out meanwhile and recreated their retry topics.
   await deleteRetryTopics(topic, groups, broker)
   await deleteRetained(topic, broker)
   broker.resets.forget({ topic })
@@ -181,7 +181,7 @@ async function deleteRetryTopics(
         )
 }
 
-/** GET_ALL_TOPIC_CONFIG (21): the replicated table. Every member answers. */
+/** GET_ALL_TOPIC_CONFIG (21): the replicated table. Any member can respond. */
 const topicTable: Handler<AdminContext> = {
   code: RequestCode.GET_ALL_TOPIC_CONFIG,
   needsLeader: false,

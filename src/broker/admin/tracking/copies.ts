@@ -18,40 +18,40 @@ import type { CoreContext } from '../../core/context.ts'
 import { Pace } from '../../core/largeAnswers.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
 
-/** Topics in which messages wait before they reach their own. */
+/** Internal topics that contain messages until they are delivered to their real topic. */
 export const WAITING_TOPICS: readonly string[] = [
   SystemTopic.SCHEDULE,
   SystemTopic.TIMER,
   SystemTopic.TRANS_HALF
 ]
 
-/** One request reads no further message beyond this size, bytes. */
+/** Maximum number of bytes that one request reads. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
-/** Steps of `Pace` for a search of the key index, and the bytes that count as one. */
+/** Cost of a key index search in yield steps, and the bytes that count as one step. */
 const STEPS_OF_SEARCH = 20
 const BYTES_OF_STEP = 1_024
 
 /** A stored message without its body. */
 export interface Copy extends Omit<StoredMessage, 'body'> {
-  /** The broker's id. */
+  /** The message id assigned by the broker. */
   readonly id: string
   /** Empty if it has none. */
   readonly uniqueKey: string
-  /** Topic that holds it, or will when it has waited. */
+  /** The topic that contains the message, or will once it is due. */
   readonly target: string
   /** Topic that the message was sent to. */
   readonly origin: string
-  /** Group whose retry or dead letter it is; empty if it is neither. */
+  /** The group whose retry or dead letter this is; empty if it is neither. */
   readonly group: string
 }
 
-/** Reads messages for one request, each once, with pauses for other requests. */
+/** Reads messages for one request, each once, and yields to other requests. */
 export class CopyReader {
   readonly #store: Store
   readonly #pace: Pace
   readonly #read = new Map<number, Copy | null>()
   #bytes = 0
-  /** Whether every search so far has found all that there is. */
+  /** Whether all searches so far returned complete results. */
   isComplete: boolean = true
   #historyFailure: string | null = null
 
@@ -65,12 +65,12 @@ export class CopyReader {
     return this.#read.size
   }
 
-  /** Whether it reads no further message. */
+  /** Whether the read limit is reached. */
   get isFull(): boolean {
     return this.#bytes > READ_BYTES_MAX
   }
 
-  /** Reason why messages of the history may be missing; null if none can be. */
+  /** The reason why messages in tiered storage may be missing, or null. */
   get problem(): string | null {
     return this.#historyFailure ?? (this.#store.history.unindexedBytes > 0 ? NOT_INDEXED : null)
   }
@@ -108,7 +108,7 @@ export class CopyReader {
     for (const position of positions?.slice(0, max) ?? []) {
       const copy = await this.at(position)
       if (copy?.topic !== topic) continue
-      // The index keeps waiting messages and retries under other topics than the deleted one.
+      // The index stores delayed messages and retries under other topics than the deleted one.
       if (isPending(copy) && this.#store.tables.topicEpochs.isDeleted(copy.origin, position))
         continue
       const keys = copy.properties.get(MessageProperty.KEYS)?.split(' ')

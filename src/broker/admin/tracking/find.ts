@@ -15,13 +15,18 @@ import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 
-/** One request ends after so many topics, or after this time, ms. The next one continues. */
+/**
+ * Maximum number of topics and duration (ms) of one request. The next request continues the search.
+ */
 const TOPICS_MAX = 5_000
 const SEARCH_MS_MAX = 2_000
-/** Messages that are read of one topic, and of one that holds those of all others. */
+/**
+ * Maximum number of messages read from a normal topic, and from a staging topic that all topics
+ * share.
+ */
 const OF_TOPIC_MAX = 32
 const OF_WAITING_MAX = 256
-/** Messages of an answer. */
+/** Maximum number of messages in a response. */
 const FOUND_MAX = 32
 
 /** FIND_MESSAGES: one search of the key index for each topic that has messages. */
@@ -49,7 +54,10 @@ export const findMessages: Handler<ConsumeContext> = {
   }
 }
 
-/** Returns a digit and the name: waiting messages are searched first, retries and letters last. */
+/**
+ * Returns a sort key, a digit and the name: staging topics are searched first, retries and dead
+ * letters last.
+ */
 function rankOf(topic: string): string {
   if (WAITING_TOPICS.includes(topic)) return `0${topic}`
   return `${isGroupTopic(topic) ? 2 : 1}${topic}`

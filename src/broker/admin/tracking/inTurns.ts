@@ -5,12 +5,12 @@ import type { CoreContext } from '../../core/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { hostOf } from '../../core/limits/index.ts'
 
-/** Requests of one user that run or wait. */
+/** Maximum number of running or queued requests per user. */
 const OF_USER_MAX = 64
 
 /**
- * Runs the requests of each user, or of each host without access control, one after the other. A
- * search may read tens of megabytes, and a line for all would let one user keep the others waiting.
+ * Serializes the requests of each user, or of each host without access control. A search may read
+ * tens of megabytes, and a single shared queue would let one user starve the others.
  */
 export function inTurns<Context extends CoreContext>(handler: Handler<Context>): Handler<Context> {
   const mutex = new KeyedMutex()
@@ -20,9 +20,12 @@ export function inTurns<Context extends CoreContext>(handler: Handler<Context>):
       const user = broker.gate.isOn ? clientOf(request, caller).user : ''
       const line = user === '' ? `host ${hostOf(caller.address)}` : `user ${user}`
       if (mutex.pending(line) >= OF_USER_MAX)
-        return response(ResponseCode.SYSTEM_BUSY, `${OF_USER_MAX} searches of yours wait already`)
+        return response(
+          ResponseCode.SYSTEM_BUSY,
+          `you already have ${OF_USER_MAX} pending searches`
+        )
       return mutex.run(line, async () => {
-        // Searches in memory would follow each other without a pause for other requests.
+        // In-memory searches would otherwise run back to back without yielding to other requests.
         await endOfTurn(broker.platform.clock)
         return caller.connection.closed ? null : await handler.handle(request, caller, broker)
       })

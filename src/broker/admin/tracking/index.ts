@@ -5,7 +5,7 @@ import { inTurns } from './inTurns.ts'
 import { openMessages } from './openMessages.ts'
 import { type Pops, trackMessage } from './track.ts'
 
-/** Creates the handlers that find a message, and tell what each group has done with it. */
+/** Creates the handlers that find a message and report its state for each group. */
 export function trackingHandlers(pops: Pops): Handler<ConsumeContext>[] {
   return [findMessages, trackMessage(pops), openMessages(pops)].map(inTurns)
 }

@@ -12,22 +12,25 @@ import { Pace } from '../../core/largeAnswers.ts'
 import { type Copy, CopyReader } from './copies.ts'
 import type { Pops } from './track.ts'
 
-/** Messages that are looked at in each delay level, and among the timed ones: those due first. */
+/**
+ * Maximum number of messages inspected per delay level and among timer messages, earliest due
+ * first.
+ */
 const OF_PLACE_MAX = 10_000
-/** Messages that one request reads. The next one continues. */
+/** Maximum number of messages that one request reads. The next request continues. */
 const READS_MAX = 5_000
-/** Retries that an answer names for each group. */
+/** Maximum number of retries that a response lists per group. */
 const NAMED_MAX = 5
 
-/** Null for a message that is no retry. */
+/** Null for a message that is not a retry. */
 type Known = Pick<Copy, 'id' | 'group' | 'target'> | null
 
 /**
- * GET_OPEN_MESSAGES. Retries wait among all other delayed messages. They are counted on demand, so
- * that sends and the log's tables pay nothing for it. Each message is read once.
+ * GET_OPEN_MESSAGES. Retries are stored among all other delayed messages. They are counted on
+ * demand, so that sends and the log's tables pay nothing for it. Each message is read once.
  */
 export function openMessages(pops: Pops): Handler {
-  /** Messages that waited at the last request, by position. */
+  /** Messages that were pending at the last request, by position. */
   let known = new Map<number, Known>()
   return {
     code: GET_OPEN_MESSAGES,
@@ -77,7 +80,7 @@ interface Waiting {
   readonly dueMs: number
 }
 
-/** Returns the first timed messages, and the first ones of each delay level. */
+/** Returns the first timer messages, and the first messages of each delay level. */
 async function waitingOf({ lookups, queues, tables }: Store, pace: Pace): Promise<Waiting[][]> {
   const { SCHEDULE } = SystemTopic
   const start = { dueMs: 0, position: 0 }

@@ -14,7 +14,7 @@ import type { Copy } from './copies.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'consumers' | 'modes'>
 
-/** States that say nothing if reads leave the message out. */
+/** States that are meaningless if reads skip the message. */
 const UNLESS_LEFT_OUT: readonly MessageState['state'][] = [
   'QUEUED',
   'BEHIND',
@@ -23,7 +23,7 @@ const UNLESS_LEFT_OUT: readonly MessageState['state'][] = [
   'BROADCAST'
 ]
 
-/** An empty group asks about the message itself. */
+/** Returns the copy's state for a group, or the state of the message itself if `group` is empty. */
 export async function stateOf(copy: Copy, group: string, broker: Needs): Promise<MessageState> {
   if (holdsWaitingMessages(copy.topic)) return await ofWaiting(copy, broker)
   if (group === '') return { state: 'STORED' }
@@ -32,7 +32,7 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   const found = await broker.modes.forGroup(copy.topic, group).stateOf(copy, place)
   if (!UNLESS_LEFT_OUT.includes(found.state)) return found
   const unit = await broker.store.lookups.unit(copy.topic, copy.queueId, copy.queueOffset)
-  // The index still has the messages of a topic that was deleted and made anew.
+  // The index still contains the messages of a topic that was deleted and recreated.
   if (unit?.physicalOffset !== copy.physicalOffset) return { state: 'UNKNOWN' }
   if (isWithdrawn(broker.store.tables, copy.topic, copy.physicalOffset))
     return { state: 'WITHDRAWN' }
@@ -47,7 +47,7 @@ async function ofWaiting(copy: Copy, { store }: Needs): Promise<MessageState> {
       store.tables.delayProgress(queueId + 1) > queueOffset ||
       isWithdrawn(store.tables, copy.target, position)
     if (unit === null || hasEnded) return { state: 'ENDED' }
-    // Levels go by the clock of store times.
+    // Delay levels use the store clock.
     const aheadMs = store.dates.storeMs() - store.dates.wallMs()
     return { state: 'DELAYED', dueTimestamp: Math.round(unit.tagsCode - aheadMs) }
   }

@@ -29,12 +29,15 @@ import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 import { stateOf } from './states.ts'
 
 const GROUPS_MAX = 100
-/** Copies that are read of one topic, and of one that holds the retries of all groups. */
+/**
+ * Maximum number of copies read from a normal topic, and from one that contains the retries of all
+ * groups.
+ */
 const OF_TOPIC_MAX = 256
 const OF_WAITING_MAX = 2_048
-/** The newest copies of a group that an answer has. */
+/** Maximum number of copies per group in a response; the newest are kept. */
 const OF_GROUP_MAX = 40
-/** Searches for the copies of a message that keeps moving. */
+/** Maximum number of searches for the copies of a message that keeps moving. */
 const ROUNDS_MAX = 4
 
 export type Pops = Pick<PopService, 'isPopping'>
@@ -65,8 +68,8 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
     await broker.store.offsets.settle()
     let copies = await copiesOf(wanted, groups, reader, broker)
     let entries: MessageCopy[] = []
-    // A copy's successor is stored before the copy counts as done. So the states hold if no new
-    // copy has appeared by the time all are known.
+    // A copy's successor is stored before the copy counts as done. So the states are valid if no
+    // new copy has appeared by the time all are known.
     for (let round = 1, count = -1; count !== reader.count; round++) {
       if (round > ROUNDS_MAX) {
         reader.isComplete = false
@@ -174,7 +177,7 @@ async function entriesOf(
 
 function entryOf(copy: Copy, group: string): MessageCopy {
   const { id, topic, queueId, queueOffset, storeTimestamp } = copy
-  // The properties of a message in its topic are its producer's.
+  // The properties of a message in its original topic are controlled by its producer.
   const noted = (name: string): string =>
     copy.group === '' ? '' : (copy.properties.get(name) ?? '')
   const isDead = copy.target === dlqTopic(group)

@@ -28,8 +28,8 @@ import type { ClusterContext } from '../context.ts'
 import { type Forwarder, Introductions } from '../forward/index.ts'
 
 /**
- * Requests that members also send for themselves, so that no client has signed them. To know the
- * group's key gives nobody more than these.
+ * Requests that members also send on their own behalf, without a client's signature. Knowing the
+ * group's key authorizes only these.
  */
 const OWN_CODES: ReadonlySet<number> = new Set([
   CLIENT_OWNER,
@@ -45,7 +45,7 @@ export class Dispatcher {
   readonly #handlers = new Map<number, Handler>()
   #forwarder: Forwarder | null = null
   readonly #introductions: Introductions
-  /** Reason why this node serves no clients, as a sentence; null if it does. */
+  /** Why this node serves no clients, or null if it does. */
   refusalReason: string | null = null
   /** Forwards requests to the RocketMQ master while this group copies it; else null. */
   forwardToMaster: ((handler: Handler, request: RemotingCommand, caller: Caller) => null) | null =
@@ -111,15 +111,15 @@ export class Dispatcher {
     }
   }
 
-  /** Checks permissions. A proxy may demand that even if access control is off. */
+  /** Checks permissions. A proxy may require the check even if access control is off. */
   #checked(handle: RequestHandler): RequestHandler {
     const { gate } = this.#broker
     return (request, connection) => gate.refusal(request, connection) ?? handle(request, connection)
   }
 
   /**
-   * Checks the client's own signature again: a member proves that it is one, not that it may do
-   * what its clients may.
+   * Verifies the client's own signature again: proof of membership does not grant a member its
+   * clients' permissions.
    */
   #refusalOfForwarded(request: RemotingCommand, caller: Caller): RemotingCommand | null {
     const isSigned = request.extFields?.[AccessField.ACCESS_KEY] !== undefined
@@ -162,7 +162,7 @@ export class Dispatcher {
     if (this.refusalReason !== null && handler.servedAfterRemoval !== true)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.refusalReason)
     if (handler.aboutThisMember === true && caller.connection.isRelayed)
-      return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker is starting again')
+      return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker is restarting')
     const needsLeader =
       handler.needsLeader ||
       (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
@@ -202,8 +202,8 @@ export class Dispatcher {
   }
 
   /**
-   * Sends the request to the next leader if leadership was lost before anything was done. Answers a
-   * reached limit. Throws other errors again, for the server to answer.
+   * Forwards the request to the next leader if leadership was lost before it had any effect. Turns
+   * a reached limit into a response. Rethrows other errors for the server to handle.
    */
   #afterError(
     handler: Handler,
@@ -218,7 +218,7 @@ export class Dispatcher {
   }
 
   #elsewhere(handler: Handler, request: RemotingCommand, caller: Caller): RemotingCommand | null {
-    // Only one hop: the member that forwarded it looks for the leader again.
+    // Only one hop is allowed: the member that forwarded the request looks up the leader again.
     if (caller.forwarded)
       return markNotLeader(
         response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker does not lead its group')
@@ -234,7 +234,10 @@ export class Dispatcher {
     }
     const fail = (error: unknown): void => {
       const text = reasonOf(error)
-      this.#broker.logger.warn('Held request failed', { code: request.code, reason: text })
+      this.#broker.logger.warn('LMQ3009: A request that was held during a leader change failed', {
+        code: request.code,
+        reason: text
+      })
       respond(response(ResponseCode.SYSTEM_ERROR, text))
     }
     try {
@@ -246,7 +249,9 @@ export class Dispatcher {
     }
   }
 
-  /** Returns whether this is a request to join a restored store, which takes no writes before. */
+  /**
+   * Returns whether this is a request to join a restored store, which accepts no writes until then.
+   */
   #confirmsRestore({ code }: Handler): boolean {
     const broker = this.#broker
     return (

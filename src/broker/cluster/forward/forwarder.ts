@@ -8,12 +8,12 @@ import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index
 import { isNotLeaderAnswer, wrapForwarded } from '../../core/members/mark.ts'
 import type { MemberLinks } from '../../core/members/memberLinks.ts'
 
-/** Period of checks on held requests, ms. A role change checks at once. */
+/** Interval for retrying held requests, in ms. A role change retries immediately. */
 const RETRY_PERIOD_MS = 50
-/** Time after a stall in which the ends of abandoned connections are read, ms. */
+/** Time after a process stall in which closes of abandoned connections are detected, in ms. */
 const AFTER_STALL_MS = 250
 const UNAVAILABLE_REMARK =
-  'service not available now. This broker does not lead its group and knows no leader that takes the request, try again.'
+  'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
 /** Runs a request on this node; implemented by the dispatcher. */
 export type RunHere = (handler: Handler, request: RemotingCommand, caller: Caller) => void
@@ -69,10 +69,10 @@ const REQUEST_OVERHEAD_BYTES = 512
  * Forwards requests that only the leader can handle, over one connection per address. While there
  * is no leader, requests are held, limited in time, number and bytes.
  *
- *   arrived ── leader known ──▶ in flight ──▶ answered ──▶ the client
+ *   arrived ── leader known ──▶ in flight ──▶ response ──▶ the client
  *      └─ no leader, not the leader, or unreachable ──▶ held ── leader known ──▶ in flight
  *                                                        └─ this node leads ──▶ run here
- *                                                        └─ time over ──▶ code 14, or nothing
+ *                                                        └─ timeout ──▶ code 14, or nothing
  */
 export class Forwarder {
   readonly #platform: Platform
@@ -133,12 +133,14 @@ export class Forwarder {
     return this.#held.length
   }
 
-  /** Requests sent to the leader and not answered yet. */
+  /** Number of requests that were sent to the leader and await a response. */
   get inFlight(): number {
     return this.#inFlight
   }
 
-  /** Takes a request that needs the leader. The answer goes to the caller's connection. */
+  /**
+   * Accepts a request that needs the leader. The response is written to the caller's connection.
+   */
   submit(handler: Handler, request: RemotingCommand, caller: Caller): void {
     const bytes = (request.body?.length ?? 0) + fieldBytes(request) + REQUEST_OVERHEAD_BYTES
     const item = new Forwarded(
@@ -162,7 +164,7 @@ export class Forwarder {
     })
   }
 
-  /** Rejects held requests and forwards no more. */
+  /** Rejects held requests and stops forwarding. */
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
@@ -192,8 +194,9 @@ export class Forwarder {
   }
 
   /**
-   * Returns whether a request waited out a stall of this process. Its client may have closed the
-   * connection and repeated it at the leader long ago, so it is held until that is known.
+   * Returns whether a request may have been buffered during a stall of this process. Its client may
+   * have closed the connection and retried at the leader long ago, so it is held until that is
+   * known.
    */
   #mayBeAbandoned({ request }: Forwarded): boolean {
     this.#stalls.look()
@@ -260,7 +263,7 @@ export class Forwarder {
   failed(item: Forwarded, error: Error): void {
     this.#inFlight--
     const mayHaveRun = !(error instanceof RemotingError) || error.mayHaveRun
-    // Repeats queries only. A send may be stored, so its client decides.
+    // Only queries are retried. A send may have been stored, so its client decides.
     const { repeatable, withoutLeader } = item.handler
     if (!mayHaveRun || repeatable === true || withoutLeader === 'silence') {
       this.#hold(item)

@@ -15,12 +15,12 @@ import { memberKeyOf } from '../../core/members/keys.ts'
 
 const NUMBER_BYTES = 16
 
-/** Tells connections of members from those of others. */
+/** Authenticates the connections of other members with a challenge-response handshake. */
 export class Introductions {
   readonly #store: Store
   readonly #random: Random
   readonly #address: string
-  /** Numbers for which a proof was asked. Each serves for one proof. */
+  /** Outstanding nonces. Each is valid for one proof. */
   readonly #numbers = new WeakMap<Connection, string>()
   readonly #members = new WeakSet<Connection>()
 
@@ -36,7 +36,7 @@ export class Introductions {
     return this.#members.has(connection)
   }
 
-  /** Answers a CHALLENGE. */
+  /** Responds to a CHALLENGE. */
   challenge(connection: Connection): RemotingCommand {
     const number = this.#random.bytes(NUMBER_BYTES).toString('hex')
     this.#numbers.set(connection, number)
@@ -44,8 +44,8 @@ export class Introductions {
   }
 
   /**
-   * Takes an INTRODUCTION. Returns the client for which the connection stands, `member` for a
-   * member's own, or null if the proof is wrong.
+   * Verifies an INTRODUCTION. Returns the client that the connection relays, `member` for a
+   * member's own connection, or null if the proof is wrong.
    */
   take(request: RemotingCommand, connection: Connection): RelayedClient | 'member' | null {
     const number = this.#numbers.get(connection)

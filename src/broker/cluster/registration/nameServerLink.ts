@@ -10,13 +10,13 @@ import type { RemotingClient } from '../../../remoting/index.ts'
 import type { RegistrationRequests } from './requests.ts'
 
 const UNREGISTER_TIMEOUT_MS = 3_000
-/** Longest wait for a name server before a request that made a topic is answered, ms. */
+/** Maximum wait for a name server before responding to a request that created a topic, in ms. */
 const TOPIC_TIMEOUT_MS = 1_000
-/** Delay before a name server that failed or lost its connection is told again, ms. */
+/** Delay before registering again with a name server that failed or disconnected, in ms. */
 const RETRY_MS = 1_000
-/** Most callers that wait for one name server; more are answered without waiting. */
+/** Maximum number of callers that wait for one name server; further ones return without waiting. */
 const WAITING_MAX = 10_000
-/** More changed topics at once are registered with the whole table. */
+/** If more topics change at once, the whole table is registered. */
 const TOPICS_MAX = 1_000
 
 export interface NameServerHost {
@@ -24,11 +24,11 @@ export interface NameServerHost {
   readonly logger: Logger
   readonly client: RemotingClient
   readonly requests: RegistrationRequests
-  /** Limit for the answer to a registration, ms. */
+  /** Timeout of a registration, in ms. */
   timeoutMs(): number
-  /** Whether this broker belongs into the routes. */
+  /** Whether this broker belongs in the routes. */
   isMember(): boolean
-  /** Called with the body of the answer to a whole table. */
+  /** Called with the response body of a full registration. */
   answered(body: Buffer): void
   /** Called if this broker is empty, and the one at `address` has or had its name. */
   nameConflict(address: string, isRefused: boolean): void
@@ -47,29 +47,29 @@ export class NameServerLink {
   #isBusy: boolean = false
   /** Whether this broker is, or is about to be, in the routes. */
   #isRegistered: boolean = false
-  /** Whether the whole table is to be sent. */
+  /** Whether the whole table must be sent. */
   #isTableDue: boolean = false
-  /** Topics that are to be sent if the whole table is not. */
+  /** Topics to send if the whole table is not sent. */
   readonly #topics = new Set<string>()
   /** The leader's term whose table was accepted over this connection; null if there is none. */
   #tableTerm: number | null = null
-  /** The name server's version, as in its answers. */
+  /** The name server's version, as reported in its responses. */
   #version: number = 0
   /**
    * Why the last request failed; null if it did not. Only the first failure and the recovery are
    * logged.
    */
   #failure: string | null = null
-  /** Monotonic time of the last answer, ms. */
+  /** Monotonic time of the last response, in ms. */
   #answeredMs: number = Number.NEGATIVE_INFINITY
-  /** Whether a caller waited in vain. Others do not wait until the next answer. */
+  /** Whether a caller timed out. Others do not wait until the next response arrives. */
   #isLate: boolean = false
   /**
-   * Address of the broker that the name server takes for the leader instead of this one, else null.
+   * Address of the broker that the name server considers the leader instead of this one, or null.
    */
   #rival: string | null = null
   #retry: Timer | null = null
-  /** Called when the next request that is sent was answered or has failed. */
+  /** Callbacks for when the next request that is sent completes or fails. */
   #waiting: (() => void)[] = []
 
   constructor(address: string, host: NameServerHost) {
@@ -86,8 +86,8 @@ export class NameServerLink {
   }
 
   /**
-   * Returns whether this name server lists the broker; null before its first answer or failure. An
-   * answer older than `freshMs` does not count.
+   * Returns whether this name server lists the broker, or null before its first response or
+   * failure. A response older than `freshMs` does not count.
    */
   lists(freshMs: number): boolean | null {
     if (this.#failure !== null) return false
@@ -103,11 +103,11 @@ export class NameServerLink {
   }
 
   /**
-   * Registers topics that are new or changed. Resolves when the name server has answered, failed,
-   * or taken longer than 1 s; at once if it did not answer before.
+   * Registers new or changed topics. Resolves when the name server has responded, failed, or taken
+   * longer than 1 s; immediately if it was already unresponsive.
    */
   registerTopics(names: readonly string[]): Promise<void> {
-    // A name server that fails gets the whole table next.
+    // A failing name server receives the whole table next.
     if (this.#failure !== null || names.length === 0) return Promise.resolve()
     for (const name of names) this.#topics.add(name)
     const isKnown = this.#tableTerm === this.#host.requests.leaderTerm
@@ -119,7 +119,7 @@ export class NameServerLink {
     return answered
   }
 
-  /** Takes this broker out of the routes if it is there. Resolves after 3 s at most. */
+  /** Removes this broker from the routes if it is listed. Resolves after 3 s at most. */
   async unregister(): Promise<void> {
     this.#forget()
     if (!this.#isRegistered) return
@@ -131,11 +131,14 @@ export class NameServerLink {
       await client.invoke(nameServer, requests.unregister(), UNREGISTER_TIMEOUT_MS)
       logger.info('Unregistered', { nameServer })
     } catch (error) {
-      logger.warn('Unregistering failed', { nameServer, reason: reasonOf(error) })
+      logger.warn('LMQ3011: Failed to unregister from a name server', {
+        nameServer,
+        reason: reasonOf(error)
+      })
     }
   }
 
-  /** Sends nothing any more, except for `unregister`. */
+  /** Stops sending, except for `unregister`. */
   close(): void {
     this.#isOpen = false
     this.#retry?.cancel()
@@ -210,7 +213,7 @@ export class NameServerLink {
     const rival = leader === undefined || leader === extFields?.['brokerAddr'] ? null : leader
     if (rival !== null && rival !== this.#rival)
       this.#host.logger.warn(
-        `Clients do not see this broker: ${rival} has the same brokerName. If it took this broker's place, start this one with an empty storePathRootDir, as its slave; if both are members of one group, ignore this; else set another brokerName`,
+        `LMQ3012: Clients do not see this broker: ${rival} has the same brokerName. If it replaced this broker, start this one with an empty storePathRootDir, as its slave; if both are members of one group, ignore this; else set another brokerName`,
         { nameServer: this.address, brokerName: extFields?.['brokerName'] ?? '' }
       )
     this.#rival = rival
@@ -243,7 +246,7 @@ export class NameServerLink {
     const isNew = this.#failure === null
     this.#failure = reason
     if (!isNew || !this.#isOpen) return
-    this.#host.logger.warn('Registration failed, retrying', {
+    this.#host.logger.warn('LMQ3013: Registration failed, retrying', {
       nameServer: this.address,
       retryMs: RETRY_MS,
       reason

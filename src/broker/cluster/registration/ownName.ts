@@ -9,8 +9,9 @@ const ASK_TIMEOUT_MS = 1_000
 const LEADER_ID = 0
 
 /**
- * Rejects if this is a single broker without a store, and a name server lists another one with its
- * name. Works with RocketMQ's name servers too. Ours also reject it later (`NameHolders`).
+ * Rejects if this is a single broker without a store, and a name server lists another broker with
+ * its name. This also works with RocketMQ's name servers. LedgerMQ's additionally reject it at
+ * registration (`NameHolders`).
  */
 export async function mustHaveOwnName(
   settings: Settings,
@@ -43,7 +44,7 @@ export async function listedLeaders(
   return [...new Set(listed)]
 }
 
-/** Returns why this broker is rejected, and the settings that help. */
+/** Returns why this broker is rejected, and the settings that fix it. */
 export function nameIsHeld({ brokerName, peers, part }: Settings, holder: string): string {
   const refusal = `${holder} has the same brokerName, ${brokerName}. This broker is empty and would hide its messages.`
   const otherwise = `For a broker of its own, set another brokerName. To replace ${holder} without its messages, stop it, remove enableControllerMode, and start this one when the name servers have dropped it (two minutes at most).`

@@ -10,25 +10,27 @@ import { RegistrationRequests } from './requests.ts'
 /** Changes within this time are registered together, ms. */
 const GATHER_MS = 20
 /**
- * A table of 2 MB takes its sender and its reader a tenth of a second. Changes send at most this
- * much of it in 1 ms.
+ * A 2 MB table costs its sender and its receiver a tenth of a second, so changes send at most this
+ * many bytes of it per ms.
  */
 const TABLE_BYTES_PER_MS = 20_000
 /** Interval at which the group learns whether clients find this broker, ms. */
 const LOOK_MS = 1_000
 /**
- * Ages of a name server's last answer, ms. When the leader has lost all name servers, the others
- * ask theirs again after the first, and count as lost after the second.
+ * Thresholds for the age of a name server's last response, in ms. When the leader has lost all name
+ * servers, the other members register again after the first, and consider a name server lost after
+ * the second.
  */
 const ASK_AGAIN_MS = 2_000
 const LOST_MS = 5_000
 
 /**
- * Tells all name servers about this broker, in parallel (RocketMQ `BrokerController`): at the
- * start, every 30 s, and at once when its role changes. A new or changed topic is registered alone.
+ * Registers this broker with all name servers in parallel (RocketMQ `BrokerController`): at
+ * startup, every 30 s, and immediately when its role changes. A new or changed topic is registered
+ * individually.
  *
- * The leader is id 0, others the number in dLegerSelfId + 1. The data version carries the term
- * (`stateVersion`), so that a deposed leader that wakes up cannot take id 0 back.
+ * The leader is id 0, others the number in dLegerSelfId + 1. The data version contains the term
+ * (`stateVersion`), so that a deposed leader that resumes cannot reclaim id 0.
  */
 export class Registration {
   readonly #clock: Clock
@@ -43,7 +45,10 @@ export class Registration {
   #looking: Timer | null = null
   #gather: Timer | null = null
   #running: boolean = false
-  /** Broker for which a name server rejected this empty one. It stays out until it is restarted. */
+  /**
+   * The broker in whose favor a name server rejected this empty one. This one stays unlisted until
+   * it restarts.
+   */
   #refusedFor: string | null = null
   /** Broker whose name this one took while it was empty, and the monotonic time, ms. */
   replaced: { readonly address: string; readonly atMs: number } | null = null
@@ -81,7 +86,7 @@ export class Registration {
     this.#nameServers = o.config.settings.nameServers.map(
       address => new NameServerLink(address, this.#host)
     )
-    // Name servers ask for it when another log appears under this name, or goes.
+    // Name servers request a registration when another log appears or disappears under this name.
     o.client.onRequest(RequestCode.REGISTER_BROKER, (_request, { remoteAddress }) => {
       if (this.#running && this.#isMember())
         this.#nameServers.find(({ address }) => address === remoteAddress)?.register()
@@ -126,7 +131,7 @@ export class Registration {
     if (!isRefused || this.#refusedFor !== null) return
     this.#refusedFor = address
     this.#logger.error(
-      `Name servers reject this broker: ${nameIsHeld(this.#config.settings, address)}`
+      `LMQ3014: Name servers reject this broker: ${nameIsHeld(this.#config.settings, address)}`
     )
     this.registerNow()
   }
@@ -140,9 +145,9 @@ export class Registration {
   }
 
   /**
-   * Tells the group whether a name server lists this broker (R-E12). Members notice a dead name
-   * server at different times. If the leader has lost all, the others make sure of theirs, so that
-   * it does not hand over for nothing.
+   * Reports to the group whether a name server lists this broker (R-E12). Members detect a dead
+   * name server at different times. If the leader has lost all of them, the others verify theirs,
+   * so that it does not transfer the leadership needlessly.
    */
   #look(): void {
     const { raft } = this.#store
@@ -156,8 +161,9 @@ export class Registration {
   }
 
   /**
-   * Applies a new `namesrvAddr`: new name servers are told at once. Removed ones are not: they drop
-   * this broker after two minutes of silence, in which clients that still ask them can move.
+   * Applies a new `namesrvAddr`: registers with new name servers immediately. Removed ones are not
+   * notified: they drop this broker after two minutes of silence, during which clients that still
+   * query them can move.
    */
   nameServersChanged(): void {
     const before = this.#nameServers
@@ -180,9 +186,9 @@ export class Registration {
   }
 
   /**
-   * Registers topics that are new or changed. Resolves when every name server has answered or
-   * cannot be reached. One that does not answer within 1 s holds up no other caller until it
-   * answers again.
+   * Registers new or changed topics. Resolves when every name server has responded or is
+   * unreachable. One that does not respond within 1 s delays no other caller until it responds
+   * again.
    */
   async topicsChanged(names: readonly string[]): Promise<void> {
     // A deposed leader leaves it to the next one, whose first registration has all topics.
@@ -190,7 +196,7 @@ export class Registration {
     await Promise.all(this.#nameServers.map(nameServer => nameServer.registerTopics(names)))
   }
 
-  /** Registers the whole table at once; takes this broker out of the routes if it is no voter. */
+  /** Registers the whole table immediately; unregisters this broker if it is not a voter. */
   registerNow(): void {
     if (!this.#running) return
     const isMember = this.#isMember()
@@ -200,7 +206,10 @@ export class Registration {
     }
   }
 
-  /** Takes this broker out of all routes. Resolves when all name servers answered, or after 3 s. */
+  /**
+   * Removes this broker from all routes. Resolves when all name servers have responded, or after 3
+   * s.
+   */
   async stop(): Promise<void> {
     if (!this.#running) return
     this.#running = false
@@ -211,14 +220,16 @@ export class Registration {
     await Promise.all(this.#nameServers.map(nameServer => nameServer.unregister()))
   }
 
-  /** Marks the ordered topics, which the answer names. As in 5.3, the mark is never removed. */
+  /** Marks the topics that the response lists as ordered. As in 5.3, the mark is never removed. */
   #orderTopics(body: Buffer): void {
     if (!this.#store.ready) return
     let names: string[]
     try {
       names = [...KVTable.decode(body).table.keys()]
     } catch (error) {
-      this.#logger.warn('Invalid order configuration', { reason: reasonOf(error) })
+      this.#logger.warn('LMQ3015: A name server returned an invalid order configuration', {
+        reason: reasonOf(error)
+      })
       return
     }
     for (const name of names) {
@@ -227,7 +238,10 @@ export class Registration {
       this.#store
         .execute({ type: 'putTopic', topic: { ...topic, order: true } })
         .catch((error: unknown) =>
-          this.#logger.warn('Topic not marked as ordered', { topic: name, reason: reasonOf(error) })
+          this.#logger.warn('LMQ3016: Failed to mark a topic as ordered', {
+            topic: name,
+            reason: reasonOf(error)
+          })
         )
     }
   }

@@ -26,7 +26,7 @@ const LEADER_ID = 0
 
 /** An encoded topic table. */
 interface Table {
-  /** Versions of the topics and of the permission that it was made from. */
+  /** Versions of the topics and of the permission that it was built from. */
   readonly key: string
   readonly body: Buffer
   readonly compressed: boolean
@@ -41,7 +41,7 @@ export interface TableRequest {
   readonly topics: number
 }
 
-/** Builds the requests that tell a name server about this broker and its topics. */
+/** Builds the requests that register this broker and its topics with a name server. */
 export class RegistrationRequests {
   readonly #config: LiveConfig
   readonly #store: Store
@@ -84,7 +84,7 @@ export class RegistrationRequests {
       const body = encodeRegistration({ counter: 0, timestamp: 0, stateVersion: term }, [])
       return { command: this.#register(brokerId, body, false), brokerId, term, topics: 0 }
     }
-    // A restored log is many terms ahead, and must not displace the leader of a group that lives.
+    // A restored log is many terms ahead, and must not displace the leader of a live group.
     const { body, compressed, topics } = this.#table(this.#isProvisional() ? 1 : term)
     return { command: this.#register(brokerId, body, compressed), brokerId, term, topics }
   }
@@ -151,7 +151,7 @@ export class RegistrationRequests {
     )
   }
 
-  /** Lets name servers tell an empty broker from the one whose name it has. */
+  /** Lets name servers distinguish an empty broker from the one whose name it uses. */
   #logFields(): Record<string, string> {
     const { logId } = this.#store.raft.status()
     if (logId === '') return {}
@@ -173,7 +173,7 @@ export class RegistrationRequests {
     )
   }
 
-  /** Returns the table of all topics; the last one if nothing changed, as it can have megabytes. */
+  /** Returns the table of all topics. It is cached, because it can be megabytes in size. */
   #table(term: number): Table {
     const { topics, topicsVersion } = this.#store.tables
     const { version } = this.#config
@@ -236,7 +236,7 @@ export class RegistrationRequests {
     return this.#store.ready ? permission : permission & TopicPerm.read
   }
 
-  /** Returns a topic's permissions, less those that `brokerPermission` takes away. */
+  /** Returns a topic's permissions, masked by `brokerPermission`. */
   #permOf({ perm }: TopicSettings): number {
     const permission = this.#permission
     const isFull = (permission & TopicPerm.read) !== 0 && (permission & TopicPerm.write) !== 0
@@ -258,8 +258,8 @@ export class RegistrationRequests {
 const NO_ATTRIBUTES: Map<string, string> = new Map()
 
 /**
- * Returns whether a route can have the topic. Old logs hold retry topics of groups with up to 255
- * characters, and name servers before this version reject the whole table for one.
+ * Returns whether the topic name fits in a route. Old logs contain retry topics of groups with up
+ * to 255 characters, and older name servers reject the whole table because of one.
  */
 function fitsRoute({ topicName }: TopicSettings): boolean {
   return topicName.length <= TOPIC_NAME_BYTES_MAX

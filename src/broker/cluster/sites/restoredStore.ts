@@ -4,19 +4,19 @@ import type { SiteFile } from './siteFile.ts'
 
 type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'store'>
 
-/** Time for which other members are awaited if their number is unknown, ms. */
+/** How long to wait for other members if their number is unknown, in ms. */
 const WAIT_MS = 30_000
-/** Time for which a store that takes writes alone still gives way to its group, ms. */
+/** How long a store that accepts writes on its own still yields to its group, in ms. */
 const PROVISIONAL_MS = 3_600_000
 
 /**
- * A store that `mqadmin restore --ifNeeded` made because its group seemed to be gone. The other
+ * A store that `mqadmin restore --ifNeeded` created because its group seemed to be lost. The other
  * members may only have been down, so the store is provisional (docs/operating/backup.md).
  *
- *   takes no writes ── most members join with empty stores ──▶ confirmed
- *      ├─ a member with another log calls ──▶ set aside; this broker joins that group
- *      └─ their number is unknown, and 30 s are over ──▶ takes writes ── an hour ──▶ confirmed
- *                                                          └─ its group has a leader ──▶ set aside
+ *   rejects writes ── most members join with empty stores ──▶ confirmed
+ *      ├─ a member with another log connects ──▶ quarantined; this broker joins that group
+ *      └─ their number is unknown, and 30 s pass ──▶ accepts writes ── an hour ──▶ confirmed
+ *                                                     └─ its group has a leader ──▶ quarantined
  */
 export class RestoredStore {
   readonly #broker: Needs
@@ -38,19 +38,19 @@ export class RestoredStore {
     this.#beganMs = broker.platform.clock.monotonicMs()
   }
 
-  /** Whether the store would still give way to its group. */
+  /** Whether the store would still yield to its group. */
   get isProvisional(): boolean {
     return this.#file.content.restoredIndex > 0
   }
 
-  /** Whether the store takes no writes yet. */
+  /** Whether the store still rejects writes. */
   get awaitsMembers(): boolean {
     return this.isProvisional && this.#file.content.restoredMembers !== 1
   }
 
   /**
-   * Resolves to the address of a member of the living group; null if none is known. Confirms the
-   * store when it is time. Rejects if that cannot be saved.
+   * Resolves to the address of a member of the live group, or null if none is known. Confirms the
+   * store when that is due. Rejects if the confirmation cannot be saved.
    */
   async findGroup(): Promise<string | null> {
     const { store, platform, logger } = this.#broker
@@ -67,7 +67,9 @@ export class RestoredStore {
       logger.info('The restored store is confirmed', { members: members.length })
     } else if (restoredMembers === 0 && ageMs >= WAIT_MS) {
       await this.#file.change({ restoredMembers: 1 })
-      logger.warn('The restored store takes writes, although no other member has been heard of')
+      logger.warn(
+        'LMQ3017: The restored store accepts writes, although no other member has connected'
+      )
     }
     return null
   }

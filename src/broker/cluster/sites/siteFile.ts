@@ -26,8 +26,8 @@ interface Opening {
 }
 
 /**
- * A broker's memory of takeovers, beside its store. Steps that need a closed store are noted here
- * and taken by the next start, which repeats them after a crash.
+ * A broker's persistent failover state, stored next to its store. Steps that need a closed store
+ * are recorded here and executed by the next start, which repeats them after a crash.
  */
 export class SiteFile {
   readonly #platform: Platform
@@ -39,7 +39,7 @@ export class SiteFile {
     this.#path = join(settings.rootDirectory, NAME)
   }
 
-  /** Reads the file and takes the noted step. The store must be closed. */
+  /** Reads the file and executes the recorded step. The store must be closed. */
   static async open(opening: Opening, brokerAddress: string): Promise<SiteFile> {
     const { settings, platform, logger } = opening
     const { disk } = platform
@@ -84,18 +84,22 @@ export class SiteFile {
       await promoteSlave({ platform, logger, directory, selfId, raftAddress, brokerAddress })
     } catch (error) {
       if (!(error instanceof UnusableLogError)) throw error
-      logger.error('The takeover failed: see mqadmin raftRestore', { reason: error.message })
+      logger.error('LMQ3018: The failover failed: see mqadmin raftRestore', {
+        reason: error.message
+      })
       await this.change({ step: '', forks: this.#content.forks.slice(0, -1) })
       return
     }
     await this.change({ step: '' })
-    logger.warn('This site has taken over. Messages that only the other site has are missing')
+    logger.warn(
+      'LMQ3019: This site has taken over. Messages that only the other site has are missing'
+    )
   }
 }
 
 /**
- * Notes, before a store is restored into `directory`, whether it is provisional (`RestoredStore`).
- * `restoredIndex` is 0 if it is not.
+ * Records, before a store is restored into `directory`, whether it is provisional
+ * (`RestoredStore`). `restoredIndex` is 0 if it is not.
  */
 export async function noteRestore(
   disk: Disk,
@@ -111,8 +115,8 @@ export async function noteRestore(
 }
 
 /**
- * Returns whether this broker has no store while its slaves have all votes. Machines that were
- * rebuilt after a disaster must not found a second group.
+ * Returns whether this broker has no store while its slaves hold all votes. Machines that were
+ * rebuilt after a disaster must not bootstrap a second group.
  */
 async function isEmptyBesideOtherSite({ settings, platform, client }: Opening): Promise<boolean> {
   const { selfId, rootDirectory, raftGroup, innerCredentials } = settings
@@ -124,7 +128,7 @@ async function isEmptyBesideOtherSite({ settings, platform, client }: Opening): 
       .then(({ body }) => RaftStatusBody.decode(body))
       .catch(() => null)
     if (status?.group !== raftGroup || !isSlaveId(status.leaderId)) continue
-    // After raftPromote, former slaves lead beside their master, and a new member is to vote.
+    // After raftPromote, former slaves lead alongside their master, and a new member should vote.
     if (status.members.every(({ id, role }) => role !== 'voter' || isSlaveId(id))) return true
   }
   return false

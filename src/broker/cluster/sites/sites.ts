@@ -27,22 +27,22 @@ type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'config' | 'store' | '
 
 const LOOK_MS = 1_000
 const ASK_TIMEOUT_MS = 2_000
-/** Time for which a group with a witness takes writes after it has asked, ms. */
+/** Lease duration: how long a group with a witness accepts writes after a query, in ms. */
 const LEASE_MS = 10_000
-/** Allows for clocks that run at different speeds, and for sends that were accepted, ms. */
+/** Margin for clock drift and for sends that were already accepted, in ms. */
 const LEASE_MARGIN_MS = 3_000
 /** Namespace in the witness' KV table. Keys are ids of logs that were taken over. */
 const WITNESS_NAMESPACE = 'LEDGERMQ_TAKEN_OVER'
-/** Entries of each list in the file. */
+/** Maximum number of entries in each list of the file. */
 const REMEMBERED_MAX = 16
 
 /**
- * Lets a slave take over without its group, and keeps the group from going on beside it
+ * Fails over to a slave without its group, and fences the old group
  * (docs/operating/second-site.md).
  *
- *   slave    tells the witness ──▶ waits out the lease ──▶ restarts as a new group of one
- *   member   asks its slaves and the witness every second
- *              ├─ the witness, or all slaves, know of no takeover ──▶ the lease is renewed
+ *   slave    notifies the witness ──▶ waits out the lease ──▶ restarts as a new group of one
+ *   member   polls its slaves and the witness every second
+ *              ├─ the witness, or all slaves, know of no failover ──▶ the lease is renewed
  *              └─ a slave has taken over ──▶ restarts with an empty store, as its slave
  */
 export class Sites {
@@ -51,11 +51,11 @@ export class Sites {
   readonly #file: SiteFile
   readonly #restart: (reason: string) => void
   readonly #poll: PeriodicTask
-  /** Whether the slaves were asked since the start: they may have taken over meanwhile. */
+  /** Whether the slaves were polled since startup: they may have taken over meanwhile. */
   #hasLooked: boolean = false
   /** Monotonic time, ms; null without a witness. */
   #leaseEndMs: number | null = null
-  /** null until the first question has ended. */
+  /** Null until the first query has finished. */
   #witnessSays: string | null = null
   #isTakingOver: boolean = false
   #isSuperseded: boolean = false
@@ -83,7 +83,7 @@ export class Sites {
     this.#poll.cancel()
   }
 
-  /** Whether this broker may take writes if it leads. Asked for each send. */
+  /** Whether this broker may accept writes if it leads. Checked for each send. */
   get mayWrite(): boolean {
     return (
       this.#hasLooked && !this.#isSuperseded && !this.#isLeaseOver && !this.restored.awaitsMembers
@@ -95,7 +95,7 @@ export class Sites {
     return endMs !== null && this.#broker.platform.clock.monotonicMs() >= endMs
   }
 
-  /** Why the lease is over; null if it is not. */
+  /** Why the lease has expired, or null if it has not. */
   get leaseProblem(): string | null {
     if (!this.#hasLooked || this.#witnessSays === null || !this.#isLeaseOver) return null
     return `the witness ${this.#witness} ${this.#witnessSays}`
@@ -106,7 +106,7 @@ export class Sites {
     return this.#file.content.follows
   }
 
-  /** Returns the stores that were set aside and are still on the disk. */
+  /** Returns the quarantined stores that are still on the disk. */
   async setAside(): Promise<SetAside[]> {
     const kept: SetAside[] = []
     for (const store of this.#file.content.setAside)
@@ -122,10 +122,10 @@ export class Sites {
     if (this.#isSuperseded) return
     const { store, platform, logger } = this.#broker
     const { logId, members, selfId, membership } = store.raft.status()
-    // A broker that copies the log passes through the configurations of the group before.
+    // A broker that is copying the log replays the group's earlier configurations.
     const belongs = membership === 'learner' || membership === 'voter'
     const slaves = members.filter(member => belongs && isSlave(member) && member.id !== selfId)
-    // A log without an id needs a lease too: it may get a leader before the next look.
+    // A log without an id needs a lease too: it may get a leader before the next poll.
     this.#leaseEndMs = this.#witness === '' ? null : (this.#leaseEndMs ?? Number.NEGATIVE_INFINITY)
     const hasWitness = this.#witness !== '' && logId !== ''
     const hasJoined = this.follows && belongs
@@ -133,7 +133,7 @@ export class Sites {
       this.#hasLooked = true
       return
     }
-    // Counted from the question: a takeover that the answer does not know began later.
+    // The lease starts at the query: a failover that the response does not reflect began later.
     const endMs = platform.clock.monotonicMs() + LEASE_MS
     const renew = (isConfirmed: boolean): void => {
       if (isConfirmed && hasWitness) this.#leaseEndMs = endMs
@@ -148,35 +148,35 @@ export class Sites {
       if (hasJoined) await this.#file.change({ follows: false })
       if (this.restored.isProvisional) await this.#lookForGroup(logId)
     } catch (error) {
-      logger.error('The state of the sites was not saved', { reason: reasonOf(error) })
+      logger.error('LMQ3020: Failed to save the site state', { reason: reasonOf(error) })
     } finally {
       this.#hasLooked = true
     }
   }
 
-  /** Sets a restored store aside if its group lives. */
+  /** Quarantines a restored store if its group is alive. */
   async #lookForGroup(logId: string): Promise<void> {
     const member = await this.restored.findGroup()
     if (member === null) return
     const index = this.#file.content.restoredIndex
     const fork = { logId, lastIndex: index, lastTerm: 0, commitIndex: index, proof: '' }
-    await this.#giveWay(member, fork, 'The group of this restored store lives')
+    await this.#giveWay(member, fork, 'The group of this restored store is alive')
   }
 
-  /** Returns whether the witness confirms that nobody takes this log over. */
+  /** Returns whether the witness confirms that no slave is taking over this log. */
   async #askWitness(logId: string): Promise<boolean> {
     try {
       const heir = await this.#notedHeir(logId)
       this.#witnessSays =
-        heir === null ? 'answers late' : `says that ${heir} has taken over ${logId}`
+        heir === null ? 'responds late' : `reports that ${heir} has taken over ${logId}`
       return heir === null
     } catch (error) {
-      this.#witnessSays = `does not answer (${reasonOf(error)})`
+      this.#witnessSays = `does not respond (${reasonOf(error)})`
       return false
     }
   }
 
-  /** Returns the address of the slave that the witness has noted; null if there is none. */
+  /** Returns the address of the new primary that the witness has recorded, or null. */
   async #notedHeir(logId: string): Promise<string | null> {
     const fields = { namespace: WITNESS_NAMESPACE, key: logId }
     const answer = await this.#ask(this.#witness, RequestCode.GET_KV_CONFIG, fields)
@@ -184,7 +184,7 @@ export class Sites {
     return succeeded(answer).extFields?.['value'] ?? ''
   }
 
-  /** Returns whether the slave still follows this log. Gives way if it has taken over. */
+  /** Returns whether the slave still follows this log. Yields to it if it has taken over. */
   async #askSlave(address: string, logId: string): Promise<boolean> {
     let status: SiteStatusBody
     try {
@@ -193,7 +193,7 @@ export class Sites {
       status = SiteStatusBody.decode(answer.body)
     } catch {
       // After a long outage, TCP would take minutes to try the old connection again.
-      this.#broker.client.disconnect(address, 'no answer')
+      this.#broker.client.disconnect(address, 'no response')
       return false
     }
     if (status.logId === logId) return !status.isTakingOver
@@ -202,14 +202,14 @@ export class Sites {
     const doubt = this.#doubt(status, fork)
     if (doubt === null) await this.#giveWay(address, fork, 'Another site has taken over')
     else if (this.#ignoredTakeover.hasChanged(doubt)) {
-      this.#broker.logger.warn(`A takeover is ignored: the broker ${doubt}`, { address })
+      this.#broker.logger.warn(`LMQ3021: Ignoring a failover: the broker ${doubt}`, { address })
     }
     return false
   }
 
-  /** Returns why this store must not be set aside for that broker; null if it must. */
+  /** Returns why this store must not be quarantined in favor of that broker, or null if it must. */
   #doubt(heir: SiteStatusBody, fork: Fork): string | null {
-    // Anybody may answer at a slave's address. A member without the key has no state to lose.
+    // Any process may respond at a slave's address. A member without the key has no state to lose.
     const hasKey = memberKeyOf(this.#broker.store) !== ''
     if (hasKey && fork.proof !== this.#proof(fork.logId))
       return 'does not prove that it was a slave of this group'
@@ -228,7 +228,7 @@ export class Sites {
     const directory = join(config.settings.rootDirectory, name)
     const aside = { ...(await this.#countedWhenQuiet(fork)), directory }
     const setAside = [...this.#file.content.setAside, aside].slice(-REMEMBERED_MAX)
-    logger.warn(`${reason}. This store is set aside, and that site is copied`, {
+    logger.warn(`LMQ3022: ${reason}. Quarantining this store and copying that site`, {
       heir,
       onlyHere: setAsideText(aside),
       oldStore: directory
@@ -237,7 +237,7 @@ export class Sites {
     this.#restart(`${reason}: restarting to copy the log of ${heir}.`)
   }
 
-  /** Counts again while entries arrive: the leader may hear of the takeover a moment later. */
+  /** Counts again while entries arrive: the leader may learn of the failover a moment later. */
   async #countedWhenQuiet(fork: Fork): Promise<Omit<SetAside, 'directory'>> {
     const { store, platform } = this.#broker
     const endMs = platform.clock.monotonicMs() + LEASE_MS
@@ -250,7 +250,7 @@ export class Sites {
     }
   }
 
-  /** Begins a takeover. Returns why it is rejected; null if it has begun. */
+  /** Starts a failover. Returns why it is rejected, or null if it has started. */
   async #takeOver(): Promise<string | null> {
     if (this.#isTakingOver) return null
     const { store, logger, address } = this.#broker
@@ -259,7 +259,7 @@ export class Sites {
     if (this.#isSuperseded) return 'another slave has taken over'
     const isOwnSlave = members.some(member => member.id === selfId && isSlave(member))
     if (membership !== 'learner' || !isOwnSlave || lacksState || memberKeyOf(store) === '')
-      return `${selfId} is no slave with a whole copy: see "Disaster" in docs/operating/raft.md`
+      return `${selfId} is not a slave with a complete copy: see "Disaster" in docs/operating/raft.md`
     const witness = this.#witness
     this.#isTakingOver = true
     try {
@@ -271,23 +271,23 @@ export class Sites {
       }
     } catch (error) {
       this.#isTakingOver = false
-      return `the witness ${witness} does not agree (${reasonOf(error)}), so another site may be taking writes`
+      return `the witness ${witness} does not agree (${reasonOf(error)}), so another site may be accepting writes`
     }
     this.#restartAsHeir(witness === '' ? 0 : LEASE_MS + LEASE_MARGIN_MS).catch(error => {
       this.#isTakingOver = false
-      logger.error('The takeover failed', { reason: reasonOf(error) })
+      logger.error('LMQ3023: The failover failed', { reason: reasonOf(error) })
     })
     return null
   }
 
   async #restartAsHeir(waitMs: number): Promise<void> {
     const { store, platform, logger } = this.#broker
-    logger.warn('Taking over from the other site', { waitMs })
+    logger.warn('LMQ3024: Taking over from the other site', { waitMs })
     await pause(platform.clock, waitMs)
     if (!this.#poll.isScheduled) return
     const lastTerm = (await store.raft.termPlaces()).at(-1)?.term ?? store.raft.term
     const { logId, lastIndex, commitIndex, membership } = store.raft.status()
-    // The link came back, and an operator has moved the group in order.
+    // The link recovered, and an operator has performed a planned switchover.
     if (membership !== 'learner' || this.#isSuperseded)
       throw new Error('this broker is no longer a slave of its group')
     const fork = { logId, lastIndex, lastTerm, commitIndex, proof: this.#proof(logId) }
@@ -327,7 +327,7 @@ export class Sites {
       ...ofThisMember,
       code: RaftRequestCode.SITE_TAKE_OVER,
       handle: async (_request, caller) => {
-        logger.info('Takeover requested', { by: caller.address })
+        logger.info('Failover requested', { by: caller.address })
         const text = await this.#takeOver()
         const body = { refusal: text === null ? '' : 'refused', text: text ?? '', leaderId: '' }
         return response(ResponseCode.SUCCESS, null, null, RaftAnswerBody.encode(body))

@@ -15,16 +15,16 @@ type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'mem
 
 /** Delay from a commit to its write to the disk, ms. */
 const WRITE_MS = 1_000
-/** Most queues whose offsets are kept, at some 200 bytes each. */
+/** Maximum number of queues whose offsets are buffered, at about 200 bytes each. */
 const QUEUES_MAX = 200_000
 const HAND_BACK_TIMEOUT_MS = 3_000
-/** Offsets that are on their way to the master at a time. */
+/** Maximum number of offsets in flight to the master. */
 const AT_ONCE = 64
 
 /**
- * Offsets that consumers commit at a slave while its master is gone. They survive restarts, and go
- * to the master when it is back or when this slave has become it, so that no message is delivered
- * again (RocketMQ loses them).
+ * Buffers offsets that consumers commit at a slave while its master is down. They survive restarts,
+ * and are sent to the master when it returns or when this slave is promoted, so that no message is
+ * redelivered (RocketMQ loses them).
  */
 export class KeptOffsets {
   readonly #store: Store
@@ -67,7 +67,7 @@ export class KeptOffsets {
       ) as ConsumerOffset[]
       for (const offset of kept) this.#offsets.set(keyOf(offset), offset)
     } catch (error) {
-      this.#logger.error('Offsets that were committed without the master are lost', {
+      this.#logger.error('LMQ3025: Offsets that were committed without the master are lost', {
         path: this.#path,
         reason: reasonOf(error)
       })
@@ -80,7 +80,7 @@ export class KeptOffsets {
     return kept?.offset ?? this.#store.tables.consumerOffset(group, topic, queueId)
   }
 
-  /** Returns false if too many are kept already. */
+  /** Buffers an offset. Returns false if the buffer is full. */
   put(offset: ConsumerOffset, mayGoBack: boolean): boolean {
     const before = this.find(offset.group, offset.topic, offset.queueId)
     if (offset.offset === before || (offset.offset < before && !mayGoBack)) return true
@@ -91,7 +91,7 @@ export class KeptOffsets {
     return true
   }
 
-  /** Resolves when everything kept is on the disk. */
+  /** Resolves when all buffered offsets are on the disk. */
   write(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = null
@@ -106,13 +106,16 @@ export class KeptOffsets {
         await this.#disk.writeFileAtomic(this.#path, Buffer.from(text))
       }
     } catch (error) {
-      this.#logger.warn('Offsets that were committed without the master are in memory only', {
-        reason: reasonOf(error)
-      })
+      this.#logger.warn(
+        'LMQ3026: Offsets that were committed without the master are in memory only',
+        {
+          reason: reasonOf(error)
+        }
+      )
     }
   }
 
-  /** Sends everything kept to the master, if there is one. */
+  /** Sends all buffered offsets to the master, if there is one. */
   async handBack(): Promise<void> {
     const { leaderBrokerAddress: master } = this.#store.raft.status()
     if (this.#offsets.size === 0 || this.#isHandingBack || master === null) return
@@ -126,11 +129,11 @@ export class KeptOffsets {
             if (this.#offsets.get(name) === offset) this.#offsets.delete(name)
           })
         )
-      this.#logger.info('Offsets that were committed without the master are at the master', {
+      this.#logger.info('Offsets that were committed without the master were sent to it', {
         queues: kept.length
       })
     } catch (error) {
-      this.#logger.warn('Offsets not taken by the master yet, trying again', {
+      this.#logger.warn('LMQ3027: The master has not accepted the buffered offsets yet; retrying', {
         reason: reasonOf(error)
       })
     } finally {
@@ -149,9 +152,9 @@ export class KeptOffsets {
     const { code, remark } = await this.#members.invoke(master, command, HAND_BACK_TIMEOUT_MS)
     // Other codes are final: the topic or the group was deleted.
     if (code !== ResponseCode.SERVICE_NOT_AVAILABLE && code !== ResponseCode.SYSTEM_BUSY) return
-    // Consumers have gone on at the master.
+    // Consumers have already advanced further at the master.
     if (this.#store.tables.consumerOffset(group, topic, queueId) > offset.offset) return
-    throw new Error(`${master} answers with code ${code}: ${remark ?? ''}`)
+    throw new Error(`${master} responded with code ${code}: ${remark ?? ''}`)
   }
 }
 

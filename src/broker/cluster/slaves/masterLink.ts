@@ -38,7 +38,7 @@ const CALL_TIMEOUT_MS = 3_000
  * is back sooner.
  */
 const ACT_AFTER_MS = 3_000
-/** Period for which the master is asked again while it has not heard of this slave yet, ms. */
+/** How long joining is retried while the master has not seen this slave's connection yet, in ms. */
 const UNHEARD_MS = 2_000
 const UNHEARD_LOOK_MS = 50
 /** Time limit for leaving the group, which may need a new leader first, ms. */
@@ -54,9 +54,9 @@ interface Place {
 
 /**
  * Connects a slave to its master: finds the master (RocketMQ `BrokerController`,
- * `haMasterAddress`), asks it to be added to its group as a learner that never votes, and follows
- * it to a new address. Does the same for a member with `raftJoin`, which becomes a voter. Also
- * keeps the address of this broker in the group's configuration up to date.
+ * `haMasterAddress`), requests to join its group as a permanent learner, and follows it to a new
+ * address. Does the same for a member with `raftJoin`, which becomes a voter. Also keeps this
+ * broker's address in the group's configuration up to date.
  */
 export class MasterLink {
   readonly #broker: Needs
@@ -66,7 +66,9 @@ export class MasterLink {
   #missedSinceMs: number | null = null
   #isActing: boolean = false
   readonly #missingMaster = new LogOnce()
-  /** Whether this process has taken part in the group: if it is removed then, it stays out. */
+  /**
+   * Whether this process has been a member of the group: if it is removed then, it does not rejoin.
+   */
   #hasBelonged: boolean = false
 
   /** `connected` is called with each check that finds the master. */
@@ -113,7 +115,7 @@ export class MasterLink {
     if (isDue === this.#isActing) return
     this.#isActing = isDue
     const { brokerName } = config.settings
-    logger.info(isDue ? 'Slave acts as master' : 'Slave acts as master no more', { brokerName })
+    logger.info(isDue ? 'Slave acts as master' : 'Slave no longer acts as master', { brokerName })
     registration.registerNow()
   }
 
@@ -163,8 +165,8 @@ export class MasterLink {
   }
 
   /**
-   * Asks the leader to remove this member, which is about to end for good. It must still be
-   * running: the last but one voter is needed for its own removal. Gives up after 5 s.
+   * Asks the leader to remove this member, which is about to shut down permanently. It must still
+   * be running: the second to last voter is needed for its own removal. Times out after 5 s.
    */
   async leave(): Promise<void> {
     const { logger } = this.#broker
@@ -173,7 +175,7 @@ export class MasterLink {
       logger.info('Left the group')
     } catch (error) {
       const reason = reasonOf(error)
-      logger.warn('Still a member of the group: see mqadmin raftRemoveMember', { reason })
+      logger.warn('LMQ3028: Failed to leave the group: see mqadmin raftRemoveMember', { reason })
     }
   }
 
@@ -193,7 +195,9 @@ export class MasterLink {
     }
   }
 
-  /** Connects to the master and, if this broker is no member of its group yet, asks to be added. */
+  /**
+   * Connects to the master and, if this broker is not a member of its group yet, requests to join.
+   */
   async #join({ membership, selfId }: RaftStatus): Promise<void> {
     const { raft } = this.#broker.store
     const { settings } = this.#broker.config
@@ -246,12 +250,12 @@ export class MasterLink {
     if (answer.code === ResponseCode.SUCCESS) return answer
     if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
       throw new Error(
-        `${address} is no LedgerMQ broker; docs/start/migration.md says how to take its data`
+        `${address} is not a LedgerMQ broker; see docs/start/migration.md to migrate its data`
       )
-    throw new Error(`${address} answers with code ${answer.code}: ${answer.remark ?? ''}`)
+    throw new Error(`${address} responded with code ${answer.code}: ${answer.remark ?? ''}`)
   }
 
-  /** Returns the address for clients of the master, by a name server or by `haMasterAddress`. */
+  /** Returns the master's client address, from a name server or from `haMasterAddress`. */
   async #masterAddress(): Promise<string> {
     const { nameServers, brokerName, masterAddress } = this.#broker.config.settings
     const failures: string[] = []
@@ -269,13 +273,13 @@ export class MasterLink {
         failures.push(`${nameServer} (${reasonOf(error)})`)
       }
     }
-    // Unless all name servers say so, the master may be alive.
+    // The master may be alive unless all name servers report it missing.
     if (failures.length > 0 || nameServers.length === 0) this.#missedSinceMs = null
     else this.#missedSinceMs ??= this.#broker.platform.clock.monotonicMs()
     const place = parseHostText(masterAddress ?? '')
     // By default haListenPort is the port after listenPort.
     if (place !== null) return hostText({ ...place, port: place.port - 1 })
-    if (failures.length > 0) throw new Error(`no answer from ${failures.join(', ')}`)
+    if (failures.length > 0) throw new Error(`no response from ${failures.join(', ')}`)
     throw new Error(`no broker ${brokerName} with id 0 is registered at ${nameServers.join(';')}`)
   }
 
@@ -292,7 +296,7 @@ export class MasterLink {
       })
     else
       logger.warn(
-        'Slave without its master, trying again. If that is gone for good, change brokerRole of this slave to ASYNC_MASTER (mqadmin updateBrokerConfig) and restart it; messages that only the old master has are lost then',
+        'LMQ3029: Slave without its master, retrying. If the master is permanently lost, change brokerRole of this slave to ASYNC_MASTER (mqadmin updateBrokerConfig) and restart it; messages that only the old master has are lost then',
         { brokerName, reason }
       )
   }

@@ -2,14 +2,14 @@ import { join } from 'node:path'
 import type { Disk, Logger, Platform } from '../../../platform/index.ts'
 import type { Settings } from '../../config/index.ts'
 
-/** Names the directory that takes the store at the next start. */
+/** Marker file that names the directory to which the next start moves the store. */
 const MARK = 'aheadOfMaster'
-/** Parts of a store. The log is last, so that an interrupted move goes on. */
+/** Parts of a store. The log is moved last, so that an interrupted move can resume. */
 const PARTS = ['state', 'consumequeue', 'index', 'raft']
 
 /**
- * Notes that this slave's log contradicts its master's: the master has lost messages, as after a
- * power failure with ASYNC_FLUSH, and has stored others in their place.
+ * Records that this slave's log diverges from its master's: the master has lost messages, for
+ * example after a power failure with ASYNC_FLUSH, and has stored others at their positions.
  */
 export async function noteAhead(
   { rootDirectory }: Settings,
@@ -20,8 +20,8 @@ export async function noteAhead(
 }
 
 /**
- * Puts the store of such a slave aside before it is opened, so that the slave copies its master
- * anew. RocketMQ's slaves append to what they have.
+ * Quarantines the store of such a slave before it is opened, so that the slave copies its master
+ * from scratch. RocketMQ's slaves append to their diverged log.
  */
 export async function setAside(
   { rootDirectory, part, brokerName }: Settings,
@@ -34,12 +34,12 @@ export async function setAside(
   await moveStore(disk, rootDirectory, aside)
   await disk.remove(mark)
   logger.warn(
-    'This slave has messages that its master has lost, and copies the master anew. Delete the old store when nobody misses them',
+    'LMQ3030: This slave has messages that its master has lost, and copies the master from scratch. Delete the old store when they are no longer needed',
     { brokerName, oldStore: aside }
   )
 }
 
-/** Moves a closed store into the directory `aside`. May be repeated after an interruption. */
+/** Moves a closed store into the quarantine directory. It can be repeated after an interruption. */
 export async function moveStore(disk: Disk, rootDirectory: string, aside: string): Promise<void> {
   await disk.makeDirectory(aside)
   for (const name of PARTS) {

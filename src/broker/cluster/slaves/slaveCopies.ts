@@ -9,14 +9,14 @@ import { ResponseCode } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 
-/** Interval of checks how far the slaves are behind, ms. */
+/** Interval for checking the slaves' lag, in ms. */
 const LOOK_MS = 1_000
 
-/** A stored send whose answer waits for slaves. */
+/** A stored send whose response waits for replication to slaves. */
 export interface Copied {
-  /** Code of the answer. */
+  /** The response code. */
   code: number
-  /** Whether the client wants to wait (property WAIT). */
+  /** Whether the client requested to wait (property WAIT). */
   readonly waits: boolean
 }
 
@@ -28,10 +28,10 @@ interface Waiting<T> {
 }
 
 /**
- * Holds the answers of a SYNC_MASTER until slaves have the messages, as RocketMQ 4.9
- * (`CommitLog.submitReplicaRequest`): without a slave in reach they say SLAVE_NOT_AVAILABLE, after
- * `slaveTimeout` FLUSH_SLAVE_TIMEOUT. `inSyncReplicas` above 0 makes it count as 5.x does: that
- * many logs, the master's included.
+ * Delays the responses of a SYNC_MASTER until slaves have the messages, like RocketMQ 4.9
+ * (`CommitLog.submitReplicaRequest`). The code is SLAVE_NOT_AVAILABLE without an in-sync slave, and
+ * FLUSH_SLAVE_TIMEOUT after `slaveTimeout`. With `inSyncReplicas` above 0 it counts like 5.x: that
+ * many replicas, including the master.
  */
 export class SlaveCopies<T extends Copied> {
   readonly #platform: Platform
@@ -42,7 +42,7 @@ export class SlaveCopies<T extends Copied> {
   readonly #waiting: Waiting<T>[] = []
   #timer: Timer | null = null
   #looking: Timer | null = null
-  /** Whether a connected slave is less than `haSlaveFallbehindMax` behind. null: not known yet. */
+  /** Whether a connected slave lags by less than `haSlaveFallbehindMax`; null if not known yet. */
   #isInReach: boolean | null = null
 
   constructor(
@@ -59,7 +59,7 @@ export class SlaveCopies<T extends Copied> {
     })
   }
 
-  /** Whether nobody but the master has new messages. */
+  /** Whether only the master has new messages. */
   get isAlone(): boolean {
     return this.#isInReach === false && this.#store.raft.copies() !== null
   }
@@ -68,14 +68,14 @@ export class SlaveCopies<T extends Copied> {
     this.#looking = new PeriodicTask(this.#platform.clock, () => this.#look()).every(LOOK_MS)
   }
 
-  /** Answers everything that waits. */
+  /** Responds to all waiting sends. */
   stop(): void {
     this.#looking?.cancel()
     this.#timer?.cancel()
     for (const { send } of this.#waiting.splice(0)) this.#giveUp(send)
   }
 
-  /** Returns true if `answer` is called later; else the code of the answer is set. */
+  /** Returns true if `respond` is called later; otherwise sets the response code. */
   holds(send: T): boolean {
     const { inSyncReplicas, slaveTimeout } = this.#config.values
     if (!send.waits || inSyncReplicas === 1) return false
@@ -137,7 +137,7 @@ export class SlaveCopies<T extends Copied> {
       if (isInReach) this.#logger.info('SYNC_MASTER has a slave', { brokerName })
       else
         this.#logger.warn(
-          'SYNC_MASTER without a slave in reach: it has the only copy of new messages, and answers sends with SLAVE_NOT_AVAILABLE',
+          'LMQ3031: SYNC_MASTER without a slave in sync: it has the only copy of new messages, and responds to sends with SLAVE_NOT_AVAILABLE',
           { brokerName }
         )
       this.#isInReach = isInReach

@@ -4,9 +4,8 @@ import { promoteSlave, type Store } from '../../../store/index.ts'
 import type { Settings } from '../../config/index.ts'
 
 /**
- * Opens the store with `open`. If this master was a slave at its last start, as after RocketMQ's
- * way to replace a master (another `brokerRole` and a restart), the store becomes the master's
- * first.
+ * Opens the store with `open`. If this master was a slave at its last start, the store is promoted
+ * first. That is RocketMQ's way to replace a master: change `brokerRole` and restart.
  */
 export async function openAsMaster(
   { settings, platform, logger }: { settings: Settings; platform: Platform; logger: Logger },
@@ -22,7 +21,7 @@ export async function openAsMaster(
   const raftAddress = `${self.host}:${self.port}`
   await promoteSlave({ platform, logger, directory, selfId, raftAddress })
   logger.warn(
-    'This slave is the master now. Messages that only the old master has are missing: start that one as a slave, with an empty directory',
+    'LMQ3032: This slave is the master now. Messages that only the old master has are missing: start that one as a slave, with an empty directory',
     { brokerName }
   )
   return await open()

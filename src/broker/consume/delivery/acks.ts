@@ -17,9 +17,9 @@ import type { ConsumeContext } from '../context.ts'
 const NOTHING_NAMED = 'the batch names no message'
 
 /**
- * ACK_MESSAGE (200051) and BATCH_ACK_MESSAGE (200151), RocketMQ's `AckMessageProcessor`. Answered
- * when the log has them. Messages that are no longer in flight are ignored, as in RocketMQ: they
- * were acknowledged before, or given out again.
+ * ACK_MESSAGE (200051) and BATCH_ACK_MESSAGE (200151), RocketMQ's `AckMessageProcessor`. Responds
+ * once the acknowledgements are committed. Messages that are no longer in flight are ignored, as in
+ * RocketMQ: they were already acknowledged or redelivered.
  */
 export const ackHandlers: readonly Handler<ConsumeContext>[] = [
   {
@@ -71,7 +71,7 @@ export function ackOf(record: BatchAck): PopAck {
   return { group, topic, queueId, startOffset, popTime, offsets: offsetsOf(record) }
 }
 
-/** Returns the answer to a request that names a missing queue; null if it exists. */
+/** Returns the rejection if the queue does not exist, or null. */
 export function checkQueue(
   { topic, group, queueId }: PopQueueRef,
   broker: Pick<ConsumeContext, 'topics' | 'modes'>,
@@ -90,8 +90,8 @@ export function checkQueue(
 }
 
 /**
- * Returns the answer to a request that names a missing message; null if it exists. `end` is the
- * first offset that is too large, `extraInfo` the message's handle.
+ * Returns the rejection if the message does not exist, or null. `end` is the first offset that is
+ * too large, and `extraInfo` is the receipt handle.
  */
 export function checkOffset(
   queue: PopQueueRef,
@@ -113,10 +113,7 @@ export function checkOffset(
   )
 }
 
-/**
- * Returns the offsets that a record names in the bits of Java's BitSet, not more than one pop gives
- * out.
- */
+/** Returns the offsets in a record's Java BitSet, at most as many as one pop delivers. */
 function offsetsOf({ bits, startOffset }: BatchAck): number[] {
   const offsets: number[] = []
   for (let at = 0; at < bits.length; at++)

@@ -14,22 +14,21 @@ import { checkOffset, checkQueue } from './acks.ts'
 import { checkInvisible } from './checks.ts'
 import { gatewayOf } from './popRequest.ts'
 
-/** Most failed deliveries that a client may count at once. */
+/** Maximum number of failed deliveries that a client may report at once. */
 const FAILURES_MAX = 10_000
 
 /**
- * CHANGE_MESSAGE_INVISIBLETIME (200053): delivers a message in flight at another time, under a new
- * handle. A message that is no longer in flight stays as it is; the answer is the same, as in
- * RocketMQ.
+ * CHANGE_MESSAGE_INVISIBLETIME (200053): changes when an in-flight message is redelivered, and
+ * issues a new receipt handle. A message that is no longer in flight is unaffected; the response is
+ * the same, as in RocketMQ.
  *
- * With `keepHandle=true`, which RocketMQ does not know, the handle from before stays valid as well,
- * and the answer is NO_MESSAGE if the message is no longer in flight. Proxies renew messages so:
- * their consumers acknowledge with the first handle, at any proxy.
+ * With the extension `keepHandle=true`, the previous handle also stays valid, and the response is
+ * NO_MESSAGE if the message is no longer in flight. Proxies renew messages this way: their
+ * consumers acknowledge with the first handle, at any proxy.
  *
- * `failures`, which RocketMQ does not know either, is the number of failed deliveries that the
- * message counts when it comes again, instead of one: gateways give back what no client has seen.
- * `gateway` names the gateway that keeps the message, as in POP_MESSAGE. A key keeps the `reason`
- * and `stack` of its failure.
+ * The extension `failures` is the number of failed deliveries to count at redelivery instead of
+ * one: gateways requeue messages that no client has seen. `gateway` names the gateway that holds
+ * the message, as in POP_MESSAGE. An ordering key records the `reason` and `stack` of its failure.
  */
 export const changeInvisibleTime: Handler<ConsumeContext> = {
   code: RequestCode.CHANGE_MESSAGE_INVISIBLETIME,

@@ -17,7 +17,7 @@ import type { PopRequest } from './popRequest.ts'
 
 type Needs = Pick<ConsumeContext, 'config' | 'store' | 'topics' | 'groups' | 'filters'>
 
-/** A pop that arrives so long after its client stopped waiting has nobody to answer, ms. */
+/** A pop that arrives this long after its client's deadline is rejected as timed out, in ms. */
 const LATE_MS = 500
 
 interface Asked {
@@ -27,8 +27,8 @@ interface Asked {
 }
 
 /**
- * Checks what PEEK, NOTIFICATION and POLLING_INFO need too, in RocketMQ's order. Returns the topic,
- * or the answer that rejects.
+ * Runs the checks that PEEK, NOTIFICATION and POLLING_INFO also need, in RocketMQ's order. Returns
+ * the topic, or the rejection.
  */
 export function checkRead(
   asked: Asked,
@@ -79,7 +79,7 @@ function checkTopic(
 
 /**
  * Checks a POP_MESSAGE as RocketMQ's `PopMessageProcessor` does, and sets its filter. Returns the
- * topic, or the answer that rejects.
+ * topic, or the rejection.
  */
 export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | TopicSettings {
   const { config, store } = broker
@@ -112,7 +112,7 @@ export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | Topi
   return setFilter(pop, broker) ?? checked
 }
 
-/** Rejects longer times than RocketMQ, whose timer message could not wait for them. */
+/** Rejects invisible times beyond RocketMQ's limit, the maximum delay of a timer message. */
 export function checkInvisible(
   invisibleMs: number,
   broker: Pick<ConsumeContext, 'config'>

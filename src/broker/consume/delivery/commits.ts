@@ -1,9 +1,9 @@
 import { StoreError } from '../../../store/index.ts'
 
-/** Bytes of messages that wait for a commit before they are given out. */
+/** Maximum bytes of messages that wait for a commit before they are delivered. */
 const PENDING_BYTES_MAX = 67_108_864
 
-/** Pops that wait for the log. */
+/** Tracks pops that wait for their commit. */
 export class PopCommits {
   #pendingBytes = 0
 
@@ -11,10 +11,7 @@ export class PopCommits {
     return this.#pendingBytes >= PENDING_BYTES_MAX
   }
 
-  /**
-   * Waits for the commit of each queue's command, and leaves out queues whose command did not
-   * apply.
-   */
+  /** Waits for the commit of each queue's command, and omits queues whose command did not apply. */
   async wait<Queue extends { readonly done: Promise<boolean> }>(taken: {
     readonly bytes: number
     readonly queues: readonly Queue[]

@@ -13,7 +13,7 @@ export async function firstOffset(
   const minOffset = store.queues.minOffset(topic, queueId)
   if (!fromMax || topic.startsWith(RETRY_PREFIX) || precedesTopic(store, group, topic))
     return minOffset
-  // gRPC clients cannot ask for the beginning, and would get only a part of the table.
+  // gRPC clients cannot request the earliest offset, and would receive only part of the table.
   if (store.tables.compacted.has(topic)) return minOffset
   const queue = { topic, queueId }
   if (config.values.initPopOffsetByCheckMsgInMem && (await isYoungQueue(store, queue)))

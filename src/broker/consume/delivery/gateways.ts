@@ -7,9 +7,12 @@ import type { ConsumeContext } from '../context.ts'
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term'>
 
 const LOOK_MS = 1_000
-/** Silence after which a gateway is dead, ms; each of its requests counts as a report. */
+/**
+ * Silence after which a gateway is considered dead, in ms. Each of its requests counts as a
+ * heartbeat.
+ */
 const SILENT_MS = 10_000
-/** The same if its connection has ended. */
+/** The same timeout if its connection has closed. */
 const GONE_MS = 3_000
 /** Silence after which other gateways no longer wait for its messages, ms. */
 const FORGET_MS = 15_000
@@ -18,24 +21,24 @@ interface Report {
   atMs: number
   connection: Connection | null
   isStopping?: boolean
-  /** Whether its messages were given out again. */
+  /** Whether its messages were released for redelivery. */
   isReleased?: boolean
 }
 
 /**
- * Decides which gateways are dead, for all protocols, and gives out again at once what such a one
- * had popped. Otherwise, it would wait for the end of its invisible time, which gateways make long.
+ * Detects dead gateways of all protocols, and immediately redelivers the messages that they had
+ * popped. Otherwise these would wait for their invisible time, which gateways set to be long.
  */
 export class Gateways {
   readonly #broker: Needs
   readonly #release: (gateway: number) => void
-  /** Last reports by gateway, as in `PopTake`. */
+  /** The last heartbeat of each gateway, identified as in `PopTake`. */
   readonly #reports = new Map<number, Report>()
   #lookedMs = 0
-  /** Monotonic time since which this leader listens for reports, ms. */
+  /** Monotonic time since which this leader has listened for heartbeats, in ms. */
   #startedMs = 0
 
-  /** `release` gives out again what a gateway has. */
+  /** `release` redelivers the messages that a gateway holds. */
   constructor(broker: Needs, release: (gateway: number) => void) {
     this.#broker = broker
     this.#release = release
@@ -52,7 +55,7 @@ export class Gateways {
     term.onEnd(() => this.#reports.clear())
   }
 
-  /** The gateway lives. */
+  /** Records a heartbeat of the gateway. */
   reported(gateway: number, connection: Connection, stops = false): void {
     if (!this.#broker.term.isActive) return
     const atMs = this.#broker.platform.clock.monotonicMs()
@@ -66,13 +69,13 @@ export class Gateways {
    */
   isDead(gateway: number): boolean {
     const atMs = this.#reports.get(gateway)?.atMs ?? this.#startedMs
-    // The time of the last look leaves out a pause of this node that has just ended.
+    // Using the time of the last check excludes a stall of this node that has just ended.
     return this.#broker.term.isActive && this.#lookedMs - atMs >= SILENT_MS
   }
 
   /**
-   * Returns whether a gateway that stops or seems dead has messages of the group. Other gateways
-   * wait until these are back: their clients would get later messages first.
+   * Returns whether a stopping or suspected gateway holds messages of the group. Other gateways
+   * wait until these are released; otherwise their clients would receive later messages first.
    */
   holdsBack(group: string, { topicName, readQueueNums }: TopicSettings): boolean {
     const { platform, store } = this.#broker
@@ -91,7 +94,7 @@ export class Gateways {
 
   #look(): void {
     const nowMs = this.#broker.platform.clock.monotonicMs()
-    // This node did nothing meanwhile, not even read reports.
+    // This node was stalled for that long and could not read heartbeats.
     const pausedMs = nowMs - this.#lookedMs - LOOK_MS
     this.#lookedMs = nowMs
     if (pausedMs > LOOK_MS) this.#startedMs += pausedMs

@@ -22,14 +22,14 @@ export class PopHolds {
   readonly #topics = new Map<string, Map<string, Map<number, Waiting>>>()
   /**
    * Topic and group of the pops that a message in a retry topic wakes. Two pairs of topic and group
-   * may share a name: then the latest is woken, the other looks later.
+   * may share a name: then the latest is woken, and the other polls later.
    */
   readonly #retryTopics = new Map<string, { topic: string; group: string }>()
   #accepts: boolean = false
-  /** Pops that look into their queues now, and whether a message came meanwhile. */
+  /** Pops that are scanning their queues, and whether a message arrived meanwhile. */
   readonly #looking = new Map<PopRequest, boolean>()
 
-  /** `again` carries out a pop that was woken. */
+  /** `again` runs a pop that was woken. */
   constructor(broker: Needs, room: PollRoom, again: (pop: PopRequest) => void) {
     const { platform, store } = broker
     this.#broker = broker
@@ -61,7 +61,8 @@ export class PopHolds {
   }
 
   /**
-   * Runs `look`, which searches the queues of a pop; `missed` tells if a message came meanwhile.
+   * Runs `scan`, which searches the queues of a pop. `missed` is whether a message arrived
+   * meanwhile.
    */
   async looking<T>(
     pop: PopRequest,
@@ -82,8 +83,8 @@ export class PopHolds {
   }
 
   /**
-   * Makes a pop wait. `over`: it may not wait (any longer). `full`: a limit is reached. `freeMs`:
-   * time of the log at which a queue that is blocked for it becomes free.
+   * Holds a pop. Returns `over` if it may not wait (any longer), and `full` if a limit is reached.
+   * `freeMs` is the log time at which a queue that is blocked for it becomes free.
    */
   hold(pop: PopRequest, freeMs: number): 'held' | 'over' | 'full' {
     const { config, platform } = this.#broker
@@ -117,7 +118,7 @@ export class PopHolds {
     this.wakeOne(topic, group, queueId)
   }
 
-  /** Tells pops that wait, or have just looked, that the group's offset of a queue was set. */
+  /** Notifies held and scanning pops that the group's offset of a queue was set. */
   offsetSet(topic: string, group: string, queueId: number): void {
     for (const pop of this.#looking.keys())
       if (
@@ -148,7 +149,7 @@ export class PopHolds {
     }
     const origin = this.#retryTopics.get(arrival.topic)
     if (origin === undefined) return
-    // A retried message is for the first of the group that wants it.
+    // A retried message wakes the group's first matching pop.
     for (const waiting of this.#topics.get(origin.topic)?.get(origin.group)?.values() ?? [])
       if (this.#wakeMatching(waiting, arrival)) return
   }
@@ -165,7 +166,7 @@ export class PopHolds {
     const messages = arrival.maxOffset - arrival.arrivedFrom
     let woken = 0
     for (const pop of waiting ?? []) {
-      // One whose filter could not be asked in time asks it itself.
+      // A pop whose filter could not be evaluated in time is woken and evaluates it itself.
       if (this.#polls.wants(pop, arrival) === false) continue
       this.#polls.wake(pop)
       woken += 1

@@ -12,8 +12,8 @@ import type { Pace } from '../../core/largeAnswers.ts'
 import type { PopRequest } from './popRequest.ts'
 
 /**
- * The progress of groups that read in one way. For pulling groups this is all that the broker has:
- * their clients do the rest of a `DeliveryMode`.
+ * Tracks the progress of groups that consume in one mode. For pulling groups this is all that the
+ * broker does: their clients implement the rest of a `DeliveryMode`.
  */
 export interface GroupProgress {
   /** Whether a group without retry queues has no dead letters either. */
@@ -22,25 +22,28 @@ export interface GroupProgress {
   readonly readsClosedQueues?: boolean
   /** Returns whether the group reads the topic in this mode. */
   serves(topic: string, group: string): boolean
-  /** Handles a message that its consumer gave up. `store` puts it into the dead letter queue. */
+  /** Handles a message whose retries are exhausted. `store` writes it to the dead letter queue. */
   deadLetter(letter: DeadLetter, store: () => Promise<RemotingCommand>): Promise<RemotingCommand>
-  /** Moves the group, also while it runs. Resolves to a rejection, or to null. Leader only. */
+  /**
+   * Resets the group's position, even while it runs. Resolves to a rejection, or to null. Leader
+   * only.
+   */
   reset(reset: Reset): Promise<RemotingCommand | null>
   lag(topic: string, group: string, pace: Pace): Promise<Lag>
-  /** Counts the open messages. Only for modes whose consumer offsets don't tell that. */
+  /** Counts the unconsumed messages. Only for modes whose consumer offsets do not show that. */
   backlog?(topic: string, group: string, pace: Pace): Promise<number>
-  /** Resolves to what the group has done with a message. */
+  /** Resolves to the state of a message for the group. */
   stateOf(message: Tracked, at: QueuePosition): Promise<MessageState>
 }
 
 /**
- * One way in which the broker delivers messages and keeps track of them. Request handlers choose
- * the mode once, in `DeliveryModes`, and know none by name.
+ * One way in which the broker delivers and tracks messages. Request handlers choose the mode once,
+ * in `DeliveryModes`, and do not depend on any specific mode.
  *
- * Methods that write run on the leader, and reject as `Store.execute`.
+ * Methods that write run on the leader, and reject like `Store.execute`.
  */
 export interface DeliveryMode extends GroupProgress {
-  /** Parses a pop or a notification in a form of its own. Returns null for other requests. */
+  /** Parses a pop or notification in a mode-specific format. Returns null for other requests. */
   parse?(request: RemotingCommand, caller: Caller): PopRequest | null
   /** Returns whether a pop or a notification is for this mode. */
   accepts(pop: PopRequest): boolean
@@ -55,7 +58,10 @@ export interface DeliveryMode extends GroupProgress {
 
   /** Resolves to the queue that delivered a message, if it isn't the one that the request names. */
   queueOf?(request: RemotingCommand, named: PopQueueRef): Promise<PopQueueRef | null>
-  /** Returns whether a handle of the queue is from this mode. `isOrdered` is the handle's flag. */
+  /**
+   * Returns whether a receipt handle of the queue is from this mode. `isOrdered` is the handle's
+   * flag.
+   */
   owns(queue: PopQueueRef, isOrdered: boolean): boolean
   /** Returns whether a message can still be acknowledged after retention has removed it. */
   outlivesLog(queue: PopQueueRef, offset: number, handle: PopHandle): boolean
@@ -70,9 +76,11 @@ export interface DeliveryMode extends GroupProgress {
   groupsOf?(topic: string): string[]
   /** Returns the gateways that have messages in flight. */
   gateways?(): Iterable<number>
-  /** Redelivers at once what a dead gateway has. */
+  /** Immediately redelivers the messages that a dead gateway holds. */
   release?(gateway: number): void
-  /** Returns the log positions of messages that block a name which the key index doesn't have. */
+  /**
+   * Returns the log positions of messages that block an ordering key which is not in the key index.
+   */
   blockersOf?(name: string): number[]
 }
 
@@ -83,7 +91,7 @@ export interface InvisibleChange {
   readonly handle: PopHandle
   readonly invisibleMs: number
   readonly keepsHandle: boolean
-  /** The delivery does not count. */
+  /** Whether the delivery is exempt from the retry count. */
   readonly suspends: boolean
   readonly failures: number | null
   readonly failure: Failure | null

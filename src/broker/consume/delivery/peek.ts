@@ -12,7 +12,7 @@ import type { ConsumeContext } from '../context.ts'
 import { checkRead } from './checks.ts'
 import type { PopHolds } from './holds.ts'
 
-/** The most that one pop takes; in RocketMQ only the client limits it. */
+/** The same maximum as for one pop; in RocketMQ only the client limits it. */
 const MESSAGES_MAX = 32
 
 interface Peeked {
@@ -22,7 +22,7 @@ interface Peeked {
   restNum: number
 }
 
-/** PEEK_MESSAGE (200052): answers what a pop would find, without taking it. */
+/** PEEK_MESSAGE (200052): returns the messages that a pop would find, without consuming them. */
 export const peekMessage: Handler<ConsumeContext> = {
   code: RequestCode.PEEK_MESSAGE,
   needsLeader: true,
@@ -85,7 +85,7 @@ async function peek(
     result = await pull(offset)
   }
   if (result.messageCount === 0) return
-  // Chunks are views of the log's memory and valid in this turn of the event loop only.
+  // Chunks are views of the log's memory and valid only in this event loop tick.
   for (const chunk of result.chunks) peeked.chunks.push(Buffer.from(chunk))
   peeked.count += result.messageCount
   peeked.bytes += result.bytes

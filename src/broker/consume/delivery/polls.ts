@@ -9,12 +9,15 @@ import { PopHolds } from './holds.ts'
 import { type PopRequest, pollMsOf } from './popRequest.ts'
 import { notificationResponse } from './responses.ts'
 
-/** The pops and notifications that wait, for messages or for the log. All modes share them. */
+/** The pops and notifications that wait for messages or for a commit. All modes share them. */
 export class PopPolls {
   readonly #broker: ConsumeContext
-  /** Monotonic end of each group's polls, ms. Keyed by its settings, so it goes with the group. */
+  /**
+   * Monotonic end of each group's polls, in ms. Keyed by its settings, so it is collected with the
+   * group.
+   */
   readonly #polledUntil = new WeakMap<object, number>()
-  /** Limits the requests that wait, also those that a mode holds itself. */
+  /** Limits the held requests, including those that a mode holds itself. */
   readonly room: PollRoom
   readonly pops: PopHolds
   readonly notifications: PopHolds

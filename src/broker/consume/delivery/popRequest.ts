@@ -25,31 +25,38 @@ export class PopRequest implements RequestHead {
   readonly queueId: number
   readonly maxMessages: number
   readonly invisibleMs: number
-  /** Longest hold, ms; 0 or less: it must not be held. */
+  /** Maximum long-polling time in ms; 0 or less if the request must not be held. */
   readonly pollMs: number
   /** The client's wall clock, ms. */
   readonly bornMs: number
   /** Makes a group without an offset begin at the end of the queue. */
   readonly fromMax: boolean
-  /** With `fromMax`, begins behind the last message of a queue. RocketMQ begins with that one. */
+  /**
+   * With `fromMax`, starts after the last message of a queue. RocketMQ starts with that message.
+   */
   readonly fromNext: boolean
   readonly subscription: string | null
   readonly expressionType: string | null
   readonly order: boolean
-  /** Client's id for the attempt, which it repeats if the answer was lost. */
+  /** The client's id for the attempt, which it reuses if the response was lost. */
   readonly attemptId: string | null
   readonly gateway: number | undefined
-  /** Names the consumer, which tends to keep its keys. RocketMQ does not know this field. */
+  /** Identifies the consumer, for sticky key assignment. RocketMQ does not know this field. */
   readonly worker: string | null
-  /** Most keys in the answer, for order by key. RocketMQ does not know this field. */
+  /**
+   * Maximum number of keys in the response, for order by key. RocketMQ does not know this field.
+   */
   readonly maxKeys: number
-  /** A message of a light queue that comes again comes alone: a batch has one count for all. */
+  /**
+   * Whether a light message queue redelivers messages one at a time: a batch has a single retry
+   * count.
+   */
   readonly retriesAlone: boolean
-  /** Messages that came back go before all others. */
+  /** Whether redeliveries take precedence over all other messages. */
   readonly retriesFirst: boolean
   /** Monotonic, ms. */
   readonly arrivedMs: number
-  /** Tags and filter that pass, set by the last check. */
+  /** The tags and filter to match, set by the last check. */
   tagHashes: ReadonlySet<number> | null = null
   filter: MessageFilter | null = null
   /** End of the hold, monotonic, ms. A client whose clock is ahead does not extend it. */
@@ -87,7 +94,7 @@ export class PopRequest implements RequestHead {
     this.deadlineMs = nowMs + Math.min(this.pollMs - ageMs, POLL_MS_MAX)
   }
 
-  /** Attempt id as the log has it; undefined if there is none. */
+  /** The attempt id as stored in the log; undefined if there is none. */
   get attempt(): number | undefined {
     return this.attemptId === null || this.attemptId === '' ? undefined : crc32(this.attemptId)
   }
@@ -110,9 +117,9 @@ export function pollMsOf(request: RemotingCommand): number {
   return pollMs > 0 ? Math.min(pollMs, POLL_MS_MAX) : 0
 }
 
-/** Interval at which ends of holds are looked for; a hold ends so much early at most. Ms. */
+/** Interval for checking poll deadlines, in ms. A long poll ends at most this much early. */
 export const POLL_LOOK_MS = 50
-/** No client's call lasts longer, ms. */
+/** Upper bound for the duration of any client's call, in ms. */
 export const POLL_MS_MAX = 600_000
 
 /** Throws ProtocolError if a POP_MESSAGE lacks a field that only it must have. */

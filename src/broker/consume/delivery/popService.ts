@@ -24,8 +24,9 @@ import { emptyResponse } from './responses.ts'
 const POPPING_MS = 10_000
 
 /**
- * The requests of POP (5.x), which delivers messages one by one to any member of a group, and again
- * if they are not acknowledged in time. Each request goes to its `DeliveryMode`.
+ * Handles the requests of POP (5.x), which delivers individual messages to any member of a group
+ * and redelivers them if they are not acknowledged in time. Each request is routed to its
+ * `DeliveryMode`.
  */
 export class PopService implements Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
@@ -70,8 +71,8 @@ export class PopService implements Feature<ConsumeContext> {
   }
 
   /**
-   * Returns whether the group has asked for messages lately, or has some in flight: a gateway whose
-   * clients are busy does not ask.
+   * Returns whether the group has polled recently or has messages in flight: a gateway whose
+   * clients are busy does not poll.
    */
   isPopping(group: string): boolean {
     const { store, platform } = this.#broker
@@ -96,13 +97,13 @@ export class PopService implements Feature<ConsumeContext> {
     if (takes) requirePopFields(request)
     const pop = new PopRequest(request, caller, platform.clock.monotonicMs(), store.dates.wallMs())
     if (!takes || pop.gateway === undefined) return pop
-    // A report decides when the gateway's messages are redelivered.
+    // Heartbeats decide when the gateway's messages are redelivered, so they need permission.
     if (gate.allows(clientOf(request, caller), gate.operating[0]!))
       this.gateways.reported(pop.gateway, pop.connection)
     return pop
   }
 
-  /** NOTIFICATION (200054): tells whether there is something to pop, with a long poll. */
+  /** NOTIFICATION (200054): long-polls for whether there are messages to pop. */
   #notify(asked: PopRequest): RemotingCommand | null {
     return this.#broker.modes.forPop(asked).notify(asked)
   }
@@ -118,7 +119,7 @@ export class PopService implements Feature<ConsumeContext> {
       return response(ResponseCode.SYSTEM_BUSY, 'another gateway has earlier messages, try again')
     this.#running.add(pop.group)
     try {
-      // Commands of a pop count only for groups in the table.
+      // A pop's commands apply only to groups in the table.
       await this.#broker.groups.ensure(pop.group)
       return await mode.take(pop, topic)
     } finally {

@@ -14,7 +14,7 @@ import {
   type Tracked
 } from './mode.ts'
 
-/** The progress of a group that goes through each queue from its consumer offset. */
+/** The progress of a group that reads each queue sequentially from its consumer offset. */
 export abstract class QueueProgress implements GroupProgress {
   protected readonly broker: ConsumeContext
   readonly needsRetryQueues = true
@@ -40,7 +40,7 @@ export abstract class QueueProgress implements GroupProgress {
     const settings = topics.find(topic)
     if (settings === undefined) return lag
     const readsAll = topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic)
-    // As in 5.3, a group that has consumed nothing yet is not behind: it may start at the end.
+    // As in 5.3, a group that has consumed nothing yet has no lag: it may start at the end.
     if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return lag
     for (let queueId = 0; queueId < settings.readQueueNums; queueId++) {
       await pace.step()
@@ -48,7 +48,7 @@ export abstract class QueueProgress implements GroupProgress {
       const end = queues.maxOffset(topic, queueId)
       const stored = tables.consumerOffset(group, topic, queueId)
       if (stored < 0 && !readsAll && !queues.isUntrimmed(topic, queueId)) continue
-      // Deleted messages have no time, and no longer wait.
+      // Deleted messages have no store time and do not count as lag.
       const consumed = Math.min(end, Math.max(first, stored))
       const givenOut = stats.pulledOffset(group, topic, queueId, { consumed, end })
       // A pop moves the offset before its messages are acknowledged.
@@ -84,7 +84,7 @@ export abstract class QueueProgress implements GroupProgress {
     )
     const clientId = store.tables.lockOwner(group, at, store.raft.timeMs())
     const isPopped = store.tables.popOrder(at)?.messages.some(each => !each.acknowledged) === true
-    // Deliveries to a member that has gone since don't count.
+    // Deliveries to a member that has since disconnected do not count.
     const pulled =
       consumers.find(group) === undefined
         ? consumed
@@ -118,7 +118,7 @@ export function isPassed(
   return store.tables.consumerOffset(group, topic, queueId) > offset
 }
 
-/** Converts a log time to the time of day. */
+/** Converts a log time to wall clock time. */
 export function wallMsOf(logMs: number, { store }: Pick<ConsumeContext, 'store'>): number {
   return Math.round(store.dates.wallMs() + logMs - store.raft.timeMs())
 }

@@ -11,9 +11,9 @@ import {
 } from '../../../protocol/index.ts'
 import type { PopRequest } from './popRequest.ts'
 
-/** What a pop's response says with or without messages. */
+/** Header fields of a pop's response, with or without messages. */
 export interface PopHead {
-  /** Time of day, ms. */
+  /** Wall clock time in ms. */
   readonly popTime: number
   readonly reviveQueueId: number
   /** Messages that remain in all queues together. */
@@ -40,7 +40,7 @@ export function foundResponse(
   return response(ResponseCode.SUCCESS, 'FOUND', fields, Buffer.concat(messages))
 }
 
-/** `isFull`: a limit kept the pop from waiting. */
+/** `isFull` is whether a limit prevented the pop from being held. */
 export function emptyResponse(pop: PopRequest, head: PopHead, isFull = false): RemotingCommand {
   const code = isFull ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT
   return response(code, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop, head, []))
@@ -57,7 +57,7 @@ function fieldsOf(
   queues: readonly DeliveredQueue[]
 ): Record<string, string> {
   const times = { popTime: String(popTime), invisibleTime: String(pop.invisibleMs) }
-  // This request has another response header: each message carries its own offset.
+  // This request has a different response header: each message contains its own offset.
   if (pop.code === RequestCode.POP_LITE_MESSAGE) {
     const counts = queues.flatMap(({ offsets, retries }) => retries ?? offsets.map(() => 0))
     return { ...times, reviveQid: String(POP_ORDER_REVIVE_QUEUE), orderCountInfo: counts.join(';') }
@@ -73,7 +73,7 @@ function fieldsOf(
   }
 }
 
-/** Returns the delivery counts message by message, and for old clients the least of them. */
+/** Returns the delivery count of each message, and their minimum for old clients. */
 function orderCountsOf({ mark, queueId, offsets, retries }: DeliveredQueue): string[] {
   if (retries === undefined) return []
   const again = retries.flatMap((count, i) =>
@@ -83,7 +83,7 @@ function orderCountsOf({ mark, queueId, offsets, retries }: DeliveredQueue): str
 }
 
 export function logBusyResponse(): RemotingCommand {
-  return response(ResponseCode.SYSTEM_BUSY, 'the log takes nothing now, try again')
+  return response(ResponseCode.SYSTEM_BUSY, 'the log is busy, try again')
 }
 
 export function notificationResponse(hasMsg: boolean, pollingFull = false): RemotingCommand {
@@ -93,7 +93,7 @@ export function notificationResponse(hasMsg: boolean, pollingFull = false): Remo
   })
 }
 
-/** Returns the response to a change of the invisible time. `visibleMs` is the time of day. */
+/** Returns the response to a change of the invisible time. `visibleMs` is wall clock time. */
 export function changedResponse(
   { reviveQueueId }: PopHandle,
   popTime: number,
@@ -109,6 +109,6 @@ export function changedResponse(
 export function notInFlightResponse(): RemotingCommand {
   return response(
     ResponseCode.NO_MESSAGE,
-    'the message is no longer in flight: it was acknowledged, or its time was over'
+    'the message is no longer in flight: it was acknowledged, or its invisible time expired'
   )
 }

@@ -39,8 +39,8 @@ export function revivedMessage(
 }
 
 /**
- * Returns a message that used up its group's deliveries as it is stored among the dead letters,
- * like one that was sent back.
+ * Returns a message that has exhausted its group's retries as it is stored in the dead letter
+ * queue, like one that was sent back.
  */
 export function deadMessage(
   stored: Buffer,
@@ -61,7 +61,7 @@ export function deadMessage(
 function propertiesOf({ topic, properties }: StoredMessage): Map<string, string> {
   const kept = new Map(properties)
   kept.delete(MessageProperty.POP_CK)
-  // Any producer can set it, and a dead letter is sent again under that topic.
+  // Any producer can set this property, and a dead letter is resent to the topic that it names.
   if (!isGroupTopic(topic)) kept.delete(MessageProperty.RETRY_TOPIC)
   return kept
 }
@@ -87,8 +87,8 @@ function retried(
 }
 
 /**
- * Returns a message of a retry topic as a pop gives it out: under its original topic, with the
- * handle that acknowledges it.
+ * Returns a message of a retry topic as a pop delivers it: under its original topic, with its
+ * receipt handle.
  */
 export function underOwnTopic(
   stored: Buffer,
@@ -99,7 +99,7 @@ export function underOwnTopic(
   const properties = new Map(message.properties)
   const popCk = encodePopHandle({ ...handle, offset: message.queueOffset })
   let encoded = encodeProperties(properties.set(MessageProperty.POP_CK, popCk))
-  // Without room for the handle the message can be read, but not acknowledged.
+  // If the handle does not fit, the message can be read but not acknowledged.
   if (encoded.length > PROPERTIES_BYTES_MAX) encoded = encodeProperties(message.properties)
   const fields = {
     topicBytes: Buffer.from(topic),

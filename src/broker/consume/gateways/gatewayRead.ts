@@ -13,7 +13,7 @@ import type { GatewayPops } from './pops.ts'
 import { gatewayValues } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
-/** Size of an answer above which the rest is left for the next one, characters. */
+/** Response size in characters above which the remaining values are left for the next page. */
 const ANSWER_LENGTH = 2 * 1024 * 1024
 
 /** GATEWAY_READ: returns values that gateways have stored, and which gateways are dead. */

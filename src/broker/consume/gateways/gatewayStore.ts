@@ -49,25 +49,27 @@ import { untilLogApplied } from './untilLogApplied.ts'
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats'>
 
 /**
- * Namespace with the last stored request of each gateway: its number, and the positions of rejected
- * messages.
+ * Namespace with the last stored request of each gateway: its sequence number, and the indexes of
+ * rejected messages.
  */
 const SEQUENCES = new ValueMap(
   `${GATEWAY_SPACE}sequences`,
   numberLists<[sequence: number, ...refused: number[]]>()
 )
-/** Present values in one answer, above which further changes are left, characters. */
+/**
+ * Maximum characters of conflicting values in one response; further changes are left unprocessed.
+ */
 const CONFLICTS_LENGTH = 1024 * 1024
-/** Time for which a client may look for another gateway until its message is stored again, ms. */
+/** Deduplication window for a message that a client resends through another gateway, in ms. */
 const REPEATED_WITHIN_MS = 600_000
-/** Delayed messages with the same key, among which a repeated one is looked for. */
+/** Maximum number of delayed messages with the same key that are searched for a duplicate. */
 const TWINS_MAX = 16
-/** Topics that a gateway's message creates. */
+/** Settings of topics that a gateway's message auto-creates. */
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
 
 const FULL: SendRefusal = {
   code: ResponseCode.SYSTEM_BUSY,
-  remark: 'the topic has no room for more retained messages: remove some'
+  remark: 'the topic has exhausted its quota for retained messages: remove some'
 }
 
 const TOO_LARGE: SendRefusal = {
@@ -77,7 +79,7 @@ const TOO_LARGE: SendRefusal = {
 
 const KEYS = Buffer.from(MessageProperty.KEYS)
 
-const GIVEN_OUT_AGAIN = 'a message that the transaction acknowledges was given out again'
+const GIVEN_OUT_AGAIN = 'a message that the transaction acknowledges was redelivered'
 
 const MOVED: SendRefusal = {
   code: ResponseCode.NOT_LEADER_FOR_QUEUE,
@@ -89,7 +91,7 @@ const REFUSED_BEFORE: SendRefusal = {
   remark: 'the message was rejected'
 }
 
-/** Returns the rejection of one message, as gateways get it. */
+/** Returns the rejection of one message in the form that gateways receive. */
 function told(
   at: number,
   { code, remark, setting }: SendRefusal
@@ -99,20 +101,17 @@ function told(
 }
 
 /**
- * Creates the handler of GATEWAY_STORE. Messages and their changes become one entry, so that a
- * failover separates them no more than it doubles them.
+ * Creates the handler of GATEWAY_STORE. Messages and their state changes form one entry, so that a
+ * failover neither separates nor duplicates them.
  */
 export function gatewayStore(
   path: SendPath,
   pops: GatewayPops,
   rooms: Rooms
 ): Handler<ConsumeContext> {
-  /** Requests with messages, by gateway: a repeated one waits for the first. */
+  /** Serializes each gateway's requests with messages: a retry waits for the first attempt. */
   const sending = new KeyedMutex()
-  /**
-   * Two gateways may have the same message, so that the second one must see what the first one
-   * stored.
-   */
+  /** Two gateways may have the same message, so the second must see what the first stored. */
   const mutex = new KeyedMutex()
   return {
     code: GATEWAY_STORE,
@@ -149,7 +148,7 @@ function changesProblem(changes: readonly GatewayChange[]): string | null {
   return null
 }
 
-/** Applies changes without messages, each if its condition holds. */
+/** Applies changes without messages, each if its version precondition is met. */
 async function change(
   { store }: ConsumeContext,
   changes: readonly GatewayChange[]
@@ -169,11 +168,11 @@ async function change(
     const value = changed.has(place)
       ? changed.get(place)
       : gatewayValues(space).get(store.tables, key)
-    // Stored already: the answer to the first request was lost.
+    // Already stored: the response to the first attempt was lost.
     if (value === wanted.value) continue
     if (version === undefined || version === versionOf(value)) {
       const failed = (error: unknown): void => {
-        // Repeating the request would not help, and hold up all changes after it.
+        // Retrying the request would not help, and would block all later changes.
         if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
         answer.refused.push(told(at, TOO_LARGE))
       }
@@ -189,7 +188,7 @@ async function change(
   return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(answer))
 }
 
-/** Returns the last stored request of a gateway; its number is 0 if there is none. */
+/** Returns the last stored request of a gateway; its sequence number is 0 if there is none. */
 function storedRequest(
   tables: StoreTables,
   gateway: string
@@ -232,7 +231,7 @@ class GatewayRequest {
     const isStored = (): boolean => storedRequest(broker.store.tables, gateway).sequence >= sequence
     const stored = await this.#stored(isStored() ? [] : repeated, messages)
     const again = new Set(repeated)
-    /** Topics and ids of this request's messages, kept if some of them may be in it twice. */
+    /** Topics and ids of this request's messages, tracked if it may contain duplicates. */
     const ids = new Set<string>()
     const answer = GatewayStored.of()
     const inputs: MessageInput[] = []
@@ -278,14 +277,15 @@ class GatewayRequest {
       const outcome = storeOnce(broker, term, inputs, { commands, isSet: isStored })
       if (outcome === 'tooLarge' || outcome === 'illegal') {
         if (isTransaction) return rolledBack('the transaction is too large')
-        // Repeating the request would not help, and hold up all messages after it.
+        // Retrying the request would not help, and would block all later messages.
         answer.refused = messages.map((_, at) => told(at, ILLEGAL))
         return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(answer))
       }
       if (typeof outcome === 'string') return this.#path.answers.refused(outcome, Version.V5_0_0)
       if (!(await outcome)) return this.#path.answers.refused('busy', Version.V5_0_0)
     } else {
-      // The same message might be accepted now, or rejected, unlike then.
+      // The same message might be judged differently now, so the first attempt's result is
+      // returned.
       const { refused } = storedRequest(broker.store.tables, gateway)
       const reasons = new Map(answer.refused.map(refusal => [refusal.at, refusal]))
       answer.refused = refused.map(at => reasons.get(at) ?? told(at, REFUSED_BEFORE))
@@ -293,7 +293,7 @@ class GatewayRequest {
     return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(answer))
   }
 
-  /** Returns the positions of those `repeated` messages whose ids are in the log. */
+  /** Returns the indexes of those `repeated` messages whose ids are in the log. */
   async #stored(
     repeated: readonly number[],
     messages: readonly GatewayMessage[]
@@ -311,7 +311,8 @@ class GatewayRequest {
       const { topic } = message!
       const find = async (where: string, maxMessages: number): Promise<readonly Buffer[]> =>
         (await store.lookups.query({ ...query, topic: where, key, maxMessages })).messages
-      // A delayed message waits among those of all topics, whose senders choose their own keys.
+      // A delayed message is stored among those of all topics, whose producers choose their own
+      // keys.
       const isOwn = (found: Buffer): boolean =>
         decodeStoredMessage(found).properties.get(MessageProperty.REAL_TOPIC) === topic
       if (
@@ -323,7 +324,7 @@ class GatewayRequest {
     return stored
   }
 
-  /** Returns the topics by name, created if they are missing and may be, or why there is none. */
+  /** Returns each topic by name, auto-created if necessary and allowed, or its rejection. */
   async #topics(
     messages: readonly GatewayMessage[]
   ): Promise<ReadonlyMap<string, TopicSettings | SendRefusal>> {
@@ -342,7 +343,7 @@ class GatewayRequest {
     if ('remark' in topic) return topic
     const { intake } = this.#path
     const { properties, bornHost, body } = message
-    // Clients look at the permission themselves.
+    // Remoting clients check this permission themselves.
     if ((topic.perm & TopicPerm.write) === 0) return forbidden(topic.topicName)
     // MQTT bodies may be empty.
     if (!intake.scan(properties, 0, properties.length, body.length, true)) return ILLEGAL
@@ -353,7 +354,7 @@ class GatewayRequest {
       ? queueOfPriority(priority, topic.writeQueueNums)
       : this.#broker.topics.queueFor(topic, message.spread)
     if (queueId === null) return MOVED
-    // Spreading a constant into it would be a tenth of the leader's work for the message.
+    // Using spread syntax here would cost a tenth of the leader's work for the message.
     const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }
     return (
       intake.refusal(topic, queueId, this.#address) ??

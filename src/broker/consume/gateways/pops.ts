@@ -2,7 +2,7 @@ import type { BatchAck } from '../../../protocol/index.ts'
 import type { PopAck } from '../../../store/index.ts'
 import type { Gateways } from '../delivery/gateways.ts'
 
-/** What the requests of gateways need of POP. */
+/** The parts of POP that gateway requests need. */
 export interface GatewayPops {
   readonly gateways: Gateways
   /** Returns acknowledgements for a shared entry; null if a message is no longer in flight. */

@@ -1,6 +1,6 @@
 /**
- * Memory for the values of gateways, which every member has. Retained messages and sessions have a
- * room each, so that neither can keep out the other.
+ * Memory quotas for gateway values, which every member holds. Retained messages and sessions have
+ * separate quotas, so that neither can starve the other.
  */
 
 import { GATEWAY_SPACE, type GatewayChange, RETAINED_SPACES } from '../../../protocol/index.ts'
@@ -11,19 +11,19 @@ import type { ConsumeContext } from '../context.ts'
 type Needs = Pick<ConsumeContext, 'store' | 'limits'>
 
 const MB = 1024 * 1024
-/** Room for retained messages, characters. One RocketMQ topic gets half of it at most. */
+/** Quota for retained messages, in characters. One RocketMQ topic may use at most half of it. */
 const RETAINED_LENGTH_MAX = 512 * MB
-/** The room counts as full if a retained message of the default size limit does not fit. */
+/** The quota counts as exhausted if a retained message of the default maximum size does not fit. */
 const RETAINED_MESSAGE_LENGTH = 6 * MB
-/** Room for sessions, subscriptions and all other values, characters. */
+/** Quota for sessions, subscriptions and all other values, in characters. */
 const SESSIONS_LENGTH_MAX = 256 * MB
 
-/** Returns the values of a space. Their format is the gateways' business. */
+/** Returns the values of a namespace. Their format is opaque to the broker. */
 export function gatewayValues(space: string): ValueMap<string> {
   return new ValueMap(space, TEXT_VALUES)
 }
 
-/** Limits what gateways store, and shows the use in the metrics. */
+/** Limits what gateways store, and exports the usage as metrics. */
 export class Rooms {
   readonly #broker: Needs
   readonly #retained: FairLimit
@@ -53,25 +53,27 @@ export class Rooms {
   }
 }
 
-/** Returns whether gateways have to reject new sessions and subscriptions that last. */
+/** Returns whether gateways must reject new persistent sessions and subscriptions. */
 export function isFullOfSessions(tables: StoreTables): boolean {
   return tables.valueShares(GATEWAY_SPACE).total > SESSIONS_LENGTH_MAX
 }
 
-/** Returns the fields of `GatewayStored` by which gateways divide the room for sessions. */
+/** Returns the fields of `GatewayStored` that gateways use to divide the session quota. */
 export function roomForSessions(tables: StoreTables): { full: boolean; free: number } {
   const free = Math.max(0, SESSIONS_LENGTH_MAX - tables.valueShares(GATEWAY_SPACE).total)
   return { full: isFullOfSessions(tables), free }
 }
 
-/** Says who fills the room for sessions; null if it is not full. */
+/** Describes the top user of the session quota; returns null if it is not exhausted. */
 export function sessionsFiller(tables: StoreTables): string | null {
   if (!isFullOfSessions(tables)) return null
   const { owner, count } = tables.valueShares(GATEWAY_SPACE).largest()!
   return `${owner}: ${useOf(tables, `${GATEWAY_SPACE}${owner}`, count)}`
 }
 
-/** Says which topic has used up its share of the room for retained messages; null if none has. */
+/**
+ * Describes the topic that has exhausted its quota for retained messages; returns null if none has.
+ */
 export function retainedFiller(tables: StoreTables): string | null {
   const shares = tables.valueShares(RETAINED_SPACES)
   const { owner = '', count = 0 } = shares.largest() ?? {}

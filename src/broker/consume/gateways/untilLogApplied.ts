@@ -1,13 +1,12 @@
 import { pause } from '../../../platform/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
-/** Interval at which the end of the log is looked for, ms. Disks take as long for an entry. */
+/** Interval for polling the applied index, in ms. A disk takes about as long for an entry. */
 const LOOK_MS = 1
 
 /**
- * Resolves when the state has everything that this leader's log had at the call. The end of it may
- * come from a gateway that has died, and the caller is the one that continues its work. Rejects
- * with NotLeaderError.
+ * Resolves when all entries that this leader's log contained at the call are applied. The last ones
+ * may be from a dead gateway whose work the caller continues. Rejects with NotLeaderError.
  */
 export async function untilLogApplied({
   store,

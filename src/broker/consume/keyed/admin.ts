@@ -75,12 +75,15 @@ function refusal({ tables }: Store, topic: string, group: string): RemotingComma
   if (settings === undefined)
     return response(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`)
   if (!isOrderedByKey(settings.attributes))
-    return invalid(`topic ${topic} is not ordered by key: give it the attribute +order.by=KEY`)
+    return invalid(`topic ${topic} is not ordered by key: set the attribute +order.by=KEY`)
   if (tables.groups.has(group)) return null
   return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
 }
 
-/** Returns the position of the topic's first message from a store time on; infinite if none. */
+/**
+ * Returns the position of the topic's first message at or after a store time; infinite if there is
+ * none.
+ */
 async function positionAt(store: Store, topic: string, timestamp: number): Promise<number> {
   let position = Number.POSITIVE_INFINITY
   for (const queueId of store.queues.queueIds(topic)) {

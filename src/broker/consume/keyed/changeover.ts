@@ -1,4 +1,4 @@
-/** Remains of the ways in which a group read a topic before it went by key. */
+/** Handles state that is left over from before a group consumed a topic in key order. */
 
 import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -6,9 +6,12 @@ import type { ConsumeContext } from '../context.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
 
-/** Interval at which the end of a changeover is looked for, ms. */
+/** Interval for checking whether a changeover has finished, in ms. */
 export const CHANGEOVER_LOOK_MS = 100
-/** Time for which an unordered delivery holds up all keys, ms. A gateway may renew it for ever. */
+/**
+ * Maximum time for which an unordered delivery blocks all keys, in ms. A gateway may renew it
+ * indefinitely.
+ */
 const UNORDERED_MS_MAX = 300_000
 
 /** Returns a retry topic in which unordered pops have left messages; undefined if none has any. */
@@ -26,7 +29,7 @@ export function leftRetries(
   return left && tables.topics.get(left.topic)
 }
 
-/** Returns why a group cannot begin by key yet; null if it can, or has begun. */
+/** Returns why a group cannot start consuming by key yet; null if it can, or has started. */
 export function obstacleOf(broker: Needs, topic: string, group: string): string | null {
   const { tables, raft, dates } = broker.store
   if (tables.keyed.find(topic, group) !== undefined) return null

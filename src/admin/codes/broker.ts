@@ -1,0 +1,218 @@
+import type { LogCodes } from './logCode.ts'
+
+/** LMQ3xxx: the broker's services. */
+export const brokerCodes: LogCodes = {
+  LMQ3001: {
+    level: 'warn',
+    summary:
+      'Pinned messages could not be relocated to the end of the log, so their segments are retained.',
+    remedy:
+      'No action is needed unless it repeats; then fix the logged reason, such as a full disk.'
+  },
+  LMQ3002: {
+    level: 'warn',
+    summary:
+      'Pinned messages (delayed, transactional, compacted and others) occupy more than half of the log, so they are not relocated.',
+    remedy: 'Check the logged sizes to see which kind dominates. Reduce it, or add disk capacity.'
+  },
+  LMQ3003: {
+    level: 'warn',
+    summary: 'The broker could not evaluate its health conditions.',
+    remedy: 'No action is needed unless it repeats; then fix the logged reason.'
+  },
+  LMQ3004: {
+    level: 'error',
+    summary: 'A configuration change could not be saved to the configuration file.',
+    remedy: 'Make the file writable and repeat the change, or edit the file yourself.'
+  },
+  LMQ3005: {
+    level: 'warn',
+    summary:
+      'A setting that is only read at startup was changed, but the broker has no configuration file.',
+    remedy: 'Put the setting in a file and restart the broker with `-c FILE`.'
+  },
+  LMQ3006: {
+    level: 'warn',
+    summary: 'A setting that is only read at startup was changed.',
+    remedy: 'Restart the broker to apply it.'
+  },
+  LMQ3007: {
+    level: 'warn',
+    summary:
+      'A consumer did not respond to an admin query for its offsets and is missing from the result.',
+    remedy: 'Check that the client is alive, and repeat the command.'
+  },
+  LMQ3008: {
+    level: 'warn',
+    summary: 'An operator requested a forced recovery, declaring voters permanently lost.',
+    remedy:
+      'Never start the lost voters with their old stores. Check the group with `mqadmin raftStatus`.'
+  },
+  LMQ3009: {
+    level: 'warn',
+    summary:
+      'A request that was held during a leader change failed, and the client received an error.',
+    remedy: 'No action is needed unless it repeats; then fix the logged reason.'
+  },
+  LMQ3010: {
+    level: 'warn',
+    summary: 'The leader could not create the system topics, built-in groups or initial users.',
+    remedy:
+      'No action is needed unless it repeats; then check that the group has a quorum and free disk space.'
+  },
+  LMQ3011: {
+    level: 'warn',
+    summary: 'The broker could not unregister from a name server.',
+    remedy: 'No action is needed: the name server drops the broker when its registration expires.'
+  },
+  LMQ3012: {
+    level: 'warn',
+    summary: 'A name server routes clients to another broker with the same `brokerName`.',
+    remedy:
+      'Ignore it if both are members of one group. If the other broker replaced this one, start this one as its slave with an empty `storePathRootDir`. Otherwise set a different `brokerName`.'
+  },
+  LMQ3013: {
+    level: 'warn',
+    summary: 'Registration with a name server failed and is retried every second.',
+    remedy: 'Check that the name server runs and that `namesrvAddr` is correct.'
+  },
+  LMQ3014: {
+    level: 'error',
+    summary:
+      'Name servers reject this empty broker because another broker has the same `brokerName`.',
+    remedy:
+      'Set a different `brokerName`, or form one group with the settings in the log line. Then restart the broker.'
+  },
+  LMQ3015: {
+    level: 'warn',
+    summary:
+      "The order configuration in a name server's response could not be parsed and is ignored.",
+    remedy:
+      "Check the name server's version and its order configuration (`mqadmin updateOrderConf`)."
+  },
+  LMQ3016: {
+    level: 'warn',
+    summary: 'A topic that the name server lists as ordered could not be marked as such.',
+    remedy: 'No action is needed: the next registration retries it.'
+  },
+  LMQ3017: {
+    level: 'warn',
+    summary: 'A restored store began to accept writes without contact to any other member.',
+    remedy:
+      'If the other members still have their stores, start them now: within an hour the restored store yields to their group.'
+  },
+  LMQ3018: {
+    level: 'error',
+    summary: "A site failover failed because this slave's log is unusable.",
+    remedy: 'See the logged reason, and recover the store with `mqadmin raftRestore`.'
+  },
+  LMQ3019: {
+    level: 'warn',
+    summary:
+      'This site has become the primary. Messages that were not replicated to it are missing.',
+    remedy: 'When the old site returns, resend the messages from its quarantined store.'
+  },
+  LMQ3020: {
+    level: 'error',
+    summary: 'The site state (`sites.json`) could not be saved.',
+    remedy: 'Check the free space and permissions of `storePathRootDir`.'
+  },
+  LMQ3021: {
+    level: 'warn',
+    summary:
+      "A broker at a slave's address claims a failover, but cannot prove that it was a slave or has lost its store.",
+    remedy:
+      'Check which broker runs at the logged address, and that it does not serve clients under this name.'
+  },
+  LMQ3022: {
+    level: 'warn',
+    summary:
+      'Another site or the original group is the primary. This store is quarantined and the broker copies that log.',
+    remedy:
+      'Resend the messages that only the quarantined store has, then delete the logged directory.'
+  },
+  LMQ3023: {
+    level: 'error',
+    summary: 'A requested site failover failed.',
+    remedy: 'Fix the logged reason, and request the failover again if it is still needed.'
+  },
+  LMQ3024: {
+    level: 'warn',
+    summary:
+      'A site failover has started; this slave restarts as the leader after the logged wait.',
+    remedy: 'No action is needed if the failover was intended.'
+  },
+  LMQ3025: {
+    level: 'error',
+    summary:
+      'The file with offsets that a slave buffered while its master was down cannot be read.',
+    remedy: 'Expect redeliveries to the affected consumers. Check the disk.'
+  },
+  LMQ3026: {
+    level: 'warn',
+    summary: 'A slave could not save the offsets that it buffers while its master is down.',
+    remedy:
+      'Check the free space and permissions of `storePathRootDir`. A restart now would cause redeliveries.'
+  },
+  LMQ3027: {
+    level: 'warn',
+    summary: 'A slave could not send its buffered offsets to the master.',
+    remedy: 'No action is needed unless it repeats; then check the connection to the master.'
+  },
+  LMQ3028: {
+    level: 'warn',
+    summary: 'A member that shuts down permanently could not remove itself from its group.',
+    remedy: 'Remove it with `mqadmin raftRemoveMember`.'
+  },
+  LMQ3029: {
+    level: 'warn',
+    summary: 'A slave cannot reach its master.',
+    remedy:
+      "Restart the master. If it is permanently lost, set this slave's `brokerRole` to `ASYNC_MASTER` and restart it; unreplicated messages are lost."
+  },
+  LMQ3030: {
+    level: 'warn',
+    summary: "A slave's log diverged from its master's. Its store was quarantined.",
+    remedy: 'Recover any messages that you need from the logged directory, then delete it.'
+  },
+  LMQ3031: {
+    level: 'warn',
+    summary: 'A SYNC_MASTER has no slave that is connected and in sync.',
+    remedy: 'Start the slave, or repair its connection. Until then new messages have a single copy.'
+  },
+  LMQ3032: {
+    level: 'warn',
+    summary: 'A slave was promoted to master. Messages that were not replicated to it are missing.',
+    remedy: 'Start the old master only as a slave, with an empty directory.'
+  },
+  LMQ3033: {
+    level: 'warn',
+    summary: 'A number in the configuration is out of range; the nearest valid value is used.',
+    remedy: 'Correct the value in the configuration file.'
+  },
+  LMQ3034: {
+    level: 'warn',
+    summary: '`aclEnable` is ignored because `authenticationEnabled` is set.',
+    remedy: 'Remove one of the two settings.'
+  },
+  LMQ3035: {
+    level: 'warn',
+    summary: '`dLegerPeers` is ignored, so the broker runs without a Raft group.',
+    remedy: 'Set `enableDLegerCommitLog=true`, or remove `dLegerPeers`.'
+  },
+  LMQ3036: {
+    level: 'warn',
+    summary: '`storePathCommitLog` is ignored: the log is stored under `storePathRootDir`.',
+    remedy: 'Point `storePathRootDir` at the disk that should contain the log.'
+  },
+  LMQ3037: {
+    level: 'warn',
+    summary: 'The configuration contains an unknown key, which is ignored.',
+    remedy: 'Correct its spelling, or remove it.'
+  },
+  LMQ3038: {
+    level: 'warn',
+    summary: 'A setting requests a RocketMQ feature that LedgerMQ does not support.',
+    remedy: 'Read the explanation in the log line, and remove the setting.'
+  }
+}

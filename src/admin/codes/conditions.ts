@@ -1,0 +1,238 @@
+import type { LogCodes } from './logCode.ts'
+
+/** LMQ4xxx: conditions, which also appear in `mqadmin check` and as alerts. */
+export const conditionsCodes: LogCodes = {
+  LMQ4001: {
+    level: 'error',
+    summary: 'The disk is full (`diskFull`).',
+    remedy:
+      'Delete other files from the disk, enlarge it, or shorten `fileReservedTime`. A member counts as full above `diskSpaceWarningLevelRatio`.'
+  },
+  LMQ4002: {
+    level: 'warn',
+    summary: 'The disk is nearly full (`diskFillsUp`).',
+    remedy:
+      'Delete other files from the disk, enlarge it, or shorten `fileReservedTime` before it is full.'
+  },
+  LMQ4003: {
+    level: 'warn',
+    summary:
+      'Files of other programs fill the disk; no messages are deleted to make space for them (`otherFilesFillDisk`).',
+    remedy:
+      'Delete those files. If they must stay, delete the file `otherFiles` in `storePathRootDir`: the disk then counts as that much smaller.'
+  },
+  LMQ4004: {
+    level: 'warn',
+    summary:
+      "The disk is smaller than the others', and too small for the group's log (`diskTooSmall`).",
+    remedy:
+      'Enlarge the disk, replace the member, or shorten `fileReservedTime`. The member is paused when its disk is full.'
+  },
+  LMQ4005: {
+    level: 'warn',
+    summary:
+      'Messages were deleted before fileReservedTime, because the disks are too small (`retentionCutShort`).',
+    remedy:
+      'Enlarge the disks, or shorten `fileReservedTime`. With `cleanFileForciblyEnable=false`, sends are rejected instead.'
+  },
+  LMQ4006: {
+    level: 'warn',
+    summary:
+      'Uploads to tiered storage lag behind the log, which the disks must retain (`historyBehind`).',
+    remedy:
+      'See the details, and repair the object store, its credentials or the network before the disks fill up.'
+  },
+  LMQ4007: {
+    level: 'error',
+    summary:
+      'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected (`historyFillsDisk`).',
+    remedy:
+      'Repair the uploads now. Alternatively, start the consumer groups in the details, enlarge the disks, or change `historyWhenDiskFull`.'
+  },
+  LMQ4008: {
+    level: 'warn',
+    summary:
+      'Messages were deleted to free disk space before they were uploaded to tiered storage (`historyGap`).',
+    remedy:
+      'The gap is permanent. Provide disk capacity for longer outages, or set `historyWhenDiskFull=REFUSE_SENDS`.'
+  },
+  LMQ4009: {
+    level: 'warn',
+    summary: 'Objects in tiered storage cannot be read or deleted (`historyBucketFails`).',
+    remedy:
+      'See the object and the reason in the details, and repair the access. Consumers of old messages wait until then.'
+  },
+  LMQ4010: {
+    level: 'warn',
+    summary:
+      'The object store for tiered storage has not passed the probe, so this member uploads nothing (`historyStoreUnfit`).',
+    remedy:
+      'See the details. Correct the endpoint, the credentials or `historyEncryption`, and probe the object store.'
+  },
+  LMQ4011: {
+    level: 'error',
+    summary: 'Objects in tiered storage are missing or damaged (`historyObjectsLost`).',
+    remedy:
+      'Find what deletes them, such as a lifecycle rule. Objects with a local copy are uploaded again. Restore the others, which the leader logs, from bucket versions or a replica.'
+  },
+  LMQ4012: {
+    level: 'warn',
+    summary: 'This member has not indexed all of tiered storage yet (`historyIndexing`).',
+    remedy: 'No action is needed while the remaining size shrinks.'
+  },
+  LMQ4013: {
+    level: 'warn',
+    summary: 'Unconsumed messages were deleted to free disk space (`deletedUnconsumed`).',
+    remedy:
+      'Start the consumer groups in the details. Resend the messages, or recover them from a backup.'
+  },
+  LMQ4014: {
+    level: 'warn',
+    summary: 'Unconsumed messages have expired (`expiredUnconsumed`).',
+    remedy:
+      'Start the consumer groups in the details, or raise `fileReservedTime`. Delete an abandoned group with `mqadmin deleteSubGroup -r true`.'
+  },
+  LMQ4015: {
+    level: 'warn',
+    summary:
+      'Delayed or retried messages could not be delivered and were dropped (`messagesDropped`).',
+    remedy: 'Search the broker log for `dropped` to find the cause, and resend the messages.'
+  },
+  LMQ4016: {
+    level: 'warn',
+    summary:
+      'Transactions were abandoned because no producer committed or rolled them back (`transactionsGivenUp`).',
+    remedy:
+      'Repair the transaction check of the producer group in the details. The messages are in `TRANS_CHECK_MAX_TIME_TOPIC`.'
+  },
+  LMQ4017: {
+    level: 'error',
+    summary: 'The quota for MQTT sessions is exhausted (`sessionsFull`).',
+    remedy:
+      'New persistent sessions and subscriptions are rejected. The details name the largest session. Let unused sessions expire with `sessionExpiryMaxSeconds`.'
+  },
+  LMQ4018: {
+    level: 'warn',
+    summary: 'A topic has exhausted its quota for retained messages (`retainedFull`).',
+    remedy: 'Publish empty retained messages to remove some from the topic in the details.'
+  },
+  LMQ4019: {
+    level: 'warn',
+    summary: 'A compacted topic has nearly exhausted its quota (`compactedFull`).',
+    remedy:
+      "Delete keys from the topic in the details, or raise `maxCompactedBytes`, up to two fifths of the store's disk capacity."
+  },
+  LMQ4020: {
+    level: 'warn',
+    summary: 'Files are damaged (`damagedFiles`).',
+    remedy:
+      'No action is needed if it clears within minutes: the files are rebuilt. Replace the disk if it recurs.'
+  },
+  LMQ4021: {
+    level: 'error',
+    summary: 'No name server lists the leader, so clients do not find it (`leaderUnlisted`).',
+    remedy: 'Start the name servers, or correct `namesrvAddr`.'
+  },
+  LMQ4022: {
+    level: 'warn',
+    summary: 'A name server does not list this broker (`nameServerFails`).',
+    remedy: 'See the details. Start the name server, or correct `namesrvAddr`.'
+  },
+  LMQ4023: {
+    level: 'error',
+    summary:
+      'Another broker has the same brokerName, so clients do not find this one (`nameHeldByOther`).',
+    remedy:
+      'Set a different `brokerName`, or join both brokers into one group as the log describes. Then restart the broker.'
+  },
+  LMQ4024: {
+    level: 'error',
+    summary: 'Another log has the same name, and both may accept writes (`twoLogs`).',
+    remedy:
+      'Act immediately: messages are being split between them. Choose the log to keep (`mqadmin raftStatus -b`), stop the brokers of the other, keep their stores, and restart them with empty ones.'
+  },
+  LMQ4025: {
+    level: 'error',
+    summary:
+      'Writes are rejected, because the group of this restored store may still have its log (`restoreUnconfirmed`).',
+    remedy:
+      'Start the other members. The condition clears when they have joined or reported their log.'
+  },
+  LMQ4026: {
+    level: 'warn',
+    summary:
+      'This broker started empty and took over the name of one whose messages it lacks (`nameTakenOver`).',
+    remedy:
+      'If a volume is not mounted or `storePathRootDir` is wrong, stop the broker and correct it. If it was intended, a restart clears the condition.'
+  },
+  LMQ4027: {
+    level: 'warn',
+    summary: 'Another member rejects the connection, or is rejected (`memberRefused`).',
+    remedy:
+      'See the member and the reason in the details. Correct the certificate, `raftSecret`, or the setting that differs.'
+  },
+  LMQ4028: {
+    level: 'warn',
+    summary: 'The clock differs from those of most members (`clockOff`).',
+    remedy: 'Repair NTP on this member. Message timestamps follow the clocks of the majority.'
+  },
+  LMQ4029: {
+    level: 'warn',
+    summary:
+      'The clocks were set back, so store times are ahead of the wall clock (`clocksSetBack`).',
+    remedy:
+      'Find out why the clocks were ahead. Recurring jobs and timer messages may have fired early, and searches by time are inaccurate until store times have caught up.'
+  },
+  LMQ4030: {
+    level: 'error',
+    summary: 'The certificate for other members has expired (`certificateExpired`).',
+    remedy: 'Renew the certificate. No restart is needed.'
+  },
+  LMQ4031: {
+    level: 'warn',
+    summary: 'The certificate for other members expires soon (`certificateExpires`).',
+    remedy:
+      'Renew the certificate in the details within `certificateWarningDays`. No restart is needed.'
+  },
+  LMQ4032: {
+    level: 'error',
+    summary: 'The certificate for clients has expired (`clientCertificateExpired`).',
+    remedy:
+      'Replace the file in the details; no restart is needed. Renew the certificates of name servers, proxies and gateways too.'
+  },
+  LMQ4033: {
+    level: 'warn',
+    summary: 'The certificate for clients expires soon (`clientCertificateExpires`).',
+    remedy: 'Replace the file in the details within `certificateWarningDays`. No restart is needed.'
+  },
+  LMQ4034: {
+    level: 'warn',
+    summary: 'A certificate cannot be read (`certificateUnreadable`).',
+    remedy:
+      "Restore the file and make it readable for the broker's user. The broker uses the last certificate that it read, but would fail to restart."
+  },
+  LMQ4035: {
+    level: 'warn',
+    summary: 'The last backup is too old (`backupOld`).',
+    remedy:
+      'Run `mqadmin backup` manually, and find out why the scheduled backup fails. Set `backupMaxAgeHours=0` if backups have ended permanently.'
+  },
+  LMQ4036: {
+    level: 'warn',
+    summary:
+      'Consumers have read messages that the log no longer has, and were moved to the first new one (`consumersMoved`).',
+    remedy:
+      "Nothing is skipped, but the groups have processed messages that a failover, restore, recovery or topic deletion dropped. Reconcile them with the producers' data if that matters."
+  },
+  LMQ4037: {
+    level: 'error',
+    summary: 'Writes are rejected, because another site may have taken over (`siteLeaseOver`).',
+    remedy:
+      'Repair the link to the witness or the slaves. If you are sure that no other site has taken over, clear `siteWitness`.'
+  },
+  LMQ4038: {
+    level: 'warn',
+    summary: 'A store was quarantined after a failover to another site (`siteSetAside`).',
+    remedy: 'Resend its messages, then delete the directory in the details.'
+  }
+}
