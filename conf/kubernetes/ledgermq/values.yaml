@@ -229,7 +229,7 @@ monitoring:
   # scrapeTimeout, relabelings and metricRelabelings.
   serviceMonitor: { enabled: false, labels: {} }
   podMonitor: { enabled: false, labels: {} }
-  # The alerts of docs/operating/production.md; `without` names some to leave out. They cover all releases.
+  # The alerts of docs/operating/monitoring.md; `without` names some to leave out. They cover all releases.
   prometheusRule: { enabled: false, labels: {}, alertLabels: {}, without: [] }
   # A ConfigMap for Grafana's sidecar.
   grafanaDashboard: { enabled: false, labels: { grafana_dashboard: '1' }, annotations: {} }

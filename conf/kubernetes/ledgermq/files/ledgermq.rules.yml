@@ -1,17 +1,17 @@
 # Alert rules for brokers with metricsExporterType=PROM. Load them with `rule_files` in prometheus.yml.
 # Tested by ledgermq.test.yml: promtool test rules ledgermq.test.yml
-# "Alerts" in docs/operating/production.md has the remedies; `npm run alerts` fires each on a real cluster.
+# "Alerts" in docs/operating/monitoring.md has the remedies; `npm run alerts` fires each on a real cluster.
 groups:
   - name: ledgermq
     rules:
-      # Whatever a broker itself warns of; "Conditions" in docs/operating/production.md lists them.
+      # Whatever a broker itself warns of; "Conditions" in docs/operating/monitoring.md lists them.
       - alert: LedgerMQCondition
         expr: ledgermq_condition == 1
         for: 30s
         labels: { severity: '{{ $labels.severity }}' }
         annotations:
           summary: '{{ $labels.instance }}: {{ $labels.says }}'
-          action: 'mqadmin check has the details, docs/operating/production.md the remedy.'
+          action: 'mqadmin check has the details, docs/operating/monitoring.md the remedy.'
 
       # Dead brokers report nothing, so the group is known from the day before. After that day, or
       # if Prometheus has never seen it, the name of the job has to do.
