@@ -3,7 +3,7 @@ import { type Client, type ConnectOptions, connect, type Logger } from 'ledgermq
 
 declare module 'fastify' {
   interface FastifyInstance {
-    /** Connection to the cluster, until the application closes. */
+    /** The connection to the cluster. It stays open until the application closes. */
     mq: Client
   }
 }
@@ -15,11 +15,13 @@ declare module 'fastify' {
 export async function ledgermq(app: FastifyInstance, options: ConnectOptions): Promise<void> {
   const mq = await connect({ logger: loggerOf(app), ...options })
   app.decorate('mq', mq)
-  // Requests have ended by then.
+  // All requests have finished when this hook runs.
   app.addHook('onClose', () => mq.close())
 }
 
-/** As `fastify-plugin` marks a plugin whose decorators belong to the whole application. */
+/**
+ * Marks the plugin as `fastify-plugin` does, so that its decorators apply to the whole application.
+ */
 Object.assign(ledgermq, {
   [Symbol.for('skip-override')]: true,
   [Symbol.for('fastify.display-name')]: 'ledgermq',

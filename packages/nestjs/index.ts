@@ -36,20 +36,23 @@ type Listeners = { [Name in keyof ClientEvents]: EventListener<Name> }
 
 /** Second argument of a handler: `@Ctx() context: LedgerMQContext`. */
 export class LedgerMQContext extends BaseRpcContext<[Delivery]> {
-  /** The message, the number of its delivery, and the signal that its result no longer counts. */
+  /**
+   * Returns the message, its delivery attempt, and a signal that fires when the handler's result is
+   * no longer accepted.
+   */
   getDelivery(): Delivery {
     return this.args[0]
   }
 }
 
 /**
- * Thrown by a handler to say what becomes of the message:
- * `throw new DeliveryException(new DeadLetter('no such customer'))`. Nest hides the class of every
- * other exception from transports, so those mean the usual retries.
+ * Thrown by a handler to delay or dead-letter the message: `throw new DeliveryException(new
+ * DeadLetter('no such customer'))`. Nest hides the class of every other exception from transports,
+ * so those trigger the usual retries.
  */
 export class DeliveryException extends RpcException {
   constructor(failure: RetryLater | DeadLetter) {
-    // Nest's filters pass plain objects on as they are, but no errors.
+    // Nest's filters pass plain objects through unchanged, but not errors.
     super({ status: 'error', message: failure.message, failure } satisfies Thrown)
   }
 }
@@ -62,9 +65,9 @@ interface Thrown {
 }
 
 /**
- * Receives messages: `app.connectMicroservice({ strategy: new LedgerMQServer({ group: 'shop' }) })`.
- * The pattern of a handler is the topic. `@EventPattern` handlers get each message until they
- * succeed; what `@MessagePattern` handlers return is the answer to a request.
+ * Receives messages: `app.connectMicroservice({ strategy: new LedgerMQServer({ group: 'shop' })
+ * })`. A handler's pattern is the topic. A message is redelivered to an `@EventPattern` handler
+ * until it succeeds; the return value of a `@MessagePattern` handler is the reply to a request.
  */
 export class LedgerMQServer extends Server<Listeners> implements CustomTransportStrategy {
   readonly #options: LedgerMQServerOptions
@@ -115,7 +118,7 @@ export class LedgerMQServer extends Server<Listeners> implements CustomTransport
     else listen(this.#client)
   }
 
-  /** Returns the client, for all that Nest has no word for. */
+  /** Returns the underlying client, for features that Nest does not cover. */
   unwrap<T>(): T {
     if (this.#client === null) throw new Error('not started: call unwrap() after listen()')
     return this.#client as T
@@ -134,8 +137,9 @@ export class LedgerMQServer extends Server<Listeners> implements CustomTransport
 }
 
 /**
- * Sends messages: `ClientsModule.register([{ name: 'SHOP', customClass: LedgerMQClient, options }])`.
- * `emit('Orders', order)` sends to a topic; `send('PriceAsked', question)` waits for the answer.
+ * Sends messages: `ClientsModule.register([{ name: 'SHOP', customClass: LedgerMQClient, options
+ * }])`. `emit('Orders', order)` sends to a topic; `send('PriceRequests', request)` waits for the
+ * reply.
  */
 export class LedgerMQClient extends ClientProxy {
   readonly #options: LedgerMQClientOptions
@@ -147,7 +151,7 @@ export class LedgerMQClient extends ClientProxy {
     this.#options = options
   }
 
-  /** Connects; the first message does so too. */
+  /** Connects. The first message also connects implicitly. */
   connect(): Promise<Client> {
     this.#client ??= connect(this.#options).then(
       client => {
@@ -170,7 +174,9 @@ export class LedgerMQClient extends ClientProxy {
     await (await client?.catch(() => null))?.close()
   }
 
-  /** Returns the client, for transactions and all else that Nest has no word for. */
+  /**
+   * Returns the underlying client, for transactions and other features that Nest does not cover.
+   */
   unwrap<T>(): T {
     if (this.#connected === null) throw new Error('not connected: await connect() first')
     return this.#connected as T

@@ -29,6 +29,7 @@ import { report } from './cluster/reportCommand.ts'
 import * as roundTrips from './cluster/roundTripCommands.ts'
 import { siteLeadBack, siteTakeOver } from './cluster/siteCommands.ts'
 import * as statistics from './cluster/statisticsCommands.ts'
+import { explainCode } from './codes/explainCommand.ts'
 import { setConsumeMode } from './groups/consumeModeCommand.ts'
 import { consumerStatus } from './groups/consumerStatusCommand.ts'
 import * as groups from './groups/groupCommands.ts'
@@ -50,7 +51,7 @@ import * as staticTopics from './topics/staticTopicCommands.ts'
 import * as topics from './topics/topicCommands.ts'
 import * as topicQueries from './topics/topicQueries.ts'
 
-/** Commands in the order of RocketMQ's overview, followed by those of our own. */
+/** Commands in the order of RocketMQ's overview, followed by LedgerMQ's own. */
 export const COMMANDS: readonly Command[] = [
   topics.updateTopic,
   topics.deleteTopic,
@@ -160,6 +161,7 @@ export const COMMANDS: readonly Command[] = [
   spreadTopics,
   check,
   report,
+  explainCode,
   bench,
   contextCommand
 ]
@@ -244,7 +246,7 @@ function unknown(name: string, io: CommandIo): number {
 
 /** Formats an error in one line, with the server and its response code if there is one. */
 function sentence(error: unknown): string {
-  const problem = fileProblem(error, () => ': choose another place, or run this as its owner')
+  const problem = fileProblem(error, () => ': choose another location, or run this as its owner')
   if (problem !== null) return problem
   const text = reasonOf(error).trim().split('\n')[0]!
   if (!(error instanceof ClientError)) return text

@@ -11,7 +11,7 @@ import {
 import { readSecret } from '../cli/input.ts'
 import { changeEach } from './groupChange.ts'
 
-/** Commands for users and policies of 5.3. */
+/** Commands for the users and policies of RocketMQ 5.3. */
 
 const USER_LINE = '%-16s  %-22s  %-22s  %-22s%n'
 const ACL_LINE = '%-16s  %-10s  %-22s  %-20s  %-24s  %-10s%n'
@@ -20,7 +20,7 @@ const USERNAME = required('u', 'username', 'name of the user')
 const PASSWORD_FILE = value('f', 'passwordFile', 'file whose first line is the password')
 const SUBJECT = required('s', 'subject', 'user to whom the policies apply, such as User:name')
 
-/** Creates a command that changes something at all members and reports each of them. */
+/** Creates a command that applies a change on all members and reports each of them. */
 function changing(
   command: Pick<Command, 'name' | 'description' | 'options'>,
   done: string,
@@ -34,7 +34,7 @@ function changing(
       const { args, io } = context
       const hasPassword = command.options.includes(PASSWORD_FILE)
       if (hasPassword && args.get('p') !== null && args.get('f') !== null)
-        throw new UsageError('give -p or -f, not both')
+        throw new UsageError('specify -p or -f, not both')
       const password = hasPassword ? await readSecret(io, args.get('p'), args.get('f')) : null
       const reached = await changeEach(context, address => change(context, address, password))
       for (const address of reached) context.print(`${done} to %s success.%n`, address)
@@ -55,7 +55,7 @@ export const createUser = changing(
   },
   'create user',
   ({ args, admin }, address, password) => {
-    if (password === null) throw new UsageError('give -p or -f')
+    if (password === null) throw new UsageError('specify -p or -f')
     const userType = args.get('t') ?? undefined
     return admin.auth.createUser(address, { username: args.need('u'), password, userType })
   }
@@ -78,7 +78,7 @@ export const updateUser = changing(
     const password = given ?? undefined
     const [userType, userStatus] = ['t', 's'].map(name => args.get(name) ?? undefined)
     if ((password ?? userType ?? userStatus) === undefined)
-      throw new UsageError('give -p, -f, -t or -s')
+      throw new UsageError('specify -p, -f, -t or -s')
     const username = args.need('u')
     return admin.auth.updateUser(address, { username, password, userType, userStatus })
   }

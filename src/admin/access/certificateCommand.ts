@@ -7,11 +7,11 @@ const ID = /^\w{1,32}$/
 export const raftCertificates: Command = {
   name: 'raftCertificates',
   description:
-    'Make or renew the certificates by which members of a Raft group know each other (docs/operating/security.md)',
+    'Create or renew the certificates with which members of a Raft group authenticate each other (docs/operating/security.md)',
   options: [
-    required('d', 'directory', 'for the files; keep its ca.key secret and off the brokers'),
+    required('d', 'directory', 'output directory; keep its ca.key secret and off the brokers'),
     required('i', 'nodeIds', 'dLegerSelfId of the members, separated by commas'),
-    flag('a', 'newAuthority', 'make a new authority; the one before stays trusted')
+    flag('a', 'newAuthority', 'create a new certificate authority; the previous one stays trusted')
   ],
   async run(context) {
     const { args, platform } = context
@@ -35,6 +35,6 @@ export const raftCertificates: Command = {
       '%s%n',
       `Then copy <id>.key and <id>.pem from ${directory} to each member. It reads them for its next connection.`
     )
-    context.print('%s%n', `Keep ${directory}/ca.key off the members: whoever has it can join.`)
+    context.print('%s%n', `Keep ${directory}/ca.key off the members: anyone who has it can join.`)
   }
 }

@@ -2,8 +2,9 @@ import { anyAddress } from '../../client/index.ts'
 import { type CommandContext, CommandError } from '../cli/command.ts'
 
 /**
- * Applies a change at one broker of each group, because it reaches all members. Asking the others
- * again would fail after a user changed its own secret key. Returns the addresses that were asked.
+ * Applies a change on one broker of each group, from where it replicates to all members. Repeating
+ * it on the others would fail after a user changed their own secret key. Returns the affected
+ * addresses.
  */
 export async function changeEach(
   { args, admin }: CommandContext,

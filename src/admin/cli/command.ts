@@ -7,7 +7,7 @@ import type { CommandIo, ToolCredentials } from './io.ts'
 
 const LOCAL_NAME_SERVER = '127.0.0.1:9876'
 const PROGRESS_MS = 1_000
-/** On a terminal, where one line is rewritten. */
+/** Progress interval on a terminal, where a single line is redrawn. */
 const BAR_MS = 100
 const BAR_COLUMNS = 30
 
@@ -28,19 +28,19 @@ export interface Command {
   readonly alias?: string
   readonly description: string
   readonly options: readonly OptionSpec[]
-  /** Name of a word that may follow without an option; its value has the short name ''. */
+  /** Name of an optional positional argument. Its value is stored under the short name ''. */
   readonly argument?: string
   /**
    * Two options, by short name, of which exactly one is required. The usage shows them as
    * alternatives.
    */
   readonly oneOf?: readonly [string, string]
-  /** Exit status if the command fails or was called wrongly. Default 1. */
+  /** Exit status if the command fails or its arguments are invalid. Default 1. */
   readonly failureStatus?: number
   run(context: CommandContext): Promise<void>
 }
 
-/** A command was called wrongly. Prints the usage; exit status 1. */
+/** A command was called with invalid arguments. Prints the usage; exit status 1. */
 export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
@@ -109,14 +109,14 @@ export class Arguments {
   }
 }
 
-/** Servers and account for a command that is given none. */
+/** Default name servers and credentials of a command. */
 export interface ToolAccess {
-  /** null: those of the environment. */
+  /** If null, the name servers come from the environment. */
   readonly nameServers: string | null
   readonly credentials: ToolCredentials
 }
 
-/** Connections of a running command, for functions that only ask. */
+/** The admin client of a running command, for functions that only send requests. */
 export type WithAdmin = Pick<CommandContext, 'admin'>
 
 /** Arguments, output and connections of a running command. */
@@ -127,9 +127,9 @@ export class CommandContext {
   status = 0
   readonly #access: ToolAccess
   #admin: Admin | null = null
-  /** Table head to print before the next text. */
+  /** Table header to print before the next text. */
   #head = ''
-  /** null for people. */
+  /** Null for human-readable output. */
   readonly #json: JsonOutput | null
   #progressMs: number
   #hasBar = false
@@ -159,8 +159,8 @@ export class CommandContext {
   }
 
   /**
-   * Name servers from `-n`, else from a named cluster or NAMESRV_ADDR. A command that names its
-   * broker can do without: in a disaster there may be none.
+   * Name servers from `-n`, else from a named cluster or NAMESRV_ADDR. A command that specifies its
+   * broker does not need any, because none may be left after a disaster.
    */
   get nameServers(): readonly string[] {
     const given =
@@ -174,29 +174,27 @@ export class CommandContext {
     return parseNameServers(given)
   }
 
-  /** Prints a text made by `format`. */
+  /** Prints text formatted by `format`. */
   print(pattern: string, ...values: readonly Cell[]): void {
     if (this.#json === null) this.write(format(pattern, ...values))
     else this.#json.print(pattern, values)
   }
 
-  /** Prints a text made by `format` to people; programs have no use for it. */
+  /** Prints text formatted by `format`, in human-readable output only. */
   remark(pattern: string, ...values: readonly Cell[]): void {
     if (this.#json === null) this.write(format(pattern, ...values))
   }
 
   /**
-   * Prints the head of a table together with its first row, or at the end, so that a failing
-   * command shows only its error.
+   * Prints a table header together with the first row, or at the end, so that a failing command
+   * shows only its error.
    */
   head(pattern: string, ...values: readonly Cell[]): void {
     if (this.#json !== null) this.#json.print(pattern, values)
     else this.#head += format(pattern, ...values)
   }
 
-  /**
-   * Shows on stderr how far a long command is: as a bar on a terminal, else as a line a second.
-   */
+  /** Reports progress on stderr: as a bar on a terminal, otherwise as one line per second. */
   progress(what: string, done: number, all = 100): void {
     const percent = all <= 0 ? 100 : Math.floor((done * 100) / all)
     const nowMs = this.platform.clock.monotonicMs()
@@ -227,18 +225,18 @@ export class CommandContext {
     if (head + text !== '') this.io.stdout(head + text)
   }
 
-  /** Prints a value to programs, and `text` to people. */
+  /** Prints `value` in JSON mode, and `text` otherwise. */
   show(value: unknown, text: () => string): void {
     if (this.#json === null) this.write(text())
     else this.#json.value(value)
   }
 
-  /** Declares that the output may never end, before the first of it. */
+  /** Declares that the output is an unbounded stream. Call it before printing anything. */
   isEndless(): void {
     if (this.#json !== null) this.#json.isEndless = true
   }
 
-  /** Completes the output. After a failure, nothing is printed that is not a result. */
+  /** Completes the output. After a failure, only results are printed. */
   end(hasFailed = false): void {
     this.#endProgress()
     if (this.#json !== null) this.#json.end(hasFailed)
@@ -260,7 +258,8 @@ export class CommandContext {
   }
 
   /**
-   * Returns a started producer, which the caller closes. `nameServers`: default, as for `admin`.
+   * Returns a started producer, which the caller closes. `nameServers` defaults to those of
+   * `admin`.
    */
   async producer(
     group: string,
@@ -303,11 +302,14 @@ export class CommandContext {
   }
 }
 
-/** 5.3 also finds the brokers of light queues this way, which have no route of their own. */
+/**
+ * RocketMQ 5.3 also uses this option to find the brokers of light message queues (LMQ), which have
+ * no route of their own.
+ */
 export const ROUTE = value(
   'c',
   'cluster',
-  'a cluster, or a light queue’s topic: ask the brokers of its route'
+  'a cluster, or the parent topic of a light message queue: query the brokers of its route'
 )
 
 export const BROKER_OR_CLUSTER: readonly OptionSpec[] = [

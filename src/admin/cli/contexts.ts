@@ -5,12 +5,12 @@ import { type Command, CommandError, flag, value } from './command.ts'
 import { readSecret } from './input.ts'
 import type { CommandIo, ToolCredentials } from './io.ts'
 
-/** The file has secret keys. */
+/** The file contains secret keys. */
 const MODE = 0o600
 const NAME = /^[\w.-]{1,64}$/
 
 interface Cluster extends ToolCredentials {
-  /** As after `-n`. */
+  /** Same format as `-n`. */
   readonly nameServers: string
 }
 
@@ -50,7 +50,7 @@ export async function currentCluster(io: CommandIo, named: string | null): Promi
 
 export const context: Command = {
   name: 'context',
-  description: 'List named clusters, select one for the next commands, or make one with -n',
+  description: 'List named clusters, select one for the next commands, or create one with -n',
   argument: 'name',
   options: [
     value('a', 'accessKey', 'with -n: account for this cluster'),
@@ -79,14 +79,14 @@ export const context: Command = {
       const accessKey = args.get('a')
       const secretKey = await readSecret(io, args.get('s'))
       if ((accessKey === null) !== (secretKey === null))
-        throw new CommandError('give both -a and -s, or none of them')
+        throw new CommandError('specify both -a and -s, or neither')
       clusters[name] = {
         nameServers,
         ...(accessKey === null || secretKey === null ? {} : { accessKey, secretKey })
       }
     }
     if (clusters[name] === undefined)
-      throw new CommandError(`there is no context ${name}: make it with -n host:port`)
+      throw new CommandError(`there is no context ${name}: create it with -n host:port`)
     if (args.has('d')) delete clusters[name]
     contexts.selected = args.has('d') ? '' : name
     const path = pathOf(io)
@@ -97,7 +97,7 @@ export const context: Command = {
       context.print('%s%n', `Commands without -n now use ${name}, ${clusters[name]!.nameServers}.`)
     if (!args.has('d') && (io.env['NAMESRV_ADDR'] ?? '') !== '')
       context.warn(
-        'NAMESRV_ADDR is set and comes first: unset it, or add --context to each command'
+        'NAMESRV_ADDR is set and takes precedence: unset it, or add --context to each command'
       )
   }
 }

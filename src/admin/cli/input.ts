@@ -31,7 +31,7 @@ export async function readWhole(io: CommandIo, path: string): Promise<Buffer> {
   return Buffer.concat(chunks)
 }
 
-/** Returns the lines without their ends, and without empty ones. */
+/** Yields the non-empty lines, without line terminators. */
 export async function* readLines(io: CommandIo, path: string): AsyncGenerator<string> {
   let rest = Buffer.alloc(0)
   for await (const chunk of chunksOf(io, path)) {
@@ -48,8 +48,8 @@ export async function* readLines(io: CommandIo, path: string): AsyncGenerator<st
 }
 
 /**
- * Returns a secret: the first line of the file at `path`, else `given`; null if there is neither.
- * `-` stands for standard input in both, because other users can read a command line.
+ * Returns a secret: the first line of the file at `path`, else `argument`, or null if there is
+ * neither. For both, `-` means standard input, because other users can read a command line.
  */
 export async function readSecret(
   io: CommandIo,

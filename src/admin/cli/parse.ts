@@ -11,7 +11,7 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
     .exitOverride()
     .configureOutput({ writeOut() {}, writeErr() {} })
   for (const { short, long, takesValue } of options) {
-    // The parser knows short names of one letter only; RocketMQ has some of two.
+    // The parser only supports one-letter short names, but RocketMQ has some with two letters.
     const dashes = short.length > 1 ? '--' : '-'
     const names = short === '' ? `--${long}` : `${dashes}${short}, --${long}`
     const argument = takesValue === 'optional' ? ' [arg]' : takesValue ? ' <arg>' : ''
@@ -42,12 +42,15 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
   const group = command.oneOf
   if (group !== undefined) {
     const given = group.filter(short => values.has(short)).length
-    if (given !== 1) throw new UsageError(`give one of -${group[0]} and -${group[1]}`)
+    if (given !== 1) throw new UsageError(`specify one of -${group[0]} and -${group[1]}`)
   }
   return new Arguments(values)
 }
 
-/** Rejects an option as the value of the one before, as `commons-cli` does: `-t $EMPTY -n a:1`. */
+/**
+ * Rejects an option used as the value of the previous one, as `commons-cli` does: `-t $EMPTY -n
+ * a:1`.
+ */
 function refuseMissingValues(words: readonly string[], options: Parser['options']): void {
   for (let at = 0; at < words.length; at++) {
     const option = options.find(({ long }) => long === words[at])

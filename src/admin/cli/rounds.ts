@@ -2,17 +2,20 @@ import { ClientError } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { type CommandContext, CommandError } from './command.ts'
 
-/** Some brokers did not answer; the others' data was shown. `silent` has the reason for each. */
+/**
+ * Some brokers did not respond; the data of the others was shown. `failures` contains the reason
+ * for each.
+ */
 export class PartlyShownError extends CommandError {
   constructor(silent: readonly string[]) {
-    super(`no answer from ${silent.join(', ')}`)
+    super(`no response from ${silent.join(', ')}`)
   }
 }
 
 /**
- * Runs `round` once, or repeatedly if `seconds` is above 0. A failed round is reported and the next
- * one may succeed, so that a failover can be watched. If the first round shows nothing, the command
- * was called wrongly and ends.
+ * Runs `round` once, or repeatedly if `seconds` is above 0. A failed round is reported and the loop
+ * continues, so that a failover can be watched. If the first round shows nothing, the arguments are
+ * assumed to be wrong and the command ends.
  */
 export async function inRounds(
   context: CommandContext,

@@ -10,9 +10,9 @@ const GLOBAL_OPTIONS: readonly OptionSpec[] = [
   value('n', 'namesrvAddr', "Name server address list, eg: '192.168.0.1:9876;192.168.0.2:9876'")
 ]
 
-/** Options of every command that only the overview shows, because RocketMQ has none of them. */
+/** Global options that only the overview shows, because RocketMQ does not have them. */
 const OWN_OPTIONS: readonly OptionSpec[] = [
-  value('', 'format', 'json: print values for programs'),
+  value('', 'format', 'json: print machine-readable output'),
   value('', 'context', 'use this named cluster: see mqadmin context')
 ]
 

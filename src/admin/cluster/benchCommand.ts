@@ -7,18 +7,18 @@ const BYTES = 1024
 const OPEN = 256
 const PULL_MESSAGES = 32
 const MIB = 1024 * 1024
-/** Latencies are counted in steps of 2 %, from 0.01 ms on. */
+/** Latencies are counted in buckets that grow by 2 %, starting at 0.01 ms. */
 const STEP = Math.log(1.02)
 const SHORTEST_MS = 0.01
 
 export const bench: Command = {
   name: 'bench',
-  description: 'Measure how fast a topic takes messages, and how fast it gives them back',
+  description: 'Measure the send and consume throughput and latency of a topic',
   options: [
     value('t', 'topic', 'topic to send to; its consumers get these messages (default: a new one)'),
     value('c', 'clusterName', 'cluster for a new topic (default: the only one)'),
     value('s', 'size', `bytes of each message (default ${BYTES})`),
-    value('o', 'open', `sends that are open at a time (default ${OPEN}; 1: one after the other)`),
+    value('o', 'open', `sends in flight (default ${OPEN}; 1: one after the other)`),
     value('d', 'duration', `seconds of sending (default ${SECONDS})`)
   ],
   async run(context) {
@@ -30,7 +30,8 @@ export const bench: Command = {
       throw new CommandError('-d, -o and -s need at least 1')
     const topic = args.get('t') ?? `Bench-${context.platform.random.bytes(4).toString('hex')}`
     const load = { topic, seconds, open, bytes }
-    // A named topic is never deleted: it may only lack a route, as after a name server's restart.
+    // Never delete a topic that the user named: it may exist without a route, for example after a
+    // name server restart.
     if (args.has('t')) return await measure(context, load)
     const cluster = args.get('c') ?? (await soleCluster(context))
     try {
@@ -134,7 +135,7 @@ async function measureSends(
   }
 }
 
-/** Reads everything from `begins` on, all queues at once. Latencies are those of pulls. */
+/** Reads all queues concurrently, starting at `begins`. Latencies are measured per pull. */
 async function measureReads(
   context: CommandContext,
   queues: readonly MessageQueue[],
@@ -160,7 +161,7 @@ async function measureReads(
   return { count, tookMs: Math.max(1, clock.monotonicMs() - beganMs), latencies }
 }
 
-/** Counts latencies, not samples, so that a long run needs no more memory. */
+/** A latency histogram. It stores no samples, so memory use is constant. */
 class Latencies {
   count = 0
   longestMs = 0
@@ -173,7 +174,7 @@ class Latencies {
     this.longestMs = Math.max(this.longestMs, ms)
   }
 
-  /** Returns the latency that this share of all did not exceed, ms. */
+  /** Returns the latency at this quantile, in ms. */
   at(share: number): number {
     let left = this.count * share
     for (let at = 0; at < this.#counts.length; at++) {

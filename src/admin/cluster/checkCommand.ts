@@ -4,19 +4,17 @@ import { ResponseCode } from '../../protocol/index.ts'
 import { type Command, type CommandContext, value } from '../cli/command.ts'
 import { memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
 
-/**
- * Disk usage in per cent. RocketMQ deletes old messages from 85 on and rejects sends from 90 on.
- */
+/** Disk usage in percent. RocketMQ deletes old messages at 85 and rejects sends at 90. */
 const DISK_WARNING = 85
 const DISK_CRITICAL = 90
-/** Time in which a new leader has registered, ms. */
+/** Time that a new leader needs to register, ms. */
 const REGISTERED_MS = 1_000
 
-/** Exit status and first word, as monitoring plugins of Nagios and its successors have them. */
+/** Exit status and first word, following the Nagios plugin convention. */
 const LEVELS = ['OK', 'WARNING', 'CRITICAL', 'UNKNOWN'] as const
 type Level = 0 | 1 | 2 | 3
 const UNKNOWN = 3
-/** From harmless to bad. */
+/** Levels in ascending severity. */
 const ORDER: readonly Level[] = [0, 1, UNKNOWN, 2]
 
 interface Finding {
@@ -34,7 +32,7 @@ export const check: Command = {
     const findings = await findingsOf(context)
     findings.sort((a, b) => ORDER.indexOf(b.level) - ORDER.indexOf(a.level))
     const { level } = findings[0]!
-    // Good results are left out if there is a bad one.
+    // OK results are omitted if there is any problem.
     const shown = findings.filter(finding => (level === 0 ? true : finding.level > 0))
     const texts = shown.map(({ text }) => text)
     context.show({ status: LEVELS[level], texts }, () => `${LEVELS[level]}: ${texts.join('; ')}\n`)
@@ -42,7 +40,7 @@ export const check: Command = {
   }
 }
 
-/** Broker groups by name, for the address of each name server that answers. */
+/** Broker groups by name, for each name server that responds, keyed by its address. */
 type Listings = ReadonlyMap<string, ReadonlyMap<string, BrokerData>>
 
 async function findingsOf(context: CommandContext): Promise<Finding[]> {
@@ -60,7 +58,10 @@ async function findingsOf(context: CommandContext): Promise<Finding[]> {
   return [...findings, ...(await Promise.all(checks)).flat()]
 }
 
-/** Asks each name server, as clients may ask any. Adds those that do not answer to `findings`. */
+/**
+ * Queries every name server, because clients may use any of them. Adds those that do not respond to
+ * `findings`.
+ */
 async function askNameServers(context: CommandContext, findings: Finding[]): Promise<Listings> {
   const { nameServers } = context.admin
   const cluster = context.args.get('c')
@@ -78,11 +79,11 @@ async function askNameServers(context: CommandContext, findings: Finding[]): Pro
       }
     })
   )
-  // A cluster that does not exist was named wrongly.
+  // An unknown cluster is a usage error.
   if (listings.size === 0 && unknown !== null) throw unknown
   if (listings.size === 0) {
     const reasons = findings.splice(0).map(({ text }) => text.replace('the name server ', ''))
-    findings.push({ level: 2, text: `no name server answers: ${reasons.join('; ')}` })
+    findings.push({ level: 2, text: `no name server responds: ${reasons.join('; ')}` })
   }
   return listings
 }
@@ -120,7 +121,7 @@ async function checkGroup(
   return [{ level: 0, text }]
 }
 
-/** Checks whether clients find the leader, at whichever name server they ask. */
+/** Checks that clients can find the leader on every name server. */
 async function findLeader(
   context: CommandContext,
   { leaderId }: RaftStatus,
@@ -139,7 +140,7 @@ async function findLeader(
   return [{ level: without.length === now.size ? 2 : 1, text }]
 }
 
-/** Finds brokers that use the group's name without being in it. */
+/** Finds brokers that register under the group's name without being members. */
 function strangers({ brokerName, addresses }: BrokerData, status: RaftStatus): Finding[] {
   if (status.copiedMaster !== undefined) return []
   const own = new Set(status.members.map(({ brokerAddr }) => brokerAddr))
@@ -148,7 +149,7 @@ function strangers({ brokerName, addresses }: BrokerData, status: RaftStatus): F
   return others.length === 0 ? [] : [{ level: 2, text }]
 }
 
-/** Judges a group of which no broker tells the status of its Raft group. */
+/** Evaluates a group in which no broker reports a Raft status. */
 function judgeWithoutStatus(
   { brokerName, addresses }: BrokerData,
   { failures, message }: NoStatusError,
@@ -169,7 +170,10 @@ function judgeWithoutStatus(
   return [{ level: 0, text: `${brokerName} (RocketMQ) has a master and ${slaves} slaves` }]
 }
 
-/** Checks what each broker says about itself: its conditions, or of RocketMQ's, the disk. */
+/**
+ * Checks what each broker reports about itself: its conditions or, for RocketMQ brokers, its disk
+ * usage.
+ */
 async function checkBrokers(
   context: CommandContext,
   addresses: Iterable<string>
@@ -185,8 +189,8 @@ async function checkBroker(context: CommandContext, address: string): Promise<Fi
   } catch (error) {
     const reason = reasonOf(error)
     const text = reason.includes(address)
-      ? `no answer from ${reason}`
-      : `${address} refuses to answer: ${reason}`
+      ? `no response from ${reason}`
+      : `${address} rejected the request: ${reason}`
     return [{ level: 1, text }]
   }
   const findings: Finding[] = []

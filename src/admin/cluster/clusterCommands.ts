@@ -8,7 +8,7 @@ const HOUR_MS = 3_600_000
 const BASE_LINE = '%-16s  %-22s  %-4s  %-22s %-16s %19s %19s %10s %5s %6s%n'
 const MORE_LINE = '%-16s  %-32s %14s %14s %14s %14s%n'
 
-/** Name in the runtime info; RocketMQ's brokers have none. */
+/** Key in the runtime info. RocketMQ brokers do not report it. */
 const OWN_VERSION = 'ledgermqVersion'
 
 type RuntimeInfo = ReadonlyMap<string, string>
@@ -18,7 +18,7 @@ interface Row {
   readonly name: string
   readonly id: number
   readonly address: string
-  /** null if the broker did not answer. */
+  /** Null if the broker did not respond. */
   readonly info: RuntimeInfo | null
 }
 
@@ -40,7 +40,7 @@ export const clusterList: Command = {
   }
 }
 
-/** Returns one error text for each broker that did not answer. */
+/** Returns one error message for each broker that did not respond. */
 async function printClusters(context: CommandContext): Promise<readonly string[]> {
   const { args, admin } = context
   const { clusters, brokers } = await admin.nameServers.clusters()
@@ -68,7 +68,7 @@ async function printClusters(context: CommandContext): Promise<readonly string[]
   return failed
 }
 
-/** RocketMQ's table, with a column more if a broker has a version of LedgerMQ. */
+/** Prints RocketMQ's table, with an extra column if any broker reports a LedgerMQ version. */
 function printStates(context: CommandContext, rows: readonly Row[]): void {
   const isOwn = rows.some(({ info }) => info?.has(OWN_VERSION))
   const line = isOwn ? BASE_LINE.replace('%n', ' %9s%n') : BASE_LINE
@@ -97,8 +97,8 @@ function sortedAddresses(broker: BrokerData | undefined): [number, string][] {
 }
 
 /**
- * Returns null if a broker does not answer: it still has a row, and the reason is printed after the
- * table.
+ * Returns null if a broker does not respond. It still gets a row, and the reason is printed after
+ * the table.
  */
 async function infoOrNull(
   context: CommandContext,

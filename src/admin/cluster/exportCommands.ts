@@ -61,7 +61,7 @@ export const exportMetadata: Command = {
     const topics = new Map<string, TopicConfig>()
     const groups = new Map<string, SubscriptionGroupConfig>()
     for await (const address of context.targets()) {
-      // A topic's queues are those of all broker groups together.
+      // A topic's queue count is the sum over all broker groups.
       for (const topic of withTopics ? await userTopics(context, address, args.has('s')) : []) {
         const { readQueueNums = 0, writeQueueNums = 0 } = topics.get(topic.topicName) ?? {}
         topic.readQueueNums += readQueueNums
@@ -179,7 +179,7 @@ export const exportMetrics: Command = {
   }
 }
 
-/** Says that a broker group is missing in the export, which is then no success. */
+/** Warns that a broker group is missing from the export, and sets a failure status. */
 function leaveOut(context: CommandContext, brokerName: string): void {
   context.warn(`${brokerName} has no leader at present, and is left out`)
   context.status = 1
@@ -227,7 +227,7 @@ async function clientVersions(
 ): Promise<string[]> {
   const found = new Set<string>()
   for (const { groupName } of groups) {
-    // Most groups have no connected member, which is answered with an error.
+    // Most groups have no connected consumer, in which case the broker responds with an error.
     const connection = await connectionOf(context, groupName, null).catch(() => null)
     for (const { language, version } of connection?.connectionSet ?? [])
       found.add(`${languageName(language)}%${versionName(version)}`)
@@ -235,7 +235,7 @@ async function clientVersions(
   return [...found]
 }
 
-/** Returns a broker's topics without its own; `withSpecial`, with retries and dead letters. */
+/** Returns a broker's non-system topics. `withSpecial` includes retry and dead-letter topics. */
 export async function userTopics(
   { admin }: CommandContext,
   address: string,
@@ -248,7 +248,7 @@ export async function userTopics(
   )
 }
 
-/** Returns a broker's consumer groups without its own. */
+/** Returns a broker's non-system consumer groups. */
 export async function userGroups(
   { admin }: CommandContext,
   address: string

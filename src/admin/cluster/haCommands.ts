@@ -6,7 +6,7 @@ import { timeWithMillis } from '../text/format.ts'
 import { brokersNamed } from './brokerNames.ts'
 
 /**
- * Commands that show the replication as RocketMQ 5 does. For LedgerMQ brokers they match
+ * Commands that show replication status as RocketMQ 5 does. For LedgerMQ brokers they match
  * raftStatus, in bytes.
  */
 
@@ -30,14 +30,14 @@ export const haStatus: Command = {
 }
 
 /**
- * Asks a broker, or its leader if their group copies a RocketMQ master: only that one knows how
- * far.
+ * Queries a broker, or its leader if the group replicates a RocketMQ master, because only the
+ * leader knows the progress.
  */
 async function statusOf(context: CommandContext, address: string): Promise<HARuntimeInfo> {
   const { brokers } = context.admin
   const info = await brokers.haStatus(address)
   if (info.master || info.haClientRuntimeInfo.masterFlushOffset > 0) return info
-  // RocketMQ's own slaves do not know the question.
+  // RocketMQ slaves do not support this request.
   const raft = await brokers.raftStatus(address).catch(() => null)
   const isCopy = raft?.copiedMaster !== undefined && raft.leaderAddr !== ''
   return isCopy ? await brokers.haStatus(raft.leaderAddr) : info
@@ -130,7 +130,7 @@ async function printEpochs(context: CommandContext, address: string): Promise<vo
   })
 }
 
-/** Shows each broker. Those that do not answer are named at the end. */
+/** Shows each broker. Those that do not respond are listed at the end. */
 async function showEach(
   addresses: AsyncIterable<string> | Iterable<string>,
   show: (address: string) => Promise<void>

@@ -2,11 +2,14 @@ import { anyAddress, ClientError, leaderAddress } from '../../client/index.ts'
 import { pause } from '../../platform/index.ts'
 import { type CommandContext, CommandError } from '../cli/command.ts'
 
-/** Time in which a broker group may elect a leader, ms. */
+/** Time to wait for a broker group to elect a leader, ms. */
 const PATIENCE_MS = 15_000
 const RETRY_MS = 200
 
-/** Asks a broker group, for what all of its members know: its leader, or a replica without one. */
+/**
+ * Sends a request that any member can serve to the group's leader, or to a replica if there is no
+ * leader.
+ */
 export async function atAny<T>(
   { admin }: CommandContext,
   brokerName: string,
@@ -18,7 +21,7 @@ export async function atAny<T>(
   return ask(address)
 }
 
-/** Asks the leader of a broker group, and waits for one if there is none. */
+/** Sends a request to the leader of a broker group, waiting for an election if necessary. */
 export async function atLeader<T>(
   { admin, platform }: CommandContext,
   brokerName: string,

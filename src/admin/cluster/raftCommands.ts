@@ -26,7 +26,7 @@ import { format } from '../text/format.ts'
  */
 
 const MEMBER_LINE = '%-6s  %-8s  %-13s  %-22s  %-22s  %12s  %10s  %-5s  %-8s%n'
-/** Time for which a change is repeated after a passing rejection, s. */
+/** How long a change is retried after a transient rejection, s. */
 const PASSING_SECONDS = 15
 const CATCH_UP_SECONDS = 60
 
@@ -60,7 +60,7 @@ async function printStatus(context: CommandContext): Promise<void> {
 
 /**
  * Returns the status of each group in the cluster, from its leader if possible, else from any
- * member that answers.
+ * member that responds.
  */
 async function groupStatuses(context: CommandContext): Promise<RaftStatus[]> {
   const cluster = context.args.need('c')
@@ -70,19 +70,22 @@ async function groupStatuses(context: CommandContext): Promise<RaftStatus[]> {
   return found
 }
 
-/** No member of a group tells its status. */
+/** No member of a group reported its status. */
 export class NoStatusError extends CommandError {
   /** Reasons by address. */
   readonly failures: ReadonlyMap<string, unknown>
 
   constructor(brokerName: string, failures: ReadonlyMap<string, unknown>) {
     const texts = [...failures].map(([address, error]) => `${address} (${reasonOf(error)})`)
-    super(`${brokerName}: no answer from ${texts.join(', ')}`)
+    super(`${brokerName}: no response from ${texts.join(', ')}`)
     this.failures = failures
   }
 }
 
-/** Asks the leader, then the others. Rejects with a `NoStatusError` if none tells it. */
+/**
+ * Queries the leader, then the other members. Rejects with a `NoStatusError` if none reports a
+ * status.
+ */
 export async function statusOfGroup(
   context: CommandContext,
   { brokerName, addresses }: BrokerData
@@ -139,17 +142,17 @@ function printGroup(context: CommandContext, status: RaftStatus): void {
       context.print('#Trouble       %s %s%n', member.id, trouble)
 }
 
-/** Clocks that differ by less are as good as equal, ms. */
+/** Clock skew below this value is not reported, ms. */
 const CLOCK_OFF_MS = 1_000
 
 function secondsText(aheadMs: number): string {
   return `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`
 }
 
-/** Returns what the table has no room for. */
+/** Returns the problems of a member that do not fit into the table. */
 function memberTroubles({ unlisted, clockAheadMs = 0, problem }: Member): string[] {
   const found = problem === '' ? [] : [`is not connected: ${problem}`]
-  if (unlisted) found.push('is listed by no name server, so clients do not find it')
+  if (unlisted) found.push('is not listed by any name server, so clients cannot find it')
   if (Math.abs(clockAheadMs) >= CLOCK_OFF_MS)
     found.push(`has a clock that is ${secondsText(clockAheadMs)} that of most members`)
   return found
@@ -181,7 +184,9 @@ function selfText({ membership, role, trouble, members, selfId }: RaftStatus): s
   return parts.join(', ')
 }
 
-/** Returns a node to ask: that of `-b`, or one that answers of the only group of `-c`. */
+/**
+ * Returns the node to query: the one from `-b`, or a responding member of the only group in `-c`.
+ */
 async function groupNode(context: CommandContext): Promise<string> {
   const broker = context.args.get('b')
   if (broker !== null) return broker
@@ -204,14 +209,14 @@ async function groupNode(context: CommandContext): Promise<string> {
   throw new CommandError(
     failures.length === 0
       ? `no broker of the cluster ${cluster} is registered`
-      : `no answer from ${failures.join(', ')}`
+      : `no response from ${failures.join(', ')}`
   )
 }
 
 /**
- * Repeats a request that came at a bad moment, during another change or an election. If the leader
- * was lost meanwhile, it may have made the change: the next leader then rejects it with
- * `doneRefusal`, which counts as success.
+ * Retries a request that collided with another change or an election. If the connection to the
+ * leader was lost, the change may already be committed. The next leader then rejects it with
+ * `alreadyDone`, which counts as success.
  */
 async function insist(
   context: CommandContext,
@@ -240,10 +245,10 @@ async function insist(
   }
 }
 
-/** Creates the answer for a leader that died or cannot be reached. */
+/** Creates the response for a leader that crashed or is unreachable. */
 function lostAnswer(error: unknown): RaftAnswer {
   if (!(error instanceof ClientError && error.retryable)) throw error
-  return { refusal: 'lost', text: `no answer from the leader (${error.message})`, leaderId: '' }
+  return { refusal: 'lost', text: `no response from the leader (${error.message})`, leaderId: '' }
 }
 
 export const raftAddMember: Command = {
@@ -274,7 +279,7 @@ export const raftAddMember: Command = {
 export const raftPromote: Command = {
   name: 'raftPromote',
   description:
-    'Turn a running master and its slaves into a Raft group, which elects a new leader by itself; or put a group in the place of the RocketMQ master that it copies',
+    'Turn a running master and its slaves into a Raft group, which elects a new leader by itself; or make a group replace the RocketMQ master that it replicates',
   options: [
     ...BROKER_OR_CLUSTER,
     value(
@@ -308,8 +313,8 @@ export const raftPromote: Command = {
 }
 
 /**
- * Puts the group in the place of the RocketMQ master that it copies. If the leader changes
- * meanwhile, the next one begins anew.
+ * Makes the group replace the RocketMQ master that it replicates. If the leader changes meanwhile,
+ * the new one starts over.
  */
 async function takeOver(context: CommandContext): Promise<void> {
   const { brokers } = context.admin
@@ -330,15 +335,16 @@ async function takeOver(context: CommandContext): Promise<void> {
 
 function votersText(voters: number): string {
   const lost = (voters - 1) >> 1
-  if (lost > 0) return `The group has ${voters} voters: it goes on without any ${lost} of them.`
-  return `The group has ${voters} voters and needs each of them. Start another SLAVE of this brokerName and promote it too: three voters go on without any one.`
+  if (lost > 0)
+    return `The group has ${voters} voters: it tolerates the loss of any ${lost} of them.`
+  return `The group has ${voters} voters and needs each of them. Start another SLAVE of this brokerName and promote it too: three voters tolerate the loss of any one.`
 }
 
 async function untilVoter(context: CommandContext, id: string): Promise<void> {
   const { clock } = context.platform
   const deadlineMs = clock.monotonicMs() + CATCH_UP_SECONDS * 1000
   while (clock.monotonicMs() < deadlineMs) {
-    // The node asked before may be gone.
+    // The node that was queried earlier may be down.
     const status = await groupNode(context)
       .then(node => context.admin.brokers.raftStatus(node))
       .catch(() => null)
@@ -374,7 +380,7 @@ export const raftUpdateMember: Command = {
   oneOf: ['b', 'c'],
   async run(context) {
     const { args } = context
-    if (!args.has('a') && !args.has('p')) throw new UsageError('give -a, -p or both')
+    if (!args.has('a') && !args.has('p')) throw new UsageError('specify -a, -p or both')
     const change = { op: 'update' as const, id: args.need('i'), ...addressAndPriority(context) }
     const answer = await insist(context, node =>
       context.admin.brokers.raftChangeMember(node, change)
@@ -385,7 +391,7 @@ export const raftUpdateMember: Command = {
 
 export const raftRemoveMember: Command = {
   name: 'raftRemoveMember',
-  description: 'Remove a node from a Raft group; a leader hands over first',
+  description: 'Remove a node from a Raft group; a leader transfers leadership first',
   options: [...BROKER_OR_CLUSTER, NODE_ID('id of the member, running or lost')],
   oneOf: ['b', 'c'],
   async run(context) {
@@ -400,7 +406,7 @@ export const raftRemoveMember: Command = {
 
 export const raftTransferLeader: Command = {
   name: 'raftTransferLeader',
-  description: 'Hand the leadership of a Raft group to another member',
+  description: 'Transfer the leadership of a Raft group to another member',
   options: [
     ...BROKER_OR_CLUSTER,
     value('i', 'nodeId', 'id of the new leader (default: the best follower)')

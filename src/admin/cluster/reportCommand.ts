@@ -1,10 +1,10 @@
 import { fileProblem, reasonOf } from '../../platform/index.ts'
 import { type Command, type CommandContext, CommandError, value } from '../cli/command.ts'
 
-/** Newest part of each log file that is included, bytes. */
+/** Size of the tail of each log file that is included, bytes. */
 const LOG_BYTES_MAX = 2 * 1024 * 1024
 const LOG_FILE = /\.log$/
-/** Values behind these words may be secret, in logs as in settings. */
+/** Values that follow these words may be secrets, in both logs and settings. */
 const SECRET =
   /((?:secret|password|token|credential|accesskey)\w*["']?\s*[=:]\s*["']?)[^\s"',;}]+/gi
 const SETTING = /(secret|password|credential|accesskey|initauthenticationuser)(?!required)/i
@@ -34,12 +34,12 @@ export const report: Command = {
     context.print('%s%n', `${path} has ${files.size} files: ${[...files.keys()].join(', ')}.`)
     context.print(
       '%s%n',
-      'It names hosts, topics, groups and clients. Look through it before you publish it.'
+      'It names hosts, topics, groups and clients. Review it before you publish it.'
     )
   }
 }
 
-/** Adds what brokers and name servers say, or why they do not. */
+/** Adds the responses of brokers and name servers, or their errors. */
 async function addCluster(context: CommandContext, files: Map<string, Buffer>): Promise<void> {
   const { admin, args } = context
   const add = async (name: string, ask: () => Promise<unknown>): Promise<void> => {
@@ -58,7 +58,7 @@ async function addCluster(context: CommandContext, files: Map<string, Buffer>): 
   const all = known.flatMap(({ addresses }) => [...addresses.values()])
   for (const [at, address] of all.entries()) {
     const folder = fileOf(address)
-    context.progress(`asking ${address}`, at, all.length)
+    context.progress(`querying ${address}`, at, all.length)
     await add(`${folder}/status.json`, () => brokers.runtimeInfo(address))
     await add(`${folder}/raft.json`, () => brokers.raftStatus(address))
     await add(`${folder}/settings.json`, () => brokers.config(address))

@@ -1,4 +1,7 @@
-/** Commands that move the leadership of broker groups between sites (docs/operating/second-site.md). */
+/**
+ * Commands for failover and failback of broker groups between sites
+ * (docs/operating/second-site.md).
+ */
 import { type BrokerData, isRefusal, type RaftStatus } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import {
@@ -22,15 +25,15 @@ import {
 } from '../cli/command.ts'
 import { timeText } from '../text/format.ts'
 
-/** Time without any progress after which a command gives up, ms. */
+/** A command times out after this long without progress, ms. */
 const PATIENCE_MS = 60_000
 const LOOK_MS = 100
-/** A slave has caught up if it has what was committed this long ago, ms. */
+/** A slave has caught up if it has everything that was committed this long ago, ms. */
 const COPY_LOOK_MS = 1_000
 
 type Member = RaftStatus['members'][number]
 
-/** The broker that is to lead, with its site. */
+/** The broker that should become leader, and its site. */
 interface Target {
   readonly address: string
   readonly site: SiteStatusBody
@@ -52,8 +55,8 @@ const WHERE = [
 export const siteTakeOver: Command = {
   name: 'siteTakeOver',
   description:
-    'Let the slave in a second site lead: without loss if the first site answers, else with what the slave has',
-  options: [...WHERE, flag('y', 'confirm', 'Proceed even if the first site does not answer.')],
+    'Fail over to the slave in a second site: without loss if the first site responds, else with the data that the slave has',
+  options: [...WHERE, flag('y', 'confirm', 'Proceed even if the first site does not respond.')],
   oneOf: ['b', 'c'],
   run: context =>
     inEachGroup(context, async target => {
@@ -66,13 +69,13 @@ export const siteTakeOver: Command = {
 export const siteLeadBack: Command = {
   name: 'siteLeadBack',
   description:
-    'Let the first site lead again, without loss, and show the messages that it set aside',
+    'Fail back to the first site without loss, and show the messages that it quarantined',
   options: WHERE,
   oneOf: ['b', 'c'],
   run: context => inEachGroup(context, target => moveTo(context, target))
 }
 
-/** Runs for all groups at once. One that fails does not stop the others. */
+/** Runs for all groups concurrently. A failure in one group does not stop the others. */
 async function inEachGroup(
   context: CommandContext,
   run: (target: Target) => Promise<void>
@@ -95,7 +98,7 @@ async function inEachGroup(
     await run({ address, site, ids, say })
   }
   if (args.has('b')) return await runAt(async () => args.need('b'))
-  if (!args.has('i')) throw new UsageError('-c needs -i: give both')
+  if (!args.has('i')) throw new UsageError('-c needs -i: specify both')
   const groups = await admin.nameServers.clusterBrokers(args.need('c'))
   let failures = 0
   await Promise.all(
@@ -109,7 +112,10 @@ async function inEachGroup(
   if (failures > 0) throw new CommandError(`${failures} of ${groups.length} groups were not moved`)
 }
 
-/** Waits for a broker that restarts, or has yet to join, as those of a site that has come back. */
+/**
+ * Retries while a broker is restarting or has not joined yet, as happens when a site has just
+ * recovered.
+ */
 async function patiently<T>(context: CommandContext, ask: () => Promise<T>): Promise<T> {
   const { platform } = context
   const endMs = platform.clock.monotonicMs() + PATIENCE_MS
@@ -125,14 +131,17 @@ async function patiently<T>(context: CommandContext, ask: () => Promise<T>): Pro
   }
 }
 
-/** Asks all brokers at once: name servers list those of a lost site for two more minutes. */
+/**
+ * Queries all brokers concurrently, because name servers keep listing those of a lost site for two
+ * minutes.
+ */
 function addressIn({ admin }: CommandContext, group: BrokerData, id: string): Promise<string> {
   const asked = [...group.addresses.values()].map(async address => {
     const { members } = await admin.brokers.raftStatus(address)
     return members.findLast(member => member.id === id && member.brokerAddr !== '')!.brokerAddr
   })
   return Promise.any(asked).catch(() => {
-    throw new CommandError(`no broker that answers knows a member ${id}: start it, see raftStatus`)
+    throw new CommandError(`no responding broker knows a member ${id}: start it, see raftStatus`)
   })
 }
 
@@ -140,20 +149,21 @@ async function siteStatus({ admin }: CommandContext, address: string): Promise<S
   return SiteStatusBody.decode((await admin.ask(address, RaftRequestCode.SITE_STATUS)).body)
 }
 
-/** Makes a slave without a leader a group of its own. */
+/** Forces a slave that has no leader to form its own group. */
 async function force(context: CommandContext, target: Target, status: RaftStatus): Promise<void> {
   const { admin, args, platform } = context
   const { address, site, say } = target
   const { selfId } = status
   await mustBeLost(context, status)
-  const newest = site.newestMs === 0 ? '' : ` Its newest message is of ${timeText(site.newestMs)}.`
+  const newest =
+    site.newestMs === 0 ? '' : ` Its newest message is from ${timeText(site.newestMs)}.`
   say(
-    `${selfId} has no leader.${newest} Later ones will be missing, until the other site comes back and sets them aside.`
+    `${selfId} has no leader.${newest} Later ones will be missing, until the other site recovers and quarantines them.`
   )
   say(
     site.witness === ''
-      ? 'There is no siteWitness: make sure that the other site is down. If it is only cut off, it takes writes until it reaches this one.'
-      : `The witness ${site.witness} stops the other site if that is only cut off. This takes 13 s.`
+      ? 'There is no siteWitness: make sure that the other site is down. If it is only partitioned, it accepts writes until it reaches this one.'
+      : `The witness ${site.witness} fences the other site if that is only partitioned. This takes 13 s.`
   )
   if (!args.has('y')) throw new CommandError('nothing was changed: add -y to proceed')
   const { body } = await admin.ask(address, RaftRequestCode.SITE_TAKE_OVER)
@@ -168,7 +178,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
   say(`${selfId} leads, alone. When the other site is back: mqadmin siteLeadBack`)
 }
 
-/** Rejects if the voters can be seen to work without the slave. */
+/** Rejects if the voters are evidently still working without the slave. */
 async function mustBeLost({ admin }: CommandContext, status: RaftStatus): Promise<void> {
   const voters = status.members.filter(({ role }) => role === 'voter')
   const answers = await Promise.allSettled(
@@ -184,8 +194,8 @@ async function mustBeLost({ admin }: CommandContext, status: RaftStatus): Promis
 }
 
 /**
- * Makes the members of the target's site the voters, and all others slaves. Each step follows from
- * the leader's status, so that a second call continues an interrupted one.
+ * Makes the members of the target's site voters, and all others slaves. Each step is derived from
+ * the leader's status, so a second call resumes an interrupted one.
  */
 async function moveTo(context: CommandContext, target: Target): Promise<void> {
   const { brokers } = context.admin
@@ -231,14 +241,14 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
   }
 }
 
-/** Rejects if the leader has only just come back, and has yet to give way to its slave. */
+/** Rejects if the leader has just recovered and has not yet stepped down for its former slave. */
 async function mustNotBeTakenOver(context: CommandContext, status: RaftStatus): Promise<void> {
   const { logId } = await siteStatus(context, status.leaderAddr)
   for (const { id, brokerAddr } of status.members.filter(isSlave)) {
     const slave = await siteStatus(context, brokerAddr).catch(() => null)
-    if (slave === null) context.warn(`${id} does not answer: it may have taken over`)
+    if (slave === null) context.warn(`${id} does not respond: it may have become primary`)
     else if (slave.forks.some(fork => fork.logId === logId))
-      throw new Error(`waiting for ${status.leaderId} to give way to ${id}`)
+      throw new Error(`waiting for ${status.leaderId} to step down for ${id}`)
   }
 }
 
@@ -246,16 +256,16 @@ interface Step {
   /** Shown to the operator. */
   readonly state: string
   readonly change?: { readonly id: string; readonly priority: number }
-  /** Entries that a slave has, and has to have. */
+  /** Number of entries that a slave has, and the number it needs. */
   readonly copied?: readonly [number, number]
 }
 
-/** Returns null if the site leads and has all votes. */
+/** Returns null if the site has the leader and all voters. */
 function nextStep(status: RaftStatus, ids: readonly string[], goalIndex: number): Step | null {
   const { members, leaderId } = status
   const own = members.filter(({ id }) => ids.includes(id))
   const slaves = own.filter(isSlave)
-  // Until all are there, a vote of this site would only be one more way to fail.
+  // Until all members have joined, a voter in this site would only add a point of failure.
   const absent = ids.filter(id => !own.some(member => member.id === id && isThere(member)))
   if (absent.length > 0 && (slaves.length > 0 || own.length === 0))
     return { state: `waiting for ${absent.join(', ')} to join` }
@@ -267,7 +277,8 @@ function nextStep(status: RaftStatus, ids: readonly string[], goalIndex: number)
     const change = isSlave(learner) ? { change: { id: learner.id, priority: 0 } } : {}
     return { state: `${learner.id} becomes a voter`, ...change }
   }
-  // Silent ones first, or the majority would depend on them; the leader last, which hands over.
+  // Demote unresponsive members first, or the quorum would depend on them. The leader goes last and
+  // transfers leadership.
   const rank = ({ id, active }: Member): number => Number(active) + Number(id === leaderId)
   const [other] = members
     .filter(member => !ids.includes(member.id) && !isSlave(member))
@@ -288,7 +299,7 @@ async function reportSetAside(
 ): Promise<void> {
   for (const { id, brokerAddr } of members.filter(({ role }) => role === 'voter')) {
     const own = await siteStatus(context, brokerAddr).catch(error => {
-      context.warn(`${id} does not say what it has set aside: ${reasonOf(error)}`)
+      context.warn(`${id} does not report what it has quarantined: ${reasonOf(error)}`)
       return null
     })
     for (const aside of own?.setAside ?? []) {
@@ -297,7 +308,7 @@ async function reportSetAside(
         firstMs === 0
           ? ''
           : `, stored from ${timeText(firstMs)} (${firstMs}) to ${timeText(lastMs)}`
-      say(`${id} has set aside ${setAsideText(aside)} that the group lacks${when}: ${directory}`)
+      say(`${id} has quarantined ${setAsideText(aside)} that the group lacks${when}: ${directory}`)
     }
   }
 }

@@ -127,7 +127,7 @@ export const queryCq: Command = {
     required('q', 'queue', 'number of the queue'),
     required('i', 'index', 'first entry'),
     value('c', 'count', 'number of entries (default 10)'),
-    value('b', 'broker', 'ask this broker, host:port'),
+    value('b', 'broker', 'query this broker, host:port'),
     value('g', 'consumer', 'consumer group whose filter is shown')
   ],
   async run(context) {

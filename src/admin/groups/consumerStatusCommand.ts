@@ -15,7 +15,7 @@ export const consumerStatus: Command = {
   options: [
     required('g', 'consumerGroup', 'name of the consumer group'),
     value('i', 'clientId', 'client id of one member (default: all, each into a file)'),
-    value('b', 'brokerAddr', 'ask this broker for the members, host:port'),
+    value('b', 'brokerAddr', 'query this broker for the members, host:port'),
     flag('s', 'jstack', 'with thread stacks')
   ],
   async run(context) {

@@ -36,7 +36,7 @@ import { deleteTopicEverywhere, hasTopic, parseAttributes } from '../topics/topi
 import { routeOrNull } from '../topics/topicQueries.ts'
 import { keysOf, printKeys } from './keyCommands.ts'
 
-/** Fields of a group in 4.9, in its order. */
+/** The fields of a group in RocketMQ 4.9, in the order that it prints them. */
 const GROUP_FIELDS = [
   'groupName',
   'consumeEnable',
@@ -139,7 +139,7 @@ export const deleteSubGroup: Command = {
   }
 }
 
-/** Whether a broker has the group, or offsets of it, which outlive its settings. */
+/** Whether a broker has the group or its offsets, which outlive its settings. */
 async function hasTracesOf(
   { admin }: CommandContext,
   address: string,
@@ -211,7 +211,7 @@ export const consumerConnection: Command = {
   description: 'Show the connections and subscriptions of a consumer group',
   options: [
     required('g', 'consumerGroup', 'name of the consumer group'),
-    value('b', 'brokerAddr', 'ask this broker, host:port')
+    value('b', 'brokerAddr', 'query this broker, host:port')
   ],
   async run(context) {
     const group = context.args.need('g')
@@ -303,7 +303,10 @@ interface Progress {
   readonly tps: number
 }
 
-/** Returns the group's progress in one topic, or in all. `brokers`: default, all of the group. */
+/**
+ * Returns the group's progress in one topic, or in all. `brokers` defaults to all brokers of the
+ * group.
+ */
 export async function progressOf(
   context: CommandContext,
   group: string,
@@ -325,7 +328,10 @@ export function diffOf(offset: OffsetWrapper): number {
   return offset.brokerOffset - offset.consumerOffset
 }
 
-/** Returns the group's lag in these queues, and its keys in the topics that are ordered by key. */
+/**
+ * Returns the group's lag in these queues, and its key progress in the topics that are ordered by
+ * key.
+ */
 async function lagOf(
   { admin, args }: CommandContext,
   group: string,
@@ -336,7 +342,7 @@ async function lagOf(
     const keys = await keysOf(admin, group, topic, args.get('k'))
     if (keys !== null) keyed.set(topic, keys)
   }
-  // Offsets stay at the oldest open message, while other keys have gone on.
+  // The offset stays at the oldest unacknowledged message even when other keys have advanced.
   let total = [...keyed.values()].reduce((sum, { lag }) => sum + lag, 0)
   for (const [queue, offset] of table) if (!keyed.has(queue.topic)) total += diffOf(offset)
   return { total, keyed }
@@ -426,7 +432,7 @@ async function connectionOrNull(
   }
 }
 
-/** Yields each group that has a retry topic: its own, or one of POP. */
+/** Yields each group that has a retry topic, either a regular or a POP one. */
 async function* groupsWithRetries(context: CommandContext): AsyncGenerator<string> {
   const { admin } = context
   const topics = new Set(await admin.nameServers.topics())
@@ -434,7 +440,7 @@ async function* groupsWithRetries(context: CommandContext): AsyncGenerator<strin
   const seen = new Set<string>()
   for (const topic of topics) {
     const route = topic.startsWith(RETRY_PREFIX) ? await routeOrNull(context, topic) : null
-    // It is another topic, or was deleted after the list was made.
+    // This is not a retry topic, or it was deleted after the list was fetched.
     if (route === null) continue
     const name = topic.slice(RETRY_PREFIX.length)
     const poppers = [...name.matchAll(/[_+]/g)].flatMap(({ index }) =>
@@ -442,7 +448,8 @@ async function* groupsWithRetries(context: CommandContext): AsyncGenerator<strin
     )
     const address = anyAddress(route.brokers[0])
     let group: string | undefined = name
-    // Only brokers know whether `a_b` is a group, or POP's retries of group a for topic b.
+    // Only the brokers know whether `a_b` is a group, or the POP retry topic of group a for topic
+    // b.
     if (address !== null && poppers.length > 0) {
       const known = tables.get(address) ?? (await admin.topics.groups(address))
       tables.set(address, known)

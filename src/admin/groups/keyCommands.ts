@@ -10,9 +10,12 @@ import { isGroupTopic, ResponseCode } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, required } from '../cli/command.ts'
 import { parseTime, printable, timeText } from '../text/format.ts'
 
-/** Keys that are listed: the stuck ones first, then the oldest. */
+/** Maximum number of keys listed: stuck keys first, then the oldest. */
 const KEYS_LISTED = 100
-/** Rejections of a broker that has no keys to show to this user, or does not know order by key. */
+/**
+ * Response codes of a broker that has no keys to show to this user, or does not support ordering by
+ * key.
+ */
 const WITHOUT_KEYS = [
   ResponseCode.INVALID_PARAMETER,
   ResponseCode.NO_PERMISSION,
@@ -22,8 +25,8 @@ const WITHOUT_KEYS = [
 ]
 
 /**
- * Resolves to a group's keys at all broker groups of a topic, or to `key` alone; null if the topic
- * is not ordered by key, or a broker group has no leader.
+ * Resolves to a group's key progress across all broker groups of a topic, or only that of `key`.
+ * Resolves to null if the topic is not ordered by key or a broker group has no leader.
  */
 export async function keysOf(
   admin: Admin,
@@ -39,7 +42,7 @@ export async function keysOf(
   }
   const route = await admin.route(topic).catch(error => unless(error, null))
   const brokers = route?.brokers.map(leaderAddress) ?? []
-  // Followers would hold the request, and with it a report that needs no leader otherwise.
+  // Followers would hold the request, which would block a report that otherwise needs no leader.
   if (!brokers.every(address => address !== null)) return null
   const answers = await Promise.all(
     brokers.map(at => admin.offsets.keyProgress(at, asked).catch(error => unless(error, null)))
@@ -63,9 +66,7 @@ export async function keysOf(
   }
 }
 
-/**
- * Prints the figures of a topic and its stuck keys; with `showsAll`, also its other listed keys.
- */
+/** Prints the totals of a topic and its stuck keys; with `showsAll`, also its other listed keys. */
 export function printKeys(
   context: CommandContext,
   topic: string,
@@ -102,7 +103,7 @@ function reasonOf({ state, deliveries, clientId, nextDeliveryTimestamp }: KeyInf
   const next = nextDeliveryTimestamp > 0 ? `at ${timeText(nextDeliveryTimestamp)}` : 'now'
   switch (state) {
     case 'HELD':
-      return `given up after delivery ${deliveries} to ${clientId}: use retryKey or skipKey`
+      return `retries exhausted after delivery ${deliveries} to ${clientId}: use retryKey or skipKey`
     case 'RETRYING':
       return `not acknowledged in delivery ${deliveries} to ${clientId}; the next is due ${next}`
     case 'SLOW':
@@ -110,7 +111,7 @@ function reasonOf({ state, deliveries, clientId, nextDeliveryTimestamp }: KeyInf
     case 'IN_FLIGHT':
       return `${clientId} has the message`
     case 'WAITING':
-      return 'waits for a consumer, or for its rate limit'
+      return 'waiting for a consumer or its rate limit'
   }
 }
 
@@ -126,21 +127,21 @@ const KEY_OPTIONS = [
 
 export const skipKey: Command = {
   name: 'skipKey',
-  description: 'Move the first open message of a key to the dead letters',
+  description: 'Dead-letter the first unacknowledged message of a key',
   options: KEY_OPTIONS,
-  run: context => changeKey(context, 'SKIP', 'its first open message is a dead letter now')
+  run: context => changeKey(context, 'SKIP', 'its first unacknowledged message was dead-lettered')
 }
 
 export const retryKey: Command = {
   name: 'retryKey',
-  description: 'Deliver the first open message of a key now, with all retries',
+  description: 'Redeliver the first unacknowledged message of a key now, and reset its retry count',
   options: KEY_OPTIONS,
-  run: context => changeKey(context, 'RETRY', 'its first open message is delivered again')
+  run: context => changeKey(context, 'RETRY', 'its first unacknowledged message is redelivered')
 }
 
 export const rewindKey: Command = {
   name: 'rewindKey',
-  description: 'Deliver the messages of a key again from a time on',
+  description: 'Redeliver the messages of a key, starting at a timestamp',
   options: [
     ...KEY_OPTIONS,
     required('s', 'timestamp', 'ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS')

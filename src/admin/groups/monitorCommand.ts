@@ -56,7 +56,7 @@ async function attempt(
   try {
     await look()
   } catch (error) {
-    // No member is connected, or the group was deleted after the list was made.
+    // No member is connected, or the group was deleted after the list was fetched.
     if (isRefusal(error, ResponseCode.CONSUMER_NOT_ONLINE)) return
     if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return
     context.warn(`${what}: ${reasonOf(error)}`)
@@ -99,11 +99,11 @@ async function delayMsOf(
 ): Promise<number> {
   if (diffOf(offset) <= 0 || offset.lastTimestamp <= 0) return 0
   const { messages } = context.admin
-  // `brokerOffset` leaves out gaps (R-F5), so it may not be the queue's end.
+  // `brokerOffset` excludes gaps (R-F5), so it may not be the end of the queue.
   const pulled = await messages
     .maxOffset(queue)
     .then(end => messages.pull(queue, end - 1, { maxMessages: 1 }))
-    .catch(() => null) // the topic may be gone
+    .catch(() => null) // the topic may have been deleted
   const newest = pulled?.messages[0]
   return newest === undefined ? 0 : Math.max(0, newest.storeTimestamp - offset.lastTimestamp)
 }
@@ -131,8 +131,8 @@ async function tellMembers(
 }
 
 /**
- * Reports consumers that asked for deleted messages, which 4.9 brokers record. `read` has the next
- * offset by queue.
+ * Reports consumers that requested deleted messages, which 4.9 brokers record. `read` contains the
+ * next offset of each queue.
  */
 async function tellMovedOffsets(
   context: CommandContext,

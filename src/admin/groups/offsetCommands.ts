@@ -96,7 +96,7 @@ function offsetAt(
 
 export const skipAccumulatedMessage: Command = {
   name: 'skipAccumulatedMessage',
-  description: 'Have a consumer group skip what it has not consumed yet',
+  description: 'Skip the backlog of a consumer group',
   options: [group, topic, force, ROUTE],
   async run(context) {
     await resetOffsets(context, resetOf(context, NOW), null)

@@ -19,7 +19,7 @@ import { offsetRange, printMessage, STATUS_NAME, timeOption } from './printComma
 
 const COUNT_DEFAULT = 128
 const PULL_MESSAGES_MAX = 32
-/** Time that a broker waits for the next message. */
+/** Long polling timeout. */
 const FOLLOW_WAIT_MS = 10_000
 const FOLLOW_PAUSE_MS = 1_000
 

@@ -1,4 +1,4 @@
-/** Repeating jobs, and messages that wait (docs/guides/node.md). */
+/** Commands for recurring jobs and delayed messages (docs/guides/node/scheduling.md). */
 import { type Command, CommandError, required, value } from '../cli/command.ts'
 import { printable, timeText } from '../text/format.ts'
 
@@ -6,7 +6,7 @@ const TOPIC = required('t', 'topic', 'topic that the message was sent to')
 
 export const listRepeatingJobs: Command = {
   name: 'listRepeatingJobs',
-  description: 'List repeating jobs with their next ticks',
+  description: 'List recurring jobs with their next ticks',
   options: [value('t', 'topic', 'topic (default: all)')],
   async run(context) {
     const jobs = await context.admin.jobs.repeating(context.args.get('t') ?? undefined)
@@ -19,22 +19,22 @@ export const listRepeatingJobs: Command = {
 
 export const removeRepeatingJob: Command = {
   name: 'removeRepeatingJob',
-  description: 'Remove a repeating job',
+  description: 'Remove a recurring job',
   options: [required('t', 'topic', 'topic'), required('k', 'key', 'key of the job')],
   async run(context) {
     const [topic, key] = [context.args.need('t'), context.args.need('k')]
     if (!(await context.admin.jobs.removeRepeating(topic, key)))
-      throw new CommandError(`${topic} has no repeating job ${key}: see listRepeatingJobs`)
-    context.print('Repeating job %s removed%n', key)
+      throw new CommandError(`${topic} has no recurring job ${key}: see listRepeatingJobs`)
+    context.print('Recurring job %s removed%n', key)
   }
 }
 
 export const cancelMessage: Command = {
   name: 'cancelMessage',
-  description: 'Take messages back that wait for their time, for a retry or in their queue',
+  description: 'Cancel messages that are delayed, waiting for a retry or still queued',
   options: [
     TOPIC,
-    value('i', 'msgId', 'id of the message, as its sender got it'),
+    value('i', 'msgId', 'message id that the producer received'),
     value('k', 'key', 'one of the keys of the messages')
   ],
   oneOf: ['i', 'k'],

@@ -49,8 +49,8 @@ export const queryMsgById: Command = {
 }
 
 /**
- * Finds a message by its offset id. The id that a producer gets looks similar; it finds the message
- * too if the topic is given.
+ * Finds a message by its offset id. The id returned to a producer looks similar, and also works if
+ * the topic is specified.
  */
 async function messageOf(context: CommandContext, id: string): Promise<ReceivedMessage> {
   const { args, admin } = context
@@ -66,7 +66,7 @@ async function messageOf(context: CommandContext, id: string): Promise<ReceivedM
     if (message !== undefined) return message
     throw new CommandError(
       `no broker has a message with the offset id ${id} (${reasonOf(error)}); ` +
-        `if a producer was told this id: queryMsgByUniqueKey -t TOPIC -i ${id}`,
+        `if a producer received this id: queryMsgByUniqueKey -t TOPIC -i ${id}`,
       { cause: error }
     )
   }
@@ -106,7 +106,7 @@ export function sendResultText(result: Awaited<ReturnType<Producer['send']>>): s
 
 async function consumeDirectly(context: CommandContext, message: ReceivedMessage): Promise<void> {
   const { args, admin } = context
-  // Consumers are connected to the leader. The broker that stored the message may be gone.
+  // Consumers are connected to the leader. The broker that stored the message may be down.
   const keeper = await admin.messages.keeper(message)
   const result = await admin.offsets.consumeDirectly(
     anyAddress(keeper) ?? message.storeHost,
@@ -164,7 +164,7 @@ export const queryMsgByUniqueKey: Command = {
   name: 'queryMsgByUniqueKey',
   description: 'Show a message by its unique id',
   options: [
-    required('i', 'msgId', 'unique id, which the producer gave the message'),
+    required('i', 'msgId', 'unique id that the producer assigned to the message'),
     topic,
     group,
     client,
@@ -217,7 +217,8 @@ export const queryMsgByOffset: Command = {
         `there is no message at ${args.need('o')}: the queue has offsets from ${result.minOffset} to before ${result.maxOffset}`
       )
     }
-    // A pull in a gap returns the next message. Those of light queues have their topic's offsets.
+    // A pull in a gap returns the next message. Messages in light message queues have the offsets
+    // of their parent topic.
     if (message.queueOffset > offset && !isLightQueue(queue.topic))
       throw new CommandError(
         `there is no message at ${offset}: the next one is at ${message.queueOffset}`
@@ -245,7 +246,7 @@ async function showMessage(
   try {
     tracks = await messageTracks(context, message)
   } catch (error) {
-    context.warn(`cannot tell who consumed the message: ${reasonOf(error)}`)
+    context.warn(`cannot determine who consumed the message: ${reasonOf(error)}`)
     return
   }
   context.print('%n%n')

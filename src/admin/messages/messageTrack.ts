@@ -64,8 +64,8 @@ async function trackOf(
 }
 
 /**
- * RocketMQ asks whether the store host is the master. Here any replica of the group will do,
- * because their logs are equal.
+ * RocketMQ checks whether the store host is the master. Here any replica of the group qualifies,
+ * because their logs are identical.
  */
 async function isConsumed(
   context: WithAdmin,

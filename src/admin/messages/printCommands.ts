@@ -83,7 +83,7 @@ export const printMsg: Command = {
     BEGIN,
     END,
     value('d', 'printBody', 'print the bodies, true or false (default true)'),
-    value('l', 'lmqParentTopic', 'with a light queue as -t: a topic whose brokers have it')
+    value('l', 'lmqParentTopic', 'if -t is a light message queue: its parent topic')
   ],
   async run(context) {
     const { args } = context
@@ -103,7 +103,10 @@ export const printMsg: Command = {
   }
 }
 
-/** Returns the topic's queues; for a light queue, its one queue on each broker of `-l`. */
+/**
+ * Returns the topic's queues. For a light message queue, returns its single queue on each broker of
+ * `-l`.
+ */
 async function queuesToPrint({ args, admin }: CommandContext): Promise<MessageQueue[]> {
   const topic = args.need('t')
   const parent = args.get('l')
@@ -124,7 +127,7 @@ export function printMessage(
   context.show(messageValue(message, body), text)
 }
 
-/** Pulls a range of a queue, and reports why it ended early. `take` gets each answer. */
+/** Pulls a range of a queue and reports why if it ends early. `take` receives each pull result. */
 export async function readQueue(
   context: CommandContext,
   queue: MessageQueue,
@@ -145,7 +148,7 @@ export async function readQueue(
       context.remark('%s %s. status=%s, offset=%s%n', describeQueue(queue), text, status, offset)
       if (result.status !== 'noMatchedMessage') return
     }
-    // A broker that returns the same offset would loop for ever.
+    // Avoid an endless loop if a broker returns the same offset.
     if (result.nextOffset <= offset) return
     offset = result.nextOffset
   }

@@ -1,4 +1,4 @@
-/** Commands that help one message on for one group, however the group consumes. */
+/** Commands that retry, skip or resend one message for one group, in any consumption mode. */
 import type { Admin } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
@@ -39,7 +39,7 @@ export const retryMessage: Command = {
 
 export const skipMessage: Command = {
   name: 'skipMessage',
-  description: 'Drop the waiting retry of a message, or move one that is stuck to the dead letters',
+  description: 'Drop the pending retry of a message, or dead-letter a stuck message',
   options: OPTIONS,
   async run(context) {
     const { admin } = context
@@ -65,7 +65,7 @@ export const resendMessage: Command = {
     const copy = await curable(admin, named, 'resend')
     const message = await admin.messages.byOffsetId(copy.id)
     const body = args.get('p')
-    // Afterwards, the skip could drop a retry of the new copy too.
+    // Skip first. Done after the resend, it could also drop a retry of the new copy.
     if (copy.state === 'DELAYED') mustBe(await admin.jobs.skipRetry(topic, group, uniqueKey))
     try {
       await admin.tracking.resend(group, { ...message, topic }, body ? Buffer.from(body) : null)
@@ -83,16 +83,21 @@ function namedIn({ args }: CommandContext): Named {
   return { topic: args.need('t'), group: args.need('g'), uniqueKey: args.need('i') }
 }
 
-/** Returns the group's current copy. Rejects if the remedy does not fit its state. */
+/** Returns the group's current copy. Rejects if the action does not apply to its state. */
 async function curable(admin: Admin, named: Named, remedy: Remedy): Promise<PlacedCopy> {
   const { topic, group, uniqueKey } = named
   const copy = currentCopy(await whereaboutsOf(admin, named), group)
   if (copy !== undefined && remediesOf(copy).includes(remedy)) return copy
   const state = copy === undefined ? `not in ${topic}` : copy.state
-  throw new CommandError(`the message ${uniqueKey} waits for no retry of ${group}: it is ${state}`)
+  throw new CommandError(
+    `the message ${uniqueKey} has no pending retry for ${group}: it is ${state}`
+  )
 }
 
-/** As `curable`, after the brokers have found no waiting retry. Rejects if one waits now. */
+/**
+ * Like `actionableCopy`, for use after the brokers found no pending retry. Rejects if one is
+ * pending now.
+ */
 async function undelayed(admin: Admin, named: Named, remedy: Remedy): Promise<PlacedCopy> {
   const copy = await curable(admin, named, remedy)
   mustBe(copy.state !== 'DELAYED')
@@ -100,7 +105,7 @@ async function undelayed(admin: Admin, named: Named, remedy: Remedy): Promise<Pl
 }
 
 function mustBe(isChanged: boolean): void {
-  if (!isChanged) throw new CommandError('the message has moved on meanwhile: look at it again')
+  if (!isChanged) throw new CommandError('the state of the message has changed: check it again')
 }
 
 async function changeKey(admin: Admin, copy: PlacedCopy, action: 'RETRY' | 'SKIP'): Promise<void> {
@@ -108,7 +113,7 @@ async function changeKey(admin: Admin, copy: PlacedCopy, action: 'RETRY' | 'SKIP
   mustBe(await admin.offsets.changeKey(address, { group, topic, key, action }))
 }
 
-/** Stores the dead letter first: a failure in between leaves two copies, never none. */
+/** Stores the dead letter first, so a failure in between leaves two copies rather than none. */
 async function buryAndPass(admin: Admin, copy: PlacedCopy, named: Named): Promise<void> {
   const { address, group, topic, queueId, queueOffset } = copy
   if (copy.handle === '') mustBe(await isAtConsumer(admin, copy))
@@ -121,10 +126,13 @@ async function buryAndPass(admin: Admin, copy: PlacedCopy, named: Named): Promis
   await admin.offsets.reset(address, { topic, group, timestamp: 0, isForce: true, queueId, offset })
 }
 
-/** Asks the consumer of an ordered queue, because the broker's offset is seconds behind its own. */
+/**
+ * Queries the consumer of an ordered queue, because the broker's offset lags seconds behind the
+ * consumer's.
+ */
 async function isAtConsumer(admin: Admin, copy: PlacedCopy): Promise<boolean> {
   const { address, topic, group, clientId, brokerName, queueId } = copy
-  // Members behind a proxy don't answer.
+  // Consumers behind a proxy do not respond.
   const status = await admin.offsets.consumerStatus(address, topic, group).catch(() => null)
   const own = status
     ?.get(clientId)
@@ -132,7 +140,7 @@ async function isAtConsumer(admin: Admin, copy: PlacedCopy): Promise<boolean> {
   return own === undefined || own[1] <= copy.queueOffset
 }
 
-/** Counts a dead letter as resent if all before it are. */
+/** Marks a dead letter as resent if all earlier ones have been. */
 async function settle(admin: Admin, copy: PlacedCopy): Promise<void> {
   const { address, group, topic, brokerName, queueId, queueOffset } = copy
   const queue = { topic, brokerName, queueId }

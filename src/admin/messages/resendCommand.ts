@@ -24,7 +24,8 @@ export const resendDeadLetters: Command = {
         if (isSingle && !wanted.delete(message.offsetMessageId)) continue
         const { messageId: uniqueId, bornTimestamp: bornMs, storeTimestamp: storeMs } = message
         const letter = { uniqueId, bornMs, storeMs }
-        // Brokers store one offset, so letters behind an open one count as open although resent.
+        // Brokers store a single offset, so resent dead letters that follow an unresolved one still
+        // count as unresolved.
         if (!isSingle && (await resentMsOf(context.admin, group, letter)) > 0) {
           await discard()
           continue
@@ -45,8 +46,8 @@ export const resendDeadLetters: Command = {
 }
 
 /**
- * Returns when a dead letter was resent, ms since 1970; 0 if it was not. Looks for its copy in the
- * group's retry topic, so that it does not matter who resent it.
+ * Returns when a dead letter was resent, in ms since 1970, or 0 if it was not. Searches the group's
+ * retry topic for the copy, so it does not matter which tool resent it.
  */
 export async function resentMsOf(
   admin: Admin,
@@ -55,7 +56,8 @@ export async function resentMsOf(
 ): Promise<number> {
   try {
     const copies = await admin.messages.byUniqueKey(retryTopic(group), letter.uniqueId)
-    // A Java producer that sends a message object twice gives two messages one id.
+    // A Java producer that sends the same message object twice produces two messages with the same
+    // id.
     const resent = copies.find(
       ({ reconsumeTimes, bornTimestamp, storeTimestamp }) =>
         reconsumeTimes === 0 && bornTimestamp === letter.bornMs && storeTimestamp > letter.storeMs

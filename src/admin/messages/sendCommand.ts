@@ -10,7 +10,7 @@ import {
 } from '../cli/command.ts'
 import { readLines, readWhole } from '../cli/input.ts'
 
-/** Sends that are open at a time, in the order of the input for each queue. */
+/** Maximum number of sends in flight. Each queue receives them in input order. */
 const OPEN_MAX = 256
 const RANDOM_BYTES = 16
 
@@ -104,8 +104,8 @@ function sender(
 }
 
 /**
- * Sends messages, many at a time. Returns their number. Ends with the first failure, after the open
- * sends.
+ * Sends messages concurrently and returns their count. Stops at the first failure, after the sends
+ * in flight have finished.
  */
 export async function sendEach<M>(
   messages: Iterable<M> | AsyncIterable<M>,

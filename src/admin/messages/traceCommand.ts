@@ -10,7 +10,7 @@ export const queryMsgTraceById: Command = {
   name: 'queryMsgTraceById',
   description: 'Show the trace of a message: its producer and its consumers',
   options: [
-    required('i', 'msgId', 'id that the sender gave the message'),
+    required('i', 'msgId', 'id that the producer assigned to the message'),
     value('t', 'traceTopic', 'topic of the traces (default RMQ_SYS_TRACE_TOPIC)'),
     value(
       'b',

@@ -1,10 +1,12 @@
-/** Follows a message through all broker groups: a client may store its retries at any of them. */
+/**
+ * Tracks a message across all broker groups, because a client may store its retries on any of them.
+ */
 import { type Admin, ClientError, leaderAddress } from '../../client/index.ts'
 import type { MessageCopy, TrackedGroup, TrackedMessage } from '../../protocol/index.ts'
 
 export interface PlacedCopy extends MessageCopy {
   readonly brokerName: string
-  /** `host:port` of the leader that has it. */
+  /** `host:port` of the leader that stores it. */
   readonly address: string
 }
 
@@ -13,14 +15,14 @@ export interface Whereabouts extends Omit<TrackedMessage, 'copies'> {
   readonly copies: PlacedCopy[]
 }
 
-/** A message by one of its copies, or by its producer's id. */
+/** Identifies a message by one of its copies, or by its producer-assigned id. */
 export type Sought =
   | { readonly brokerName: string; readonly offset: number }
   | { readonly topic: string; readonly uniqueKey: string; readonly group: string }
 
 /**
- * Rejects if the broker group that has the message does not answer, or does not know the request.
- * Other broker groups only make the result incomplete.
+ * Rejects if the broker group that stores the message does not respond or does not support the
+ * request. Failures of other broker groups only make the result incomplete.
  */
 export async function whereaboutsOf(admin: Admin, sought: Sought): Promise<Whereabouts> {
   const { brokers } = await admin.nameServers.clusters()
@@ -37,7 +39,7 @@ export async function whereaboutsOf(admin: Admin, sought: Sought): Promise<Where
     const asked = [...brokers.keys()].map(name => ask(name, named, [group]))
     const answers = await Promise.allSettled(asked)
     const parts = answers.flatMap(each => (each.status === 'fulfilled' ? [each.value] : []))
-    // Without a copy, a failure may be the reason.
+    // If no copy was found, a failed request may be the reason.
     if (parts.every(({ copies }) => copies.length === 0)) await Promise.all(asked)
     const all = merged(parts)
     return { ...all, isComplete: all.isComplete && parts.length === asked.length }
@@ -66,7 +68,7 @@ function merged(parts: readonly Whereabouts[]): Whereabouts {
     const isPopping = group.isPopping || known?.isPopping === true
     groups.set(group.name, { ...(known?.expression ? known : group), isPopping })
   }
-  // A producer that repeats a send may store the message at two broker groups.
+  // A producer that retries a send may store the message on two broker groups.
   const original = parts.flatMap(part => part.copies).find(({ state }) => state === 'STORED')
   const isRepeated = ({ topic: place, brokerName }: PlacedCopy): boolean =>
     place === topic && brokerName !== original?.brokerName
@@ -86,18 +88,18 @@ const OVER: readonly MessageCopy['state'][] = ['PASSED', 'ENDED', 'DEAD', 'SETTL
 const OPEN: readonly MessageCopy['state'][] = ['IN_FLIGHT', 'PAUSED', 'HELD']
 
 /**
- * Returns the copy that tells a group's state; undefined if the group has none. An empty group asks
- * about the message itself.
+ * Returns the copy that determines a group's state, or undefined if the group has none. An empty
+ * group name refers to the message itself.
  */
 export function currentCopy({ copies }: Whereabouts, group: string): PlacedCopy | undefined {
   const own = copies.filter(copy => copy.group === group)
   const newest = own.at(-1)
   if (newest === undefined || !OVER.includes(newest.state)) return newest
-  // After a rewind, an older copy is under way again.
+  // After a rewind, an older copy is in flight again.
   return own.findLast(({ state }) => OPEN.includes(state)) ?? newest
 }
 
-/** Returns what an operator can do about a group's current copy. */
+/** Returns the actions that an operator can take on a group's current copy. */
 export function remediesOf(copy: MessageCopy): ('retry' | 'skip' | 'resend')[] {
   switch (copy.state) {
     case 'DELAYED':

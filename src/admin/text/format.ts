@@ -62,7 +62,10 @@ function pad(value: number, digits: number): string {
   return String(value).padStart(digits, '0')
 }
 
-/** Keys and ids come from clients, and must not steer a terminal. */
+/**
+ * Replaces control characters, because keys and ids come from clients and must not inject terminal
+ * escapes.
+ */
 export function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, '?')
 }

@@ -1,7 +1,7 @@
 /**
- * Output of `--format json`: what a command prints for people, as values for programs. Rows of a
- * table become objects with its titles as keys, lines of `name: value` one object, and other lines
- * texts. Titles and names with blanks are written in camel case.
+ * Converts the human-readable output of a command to JSON, for `--format json`. Table rows become
+ * objects keyed by the column titles, `name: value` lines become one object, and other lines become
+ * strings. Titles and names that contain spaces are converted to camel case.
  */
 
 import type { TextSink } from '../cli/io.ts'
@@ -9,23 +9,23 @@ import { format } from './format.ts'
 
 export type Cell = string | number | boolean
 
-/** Only conversions and blanks, as in the rows of a table. */
+/** Matches only format specifiers and spaces, as in a table row. */
 const ROW = /^(?:\s*%-?0?\d*(?:<\d+)?(?:\.\d+)?[sdf]){2,}\s*%n$/
 /** A name before one or more values: `#Name value`, `Name: value` or `Name  value`. */
 const NAMED =
   /^(?:%n)?(?:#(\w[\w ()/]*?)[ \t]+|([A-Za-z][\w ]*?)(?::\s*| {2,}))((?:%|.*, )[\s\S]*)%n$/
-/** `name: value`, both from values. */
+/** Matches `name: value` where both are arguments. */
 const PAIR = /^((?:%-?\d*s )?)%-?\d*s\s*[:=]\s*%s%n$/
 const RULE = /^[-=\s]*$/
 const HEADING = /^=+([^=].*?)=+$/
 
 export class JsonOutput {
-  /** Whether the command may never end: each value then stands in a line by itself. */
+  /** Whether the command may never end. Each value is then written on its own line. */
   isEndless = false
   readonly #sink: TextSink
   #titles: readonly string[] = []
   #properties: Record<string, unknown> | null = null
-  /** Subject of the properties, because there are some for each of several brokers. */
+  /** What the properties describe, for commands that print them for several brokers. */
   #about = ''
   #rest = ''
   #count = 0
@@ -67,7 +67,7 @@ export class JsonOutput {
     else this.#property(`#${name}`, format(values, ...cells))
   }
 
-  /** Takes text that is printed unchanged; whole lines only are written. */
+  /** Accepts verbatim text. Only complete lines are written. */
   text(text: string): void {
     const whole = `${this.#rest}${text}`
     this.#rest = ''
@@ -95,7 +95,7 @@ export class JsonOutput {
 
   #property(name: string, value: unknown): void {
     const key = keyOf(name)
-    // The same of the next broker, without a heading.
+    // A repeated key starts the properties of the next broker, which have no heading.
     if (this.#about === '' && this.#properties?.[key] !== undefined) this.#flush()
     this.#properties ??= {}
     this.#properties[key] = value
@@ -108,7 +108,7 @@ export class JsonOutput {
     if (properties !== null) this.#write(properties)
   }
 
-  /** Writes a value of its own. */
+  /** Writes a standalone value. */
   value(value: unknown): void {
     this.#flush()
     this.#write(value)
@@ -136,10 +136,13 @@ function trimmed(cell: Cell): Cell {
   return typeof cell === 'string' ? cell.trim() : cell
 }
 
-/** Returns the value of a text that is JSON itself, by Java's ideas too; undefined for others. */
+/**
+ * Parses text that is itself JSON, including the Fastjson dialect. Returns undefined for other
+ * text.
+ */
 function parsed(text: string): unknown {
   if (!/^\s*[[{]/.test(text)) return undefined
-  // Fastjson writes numbers as names without quotes.
+  // Fastjson writes numeric keys without quotes.
   for (const json of [text, text.replace(/([{,]\s*)(\d+)\s*:/g, '$1"$2":')]) {
     try {
       return JSON.parse(json)

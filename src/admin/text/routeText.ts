@@ -49,7 +49,7 @@ function mappingsText({ registered }: LogicalQueues): string {
   return object(2, mappings)
 }
 
-/** `depth` is that of the fields. */
+/** `depth` is the indentation level of the fields. */
 function object(depth: number, fields: readonly (readonly [string, string])[]): string {
   const lines = fields.map(([name, text]) => `${tabs(depth)}"${name}":${text}`)
   return `{\n${lines.join(',\n')}\n${tabs(depth - 1)}}`

@@ -2,7 +2,7 @@ import { describeQueue } from '../../client/index.ts'
 import type { ConsumerRunningInfo, ProcessQueueInfo } from '../../protocol/index.ts'
 import { format, timeWithMillis } from './format.ts'
 
-/** Time after which a member counts as blocked if messages wait, ms. */
+/** Idle time after which a member with pending messages counts as blocked, ms. */
 const BLOCKED_MS = 60_000
 const QUEUE_TITLE = '%-64s  %-32s  %-4s  %-20s%n'
 

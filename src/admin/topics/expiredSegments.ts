@@ -6,7 +6,7 @@ import { type Configs, leadingSegments } from './staticTopics.ts'
 
 /**
  * Removes the segments of moved queues whose messages have expired, so that their broker groups are
- * not needed any more. With `givesUp`, also those at groups that no name server knows.
+ * no longer needed. With `force`, also removes segments on groups that no name server knows.
  */
 export async function dropExpired(
   context: CommandContext,
@@ -22,7 +22,7 @@ export async function dropExpired(
     if (!brokers.has(brokerName) && givesUp) continue
     if (!brokers.has(brokerName))
       throw new CommandError(
-        `no name server knows ${brokerName}, which may have messages of ${topic}: start it, or give them up with -fr true`
+        `no name server knows ${brokerName}, which may have messages of ${topic}: start it, or discard them with -fr true`
       )
     const stats = await atLeader(context, brokerName, address =>
       context.admin.topics.stats(address, topic)
@@ -54,8 +54,8 @@ function queueOf(topic: string, { bname, queueId }: Segment): MessageQueue {
 }
 
 /**
- * Gives the groups that had an offset in an expired segment, and none in the last one, an offset at
- * its beginning. Without it they would count as new, and may start at its end.
+ * Sets an offset at the start of the last segment for groups that only had one in an expired
+ * segment. Otherwise they would count as new groups and might start at the end.
  */
 async function carryGroups(
   context: CommandContext,

@@ -21,7 +21,7 @@ import {
 } from '../cli/command.ts'
 import { timeWithMillis } from '../text/format.ts'
 
-/** Commands about lite topics, in the form of RocketMQ 5.5. */
+/** Commands for lite topics, in the format of RocketMQ 5.5. */
 
 const PARENT = required('p', 'parentTopic', 'parent of the lite topics')
 const GROUP = required('g', 'group', 'consumer group')
@@ -33,8 +33,8 @@ interface Asked {
 }
 
 /**
- * Sends a request to each broker group of the parent topic, and calls `show` for each answer. Says
- * which broker rejected, and why; the command fails if all did.
+ * Sends a request to each broker group of the parent topic and calls `show` for each response.
+ * Reports the brokers that failed, then throws the first error.
  */
 async function askEach(
   context: CommandContext,
@@ -214,7 +214,7 @@ const LAG_LINE = '%-6s %-40s %-12s %-30s%n'
 
 export const getLiteGroupInfo: Command = {
   name: 'getLiteGroupInfo',
-  description: 'Show what a group has not read of its lite topics',
+  description: 'Show the lag of a group in its lite topics',
   options: [
     PARENT,
     GROUP,
@@ -288,7 +288,7 @@ function printLags(context: CommandContext, title: string, lags: readonly LiteLa
 
 export const triggerLiteDispatch: Command = {
   name: 'triggerLiteDispatch',
-  description: 'Let clients look at all their lite topics again',
+  description: 'Make clients poll all their lite topics again',
   options: [
     PARENT,
     GROUP,
@@ -321,7 +321,7 @@ const ENGINES = new Map([
 
 export const switchTimerEngine: Command = {
   name: 'switchTimerEngine',
-  description: 'Choose what keeps timed messages, for brokers of RocketMQ 5.5',
+  description: 'Choose the storage engine for timer messages, for brokers of RocketMQ 5.5',
   options: [
     ...BROKER_OR_CLUSTER,
     required('e', 'engineType', 'R: RocksDB timeline, F: file time wheel')

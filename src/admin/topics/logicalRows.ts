@@ -9,7 +9,7 @@ import {
 } from '../../protocol/index.ts'
 import { type Configs, leadingSegments } from './staticTopics.ts'
 
-/** Rows of a static topic's logical queues, made of those of its physical ones. */
+/** Builds the rows of a static topic's logical queues from those of its physical queues. */
 interface LogicalQueue {
   readonly queue: MessageQueue
   readonly segments: readonly Segment[]
@@ -49,7 +49,7 @@ export function logicalStats(
   })
 }
 
-/** A group is behind by what it has not consumed of all segments. */
+/** A group's lag is the sum of its lag in all segments. */
 export function logicalProgress(
   topic: string,
   configs: Configs,

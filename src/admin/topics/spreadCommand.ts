@@ -14,20 +14,20 @@ import { atLeader } from '../cluster/leaders.ts'
 import { configsOf, finishStaticChange, moveStaticQueues } from './staticTopicCommands.ts'
 import { leadingSegments } from './staticTopics.ts'
 
-/** Gateways keep their sessions at the one broker group that has their topic. */
+/** Gateways store their sessions on the single broker group that hosts their topic. */
 const GATEWAY_TOPICS = ['MQTT_GATEWAY', 'JMS_TEMPORARY']
 
 export const spreadTopics: Command = {
   name: 'spreadTopics',
   description:
-    "Give a new broker group its cluster's users, policies, consumer groups and topics, and its share of the queues of static topics",
+    "Copy a cluster's users, policies, consumer groups and topics to a new broker group, and rebalance the queues of static topics",
   options: [required('b', 'brokerName', 'name of the new broker group')],
   run: context => spreadTo(context, context.args.need('b'))
 }
 
 /**
- * Gives a broker group what the others of its cluster have, and changes nothing that it has. May be
- * repeated.
+ * Copies the resources of a cluster's other broker groups to this one, without changing existing
+ * ones. Idempotent.
  */
 export async function spreadTo(context: CommandContext, target: string): Promise<void> {
   const all = await context.admin.nameServers.clusterBrokers(null)
@@ -40,7 +40,7 @@ export async function spreadTo(context: CommandContext, target: string): Promise
   const readers = new Map<string, Set<string>>()
   for (const { cluster, brokerName: source } of all) {
     if (cluster !== own.cluster || source === target) continue
-    // Clients come as soon as a topic is there, so their accounts and groups are first.
+    // Clients connect as soon as a topic exists, so copy their accounts and groups first.
     await atLeader(context, source, from =>
       atLeader(context, target, async to => {
         await copyAccounts(context, from, to)
@@ -67,7 +67,7 @@ export async function spreadTo(context: CommandContext, target: string): Promise
         await atLeader(context, target, at => context.admin.topics.put(at, config))
         context.print('topic %s has %d queues at %s%n', name, config.writeQueueNums, target)
       }
-      // Also for a topic that is present: the last run may have been interrupted here.
+      // Do this for existing topics too, because the last run may have been interrupted here.
       for (const group of readers.get(name) ?? [])
         if (!offsets.has(`${name}@${group}`))
           await startAtZero(context, target, present.get(name) ?? config, group)
@@ -88,8 +88,8 @@ async function offsetsAt(
 }
 
 /**
- * Gives a group the offset 0 in the new queues. If it is stopped now, it might else start at their
- * ends, and skip what was sent meanwhile.
+ * Sets a group's offset to 0 in the new queues. A group that is currently stopped might otherwise
+ * start at their ends and skip the messages sent meanwhile.
  */
 async function startAtZero(
   context: CommandContext,
@@ -129,7 +129,7 @@ async function copyGroups(context: CommandContext, from: string, to: string): Pr
   const present = await context.admin.topics.groups(to)
   for (const group of await userGroups(context, from)) {
     if (present.has(group.groupName)) continue
-    // Requests name attributes as changes.
+    // The request expresses attributes as changes.
     const attributes = new Map([...group.attributes].map(([name, value]) => [`+${name}`, value]))
     await context.admin.topics.putGroup(to, { ...group, attributes })
     context.print('consumer group %s is copied%n', group.groupName)

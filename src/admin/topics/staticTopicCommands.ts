@@ -22,8 +22,8 @@ import {
 } from './staticTopics.ts'
 
 /**
- * RocketMQ's brokers may still store sends that they accepted before a queue left them. Its tools
- * leave this gap for them (`blockSeqRoundUp`).
+ * RocketMQ brokers may still store sends that they accepted before a queue moved away. Its tools
+ * leave this offset gap for them (`blockSeqRoundUp`).
  */
 const GAP = 10_000
 
@@ -31,17 +31,17 @@ const options = [
   value('b', 'brokers', 'names of the broker groups that get the queues, separated by commas'),
   value('c', 'clusters', 'clusters that get the queues, separated by commas'),
   required('t', 'topic', 'name of the topic'),
-  value('mf', 'mapFile', 'carry out the mapping data in this file, e.g. of an interrupted change'),
+  value('mf', 'mapFile', 'apply the mapping data in this file, e.g. of an interrupted change'),
   value(
     'fr',
     'forceReplace',
-    'replace a contradicting mapping (with -mf), or give up lost messages or queues'
+    'replace a contradicting mapping (with -mf), or discard lost messages or queues'
   )
 ]
 
 export const updateStaticTopic: Command = {
   name: 'updateStaticTopic',
-  description: 'Create a static topic, which has a fixed number of queues, or give it more',
+  description: 'Create a static topic, which has a fixed number of queues, or add queues to it',
   oneOf: ['b', 'c'],
   options: [...options, required('qn', 'totalQueueNum', 'total number of queues')],
   async run(context) {
@@ -65,7 +65,7 @@ export const remappingStaticTopic: Command = {
   }
 }
 
-/** Creates a static topic with `queues` queues at these broker groups, or gives it that many. */
+/** Creates a static topic with `queues` queues on these broker groups, or grows it to that many. */
 export function growStaticTopic(
   context: CommandContext,
   topic: string,
@@ -92,8 +92,9 @@ export function moveStaticQueues(
 }
 
 /**
- * Finishes an interrupted change without its file, and returns the number of queues; null if there
- * was none. Queues that no group has go to `targets`; without these, the call rejects.
+ * Finishes an interrupted change without its file. Returns the number of queues, or null if no
+ * change was interrupted. Unassigned queues go to `targets`; if there are no targets, the call
+ * rejects.
  */
 export async function finishStaticChange(
   context: CommandContext,
@@ -108,7 +109,10 @@ export async function finishStaticChange(
   return leadingSegments(configs).size
 }
 
-/** Carries out the file of `-mf`; without one, calls `run` with the options' topic and groups. */
+/**
+ * Executes the plan in the `-mf` file. Without one, calls `run` with the topic and groups from the
+ * options.
+ */
 async function change(
   context: CommandContext,
   run: (topic: string, targets: ReadonlySet<string>) => Promise<void>
@@ -150,8 +154,8 @@ async function targetsOf({ args, admin }: CommandContext): Promise<ReadonlySet<s
 }
 
 /**
- * Returns the topic's settings at all broker groups that have it. Rejects if it is not static. Only
- * leaders know the newest ones: whoever wants to change them passes `atLeader`.
+ * Returns the topic's settings on all broker groups that host it. Rejects if it is not static. Only
+ * leaders have the latest settings, so callers that change them must pass `atLeader`.
  */
 export async function configsOf(
   context: CommandContext,
@@ -172,7 +176,7 @@ export async function configsOf(
     const { mappingDetail } = config
     if (mappingDetail === undefined)
       throw new CommandError(
-        `${topic} is no static topic: ${brokerName} has it with ${config.writeQueueNums} queues of its own`
+        `${topic} is not a static topic: ${brokerName} has it with ${config.writeQueueNums} queues of its own`
       )
     configs.set(brokerName, { ...config, mappingDetail })
   }
@@ -180,8 +184,8 @@ export async function configsOf(
 }
 
 /**
- * Adds the other broker groups of the clusters. They get the mapping without queues, so that a
- * group that is away is noticed.
+ * Adds the other broker groups of the clusters. They receive the mapping without queues, so that an
+ * offline group is detected.
  */
 async function addOthers({ admin }: CommandContext, { topic, configs }: Plan): Promise<void> {
   const groups = await admin.nameServers.clusterBrokers(null)
@@ -236,9 +240,9 @@ async function readPlan(context: CommandContext, topic: string, path: string): P
 }
 
 /**
- * Carries out a plan in RocketMQ's order (`MQAdminUtils.remappingStaticTopic`), so that a queue can
- * be written at any time: its new group takes writes, its old one no longer does, and then its new
- * group learns at which offset it continues. Each step may be repeated.
+ * Executes a plan in RocketMQ's order (`MQAdminUtils.remappingStaticTopic`), so that each queue
+ * stays writable: the new group starts accepting writes, the old one stops, and then the new group
+ * learns its starting offset. Each step is idempotent.
  */
 async function carryOut(context: CommandContext, plan: Plan, force: boolean): Promise<void> {
   const { topic, configs, mapIn, mapOut } = plan

@@ -10,16 +10,16 @@ import { CommandError } from '../cli/command.ts'
 /** A static topic's settings by broker name, each with its mapping. */
 export type Configs = Map<string, StaticTopicConfig & { mappingDetail: TopicQueueMappingDetail }>
 
-/** A change that is ready to be carried out. */
+/** A change that is ready to be executed. */
 export interface Plan {
   readonly topic: string
   readonly configs: Configs
-  /** Broker names that get queues from others, and that lose some. */
+  /** Names of the brokers that gain queues, and of those that lose some. */
   readonly mapIn: ReadonlySet<string>
   readonly mapOut: ReadonlySet<string>
 }
 
-/** A new epoch is at least so much larger, ms: the clocks of tools differ. */
+/** Minimum increase of the epoch, ms. It allows for clock skew between tools. */
 const EPOCH_STEP = 1_000
 
 /** Returns the segments of each logical queue as its leader knows them, by queue id. */
@@ -72,8 +72,8 @@ export function planQueues(
 }
 
 /**
- * Plans the rest of an interrupted change from the groups' mappings. Queues that no group has are
- * made only with `targets`: a group that is away may have them.
+ * Plans the rest of an interrupted change from the groups' mappings. Unassigned queues are created
+ * only if `targets` is set, because an offline group may host them.
  */
 export function planRest(
   topic: string,
@@ -82,7 +82,7 @@ export function planRest(
 ): Plan {
   const mapIn = new Set<string>()
   const mapOut = new Set<string>()
-  // A queue's new group is told first, and learns its offset last.
+  // A queue's new group is updated first, and learns its offset last.
   for (const [brokerName, { mappingDetail }] of configs)
     for (const [queueId, segments] of mappingDetail.hostedQueues) {
       const [before, last] = segments.slice(-2)
@@ -99,13 +99,13 @@ export function planRest(
   if (targets !== null) addMissing(topic, configs, targets, queues)
   else if (missing > 0)
     throw new CommandError(
-      `no running group has ${missing} of the queues of ${topic}: start all groups. If all run, make the queues with "mqadmin updateStaticTopic -c <cluster> -t ${topic} -qn ${queues} -fr true"`
+      `no running group has ${missing} of the queues of ${topic}: start all groups. If all run, create the queues with "mqadmin updateStaticTopic -c <cluster> -t ${topic} -qn ${queues} -fr true"`
     )
   renew(configs, queues, nowMs)
   return { topic, configs, mapIn, mapOut }
 }
 
-/** Gives each queue that no group has to the one with the fewest. */
+/** Assigns each unassigned queue to the group with the fewest queues. */
 function addMissing(
   topic: string,
   configs: Configs,
@@ -173,8 +173,8 @@ function loadOf(
 }
 
 /**
- * Continues a logical queue with a new physical one. Its first segment begins at 0; the offset of a
- * later one is unknown until the segment before is closed.
+ * Extends a logical queue with a new physical one. The first segment begins at 0; the offset of a
+ * later one is unknown until the previous segment is sealed.
  */
 function addSegment(
   configs: Configs,

@@ -76,8 +76,8 @@ export function parseAttributes(text: string | null): Map<string, string> {
 }
 
 /**
- * Stores an ordered topic's queues at the name servers too, so that they stay the same when brokers
- * go.
+ * Also stores an ordered topic's queues on the name servers, so that they stay the same when
+ * brokers go offline.
  */
 async function keepOrderConf(context: CommandContext, config: TopicConfig): Promise<void> {
   const { args, admin } = context
@@ -230,8 +230,8 @@ export const cleanUnusedTopic: Command = {
 }
 
 /**
- * Runs a clean-up on one broker, on all of a cluster, or on all of every cluster. Prints `success`
- * if all did it.
+ * Runs a cleanup on one broker, one cluster, or all clusters. Prints `success` if it succeeded
+ * everywhere.
  */
 export async function cleanEach(
   context: CommandContext,

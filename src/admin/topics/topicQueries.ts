@@ -130,7 +130,7 @@ export const topicList: Command = {
 
 async function printTopicOfClusters(context: CommandContext, name: string): Promise<void> {
   const route = await routeOrNull(context, name)
-  // The topic was deleted after the list was made.
+  // The topic was deleted after the list was fetched.
   if (route === null) return
   const groups = await consumerGroupsOf(context, route)
   for (const cluster of clustersOf(route)) {
@@ -183,7 +183,10 @@ export const allocateMQ: Command = {
   }
 }
 
-/** Divides queues as consumers do, in the order of RocketMQ's set, which this command prints. */
+/**
+ * Assigns queues as consumers do, in the iteration order of RocketMQ's set, which this command
+ * prints.
+ */
 function share(
   queues: readonly MessageQueue[],
   clients: readonly string[],
