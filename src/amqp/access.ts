@@ -3,7 +3,7 @@ import { doorRules } from '../access/index.ts'
 import { type AccessCheck, AccessPass } from '../gateway/index.ts'
 import { LinkError } from './linkError.ts'
 
-/** Text that clients' passwords sign, so that brokers can check them. */
+/** The text that is signed with a client's password, so that brokers can verify it. */
 const SIGNED_TEXT = 'amqp'
 
 export const UNAUTHORIZED = 'amqp:unauthorized-access'
@@ -39,7 +39,7 @@ export class Access {
     const pass = new AccessPass(this.#check, claimant, this.#lost)
     try {
       const isKnown = (await pass.refusal({ kind: doorRules.amqp.open })) === null
-      // The answer to an earlier attempt of the client may come last.
+      // The response to an earlier login attempt may arrive last.
       if (isKnown && !this.#isClosed) this.#pass ??= pass
       return isKnown
     } finally {
@@ -47,7 +47,7 @@ export class Access {
     }
   }
 
-  /** Rejects with a LinkError if the client may not do it. */
+  /** Rejects with a LinkError if the client lacks the permission. */
   async permit(action: keyof typeof doorRules.amqp, topic?: string): Promise<void> {
     if (this.#check === null) return
     const reason =

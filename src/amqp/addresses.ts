@@ -5,7 +5,7 @@ import { type Terminus, types } from './library.ts'
 /** RocketMQ topic with the messages of temporary destinations; each has a tag of its own. */
 export const TEMPORARY_TOPIC = 'JMS_TEMPORARY'
 const TEMPORARY = /^temporary-(queue|topic):([\w-]{1,64})$/
-/** Other brokers read several destinations by them; here, such a name would stay empty. */
+/** Other brokers treat these as wildcards; here, such a destination would stay empty. */
 const WILDCARDS = /[*#>]/
 
 /** A destination as clients name it. */
@@ -17,14 +17,14 @@ export interface Address {
   readonly isTopic: boolean
 }
 
-/** Returns the destination; a text if the address is none. */
+/** Returns the destination, or an error text if the address is invalid. */
 export function addressOf(text: string, capabilities: Terminus['capabilities']): Address | string {
   const temporary = TEMPORARY.exec(text)
   if (temporary !== null) {
     const [, kind, tag] = temporary
     return { text, rocketTopic: TEMPORARY_TOPIC, tag: tag!, isTopic: kind === 'topic' }
   }
-  if (WILDCARDS.test(text)) return `there are no wildcards in names: ${text}`
+  if (WILDCARDS.test(text)) return `wildcards are not supported in names: ${text}`
   const rocketTopic = rocketTopicOf(text)
   const problem = topicProblem(rocketTopic)
   if (problem !== null) return topicProblemText(problem)
@@ -33,8 +33,8 @@ export function addressOf(text: string, capabilities: Terminus['capabilities']):
 }
 
 /**
- * Returns the RocketMQ topic of a queue or topic: characters that such names can't have are written
- * as in URLs. `%` stays, so that clients can name every topic as RocketMQ does.
+ * Returns the RocketMQ topic of a queue or topic. Characters that RocketMQ does not allow are
+ * percent-encoded. `%` itself is kept, so that clients can name every topic as RocketMQ does.
  */
 function rocketTopicOf(text: string): string {
   if (text.trim() === '') return ''
@@ -57,8 +57,8 @@ export function queueGroup(rocketTopic: string): string {
 }
 
 /**
- * Returns a subscription's key: its link name up to `|`, with the client id in front unless it is
- * for all clients (Qpid JMS).
+ * Returns a subscription's key: its link name up to `|`, prefixed with the client id unless the
+ * subscription is global (Qpid JMS).
  */
 export function subscriptionKey(
   linkName: string,
@@ -69,10 +69,10 @@ export function subscriptionKey(
   return capabilities.includes('global') ? `|${name}` : `${clientId}|${name}`
 }
 
-/** Returns the group of a subscription, which begins anew with another topic or selector. */
+/** Returns the consumer group of a subscription. Another topic or selector yields a new group. */
 export function subscriptionGroup(key: string, topic: string, selector: string, user = ''): string {
   const name = key.replaceAll(/[^\w-]/g, '_').slice(0, 80)
-  // Another user can find a name with the same Java hash, and would delete the group by it.
+  // Another user could find a name with the same Java hash, and use it to delete the group.
   if (user !== '')
     return `JMS-${name}-${digest('sha256', JSON.stringify([user, key, topic, selector])).slice(0, 24)}`
   const hash = (javaHash(`${topic}\n${selector}`) >>> 0).toString(16)

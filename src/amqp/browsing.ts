@@ -15,7 +15,7 @@ import { GATEWAY_GROUP, popRetryTopics, RequestCode } from '../protocol/index.ts
 
 const MESSAGES_PER_PULL = 32
 
-/** Messages of a queue that its group has not acknowledged when a browser comes. */
+/** The messages of a queue that its group has not acknowledged when a browser attaches. */
 export class BrowsingOrigin implements Origin {
   readonly ends = true
   readonly #backend: ClientInstance
@@ -35,15 +35,15 @@ export class BrowsingOrigin implements Origin {
 
   async open(add: (part: OriginPart) => void): Promise<void> {
     const { topic } = this.#subscription
-    // The client must not see what it has acknowledged before, as `rhea` tells at the end of a
-    // turn.
+    // The client must not see what it has already acknowledged, which `rhea` reports at the end of
+    // the event loop tick.
     await endOfTurn(this.#pops.clock)
     await this.#pops.told()
     const route = await this.#backend.routes.refresh(topic)
     if (route === null) return
     const groups = [...new Set(route.queues.map(({ brokerName }) => brokerName))]
-    // Failed messages and those that were given back. Brokers have one of the two topics. They are
-    // asked last: what moves there meanwhile is rather seen twice than not at all.
+    // Failed and released messages. Brokers have one of the two retry topics. These are queried
+    // last, because seeing a message that moves there meanwhile twice is better than missing it.
     const retries = groups.flatMap(brokerName =>
       popRetryTopics(topic, this.#group).map(retry => ({ topic: retry, brokerName, queueId: 0 }))
     )
@@ -54,7 +54,7 @@ export class BrowsingOrigin implements Origin {
     for (const part of parts) if (part !== null) add(part)
   }
 
-  /** Resolves to null if the group has no place in the queue, unless it `beginsAnyway`. */
+  /** Resolves to null if the group has no offset in the queue, unless `beginsAnyway` is set. */
   async #part(queue: MessageQueue, beginsAnyway: boolean): Promise<OriginPart | null> {
     const progress = await this.#patiently(() => queryProgress(this.#backend, this.#group, queue))
     if (progress === null && !beginsAnyway) return null
@@ -82,7 +82,7 @@ export class BrowsingOrigin implements Origin {
       maxMessages: Math.min(MESSAGES_PER_PULL, end - first),
       subscription: this.#subscription
     })
-    // A topic that was deleted and made again ends earlier.
+    // A topic that was deleted and recreated ends earlier.
     range.first = nextOffset > first ? nextOffset : end
     return messages.filter(({ queueOffset }) => queueOffset < end)
   }

@@ -6,7 +6,7 @@ import { type Destination, encodeMessage, isExpired, lookupOf } from './message.
 import type { parseSelector } from './selector.ts'
 import type { AmqpTransactions } from './transactions.ts'
 
-/** Messages are settled at once if the client says so, as for a browser. */
+/** The settle mode in which messages are sent pre-settled, as for a browser. */
 const PRE_SETTLED = 1
 const TAG_BYTES = 4
 
@@ -17,15 +17,15 @@ export interface ConsumerParts {
   readonly selector: string
   /** Parsed selector; null for none. */
   readonly selects: ReturnType<typeof parseSelector> | null
-  /** Address of the client if it wants none of its own messages (`noLocal`), else null. */
+  /** Address of the client if it excludes its own messages (`noLocal`), otherwise null. */
   readonly ownHost: string | null
   readonly transactions: AmqpTransactions
   readonly clock: Clock
-  /** Whether the client reads so slowly that it gets nothing more at present. */
+  /** Whether the client is backpressured, and receives no more messages for now. */
   readonly isChoked: () => boolean
 }
 
-/** Passes a feed's messages to one client's consumer. */
+/** Delivers a feed's messages to one client's consumer. */
 export class ConsumerLink implements Consumer {
   readonly #sender: Sender
   readonly #parts: ConsumerParts
@@ -35,7 +35,7 @@ export class ConsumerLink implements Consumer {
   #isReady: boolean = false
   #isClosed: boolean = false
   #isTransacted: boolean = false
-  /** Messages sent in this turn. */
+  /** Messages sent in this event loop tick. */
   #unsent = 0
   #tags = 0
 
@@ -50,7 +50,7 @@ export class ConsumerLink implements Consumer {
   }
 
   get wants(): boolean {
-    // Messages that wait for the end of this turn have used no credit yet.
+    // Messages that are queued until the end of this tick have used no credit yet.
     const isOpen =
       this.#isReady && !this.#isClosed && this.#sender.is_open() && !this.#parts.isChoked()
     return isOpen && this.#sender.credit > this.#unsent && this.#sender.sendable()
@@ -58,11 +58,11 @@ export class ConsumerLink implements Consumer {
 
   /** Call it when the link is open. */
   begin(): void {
-    // The answer to `attach` leaves in this turn, and has to be the first.
+    // The response to `attach` is sent in this tick, and must be first.
     this.#parts.clock.turnEnd(() => {
       this.#isReady = true
       this.offer()
-      // The library tells nothing of what the client asked for before.
+      // The library does not report what the client requested earlier.
       if (this.#sender._draining) void this.#parts.feed.drain(this)
     })
   }
@@ -108,9 +108,9 @@ export class ConsumerLink implements Consumer {
   }
 
   /**
-   * Gives back what the client has not settled. Clients that leave in order have told before which
-   * messages failed. If the connection broke, the program was at the oldest one, unless its
-   * transaction has the ones that it took.
+   * Releases the messages that the client has not settled. Clients that close cleanly have already
+   * reported which messages failed. If the connection broke, the application was processing the
+   * oldest one, unless its transaction contains the ones that it received.
    */
   close(): void {
     if (this.#isClosed) return

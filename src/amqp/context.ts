@@ -6,18 +6,18 @@ import type { FrameSocket } from './frames.ts'
 import type { AmqpSettings } from './settings.ts'
 import type { Joined, Subscriptions } from './subscriptions.ts'
 
-/** Parts of the gateway that conversations with clients need. */
+/** The parts of the gateway that client connections need. */
 export interface GatewayContext {
   readonly clock: Clock
   readonly logger: Logger
   readonly settings: AmqpSettings
   readonly subscriptions: Subscriptions
   /**
-   * Resolves when the topic's broker groups are known, if it has some. Without them, the first
-   * messages would go to another group than the next ones, and than at other gateways.
+   * Resolves when the topic's broker groups are known, if it has any. Without them, the first
+   * messages would be sent to a different group than later ones, or than at other gateways.
    */
   findRoute(topic: string): Promise<void>
-  /** Stores a message. `socket` is not read while brokers are too slow. */
+  /** Stores a message. Reading from `socket` is paused while the brokers apply backpressure. */
   send(socket: FrameSocket, message: GatewayMessage, waiter: StoreWaiter, identity: Identity): void
   transact(brokerName: string | null, together: StoredTogether): Promise<string | null>
   /** Returns the consumer group of a feed; null if it has none. */
@@ -25,8 +25,8 @@ export interface GatewayContext {
   /** Returns the feed that all consumers of a queue share. */
   queue(topic: string): Joined
   browsing(subscription: Subscription): Feed
-  /** Returns a feed of all that is sent to a topic from now on. */
+  /** Returns a feed of all messages that are sent to a topic from now on. */
   reading(subscription: Subscription, skipsUnwanted: boolean): Feed
-  /** Returns a name that no other gateway gives. */
+  /** Returns an id that is unique across gateways. */
   newId(): string
 }

@@ -38,16 +38,16 @@ import { UNSETTLED_MAX, Unsettled } from './unsettled.ts'
 
 const SESSIONS_MAX = 1_024
 const LINKS_MAX = 4_096
-/** Declarations and ends of transactions that a client may send without an answer. */
+/** Number of transaction declares and discharges that a client may have in flight. */
 const CONTROL_CREDIT = 1_000
 const NOT_ALLOWED = { condition: 'amqp:not-allowed' }
 const NOTHING = Buffer.alloc(0)
-/** A sender may settle messages before it sends them, or wait for an answer. */
+/** The settle mode in which a sender may pre-settle messages, or wait for a response. */
 const MIXED = 2
-/** Beginnings of the names under which `rhea` keeps links, of equal length. */
+/** Equal-length prefixes of the names under which `rhea` stores links. */
 const SENDER = '>'
 const RECEIVER = '<'
-/** Incomplete messages of one client, unless a single one may be larger, bytes. */
+/** Size limit of one client's incomplete messages, unless a single message may be larger, bytes. */
 const PARTIAL_BYTES_MAX = 64 * 1024 * 1024
 
 /** One client's connection: its sessions, producers, consumers and transactions. */
@@ -63,7 +63,7 @@ export class Conversation {
   /** Temporary queues of this connection by address. */
   readonly #temporary = new Map<string, Feed>()
   readonly #temporaryTopics = new Set<string>()
-  /** Links that ended, which may be before they were ready. */
+  /** Links that have ended, possibly before they were ready. */
   readonly #ended = new WeakSet<Link>()
   #isClosed: boolean = false
   /** Bytes of incomplete messages by link. */
@@ -126,12 +126,12 @@ export class Conversation {
     const { on_attach: onAttach } = session
     session.on_attach = frame => {
       const { performative } = frame
-      // `rhea` knows a link by its name alone, but clients may give the links of both directions
-      // the same one, as Qpid Proton does.
+      // `rhea` identifies a link by its name alone, but clients may use the same name for both
+      // directions, as Qpid Proton does.
       performative.name = `${performative.role ? SENDER : RECEIVER}${performative.name}`
       onAttach.call(session, frame)
     }
-    // An answer to `attach` has to wait until it is known whether the link is allowed.
+    // The response to `attach` must wait until it is known whether the link is allowed.
     const postpone = <L extends Link>(link: L): L => {
       link.local.attach.name = link.name.slice(SENDER.length)
       const open = link.open
@@ -145,7 +145,7 @@ export class Conversation {
     session.create_sender = (name, options) => {
       const sender = postpone(createSender.call(session, name, options))
       sender._get_drain = () => {
-        // The answer names `drain` also if no credit was left (AMQP 1.0 part 2, 2.6.7).
+        // The response sets `drain` even if no credit was left (AMQP 1.0 part 2, 2.6.7).
         const isDrained = sender._draining && sender._drained
         if (isDrained && sender.credit > 0) {
           sender.delivery_count += sender.credit
@@ -161,7 +161,7 @@ export class Conversation {
     session.on_disposition = frame => {
       const { first, last } = frame.performative
       const end = last ?? first
-      // Bounds the work that one frame can ask for.
+      // Bounds the work that one frame can cause.
       const isCountable = Number.isSafeInteger(first) && Number.isSafeInteger(end)
       if (isCountable && end - first <= UNSETTLED_MAX) onDisposition.call(session, frame)
       else this.#socket.destroy()
@@ -189,8 +189,8 @@ export class Conversation {
         return
       }
       frame.performative.message_format = FORMAT_ENCODED
-      // Only the end of the connection stops an incomplete message. One that is a little larger
-      // than allowed gets an answer.
+      // Only closing the connection stops an incomplete message. One that is slightly larger than
+      // allowed gets a response.
       const bytesMax = 2 * messageBytesMax + 65_536
       if (bytes > bytesMax || this.#partialBytes > Math.max(bytesMax, PARTIAL_BYTES_MAX))
         this.#socket.destroy()
@@ -201,7 +201,7 @@ export class Conversation {
   #opened(link: Link, opening: Promise<void>): void {
     opening.then(
       () => {
-        // Some clients reject another mode than theirs.
+        // Some clients reject a mode other than their own.
         link.local.attach.snd_settle_mode = link.snd_settle_mode ?? MIXED
         link.open()
         this.#consumers.get(link)?.consumer.begin()
@@ -210,7 +210,7 @@ export class Conversation {
         const condition = error instanceof LinkError ? error.condition : 'amqp:internal-error'
         const description = reasonOf(error)
         if (!(error instanceof LinkError))
-          this.#context.logger.warn('A link could not be opened', { reason: description })
+          this.#context.logger.warn('LMQ6301: Could not open a link', { reason: description })
         link.local.attach.source = null
         link.local.attach.target = null
         link.open()
@@ -220,7 +220,7 @@ export class Conversation {
   }
 
   async #permitSending({ rocketTopic, tag }: Address): Promise<void> {
-    // Nobody can guess the name of a temporary destination.
+    // The name of a temporary destination cannot be guessed.
     if (tag !== null) return this.#access.permit('send to a temporary destination')
     await this.#access.permit('send', rocketTopic)
     await this.#context.findRoute(rocketTopic)
@@ -239,7 +239,7 @@ export class Conversation {
       receiver.on('message', ({ delivery, message }: Context) => {
         receiver.add_credit(1)
         this.#transactions.control(delivery, message).catch((error: unknown) => {
-          this.#context.logger.warn('A transaction failed', { reason: reasonOf(error) })
+          this.#context.logger.warn('LMQ6302: A transaction failed', { reason: reasonOf(error) })
           this.#socket.destroy()
         })
       })
@@ -270,7 +270,8 @@ export class Conversation {
   }
 
   /**
-   * Opens a temporary destination, which lasts until `ending` of its link. Resolves to its fields.
+   * Creates a temporary destination, which lasts until its link emits `ending`. Resolves to its
+   * fields.
    */
   async #makeTemporary(
     link: Link,
@@ -294,7 +295,7 @@ export class Conversation {
       link.on(ending, () => this.#temporaryTopics.delete(text))
       return fields
     }
-    // The queue keeps all messages from now on, whenever its consumer comes.
+    // The queue keeps all messages from now on, no matter when its consumer attaches.
     const feed = this.#context.reading(tagSubscription(address.rocketTopic, address.tag!, 0), false)
     this.#temporary.set(text, feed)
     link.on(ending, () => {
@@ -333,13 +334,13 @@ export class Conversation {
     }
     let address: Address
     if (source.dynamic === true) {
-      // Clients other than those of JMS ask for a queue and its consumer in one.
+      // Non-JMS clients request a queue and its consumer in one step.
       const made = await this.#makeTemporary(sender, 'sender_close', source)
       sender.set_source(made)
       address = addressOf(made.address, null) as Address
     } else {
       sender.local.attach.source = source.encoded
-      // Clients other than those of JMS ask for a durable copy of what is sent.
+      // Non-JMS clients subscribe by requesting a durable copy of the messages.
       const isSubscription = (source.durable ?? 0) > 0 && source.distribution_mode === 'copy'
       address = this.#addressOf(source, isSubscription ? 'topic' : source.capabilities)
     }
@@ -432,7 +433,7 @@ export class Conversation {
     return taken
   }
 
-  /** Answers for a subscription that the client wants to remove. */
+  /** Responds for a subscription that the client is about to remove. */
   async #resume(sender: Sender, key: string): Promise<void> {
     const known = await this.#context.subscriptions.find(key)
     if (known === null) throw notFound('there is no such subscription')
@@ -447,7 +448,7 @@ export class Conversation {
       capabilities: ['topic']
     })
     sender.on('sender_close', () => {
-      // `rhea` would answer at once.
+      // `rhea` would respond immediately.
       sender.state.mark = () => null
       this.#context.subscriptions
         .remove(key, known)
@@ -460,7 +461,7 @@ export class Conversation {
     })
   }
 
-  /** Answers a client that detaches a link without closing it. `rhea` would close it. */
+  /** Responds to a client that detaches a link without closing it. `rhea` would close it. */
   #answerDetach(link: Link): void {
     if (link.remote.detach === undefined || link.remote.detach.closed === true) return
     link.state.mark = () => null
@@ -474,7 +475,7 @@ export class Conversation {
     const left = this.#consumers.get(link)
     if (left === undefined) return
     this.#consumers.delete(link)
-    // `rhea` tells at the end of this turn what the client settled before.
+    // `rhea` reports what the client settled earlier at the end of this tick.
     this.#context.clock.turnEnd(() => {
       left.consumer.close()
       left.leave(link.is_closed())

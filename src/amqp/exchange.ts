@@ -5,21 +5,24 @@ import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index
 import { lookupOf } from './message.ts'
 import { parseSelector } from './selector.ts'
 
-/** Interval at which a gateway repeats its question while messages wait, ms. */
+/** Interval at which a gateway repeats its query while it has unmatched messages, ms. */
 const ASK_MS = 20_000
-/** Time after a question in which new consumers are announced, ms. */
+/** How long after a query new consumers are announced, ms. */
 const ASKED_WITHIN_MS = 2 * ASK_MS
-/** Time for which a question waits for more such messages, ms. */
+/** How long a query lingers for more such messages, ms. */
 const GATHER_MS = 20
-/** Most messages that a gateway passes on at once. */
+/** Maximum number of messages that a gateway hands over at once. */
 const PASSED_MAX = 100
-/** Groups of other gateways' questions that are remembered. */
+/** Maximum number of groups for which other gateways' queries are remembered. */
 const ASKED_MAX = 10_000
 
-/** Tag of notices between gateways in the topic of temporary destinations: no client's address. */
+/**
+ * Tag of notices between gateways in the topic of temporary destinations. No client's address has
+ * it.
+ */
 export const NOTICE_TAG = 'gateways:notices'
 
-/** A popped message whose gateway gives it to another one, which reads it from the log. */
+/** A popped message that its gateway hands over to another, which reads it from the log. */
 export interface Passed {
   readonly offsetMessageId: string
   readonly brokerName: string
@@ -28,14 +31,14 @@ export interface Passed {
 }
 
 export type Notice =
-  /** The sender has messages of the group that none of its consumers wants. */
+  /** The sender has messages of the group that none of its consumers selects. */
   | { readonly kind: 'ask'; readonly group: string }
   /** Selectors of the group's consumers at the sender, empty for a consumer without one. */
   | {
       readonly kind: 'tell'
       readonly group: string
       readonly selectors: readonly string[]
-      /** Number of messages that the sender takes. */
+      /** Number of messages that the sender can accept. */
       readonly room: number
     }
   | {
@@ -52,22 +55,26 @@ export interface ExchangeHost {
   readonly logger: Logger
   /** Returns the feed of a consumer group; undefined if this gateway has none. */
   feedOf(group: string): Feed | undefined
-  /** Rejects if the message is none of the group's queue. */
+  /** Rejects if the message does not belong to the group's queue. */
   read(passed: Passed, group: string): Promise<PoppedMessage>
 }
 
 /**
- * Passes on messages of queues that no consumer of this gateway selects, but one of another gateway
- * does. The receiver of a popped message can acknowledge it like the gateway that popped it.
+ * Hands over queue messages that no consumer of this gateway selects, but a consumer of another
+ * gateway does. The receiver of a popped message can acknowledge it just like the gateway that
+ * popped it.
  */
 export class Exchange {
   readonly #host: ExchangeHost
-  /** Monotonic time of the last question of another gateway by group, ms. */
+  /** Monotonic time of another gateway's last query, by group, ms. */
   readonly #asked = new Map<string, number>()
-  /** Groups of questions without an answer: there was no room, or another consumer has come. */
+  /**
+   * Groups whose queries still need a response, because there was no capacity or another consumer
+   * has joined.
+   */
   readonly #owed = new Set<string>()
   readonly #asking = new Map<string, Timer>()
-  /** Groups whose next question is due at once. */
+  /** Groups whose next query is due immediately. */
   readonly #gathering = new Set<string>()
 
   constructor(host: ExchangeHost) {
@@ -79,7 +86,7 @@ export class Exchange {
     this.#asking.clear()
   }
 
-  /** The group's feed has new messages that none of its consumers wants. */
+  /** Called when the group's feed has new messages that none of its consumers selects. */
   unwanted(group: string): void {
     if (this.#gathering.has(group)) return
     this.#gathering.add(group)
@@ -99,7 +106,7 @@ export class Exchange {
     this.#asking.set(group, clock.after(delayMs, ask))
   }
 
-  /** A consumer of the group has come. */
+  /** Called when a consumer of the group has joined. */
   joined(group: string): void {
     const askedMs = this.#asked.get(group)
     if (askedMs === undefined) return
@@ -107,7 +114,7 @@ export class Exchange {
     else this.#asked.delete(group)
   }
 
-  /** The group's feed has room for messages of other gateways. */
+  /** Called when the group's feed has capacity for messages of other gateways. */
   roomy(group: string): void {
     if (this.#owed.delete(group)) this.#answer(group)
   }
@@ -146,7 +153,7 @@ export class Exchange {
     }
   }
 
-  /** Passes messages on to another gateway whose consumers want them. */
+  /** Hands messages over to another gateway whose consumers select them. */
   #pass(to: string, { group, selectors: texts, room }: Extract<Notice, { kind: 'tell' }>): void {
     const selectors = texts.map(text => (text === '' ? () => true : parseSelector(text)))
     const isWanted = (message: ReceivedMessage): boolean => {
@@ -157,11 +164,14 @@ export class Exchange {
     const items = this.#host.feedOf(group)?.passOn(isWanted, countMax) ?? []
     if (items.length === 0) return
     this.#host.notices.tell({ kind: 'pass', to, group, messages: items.map(passedOf) })
-    // More may wait than there was room for.
+    // More may be waiting than the receiver had capacity for.
     if (items.length === countMax) this.unwanted(group)
   }
 
-  /** Takes messages of another gateway. Unreadable ones come again after their invisible time. */
+  /**
+   * Accepts messages from another gateway. Unreadable ones are redelivered after their invisible
+   * time.
+   */
   async #take(group: string, messages: readonly Passed[]): Promise<void> {
     const read = async (passed: Passed): Promise<readonly PoppedMessage[]> => {
       try {
@@ -176,7 +186,7 @@ export class Exchange {
 
   #late(error: unknown): void {
     const reason = reasonOf(error)
-    this.#host.logger.warn('Messages of other gateways may come late', { reason })
+    this.#host.logger.warn('LMQ6303: Messages from other gateways may be delayed', { reason })
   }
 }
 

@@ -2,15 +2,15 @@ import { EventEmitter } from 'node:events'
 import type { Clock, Reception, Socket } from '../platform/index.ts'
 
 const ROOM_BYTES = 64 * 1024
-/** Largest frame that clients may send, as `open` tells them. */
+/** Largest frame that clients may send, as announced in `open`. */
 export const FRAME_BYTES_MAX = 1024 * 1024
 const FRAME_BYTES_MIN = 8
-/** First bytes of a protocol header, which is no frame. */
+/** First bytes of a protocol header, which is not a frame. */
 const AMQP = Buffer.from('AMQP')
 /** Protocol ids in the header (AMQP 1.0 part 2, 2.2, and part 5, 5.3.1). */
 const PLAIN_ID = 0
 const SASL_ID = 3
-/** Beginnings of what clients of other protocols send first, as Latin-1. */
+/** The first bytes that clients of other protocols send, as Latin-1. */
 const OTHERS: readonly (readonly [begin: string, protocol: string])[] = [
   ['AMQP\x00\x00\x09\x01', 'AMQP 0-9-1'],
   ['AMQP\x01\x01\x00\x09', 'AMQP 0-9'],
@@ -21,18 +21,19 @@ const OTHERS: readonly (readonly [begin: string, protocol: string])[] = [
   ['GET ', 'HTTP'],
   ['\x10', 'MQTT']
 ]
-/** Output that a client has not taken, above which it gets no more messages. */
+/** Unsent output above which a client is backpressured and receives no more messages. */
 const CHOKED_BYTES = 1024 * 1024
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024
-/** Time that a dismissed client has to read why, ms. */
+/** Time that a disconnected client gets to read the reason, ms. */
 const DISMISS_MS = 250
 
-/** Memory that all connections read into, one after the other. */
+/** The receive buffer that all connections share. */
 const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
 
 /**
- * The socket as `rhea` expects it: passes on whole frames only, none above the limit, and writes
- * once a turn. Emits `foreign` with the name of the protocol if a client begins with another one.
+ * The socket as `rhea` expects it. It emits only complete frames within the size limit, and writes
+ * once per event loop tick. It emits `foreign` with the name of the protocol if a client starts
+ * with another one.
  */
 export class FrameSocket extends EventEmitter implements Reception {
   readonly socket: Socket
@@ -42,7 +43,7 @@ export class FrameSocket extends EventEmitter implements Reception {
   #partBytes = 0
   #output: Buffer[] = []
   #produce: (() => void) | null = null
-  /** Whether the output leaves at the end of this turn. */
+  /** Whether a flush is scheduled for the end of this tick. */
   #isDue: boolean = false
   #isClosed: boolean = false
   #protocol: 'unknown' | 'amqp' | 'foreign' = 'unknown'
@@ -113,13 +114,13 @@ export class FrameSocket extends EventEmitter implements Reception {
     return true
   }
 
-  /** Calls `produce`, which writes, once at the end of this turn. */
+  /** Calls `produce`, which writes, once at the end of this tick. */
   writeLater(produce: () => void): void {
     this.#produce = produce
     this.plan()
   }
 
-  /** Writes the output at the end of this turn, after what was planned for then before. */
+  /** Schedules a flush for the end of this tick, after the work that is already scheduled. */
   plan(): void {
     if (this.#isDue) return
     this.#isDue = true
@@ -129,7 +130,7 @@ export class FrameSocket extends EventEmitter implements Reception {
   #flush(): void {
     const produce = this.#produce
     this.#produce = null
-    // The library would set timers for a connection that is gone.
+    // The library would set timers for a closed connection.
     if (!this.#isClosed) produce?.()
     this.#isDue = false
     const output = this.#output
@@ -144,7 +145,9 @@ export class FrameSocket extends EventEmitter implements Reception {
     this.socket.end()
   }
 
-  /** Reads no more frames, and ends the connection when the last ones have had time to leave. */
+  /**
+   * Stops reading frames, and closes the connection once the last output has had time to be sent.
+   */
   dismiss(): void {
     this.#isDeaf = true
     const timer = this.#clock.after(DISMISS_MS, () => this.destroy())
@@ -156,7 +159,9 @@ export class FrameSocket extends EventEmitter implements Reception {
   }
 }
 
-/** Returns the header of AMQP 1.0, which a client of another protocol gets too (part 2, 2.2). */
+/**
+ * Returns the header of AMQP 1.0, which is also sent to a client of another protocol (part 2, 2.2).
+ */
 export function protocolHeader(isSasl: boolean): Buffer {
   return Buffer.from([...AMQP, isSasl ? SASL_ID : PLAIN_ID, 1, 0, 0])
 }

@@ -26,25 +26,28 @@ import { groupOf, priorityOf, storedProperties } from './message.ts'
 import type { AmqpSettings } from './settings.ts'
 import { type Joined, Subscriptions } from './subscriptions.ts'
 
-/** Time for SASL and `open`, ms. */
+/** Timeout for SASL and `open`, ms. */
 const OPEN_WITHIN_MS = 10_000
-/** Silence after which a client counts as gone, ms. */
+/** Idle timeout of a client, ms. */
 const IDLE_MS = 60_000
 const CHANNELS_MAX = 1_023
 /** Smallest frame that a client must accept (AMQP 1.0 part 2, 2.8.19), bytes. */
 const CLIENT_FRAME_BYTES_MIN = 512
-/** Time for which messages wait here for the next consumer, ms. */
+/** How long messages wait here for the next consumer, ms. */
 const LINGER_MS = 1_000
 /**
- * Time to keep the popped messages of a queue without consumers, so that their order survives, ms.
- * Brokers would deliver messages that were given back in another order.
+ * How long to keep the popped messages of a queue without consumers, to preserve their order, ms.
+ * Brokers would redeliver released messages in a different order.
  */
 const KEEP_MS = 14_000
-/** Queues without a consumer whose messages are kept. */
+/** Maximum number of queues without a consumer whose messages are kept. */
 const KEPT_MAX = 64
 /** Deliveries of a message before it becomes a dead letter, as for RocketMQ's consumers. */
 const DELIVERIES_MAX = 16
-/** Memory for the waiting messages of all queues, up to which selectors search on, bytes. */
+/**
+ * Memory limit for the buffered messages of all queues, up to which selectors keep searching,
+ * bytes.
+ */
 const SEARCH_BYTES_MAX = 384 * 1024 * 1024
 
 export type AmqpGatewayOptions = GatewayOptions<AmqpSettings>
@@ -57,14 +60,14 @@ interface SharedFeed {
 }
 
 /**
- * Serves clients of AMQP 1.0, such as those of JMS, and is itself a client of the brokers. The
- * brokers' log has everything that must survive, so that any gateway can continue for another one.
+ * Serves AMQP 1.0 clients, such as JMS clients, and is itself a client of the brokers. All durable
+ * state is in the brokers' log, so that any gateway can take over from another.
  */
 export class AmqpGateway {
   readonly #options: AmqpGatewayOptions
   readonly #engine: Engine
   readonly #sockets = new Set<FrameSocket>()
-  /** Ids of clients that want to be the only ones with theirs. */
+  /** Ids of the clients that require their id to be exclusive. */
   readonly #clients = new Set<string>()
   /** By group; those of subscriptions by group and topic. */
   readonly #feeds = new Map<string, SharedFeed>()
@@ -88,7 +91,7 @@ export class AmqpGateway {
     return this.#listener.port
   }
 
-  /** Rejects if the port is taken. Waits until a broker is there. */
+  /** Waits until a broker is available. Rejects if the port is in use. */
   async start(): Promise<void> {
     const { settings, platform } = this.#options
     this.#storages = await this.#engine.start()
@@ -99,7 +102,7 @@ export class AmqpGateway {
     )
   }
 
-  /** Gives back what clients have not acknowledged, and closes all connections. */
+  /** Releases the messages that clients have not acknowledged, and closes all connections. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop()
     return this.#stopping
@@ -117,9 +120,9 @@ export class AmqpGateway {
     this.#exchange?.close()
     this.#subscriptions?.close()
     this.#notices?.close()
-    // Transactions and notices may have been under way.
+    // Transactions and notices may have been in flight.
     await this.#engine.flushed()
-    // Consumers give their messages back at the end of a turn.
+    // Consumers release their messages at the end of an event loop tick.
     await endOfTurn(clock)
     for (const { feed, closing } of this.#feeds.values()) {
       closing?.cancel()
@@ -216,7 +219,7 @@ export class AmqpGateway {
       matches: () => true,
       take: ({ message }) => void exchange.heard(message.body.toString('utf8'))
     })
-    // After a failure the origin keeps trying, and other gateways repeat their questions.
+    // After a failure the origin keeps retrying, and other gateways repeat their queries.
     await this.#notices.opened.catch(() => {})
     return exchange
   }
@@ -290,7 +293,7 @@ export class AmqpGateway {
   async #forget(group: string, topic: string): Promise<void> {
     for (const [key, { feed, users, closing }] of this.#feeds) {
       if (users > 0 || this.#groups.get(feed) !== group) continue
-      // The next subscription of that name must not find it, nor the messages that wait in it.
+      // The next subscription of that name must not find the feed or its buffered messages.
       this.#feeds.delete(key)
       closing?.cancel()
       feed.close(true)
@@ -299,7 +302,7 @@ export class AmqpGateway {
     const admin = new TopicAdmin(this.#engine.backend)
     const { brokers } = await new NameServerAdmin(this.#engine.backend).clusters()
     const leaders = [...brokers.values()].flatMap(({ addresses }) => addresses.get(0) ?? [])
-    // Brokers keep messages that were given back in one of these topics.
+    // Brokers keep released messages in one of these topics.
     await Promise.all(
       leaders.flatMap(address => [
         admin.deleteGroup(address, group, true),
@@ -317,7 +320,7 @@ export class AmqpGateway {
     const frames = new FrameSocket(socket, platform.clock)
     this.#sockets.add(frames)
     frames.on('foreign', (protocol: string) => {
-      logger.warn('A client speaks another protocol than AMQP 1.0', {
+      logger.warn('LMQ6304: A client uses a protocol other than AMQP 1.0', {
         address: socket.remoteAddress,
         protocol
       })
@@ -329,7 +332,7 @@ export class AmqpGateway {
         user: access.user,
         address: socket.remoteAddress
       })
-      // `rhea` forgets the error before a later output would encode it.
+      // `rhea` clears the error before a deferred output would encode it.
       Reflect.deleteProperty(connection, 'output')
       connection.close({ condition: UNAUTHORIZED, description })
       // The client may ignore that.
@@ -374,9 +377,9 @@ export class AmqpGateway {
     connection.on('connection_open', () => {
       opening.cancel()
       const { max_frame_size: frameBytes } = connection
-      // AMQP demands as much, and messages could not be cut into smaller frames.
+      // AMQP requires this size, and messages could not be split into smaller frames.
       if (frameBytes != null && !(frameBytes >= CLIENT_FRAME_BYTES_MIN))
-        throw new Error(`the client takes frames of ${frameBytes} bytes only`)
+        throw new Error(`the client accepts frames of only ${frameBytes} bytes`)
       const { container_id: id } = connection
       const isSole = isJms(connection)
       if (isSole && this.#clients.has(id)) refuseTwin(connection)
@@ -402,7 +405,7 @@ export class AmqpGateway {
       this.#sockets.delete(frames)
       this.#storages?.forget(socket)
       closed()
-      // `rhea` begins them again if the connection ends while it reads.
+      // `rhea` restarts these timers if the connection ends while it is reading.
       platform.clock.turnEnd(() => {
         clearTimeout(connection.heartbeat_in)
         clearTimeout(connection.heartbeat_out)

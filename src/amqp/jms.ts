@@ -5,16 +5,16 @@ import type { AmqpConnection } from './library.ts'
 const SESSION = /^qpid-jms:sender:(.+?:\d+:\d+):\d+(?::|$)/
 
 /**
- * Returns whether a client's id and those of its messages are its own, as JMS demands (the mapping
- * of JMS to AMQP 1.0 has this capability for it).
+ * Returns whether a client's id and its message ids are unique, as JMS requires. The mapping of JMS
+ * to AMQP 1.0 uses this capability for it.
  */
 export function isJms({ desired_capabilities: wishes }: AmqpConnection): boolean {
   return capabilitiesOf(wishes ?? null).includes('sole-connection-for-container')
 }
 
 /**
- * Returns the session of a producer by its link name; null if the name does not say it. The session
- * may have another channel at the next gateway, and its messages must reach the same queue.
+ * Returns a producer's session from its link name, or null if the name does not contain it. The
+ * session may have another channel at the next gateway, but its messages must reach the same queue.
  */
 export function sessionOf(linkName: string): string | null {
   return SESSION.exec(linkName)?.[1] ?? null

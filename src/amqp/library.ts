@@ -98,7 +98,7 @@ export interface Link extends EventEmitter {
   is_closed(): boolean
   is_remote_open(): boolean
   detach(): void
-  /** Forgets a link that is closed. */
+  /** Removes a closed link. */
   remove(): void
   close(error?: { condition: string; description: string }): void
   set_source(fields: object): void
@@ -162,7 +162,7 @@ export interface AmqpSession extends EventEmitter {
 export interface AmqpConnection extends EventEmitter {
   readonly container_id: string
   readonly desired_capabilities: string | readonly string[] | null | undefined
-  /** Largest frame that the peer takes, bytes; null or undefined if it has no limit. */
+  /** Largest frame that the peer accepts, bytes; null or undefined if it has no limit. */
   readonly max_frame_size: number | null | undefined
   readonly local: {
     readonly open: { properties: unknown }
@@ -173,9 +173,9 @@ export interface AmqpConnection extends EventEmitter {
   accept(socket: EventEmitter): AmqpConnection
   is_open(): boolean
   close(error?: { condition: string; description: string }): void
-  /** Writes the frames that wait. */
+  /** Writes the pending frames. */
   output(): void
-  /** Makes frames of all changes at the end of this turn. */
+  /** Schedules frames for all changes at the end of this event loop tick. */
   _register(): void
 }
 
@@ -218,7 +218,7 @@ const library = rhea as unknown as Container & {
 
 export const { types, message: messages } = library
 export const { sasl } = library
-/** Format of messages that `rhea` does not decode, by which numbers would lose their types. */
+/** A message format that `rhea` does not decode. Decoding would lose the types of numbers. */
 export const FORMAT_ENCODED = 1
 export const createContainer = (options: object): Container => library.create_container(options)
 
@@ -247,7 +247,7 @@ export class OtherOutcome {
 const OUTCOME_FIRST = 0x23
 const OUTCOME_LAST = 0x27
 
-/** Completes the library, which does not know the states of transactions. */
+/** Patches the library, which does not know the transactional states. */
 const unwrapOutcome = messages.unwrap_outcome
 messages.unwrap_outcome = state => {
   const code = Number(state.descriptor?.value)
@@ -259,7 +259,7 @@ interface TerminusCodec {
   unwrap(field: Typed | null | undefined): Terminus | null
 }
 
-/** Sources and targets keep their encoded value, with which a server answers. */
+/** Sources and targets keep their encoded value, with which a server responds. */
 const codec = terminus as TerminusCodec
 const unwrapTerminus = codec.unwrap
 codec.unwrap = field => {
@@ -271,7 +271,7 @@ codec.unwrap = field => {
   return known === null ? null : Object.assign(known, { encoded: field })
 }
 
-/** Completes the library, which returns whole numbers beyond 2^53 as bytes. */
+/** Patches the library, which returns integers beyond 2^53 as bytes. */
 types.by_code[0x80]!.read = (bytes, at) => numberOf(bytes.readBigUInt64BE(at))
 types.by_code[0x81]!.read = (bytes, at) => numberOf(bytes.readBigInt64BE(at))
 
@@ -280,7 +280,7 @@ function numberOf(whole: bigint): number | bigint {
   return Number.isSafeInteger(value) ? value : whole
 }
 
-/** Limits the work that a few bytes can ask for. */
+/** Limits the work that a few bytes can cause. */
 const readSizeCount = types.Reader.prototype.read_size_count as Reader['read_size_count']
 types.Reader.prototype.read_size_count = function (this: Reader, width: number) {
   const read = readSizeCount.call(this, width)
@@ -304,7 +304,9 @@ interface FrameCodec {
   transfer(fields: { delivery_id: number }): object
 }
 
-/** Wraps delivery ids at 2^32 (RFC 1982): the library counts on, and then cannot encode them. */
+/**
+ * Wraps delivery ids at 2^32 (RFC 1982). The library keeps counting, and then cannot encode them.
+ */
 const codecOfFrames = frameCodec as FrameCodec
 const { transfer } = codecOfFrames
 codecOfFrames.transfer = fields => {
@@ -313,8 +315,8 @@ codecOfFrames.transfer = fields => {
 }
 
 /**
- * Drops a message that the client gave up while it sent it. The library would take the part that
- * has arrived for all of it.
+ * Drops a message that the client aborted in mid-transfer. The library would treat the received
+ * part as the whole message.
  */
 export function abandon(link: Link, { performative }: Transfer): void {
   const { incoming } = link.session
@@ -326,7 +328,7 @@ export function abandon(link: Link, { performative }: Transfer): void {
   link.delivery_count += 1
 }
 
-/** Removes log lines that nobody wants: the library asks about each of them, for each message. */
+/** Stubs out disabled debug logs, which the library would otherwise check for each message. */
 const lines = log as Record<string, { readonly enabled: boolean }>
 for (const [name, { enabled }] of Object.entries(lines))
   if (!enabled) lines[name] = Object.assign(() => {}, { enabled })

@@ -1,6 +1,6 @@
 /**
- * Rejects a `rhea` whose private parts differ from those that the gateway replaces or reaches into.
- * Another release could otherwise lose acknowledgements without a word.
+ * Rejects a `rhea` whose private parts differ from those that the gateway patches or accesses.
+ * Another release could otherwise silently lose acknowledgements.
  */
 import { hash } from 'node:crypto'
 // @ts-expect-error: without types
@@ -18,7 +18,7 @@ import terminus from 'rhea/lib/terminus.js'
 // @ts-expect-error: without types
 import types from 'rhea/lib/types.js'
 
-/** Fingerprints of rhea 3.0.5. docs/internals/dependencies.md says how to take another release. */
+/** Fingerprints of rhea 3.0.5. docs/internals/dependencies.md explains how to upgrade it. */
 const REVIEWED: Readonly<Record<string, string>> = {
   connection: 'a11b3be9',
   session: '03ac06ee',

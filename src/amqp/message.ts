@@ -13,11 +13,11 @@ import { MessageError, simpleFieldsAt } from './values.ts'
 const BINARIES: ReadonlySet<number> = new Set([0xa0, 0xb0])
 const STRINGS: ReadonlySet<number> = new Set([0xa1, 0xb1])
 const DELIVERY_TIME = 'x-opt-delivery-time'
-/** Place of the message group among the properties of a message. */
+/** Index of the message group among the properties of a message. */
 const GROUP_AT = 10
 const PRIORITY_DEFAULT = 4
 const PRIORITY_MAX = 9
-/** Bytes of a message's properties, with room for those that brokers add. */
+/** Size limit of a message's properties, leaving space for those that brokers add. */
 const ROOM_BYTES = PROPERTIES_BYTES_MAX - 2_048
 
 /** Names of a message's properties in RocketMQ. */
@@ -31,7 +31,7 @@ const Name = {
   body: 'amqpBody',
   /** Time of expiry, ms since 1970. */
   expires: 'amqpExpires',
-  /** `false` for a message that JMS calls not persistent; it is stored all the same. */
+  /** `false` for a message that JMS calls non-persistent; it is stored anyway. */
   durable: 'amqpDurable'
 } as const
 
@@ -67,7 +67,10 @@ export function describedBody(bytes: Buffer): Typed {
   return decode(bytes, part)
 }
 
-/** Reads what a client sent at `nowMs`, ms since 1970. Throws an Error if it is malformed. */
+/**
+ * Parses a message that a client sent at `nowMs`, ms since 1970. Throws an Error if it is
+ * malformed.
+ */
 export function readSent(bytes: Buffer, nowMs: number): SentMessage {
   const properties: [string, string][] = []
   /** Copies of the application's properties for RocketMQ's clients. */
@@ -174,7 +177,7 @@ function isStorable(name: string, text: string): boolean {
   return name !== '' && text !== '' && !SEPARATOR.test(name) && !SEPARATOR.test(text)
 }
 
-/** Encodes properties for the log; a `tag` replaces none. */
+/** Encodes properties for the log, adding `tag` if there is one. */
 export function storedProperties(
   properties: readonly (readonly [string, string])[],
   tag: string | null
@@ -198,7 +201,7 @@ export function groupOf({ properties }: ReceivedMessage): string | null {
   return properties.get(MessageProperty.SHARDING_KEY) ?? null
 }
 
-/** Returns whether the message's time has ended. */
+/** Returns whether the message has expired. */
 export function isExpired({ properties }: ReceivedMessage, nowMs: number): boolean {
   const expires = properties.get(Name.expires)
   return expires !== undefined && Number(expires) <= nowMs
@@ -233,7 +236,7 @@ export function encodeMessage(
  */
 function sectionsOf({ properties, body }: ReceivedMessage): Buffer | null {
   if (properties.get(Name.body) === 'whole') return body
-  // A message may have a body alone.
+  // A message may consist of only a body.
   const none = properties.has(Name.body) ? '' : undefined
   const sections = properties.get(Name.sections) ?? none
   return sections === undefined ? null : Buffer.from(sections, 'base64')
@@ -304,7 +307,7 @@ function propertiesOfOthers({ properties }: ReceivedMessage): Record<string, str
 
 type Lookup = (name: string) => Value
 
-/** Selectors of many consumers look at a message that waits. */
+/** Cached, because the selectors of many consumers inspect a buffered message. */
 const lookups = new WeakMap<ReceivedMessage, Lookup>()
 
 /** Returns the headers and properties that selectors name. */
@@ -317,7 +320,7 @@ export function lookupOf(message: ReceivedMessage): Lookup {
   return lookup
 }
 
-/** Headers of JMS. `field` returns one of the message's section of properties. */
+/** JMS headers. `field` returns a field of the message's properties section. */
 const HEADERS: Readonly<
   Record<string, (message: ReceivedMessage, field: (at: number) => unknown) => unknown>
 > = {

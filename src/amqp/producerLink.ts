@@ -9,9 +9,11 @@ import { readSent, type SentMessage, storedProperties } from './message.ts'
 import type { Settling } from './settling.ts'
 import type { AmqpTransactions, Transaction } from './transactions.ts'
 
-/** Messages that a producer may send without an answer. */
+/** Number of messages that a producer may have in flight. */
 const CREDIT = 1_000
-/** Answered messages for which a producer gets credit again at once: each time costs a frame. */
+/**
+ * Credit is replenished in steps of this many settled messages, because each step costs a frame.
+ */
 const CREDIT_STEP = 100
 
 const ACCEPTED = messages.accepted().described()
@@ -38,11 +40,11 @@ export class ProducerLink {
   readonly #receiver: Receiver
   readonly #parts: ProducerParts
   /**
-   * Whether no message has come yet. After the death of its gateway, a JMS client first repeats the
-   * send that it awaits; others have failed for it.
+   * Whether no message has arrived yet. After its gateway has failed, a JMS client first retries
+   * the send that it is waiting for; its other sends have failed.
    */
   #isNew: boolean = true
-  /** Answered messages for which the client has no new credit yet. */
+  /** Settled messages for which the client has not received new credit yet. */
   #answered = 0
 
   constructor(receiver: Receiver, parts: ProducerParts) {
@@ -59,7 +61,7 @@ export class ProducerLink {
       const reason = 'this transaction is not open'
       this.#refuse(delivery, null, 'amqp:transaction:unknown-id', reason)
     } else if (bytes.length > messageBytesMax) {
-      const reason = `messages may have ${messageBytesMax} bytes`
+      const reason = `messages may have at most ${messageBytesMax} bytes`
       this.#refuse(delivery, transaction, 'amqp:link:message-size-exceeded', reason)
     } else
       try {
@@ -114,7 +116,7 @@ export class ProducerLink {
     }
   }
 
-  /** Counts an answered message. Gives the client new credit for many of them together. */
+  /** Counts a settled message, and replenishes the client's credit in batches. */
   #countAnswer(): void {
     this.#answered += 1
     if (this.#answered < CREDIT_STEP) return
@@ -142,7 +144,7 @@ export class ProducerLink {
     condition: string,
     description: string
   ): void {
-    // Clients wait for the answer to the commit, not for those to its messages.
+    // Clients wait for the response to the commit, not for those to its messages.
     if (transaction !== null) transaction.failure ??= description
     const state = messages.rejected({ error: { condition, description } }).described()
     this.#parts.settling.settle(delivery, `rejected ${delivery.id}`, state)

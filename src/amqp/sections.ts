@@ -27,11 +27,11 @@ const BY_NAME: ReadonlyMap<unknown, Section> = new Map<unknown, Section>([
   ['amqp:footer:map', Section.footer]
 ])
 
-/** Place of a section in an encoded message. */
+/** The range of a section in an encoded message. */
 export interface Part {
   readonly code: Section
   readonly start: number
-  /** Begin of the value behind the section's descriptor. */
+  /** Start of the value, after the section's descriptor. */
   readonly valueAt: number
   readonly end: number
 }

@@ -1,4 +1,4 @@
-/** Message selectors of JMS (Jakarta Messaging 3.1, 3.8), a part of SQL92. */
+/** JMS message selectors (Jakarta Messaging 3.1, 3.8), a subset of SQL92. */
 
 /** Value of a header or property; null for a missing one. */
 export type Value = string | number | boolean | null
@@ -15,7 +15,7 @@ const LENGTH_MAX = 8_192
 /** Limits recursion. */
 const DEPTH_MAX = 200
 
-/** Returns a function that tells whether a message matches. Throws SelectorError. */
+/** Returns a predicate for whether a message matches. Throws SelectorError. */
 export function parseSelector(text: string): (lookup: Lookup) => boolean {
   if (text.trim() === '') return () => true
   const expression = new Parser(text).parse()
@@ -60,7 +60,7 @@ class Parser {
     return this.#tokens[this.#at] ?? { kind: 'end', text: 'end' }
   }
 
-  /** Takes a sign or keyword if it is the next token. */
+  /** Consumes an operator or keyword if it is the next token. */
   #take(text: string): boolean {
     const { kind, text: present } = this.#next
     const isIt =
@@ -279,12 +279,15 @@ function likeParts(pattern: string, escaping: string): (string | null)[] {
   return parts
 }
 
-/** Matches in time proportional to both lengths, unlike a regular expression. */
+/** Matches in time proportional to the product of both lengths, unlike a regular expression. */
 function isLike(text: string, parts: readonly (string | null)[]): boolean {
   const characters = [...text]
   let at = 0
   let part = 0
-  /** Place behind the last `%`, and where the text goes on if that takes one more character. */
+  /**
+   * The position after the last `%`, and where the text continues if that matches one more
+   * character.
+   */
   let back = -1
   let next = 0
   while (at < characters.length) {

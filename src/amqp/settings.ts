@@ -3,7 +3,7 @@ import { gatewayForm, parseSettings, portSetting } from '../gateway/index.ts'
 import { addressOf } from './addresses.ts'
 
 const ADDRESS = /^(.+):(\d+)$/
-/** Beginning of the keys with the pauses of one queue or topic. */
+/** Prefix of the keys with the redelivery delays of one queue or topic. */
 const PAUSES_OF = 'redeliveryPausesMs.'
 const DAY_MS = 86_400_000
 
@@ -14,7 +14,7 @@ const pauses = z
 
 /** Keys of `conf/amqp.conf`. */
 const form = gatewayForm.extend({
-  /** Takes connections with and without TLS. */
+  /** Accepts connections with and without TLS. */
   amqpPort: portSetting.default(5_672),
   /** Largest message in bytes. */
   messageBytesMax: z.coerce
@@ -23,9 +23,12 @@ const form = gatewayForm.extend({
     .min(1_024)
     .max(0x7fff_ffff)
     .default(4 * 1024 * 1024),
-  /** Pauses after the first, second, … failed delivery; the last one holds for later ones. */
+  /** Delays after the first, second, … failed delivery; the last one applies to all later ones. */
   redeliveryPausesMs: pauses.default([0, 1_000, 2_000, 4_000, 8_000, 15_000, 30_000, 60_000]),
-  /** Gateways that clients with a `failover:` URL learn of: `HOST:PORT`, separated by commas. */
+  /**
+   * Gateways that are advertised to clients with a `failover:` URL: `HOST:PORT`, separated by
+   * commas.
+   */
   gateways: z
     .string()
     .default('')
@@ -36,7 +39,7 @@ const form = gatewayForm.extend({
         .map(each => {
           const [, host, portText] = ADDRESS.exec(each.trim()) ?? []
           if (host === undefined)
-            context.addIssue({ code: 'custom', message: `${each} is no HOST:PORT` })
+            context.addIssue({ code: 'custom', message: `${each} is not HOST:PORT` })
           return { host: host ?? '', port: Number(portText) }
         })
     )

@@ -9,8 +9,9 @@ interface Settled {
 }
 
 /**
- * Settles what clients sent. `rhea` reports neighbours that are settled in one turn of the event
- * loop as one range with the first one's outcome, so each turn has one kind of outcome.
+ * Settles the deliveries that clients sent. `rhea` reports adjacent deliveries that are settled in
+ * one event loop tick as one range with the first one's outcome, so each tick settles only one kind
+ * of outcome.
  */
 export class Settling {
   readonly #clock: Clock
@@ -39,7 +40,7 @@ export class Settling {
       this.#isDue = false
       if (this.#waiting.length > 0) this.#begin()
     })
-    // Without this, the answers would leave at the end of the next turn.
+    // Without this, the responses would be sent at the end of the next tick.
     this.#socket.plan()
   }
 }

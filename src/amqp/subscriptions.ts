@@ -8,14 +8,16 @@ import { LinkError } from './linkError.ts'
 /** Namespace of the durable subscriptions, by their key. */
 const SPACE = `${GATEWAY_SPACE}jms-subscriptions`
 /**
- * Namespace of the shared subscriptions that last as long as their consumers: by group, topic and
- * gateway, the wall-clock times until which the gateway has consumers and at which they began, ms.
+ * Namespace of the non-durable shared subscriptions. By group, topic and gateway, it stores the
+ * wall-clock times until which the gateway has consumers and at which they began, ms.
  */
 const SHARED_SPACE = `${GATEWAY_SPACE}jms-shared`
-/** Time for which another gateway may continue after one that died or stopped, ms. */
+/** How long another gateway may take over from one that crashed or stopped, ms. */
 const KEPT_MS = 120_000
 const RENEW_MS = 30_000
-/** Ends the groups of subscriptions that are not durable: a durable one may have the same name. */
+/**
+ * Suffix of the groups of non-durable subscriptions, because a durable one may have the same name.
+ */
 const SHARED = '-shared'
 /** Values begin with their version. */
 const VERSION = '1'
@@ -23,12 +25,12 @@ const VERSION = '1'
 export interface Wanted {
   readonly topic: string
   readonly selector: string
-  /** User to whom it belongs; empty without access control. */
+  /** The user who owns it; empty without access control. */
   readonly user: string
 }
 
 interface Stored extends Omit<Wanted, 'user'> {
-  /** One without a user belongs to the next who subscribes to its topic. */
+  /** A subscription without a user is claimed by the next user who subscribes to its topic. */
   readonly user?: string
   /** Consumer group, which stays when the subscription gets a user. */
   readonly group?: string
@@ -38,7 +40,7 @@ interface Stored extends Omit<Wanted, 'user'> {
 
 export interface Joined {
   readonly feed: Feed
-  /** `isClosed`: the client has closed its consumer, and not lost its connection. */
+  /** `isClosed` means that the client closed its consumer, rather than lost its connection. */
   readonly leave: (isClosed: boolean) => void
 }
 
@@ -49,17 +51,17 @@ export interface SubscriptionsHost {
   /** Identifies this gateway. */
   readonly id: string
   /**
-   * Returns the feed of a subscription's group. `ended`: called when the feed of a subscription is
-   * closed that ends with its consumers; null for others.
+   * Returns the feed of a subscription's group. `ended` is called when the feed of a non-durable
+   * subscription is closed; it is null for durable ones.
    */
   group(group: string, topic: string, subscribed: Subscribed, ended: (() => void) | null): Joined
-  /** Deletes the group at all brokers, with its messages. */
+  /** Deletes the group and its messages on all brokers. */
   forget(group: string, topic: string): Promise<void>
 }
 
 /**
- * Subscriptions with a name. Each is a consumer group; the log keeps what belongs to its name, so
- * that any gateway can serve it.
+ * Named subscriptions. Each is a consumer group. Its definition is stored in the log, so that any
+ * gateway can serve it.
  */
 export class Subscriptions {
   readonly #host: SubscriptionsHost
@@ -70,7 +72,7 @@ export class Subscriptions {
   readonly #begun = new Map<string, Promise<Subscribed>>()
   /** Wall-clock times at which these began, ms. */
   readonly #sinceMs = new Map<string, number>()
-  /** Such subscriptions that end. */
+  /** Such subscriptions that are ending. */
   readonly #ending = new Map<string, Promise<void>>()
   /** Subscriptions with consumers here: durable ones by key, others by key and user. */
   readonly #used = new Map<string, { readonly wanted: Wanted; consumers: number }>()
@@ -90,7 +92,7 @@ export class Subscriptions {
     this.#renewing.cancel()
   }
 
-  /** Returns what was subscribed; null if there is no such subscription. */
+  /** Returns the subscription's definition, or null if there is no such subscription. */
   async find(key: string): Promise<Stored | null> {
     const value = await this.#host.home.read(SPACE, key)
     return value === undefined ? null : parse(value)
@@ -102,7 +104,7 @@ export class Subscriptions {
    * subscriptions that are not durable.
    */
   async join(key: string, wanted: Wanted, isDurable: boolean): Promise<Joined> {
-    // Before it counts as used, which would keep its owner out.
+    // Check this before the subscription counts as in use, which would lock its owner out.
     const before = isDurable && wanted.user !== '' ? await this.find(key) : null
     if (before !== null && !belongsTo(before, wanted.user)) throw foreign()
     const usedKey = isDurable ? key : JSON.stringify([key, wanted.user])
@@ -158,17 +160,17 @@ export class Subscriptions {
     return this.#host.group(durableGroup, topic, 'now', null)
   }
 
-  /** Rejects with a LinkError if the user's subscriptions take as much room as is still free. */
+  /** Rejects with a LinkError if the user's subscriptions take as much space as is still free. */
   async #checkRoom(user: string): Promise<void> {
     const { home } = this.#host
     let length = 0
     await home.readAll(SPACE, (key, value) => {
       if ((parse(value).user ?? '') === user) length += key.length + value.length
     })
-    // An empty change brings the present figure: others may have made room.
+    // An empty change refreshes the figure, because others may have freed space.
     if (length >= home.freeLength) await home.change({ space: SPACE, key: '' })
     if (length >= home.freeLength)
-      throw new LinkError('there is no room for more durable subscriptions: remove some', {
+      throw new LinkError('the quota for durable subscriptions is exhausted: remove some', {
         condition: 'amqp:resource-limit-exceeded'
       })
   }
@@ -181,7 +183,7 @@ export class Subscriptions {
     })
   }
 
-  /** Begins a subscription that lasts as long as its consumers, unless there are some already. */
+  /** Begins a non-durable subscription, unless it already has consumers. */
   async #begin(used: string): Promise<Subscribed> {
     while (this.#ending.has(used)) await this.#ending.get(used)
     let begun = this.#begun.get(used)
@@ -209,7 +211,7 @@ export class Subscriptions {
       .catch((error: unknown) => {
         // Its next consumer deletes the group first.
         if (!this.#isClosed)
-          this.#host.logger.warn('An ended subscription is not deleted yet', {
+          this.#host.logger.warn('LMQ6305: Could not delete an ended subscription', {
             subscription: used,
             reason: reasonOf(error)
           })
@@ -228,8 +230,8 @@ export class Subscriptions {
   }
 
   /**
-   * Deletes the group, with its place in the topic, unless another gateway has consumers. Resolves
-   * to the wall-clock time at which those began, ms; null if there are none.
+   * Deletes the group and its offsets, unless another gateway has consumers. Resolves to the
+   * wall-clock time at which those began, ms, or null if there are none.
    */
   async #forgetUnused(used: string): Promise<number | null> {
     const { home, clock, logger } = this.#host
@@ -249,9 +251,9 @@ export class Subscriptions {
     try {
       await this.#host.forget(group, topic)
     } catch (error) {
-      // A broker that is away must not keep consumers from the others.
+      // An unreachable broker must not keep consumers from using the others.
       const reason = reasonOf(error)
-      logger.warn('A subscription may deliver old messages', { group, reason })
+      logger.warn('LMQ6306: A subscription may deliver old messages', { group, reason })
     }
     return null
   }
@@ -261,7 +263,7 @@ export class Subscriptions {
     if (this.#used.has(key)) throw inUse('the subscription has consumers')
   }
 
-  /** Removes a subscription, unless it has got another user since `found`. */
+  /** Removes a subscription, unless its user has changed since `found`. */
   async remove(key: string, found: Stored): Promise<void> {
     const known = await this.find(key)
     if (known === null || known.user !== found.user) return
@@ -282,7 +284,7 @@ function foreign(): LinkError {
   return new LinkError('the subscription belongs to another user', { condition: UNAUTHORIZED })
 }
 
-/** Returns whether the user may use the subscription. Without access control everybody may. */
+/** Returns whether the user may use the subscription. Without access control, every client may. */
 export function belongsTo({ user: owner = '' }: Stored, user: string): boolean {
   return owner === '' || user === '' || owner === user
 }

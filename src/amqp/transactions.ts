@@ -33,9 +33,12 @@ export interface Transaction {
 export interface TransactionHost {
   readonly clock: Clock
   readonly settling: Settling
-  /** Most open transactions. JMS clients keep one open for each transacted session. */
+  /** Maximum number of open transactions. JMS clients keep one open for each transacted session. */
   readonly openMax: number
-  /** Stores all in the log of one broker group. Resolves to null, or to the reason why not. */
+  /**
+   * Stores everything in the log of one broker group. Resolves to null, or to the reason for the
+   * failure.
+   */
   transact(brokerName: string | null, together: StoredTogether): Promise<string | null>
   groupOf(feed: Feed): string | null
 }
@@ -67,7 +70,7 @@ export class AmqpTransactions {
     if (kind === Descriptor.declare || kind === 'amqp:declare:list') this.#declare(delivery)
     else if (kind === Descriptor.discharge || kind === 'amqp:discharge:list') {
       const [id, fail] = (value as unknown[]).map(field => types.unwrap(field))
-      // `rhea` tells at the end of this turn what the client acknowledged before.
+      // `rhea` reports what the client acknowledged earlier at the end of this tick.
       await endOfTurn(this.#host.clock)
       await this.#discharge(delivery, String(id), fail === true)
     } else this.#reject(delivery, 'amqp:not-implemented', 'only declare and discharge are known')
@@ -92,7 +95,7 @@ export class AmqpTransactions {
     this.#host.settling.settle(delivery, `declared ${id}`, state)
   }
 
-  /** Takes a message whose fate is that of the transaction. */
+  /** Adds a message whose outcome is that of the transaction. */
   send(transaction: Transaction, delivery: Delivery, message: GatewayMessage): void {
     const { id } = transaction
     if (transaction.failure === null) {
@@ -121,7 +124,7 @@ export class AmqpTransactions {
     else transaction.acknowledged.push({ item, feed })
   }
 
-  /** Rolls everything back: the connection is gone. */
+  /** Rolls everything back, because the connection is closed. */
   close(): void {
     for (const transaction of this.#open.values()) rollBack(transaction)
     this.#open.clear()
@@ -140,7 +143,7 @@ export class AmqpTransactions {
     if (fail || reason !== null) rollBack(transaction)
     if (reason === null)
       this.#host.settling.settle(delivery, 'accepted', messages.accepted().described())
-    // Qpid JMS takes `amqp:transaction:rollback` for a transaction in doubt.
+    // Qpid JMS treats `amqp:transaction:rollback` as a transaction with an unknown outcome.
     else this.#reject(delivery, 'amqp:precondition-failed', reason)
   }
 

@@ -1,6 +1,6 @@
 /**
- * Messages of a session that its client has not settled, above which the session gets no more.
- * Other consumers of the session have to wait for those that take their time.
+ * Number of unsettled messages above which a session receives no more. The session's other
+ * consumers then have to wait for the slow ones.
  */
 export const UNSETTLED_MAX = 65_536
 /** The same in bytes: the library keeps the messages. */
@@ -12,13 +12,13 @@ interface Delivery {
 }
 
 /**
- * Takes the place of the library's ring, which is full when 2048 messages were sent after the
- * oldest one that is not settled.
+ * Replaces the library's ring buffer, which is full when 2048 messages were sent after the oldest
+ * unsettled one.
  */
 export class Unsettled {
-  /** By the number on the wire, which begins again after 2^32. */
+  /** Keyed by the id on the wire, which wraps around at 2^32. */
   readonly #deliveries = new Map<number, Delivery>()
-  /** Deliveries that the library has looked at, and may have settled. */
+  /** Deliveries that the library has looked up, and may have settled. */
   #seen: Delivery[] = []
   #bytes = 0
 
@@ -38,7 +38,7 @@ export class Unsettled {
     return delivery
   }
 
-  /** Removes what is done. */
+  /** Removes the completed deliveries. */
   pop_if(isDone: (delivery: Delivery) => boolean): void {
     for (const delivery of this.#seen)
       if (isDone(delivery) && this.#deliveries.delete(delivery.id >>> 0))

@@ -1,6 +1,6 @@
 /**
- * Checks and reads encoded values (AMQP 1.0 part 1) without an object for each: `rhea` takes longer
- * to decode a message than the gateway for all the rest of it.
+ * Validates and reads encoded values (AMQP 1.0 part 1) without allocating an object for each.
+ * `rhea` takes longer to decode a message than the gateway takes for everything else.
  */
 
 /** Limits recursion. */
@@ -31,7 +31,7 @@ export function endOf(bytes: Buffer, at: number, depth = 0): number {
     : endOfContent(bytes, at + 1, bytes[at] ?? DESCRIBED, depth)
 }
 
-/** Returns the end of a value whose type stands before `at`, or in front of its array. */
+/** Returns the end of a value whose type code precedes `at`, or precedes its array. */
 function endOfContent(bytes: Buffer, at: number, code: number, depth: number): number {
   if (KNOWN[code] !== 1 || depth > DEPTH_MAX) throw malformed()
   const kind = code >> 4
@@ -75,7 +75,8 @@ function malformed(): MessageError {
 export type Simple = string | number | boolean | null | undefined
 
 /**
- * Returns the value at `at` if it is a text, a whole number from 0 or a boolean, else undefined.
+ * Returns the value at `at` if it is a string, a non-negative integer or a boolean, otherwise
+ * undefined.
  */
 export function simpleAt(bytes: Buffer, at: number): Simple {
   switch (bytes[at]) {

@@ -217,7 +217,7 @@ export class Uploader {
   }
 
   async #record(change: HistoryChange): Promise<void> {
-    const { changed } = await this.#host.execute({ type: 'history', change })
+    const { changed } = await this.#host.execute({ type: 'tiered', change })
     if (!changed) throw new Error('the state of tiered storage changed concurrently')
   }
 

@@ -27,7 +27,7 @@ export interface RemotingCommand {
   opaque: number
   /** CommandFlag bits. */
   flag: number
-  /** Error text of a response, or store status of a pull answer; otherwise mostly null. */
+  /** Error text of a response, or store status of a pull response; otherwise mostly null. */
   remark: string | null
   /** Custom header: all values are text. */
   extFields: Record<string, string> | null

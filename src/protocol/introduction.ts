@@ -24,12 +24,12 @@ export interface RelayedClient {
   readonly port: number
 }
 
-/** Returns the fields of the answer to a CHALLENGE. */
+/** Returns the fields of the response to a CHALLENGE. */
 export function challenge(number: string): Record<string, string> {
   return { [fields.number]: number }
 }
 
-/** Returns the number in the answer to a CHALLENGE; '' if it has none. */
+/** Returns the number in the response to a CHALLENGE; '' if it has none. */
 export function challengeOf({ extFields }: RemotingCommand): string {
   return extFields?.[fields.number] ?? ''
 }

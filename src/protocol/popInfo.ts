@@ -115,7 +115,7 @@ export function msgOffsetInfo(queues: readonly PopQueueInfo[]): string {
     .join(';')
 }
 
-/** Parses both texts of an answer. Throws ProtocolError LMQ_BAD_HEADER. */
+/** Parses both texts of a response. Throws ProtocolError LMQ_BAD_HEADER. */
 export function parsePopInfo(startOffsets: string, msgOffsets: string): PopQueueInfo[] {
   const starts = new Map(
     records(startOffsets).map(([mark, queueId, start]) => [`${mark} ${queueId}`, start])

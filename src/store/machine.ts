@@ -386,7 +386,7 @@ export class Machine {
       else if (command.type === 'putGroup' || command.type === 'deleteGroup') change.groups = true
       else if (command.type === 'putBrokerConfig') change.brokerConfig = true
       else if (command.type === 'putValue') change.values = true
-      else if (command.type === 'trimPrefix' || command.type === 'history') this.#host.trimDecided()
+      else if (command.type === 'trimPrefix' || command.type === 'tiered') this.#host.trimDecided()
     }
     return results
   }

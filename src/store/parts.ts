@@ -1,5 +1,5 @@
 /**
- * The store's formats, for `migration`, which writes RocketMQ's data in them, and for `history`,
+ * The store's formats, for `migration`, which writes RocketMQ's data in them, and for `tiered`,
  * which copies the log and builds queues from the copy.
  */
 

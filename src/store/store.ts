@@ -1,7 +1,7 @@
 /**
- * The store as the broker holds it. When an installed snapshot replaces this node's log, the parts
- * below are closed and reopened, while the store and its listeners stay. So take a part from the
- * store when you need it, and do not keep it over a turn.
+ * The store as the broker sees it. When an installed snapshot replaces this node's log, the
+ * underlying parts are closed and reopened, while the store and its listeners remain. So get a part
+ * from the store when you need it, and do not keep it beyond one event loop tick.
  */
 import { Mutex } from '../platform/index.ts'
 import type { GroupAffairs, RaftNode, RaftStatus, StopOptions } from '../raft/index.ts'
@@ -64,14 +64,14 @@ export class Store {
   }
 
   /**
-   * Lets no message or command reach the log while `mayWrite` returns false. Appends then time out
-   * and stay pending, as without a quorum; later ones are rejected as busy.
+   * Blocks all messages and commands from reaching the log while `mayWrite` returns false. Appends
+   * then time out and stay pending, as without a quorum; later ones are rejected as busy.
    */
   guardWrites(mayWrite: () => boolean): void {
     this.#host.gate.isOpen = mayWrite
   }
 
-  /** Changes settings at run time; omitted ones stay. */
+  /** Changes settings at run time. Omitted ones are unchanged. */
   configure(settings: StoreSettings): void {
     this.#host.configure(settings)
   }
@@ -96,7 +96,7 @@ export class Store {
     if (this.#started && this.#stopping === null) await this.#current.start()
   }
 
-  /** Finishes accepted writes, hands over the leadership, writes a checkpoint, and closes. */
+  /** Finishes accepted writes, transfers the leadership, writes a checkpoint, and closes. */
   stop(options?: StopOptions): Promise<void> {
     this.#stopping ??= this.#reopening.settled().then(() => this.#current.stop(options))
     return this.#stopping
@@ -121,16 +121,17 @@ export class Store {
 
   /**
    * Called on the leader when messages before `position` prevent trimming because they are still
-   * needed: half messages in doubt, delayed and timed messages, messages in flight of POP, last
-   * messages of keys. Repeated at each retention pass while that is so.
+   * needed: unresolved half messages, delayed and timer messages, POP messages in flight, and last
+   * messages of keys. It is called again on each retention pass until they are relocated.
    */
   onPinned(listener: (position: number) => void): void {
     this.#host.events.pinned.add(listener)
   }
 
   /**
-   * Appends one message. Returns null if it was accepted: the waiter is told when it is committed
-   * and applied, or has failed. After a rejection nothing is stored and the waiter is not told.
+   * Appends one message. Returns null if it was accepted; the waiter is then notified when it is
+   * committed and applied, or has failed. After a rejection, nothing is stored and the waiter is
+   * not notified.
    */
   append(message: MessageInput, waiter: AppendWaiter): AppendRefusal | null {
     return this.#current.appender.append(message, waiter)
@@ -144,9 +145,9 @@ export class Store {
   }
 
   /**
-   * Appends messages of any queues, at least one, and commands as one entry: all of it happens, or
-   * nothing (R-A3). `makesRoom`: old segments can go afterwards, so it is accepted above
-   * `diskFullPercent` too.
+   * Atomically appends commands and at least one message, for any queues, as one entry (R-A3).
+   * `freesSpace` means that old segments can be deleted afterwards, so the entry is accepted even
+   * above `diskFullPercent`.
    */
   appendAtomic(
     messages: readonly MessageInput[],
@@ -202,7 +203,7 @@ export class Store {
     return this.#current.appender.ready
   }
 
-  /** Visits each send that waits for its answer, and those that timed out. */
+  /** Visits each pending send, including those that timed out. */
   visitPending(visitor: PendingVisitor): void {
     this.#current.appender.visitPending(visitor)
   }
@@ -220,7 +221,7 @@ export class Store {
     return this.#current.appender.isBeingDeleted(topic)
   }
 
-  /** Consumer offsets on their way into the log. */
+  /** Batches consumer offset commits for the log. */
   get offsets(): OffsetCommits {
     return this.#current.offsets
   }
@@ -263,7 +264,8 @@ export class Store {
   }
 
   /**
-   * Times of day: when a message is due, was stored, was popped. For durations use `raft.timeMs()`.
+   * Wall-clock times, such as when a message is due, was stored or was popped. For durations, use
+   * `raft.timeMs()`.
    */
   get dates(): Pick<Dates, 'wallMs' | 'storeMs' | 'reachedMs' | 'correction'> {
     return this.#current.dates
@@ -274,17 +276,19 @@ export class Store {
     return this.#current.retention.diskUsage
   }
 
-  /** State of the work with the group's bucket. `tables.history` says what the bucket has. */
+  /**
+   * The status of tiered storage on this member. `tables.tiered` describes the bucket's content.
+   */
   get history(): HistoryRuntime {
     return this.#current.history
   }
 
-  /** Whoever deletes or drops acknowledged messages goes through this. */
+  /** All code that deletes or drops acknowledged messages must go through this. */
   get losses(): Losses {
     return this.#current.losses
   }
 
-  /** Returns the unconsumed messages that would go with the topic, for `losses.execute`. */
+  /** Returns the unconsumed messages that would be deleted with the topic, for `losses.execute`. */
   lossesOfTopic(topic: string): Loss[] {
     return this.#current.lossesOfTopic(topic)
   }
@@ -294,8 +298,8 @@ export class Store {
   }
 
   /**
-   * Deletes expired segments now, whatever the hour (DELETE_EXPIRED_COMMITLOG). Returns false if
-   * none are expired or this node is not the leader.
+   * Deletes expired segments now, regardless of the hour (DELETE_EXPIRED_COMMITLOG). Returns false
+   * if none are expired or this node is not the leader.
    */
   cleanExpired(): Promise<boolean> {
     return this.#current.retention.cleanExpired()

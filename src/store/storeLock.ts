@@ -35,7 +35,7 @@ export async function lockStore(disk: Disk, directory: string): Promise<StoreLoc
   }
 }
 
-/** Explains why LevelDB did not open the lock. It gives the system's error as text only. */
+/** Explains why LevelDB did not open the lock. LevelDB reports the system error as text only. */
 export function lockError(directory: string, error: unknown): StateOpenError {
   const { cause } = error as { cause?: { code?: string; message?: string } }
   const reason = cause?.message ?? String(error)
@@ -45,7 +45,7 @@ export function lockError(directory: string, error: unknown): StateOpenError {
       { cause: error }
     )
   if (/No space left|quota exceeded/i.test(reason))
-    return new StateOpenError(`the disk is full at ${directory}: make room, then start again`, {
+    return new StateOpenError(`the disk is full at ${directory}: free up space, then start again`, {
       cause: error
     })
   if (/Permission denied/i.test(reason))

@@ -1,4 +1,4 @@
-/** Detects directories that contain files of other programs, before a byte of them changes. */
+/** Detects directories that contain other programs' files, before anything in them is changed. */
 import { join } from 'node:path'
 import type { Disk } from '../platform/index.ts'
 import { StateOpenError } from './database/keyValueStore.ts'
@@ -9,9 +9,12 @@ import { StateOpenError } from './database/keyValueStore.ts'
 const ROCKETMQ = /^(commitlog|dledger-.+|config|rocksdbstore)$/
 /** Names that this store replaces or removes. */
 const WRITTEN = ['raft', 'state', 'consumequeue', 'index', 'lock', 'import', 'restore']
-/** Holds the bytes that other files take on the disk for good (retention/room.ts). */
+/**
+ * File with the number of bytes that other files permanently use on the disk
+ * (retention/diskUsage.ts).
+ */
 export const OTHER_FILES = 'otherFiles'
-/** Holds the state while it is uploaded to the history's bucket. */
+/** File that holds the state while it is uploaded to tiered storage. */
 export const POINT_STATE = 'pointState'
 /** All names in [storePathRootDir] that a broker writes. */
 export const OWN_NAMES: ReadonlySet<string> = new Set([
@@ -41,7 +44,7 @@ export async function mustNotBeForeign(disk: Disk, directory: string): Promise<v
   }
   if ((await find(name => ROCKETMQ.test(name))) !== null) {
     throw new StateOpenError(
-      `${directory} holds the store of a RocketMQ broker, which is left unchanged: set another storePathRootDir. To import its messages, run "mqadmin importStore" (docs/start/migration.md)`
+      `${directory} contains the store of a RocketMQ broker, which is left unchanged: set another storePathRootDir. To import its messages, run "mqadmin importStore" (docs/start/migration.md)`
     )
   }
   const name = await find(name => WRITTEN.includes(name))
@@ -56,7 +59,7 @@ export async function mustNotBeForeign(disk: Disk, directory: string): Promise<v
 export async function mustBeNew(disk: Disk, directory: string): Promise<void> {
   await mustNotBeForeign(disk, directory)
   if (await disk.exists(join(directory, 'raft')))
-    throw new StateOpenError(`${directory} has a store already: use an empty directory`)
+    throw new StateOpenError(`${directory} already contains a store: use an empty directory`)
 }
 
 /**

@@ -79,7 +79,7 @@ export function placeCopies(
   return storeMs
 }
 
-/** Whether a whole message begins at `at` and names `physicalOffset` as its position. */
+/** Whether a complete message begins at `at` and has `physicalOffset` as its position. */
 export function isMessageAt(bytes: Uint8Array, at: number, physicalOffset: number): boolean {
   if (at + STORED_MESSAGE_FIXED_BYTES > bytes.length) return false
   const magic = getMagic(bytes, at)
@@ -156,11 +156,11 @@ export class StoredMessageView {
     const messageEnd = at + size
     let next = bodyLengthAt + 4
     if (next <= messageEnd) next += view.getUint32(bodyLengthAt)
-    if (next + 3 > messageEnd) return 'the body reaches over the end'
+    if (next + 3 > messageEnd) return 'the body runs past the end'
     const topicBytes = magic === MAGIC_V1 ? bytes[next++]! : (bytes[next++]! << 8) | bytes[next++]!
     const topicStart = next
     next += topicBytes
-    if (next + 2 > messageEnd) return 'the topic reaches over the end'
+    if (next + 2 > messageEnd) return 'the topic runs past the end'
     const propertiesBytes = view.getUint16(next)
     next += 2
     if (next + propertiesBytes !== messageEnd) return 'the properties do not end with the message'
@@ -180,8 +180,8 @@ export class StoredMessageView {
   }
 
   /**
-   * Finds TAGS, KEYS and UNIQ_KEY in one pass, and the names and offsets of light queues. The last
-   * of several equal names counts. An empty KEYS is none, as for `findProperty`.
+   * Finds TAGS, KEYS, UNIQ_KEY, and the names and offsets of light message queues in one pass. The
+   * last of several equal names counts. An empty KEYS counts as missing, as in `findProperty`.
    */
   scanProperties(): void {
     const { bytes, propertiesEnd: end } = this

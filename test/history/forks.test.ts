@@ -59,7 +59,7 @@ t.test('a full disk costs no segment that the folder before has', t =>
     bucket.faults.add('away')
     const { folder: after, logId, segmentBytes } = store.tables.history.head!
     const change = { kind: 'begin', folder: 'g/heir', after, logId, segmentBytes } as const
-    await store.execute({ type: 'history', change })
+    await store.execute({ type: 'tiered', change })
     t.equal(store.tables.trim.position, 0)
     const sizes = cluster.brokers.map(({ disk }) => disk.shownBytes)
     for (const { disk } of cluster.brokers)

@@ -17,7 +17,7 @@ t.test('a history that never expires keeps a limited number of deleted names', a
   const create = (topic: string): number => apply({ type: 'putTopic', topic: newTopic(topic, 1) })
   const remove = (topic: string): number => apply({ type: 'deleteTopic', topic })
   const begin = { folder: 'f', after: null, logId: 'id', segmentBytes: 1000 }
-  apply({ type: 'history', change: { kind: 'begin', ...begin } })
+  apply({ type: 'tiered', change: { kind: 'begin', ...begin } })
   create('Old')
   const againAt = remove('Again')
   create('Again')
@@ -45,6 +45,6 @@ t.test('a history that never expires keeps a limited number of deleted names', a
   for (const topic of ['Old', SystemTopic.SCHEDULE, SystemTopic.TIMER, '%LMQ%a'])
     t.equal(history.bornAt(topic), 0, `${topic} keeps its whole history`)
 
-  apply({ type: 'history', change: { kind: 'end' } })
+  apply({ type: 'tiered', change: { kind: 'end' } })
   t.equal(tables.values('historyDeleted').size + tables.values('history').size, 0)
 })

@@ -53,7 +53,7 @@ t.test('logs from before feature levels have the level of their commands', async
   t.equal(store.featureLevel.current, 1)
   const { segmentBytes } = store
   await store.execute({
-    type: 'history',
+    type: 'tiered',
     change: { kind: 'begin', folder: 'g/1', after: null, logId: 'id', segmentBytes }
   })
   t.equal(store.featureLevel.current, 2)

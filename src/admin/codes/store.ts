@@ -123,5 +123,140 @@ export const storeCodes: LogCodes = {
     summary: 'The checkpoint at shutdown could not be written.',
     remedy:
       "No message is lost, but the next start takes longer. Check the disk's free space and health."
+  },
+  LMQ2025: {
+    level: 'error',
+    summary: 'A block of a consume queue is missing or fails its checksum.',
+    remedy: "It is rebuilt from the log automatically. Check the disk's health."
+  },
+  LMQ2026: {
+    level: 'error',
+    summary: 'A file of the key index is missing or fails its checksum.',
+    remedy: "It is rebuilt from the log automatically. Check the disk's health."
+  },
+  LMQ2027: {
+    level: 'warn',
+    summary: 'Damaged consume queues or key index files could not be rebuilt.',
+    remedy:
+      'The rebuild is retried with backoff. Check that the disk has space and that the peers are reachable to repair the log.'
+  },
+  LMQ2028: {
+    level: 'error',
+    summary:
+      'A damaged consume queue cannot be rebuilt because the log does not contain one of its messages.',
+    remedy:
+      'Stop this member and restart it with an empty directory, so that the group replicates it again. Report it as a bug.'
+  },
+  LMQ2029: {
+    level: 'error',
+    summary: 'The background verification of the disk ended with an unexpected error.',
+    remedy: 'Restart the broker to resume scrubbing, and report the logged error.'
+  },
+  LMQ2030: {
+    level: 'warn',
+    summary: 'A round of the background verification of the disk failed.',
+    remedy: "It is retried after 10 s. If it recurs, check the disk's health."
+  },
+  LMQ2031: {
+    level: 'warn',
+    summary: 'A round of the background verification found damaged data on the disk.',
+    remedy:
+      "The damage is repaired automatically. Check the disk's health, and replace it if this recurs."
+  },
+  LMQ2032: {
+    level: 'error',
+    summary: 'Disk usage is above `diskSpaceWarningLevelRatio`, so this broker rejects sends.',
+    remedy:
+      'Free up space or enlarge the disk, shorten `fileReservedTime`, or enable `cleanFileForciblyEnable`.'
+  },
+  LMQ2033: {
+    level: 'warn',
+    summary: "This member's disk is much smaller than those of most voters.",
+    remedy:
+      'Enlarge it to the size of the others. Otherwise replication to it is paused when it is full.'
+  },
+  LMQ2034: {
+    level: 'warn',
+    summary: 'Tiered storage was turned off with `historyBucket=none`.',
+    remedy: "Delete the group's folder in the bucket if you no longer need its objects."
+  },
+  LMQ2035: {
+    level: 'error',
+    summary:
+      'The disks are full, and a segment is deleted although its objects in the bucket are lost.',
+    remedy:
+      'Restore the objects from a version or copy of the bucket, or the messages are lost. Repair the uploads, or change `historyWhenDiskFull`.'
+  },
+  LMQ2036: {
+    level: 'warn',
+    summary:
+      'The disks are full, and segments are deleted before their upload, which leaves a gap in tiered storage.',
+    remedy:
+      'Repair the uploads. Provide disk capacity for longer outages, or set `historyWhenDiskFull=REFUSE_SENDS`.'
+  },
+  LMQ2040: {
+    level: 'warn',
+    summary: 'The disks were full, so messages were deleted before `fileReservedTime`.',
+    remedy:
+      'Enlarge the disks or shorten `fileReservedTime`. To reject sends instead, set `cleanFileForciblyEnable=false`.'
+  },
+  LMQ2041: {
+    level: 'warn',
+    summary: 'The disks were full, so messages were deleted before their upload to tiered storage.',
+    remedy:
+      'Repair the uploads. Provide disk capacity for longer outages, or set `historyWhenDiskFull=REFUSE_SENDS`.'
+  },
+  LMQ2042: {
+    level: 'warn',
+    summary:
+      'The disks were full, so messages were deleted that the listed groups had not consumed.',
+    remedy:
+      'Enlarge the disks or speed up those consumers, and resend the messages if they are needed.'
+  },
+  LMQ2043: {
+    level: 'warn',
+    summary: 'Messages expired before the listed groups had consumed them.',
+    remedy:
+      'Start or speed up those consumers, increase `fileReservedTime`, or delete groups that are no longer used.'
+  },
+  LMQ2044: {
+    level: 'warn',
+    summary: 'Messages expired in a topic for which no consumer group has an offset.',
+    remedy:
+      'No action is needed if the topic has only broadcasting consumers or is meant to be unread.'
+  },
+  LMQ2045: {
+    level: 'warn',
+    summary: 'A topic or group was deleted together with unconsumed messages.',
+    remedy: 'No action is needed if the deletion was intended.'
+  },
+  LMQ2046: {
+    level: 'warn',
+    summary:
+      'Delayed, transactional or in-flight messages were dropped because they cannot be delivered.',
+    remedy: 'The preceding log line states the cause. Resend the messages if they are needed.'
+  },
+  LMQ2047: {
+    level: 'warn',
+    summary:
+      'A half message was discarded because its producer group neither committed nor rolled it back.',
+    remedy: 'Check that a producer of the group is running and responds to transaction checks.'
+  },
+  LMQ2048: {
+    level: 'warn',
+    summary: 'A loss of messages was logged, but its count could not be replicated.',
+    remedy: 'Rely on the preceding log lines: metrics and conditions do not include this loss.'
+  },
+  LMQ2037: {
+    level: 'warn',
+    summary: 'The periodic check of disk usage and retention failed.',
+    remedy:
+      "It is retried every second. If it recurs, check that the store's directory is readable and that the group has a quorum."
+  },
+  LMQ2038: {
+    level: 'error',
+    summary: "Expired segments could not be deleted from this member's disk.",
+    remedy:
+      "The trim is retried. Check the disk's health, permissions and free space, because a trim first writes a checkpoint."
   }
 }

@@ -24,7 +24,7 @@ const brokerStatsDataFields = {
 }
 /** A statistic over the last minute, hour and day. */
 export interface BrokerStatsData extends BeanOf<typeof brokerStatsDataFields> {}
-/** Answer to VIEW_BROKER_STATS_DATA (315). @internal */
+/** Response to VIEW_BROKER_STATS_DATA (315). @internal */
 export const BrokerStatsData: Bean<BrokerStatsData> = bean('BrokerStatsData', brokerStatsDataFields)
 
 const haConnectionRuntimeInfoFields = {
@@ -84,7 +84,7 @@ const haRuntimeInfoFields = {
 }
 /** Replication from a master to its slaves. */
 export interface HARuntimeInfo extends BeanOf<typeof haRuntimeInfoFields> {}
-/** Answer to GET_BROKER_HA_STATUS (907). @internal */
+/** Response to GET_BROKER_HA_STATUS (907). @internal */
 export const HARuntimeInfo: Bean<HARuntimeInfo> = bean('HARuntimeInfo', haRuntimeInfoFields)
 
 const epochEntryFields = {
@@ -108,5 +108,5 @@ const epochEntryCacheFields = {
 }
 /** Start of each master's epoch in one broker's log. */
 export interface EpochEntryCache extends BeanOf<typeof epochEntryCacheFields> {}
-/** Answer to GET_BROKER_EPOCH_CACHE (1007): where each leader's term began in the log. @internal */
+/** Response to GET_BROKER_EPOCH_CACHE (1007): where each leader's term began in the log. @internal */
 export const EpochEntryCache: Bean<EpochEntryCache> = bean('EpochEntryCache', epochEntryCacheFields)

@@ -95,13 +95,13 @@ const consumerConnectionFields = {
 }
 /** Members of a group that are connected to one broker, and their subscriptions. */
 export interface ConsumerConnection extends BeanOf<typeof consumerConnectionFields> {}
-/** Answer to GET_CONSUMER_CONNECTION_LIST (203). @internal */
+/** Response to GET_CONSUMER_CONNECTION_LIST (203). @internal */
 export const ConsumerConnection: Bean<ConsumerConnection> = bean(
   'ConsumerConnection',
   consumerConnectionFields
 )
 
-/** Answer to GET_PRODUCER_CONNECTION_LIST (204). */
+/** Response to GET_PRODUCER_CONNECTION_LIST (204). */
 export const ProducerConnection = bean('ProducerConnection', {
   connectionSet: list(ClientConnection)
 })
@@ -122,11 +122,11 @@ export interface ProducerInfo extends BeanOf<typeof producerInfoFields> {}
 /** @internal */
 export const ProducerInfo: Bean<ProducerInfo> = bean('ProducerInfo', producerInfoFields)
 
-/** Answer to GET_ALL_PRODUCER_INFO (328): by producer group. */
+/** Response to GET_ALL_PRODUCER_INFO (328): by producer group. */
 export const ProducerTableInfo = bean('ProducerTableInfo', { data: mapOf(list(ProducerInfo)) })
 export type ProducerTableInfo = Of<typeof ProducerTableInfo>
 
-/** Answer to GET_CONSUMER_LIST_BY_GROUP (38). */
+/** Response to GET_CONSUMER_LIST_BY_GROUP (38). */
 export const GetConsumerListByGroupResponseBody = bean('GetConsumerListByGroupResponseBody', {
   consumerIdList: list(text())
 })
@@ -174,7 +174,7 @@ export const MessageQueueAssignment = bean('MessageQueueAssignment', {
 })
 export type MessageQueueAssignment = Of<typeof MessageQueueAssignment>
 
-/** Answer to QUERY_ASSIGNMENT (400). Without the list the client keeps its queues. */
+/** Response to QUERY_ASSIGNMENT (400). Without the list the client keeps its queues. */
 export const QueryAssignmentResponseBody = bean('QueryAssignmentResponseBody', {
   messageQueueAssignments: optional(list(MessageQueueAssignment))
 })
@@ -197,7 +197,7 @@ export const SetMessageRequestModeRequestBody: Bean<SetMessageRequestModeRequest
 )
 
 /**
- * Answer to GET_ALL_MESSAGE_REQUEST_MODE (402): by topic and group; also RocketMQ's
+ * Response to GET_ALL_MESSAGE_REQUEST_MODE (402): by topic and group; also RocketMQ's
  * messageRequestMode.json.
  */
 export const MessageRequestModeSerializeWrapper = bean('MessageRequestModeSerializeWrapper', {

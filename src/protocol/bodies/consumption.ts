@@ -40,7 +40,7 @@ const topicStatsTableFields = {
 }
 /** Offsets of a topic's queues at one broker. */
 export interface TopicStatsTable extends BeanOf<typeof topicStatsTableFields> {}
-/** Answer to GET_TOPIC_STATS_INFO (202). @internal */
+/** Response to GET_TOPIC_STATS_INFO (202). @internal */
 export const TopicStatsTable: Bean<TopicStatsTable> = bean('TopicStatsTable', topicStatsTableFields)
 
 const offsetWrapperFields = {
@@ -77,7 +77,7 @@ const consumeStatsFields = {
 }
 /** Progress of a group in its queues. */
 export interface ConsumeStats extends BeanOf<typeof consumeStatsFields> {}
-/** Answer to GET_CONSUME_STATS (208). @internal */
+/** Response to GET_CONSUME_STATS (208). @internal */
 export const ConsumeStats: Bean<ConsumeStats> = bean('ConsumeStats', consumeStatsFields)
 
 const consumeStatsListFields = {
@@ -91,7 +91,7 @@ const consumeStatsListFields = {
 }
 /** Progress of all groups at one broker. */
 export interface ConsumeStatsList extends BeanOf<typeof consumeStatsListFields> {}
-/** Answer to GET_BROKER_CONSUME_STATS (317). @internal */
+/** Response to GET_BROKER_CONSUME_STATS (317). @internal */
 export const ConsumeStatsList: Bean<ConsumeStatsList> = bean(
   'ConsumeStatsList',
   consumeStatsListFields
@@ -104,7 +104,7 @@ export const ConsumeStatsList: Bean<ConsumeStatsList> = bean(
 export const OffsetsInFlight = bean('OffsetsInFlight', { ranges: list(list(integer())) })
 export type OffsetsInFlight = Of<typeof OffsetsInFlight>
 
-/** Body of RESET_CONSUMER_CLIENT_OFFSET (220) and answer to 222. */
+/** Body of RESET_CONSUMER_CLIENT_OFFSET (220) and response to 222. */
 export const ResetOffsetBody = bean('ResetOffsetBody', { offsetTable: queueTableOf(integer()) })
 export type ResetOffsetBody = Of<typeof ResetOffsetBody>
 
@@ -122,7 +122,7 @@ export const ResetOffsetBodyForC = bean('ResetOffsetBodyForC', {
 export type ResetOffsetBodyForC = Of<typeof ResetOffsetBodyForC>
 
 /**
- * Answers to 221, which fill `messageQueueTable`, and to 223, which fill `consumerTable` by client
+ * Responses to 221, which fill `messageQueueTable`, and to 223, which fill `consumerTable` by client
  * id.
  */
 export const GetConsumerStatusBody = bean('GetConsumerStatusBody', {
@@ -145,14 +145,14 @@ export const ConsumerOffsetSerializeWrapper = bean('ConsumerOffsetSerializeWrapp
 })
 export type ConsumerOffsetSerializeWrapper = Of<typeof ConsumerOffsetSerializeWrapper>
 
-/** Answer to GET_ALL_DELAY_OFFSET (45): delay level to offset. */
+/** Response to GET_ALL_DELAY_OFFSET (45): delay level to offset. */
 export const DelayOffsetSerializeWrapper = bean('DelayOffsetSerializeWrapper', {
   dataVersion: optional(DataVersion),
   offsetTable: integerMapOf(integer(), 'bare')
 })
 export type DelayOffsetSerializeWrapper = Of<typeof DelayOffsetSerializeWrapper>
 
-/** Answer to QUERY_CORRECTION_OFFSET (308): queue id to offset. */
+/** Response to QUERY_CORRECTION_OFFSET (308): queue id to offset. */
 export const QueryCorrectionOffsetBody = bean('QueryCorrectionOffsetBody', {
   correctionOffsets: integerMapOf(integer(), 'bare')
 })
@@ -177,7 +177,7 @@ export interface QueueTimeSpan extends BeanOf<typeof queueTimeSpanFields> {}
 /** @internal */
 export const QueueTimeSpan: Bean<QueueTimeSpan> = bean('QueueTimeSpan', queueTimeSpanFields)
 
-/** Answer to QUERY_CONSUME_TIME_SPAN (303). */
+/** Response to QUERY_CONSUME_TIME_SPAN (303). */
 export const QueryConsumeTimeSpanBody = bean('QueryConsumeTimeSpanBody', {
   consumeTimeSpanSet: list(QueueTimeSpan)
 })
@@ -219,7 +219,7 @@ const queryConsumeQueueResponseBodyFields = {
 /** A section of a consume queue. */
 export interface QueryConsumeQueueResponseBody
   extends BeanOf<typeof queryConsumeQueueResponseBodyFields> {}
-/** Answer to QUERY_CONSUME_QUEUE (321). @internal */
+/** Response to QUERY_CONSUME_QUEUE (321). @internal */
 export const QueryConsumeQueueResponseBody: Bean<QueryConsumeQueueResponseBody> = bean(
   'QueryConsumeQueueResponseBody',
   queryConsumeQueueResponseBodyFields
@@ -250,7 +250,7 @@ const consumeMessageDirectlyResultFields = {
 /** Result of a message that a group member was asked to consume directly. */
 export interface ConsumeMessageDirectlyResult
   extends BeanOf<typeof consumeMessageDirectlyResultFields> {}
-/** Answer to CONSUME_MESSAGE_DIRECTLY (309). @internal */
+/** Response to CONSUME_MESSAGE_DIRECTLY (309). @internal */
 export const ConsumeMessageDirectlyResult: Bean<ConsumeMessageDirectlyResult> = bean(
   'ConsumeMessageDirectlyResult',
   consumeMessageDirectlyResultFields

@@ -78,7 +78,7 @@ export const GatewayHead = bean('GatewayHead', {
 })
 export type GatewayHead = Of<typeof GatewayHead>
 
-/** Body of the answer to GATEWAY_STORE. */
+/** Body of the response to GATEWAY_STORE. */
 export const GatewayStored = bean('GatewayStored', {
   /** The reason why a transaction was rolled back; missing if it was stored. */
   rolledBack: optional(text()),
@@ -111,7 +111,7 @@ export const GatewayQuestion = bean('GatewayQuestion', {
 export type GatewayQuestion = Of<typeof GatewayQuestion>
 
 /**
- * Body of the answer to GATEWAY_READ, in the order of the keys. Values that do not exist are
+ * Body of the response to GATEWAY_READ, in the order of the keys. Values that do not exist are
  * missing.
  */
 export const GatewayValues = bean('GatewayValues', {

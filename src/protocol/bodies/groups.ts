@@ -115,7 +115,7 @@ export function retriesOf({ retryMaxTimes }: { retryMaxTimes: number }): number 
   return retryMaxTimes < 0 ? DEFAULT_RETRIES : retryMaxTimes
 }
 
-/** Answer to GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201). `forbiddenTable`: group, topic, bits; 5.3. */
+/** Response to GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201). `forbiddenTable`: group, topic, bits; 5.3. */
 export const SubscriptionGroupWrapper = bean('SubscriptionGroupWrapper', {
   dataVersion: DataVersion,
   forbiddenTable: optional(mapOf(mapOf(integer()))),
@@ -141,7 +141,7 @@ export const DeleteSubscriptionGroupListRequestBody = bean(
 export const GroupList = bean('GroupList', { groupList: list(text()) })
 export type GroupList = Of<typeof GroupList>
 
-/** Answer to UPDATE_AND_GET_GROUP_FORBIDDEN (353). */
+/** Response to UPDATE_AND_GET_GROUP_FORBIDDEN (353). */
 export const GroupForbidden = bean('GroupForbidden', {
   group: text(),
   readable: boolean(true),
@@ -149,7 +149,7 @@ export const GroupForbidden = bean('GroupForbidden', {
 })
 export type GroupForbidden = Of<typeof GroupForbidden>
 
-/** Answer to QUERY_SUBSCRIPTION_BY_CONSUMER (345). */
+/** Response to QUERY_SUBSCRIPTION_BY_CONSUMER (345). */
 export const QuerySubscriptionResponseBody = bean('QuerySubscriptionResponseBody', {
   group: text(),
   subscriptionData: optional(SubscriptionData),

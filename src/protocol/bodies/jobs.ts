@@ -17,13 +17,13 @@ export const JobRequestCode = {
    * `newTopicQueues`. The body is that of each tick. The response contains `nextAtMs`.
    */
   PUT_REPEATING_JOB: 710_051,
-  /** Optional fields: `topic`, `key`, `after`. Answer: RepeatingJobList. */
+  /** Optional fields: `topic`, `key`, `after`. Response: RepeatingJobList. */
   LIST_REPEATING_JOBS: 710_052,
   /** Fields: `topic`, `key`. The response contains `changed`. */
   REMOVE_REPEATING_JOB: 710_053,
-  /** Fields: `topic` and a selector. Answer: WaitingList. */
+  /** Fields: `topic` and a selector. Response: WaitingList. */
   LIST_WAITING_MESSAGES: 710_054,
-  /** Fields: `topic` and a selector. Answer: CancelList. */
+  /** Fields: `topic` and a selector. Response: CancelList. */
   CANCEL_MESSAGES: 710_055,
   /**
    * Fields: `topic`, `group`, `messageId`, `action` (RETRY, SKIP). The response contains `changed`.

@@ -3,7 +3,7 @@ import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 
 /**
- * Fields: `consumerGroup`, `topic`, and optionally `key` and `limit`. Leader only. Answered with
+ * Fields: `consumerGroup`, `topic`, and optionally `key` and `limit`. Leader only. Responds with
  * `KeyProgress`.
  */
 export const GET_KEY_PROGRESS = 710_040

@@ -38,7 +38,7 @@ export const LiteSubscriptionCtlRequestBody = bean('LiteSubscriptionCtlRequestBo
   subscriptionSet: list(LiteSubscription)
 })
 
-/** Answer to GET_BROKER_LITE_INFO (200074). */
+/** Response to GET_BROKER_LITE_INFO (200074). */
 export const BrokerLiteInfo = bean('BrokerLiteInfo', {
   storeType: text(),
   maxLmqNum: integer(),
@@ -54,7 +54,7 @@ export const BrokerLiteInfo = bean('BrokerLiteInfo', {
   groupMeta: mapOf(list(text()))
 })
 
-/** Answer to GET_PARENT_TOPIC_INFO (200075). */
+/** Response to GET_PARENT_TOPIC_INFO (200075). */
 export const ParentTopicInfo = bean('ParentTopicInfo', {
   topic: text(),
   ttl: integer(),
@@ -63,7 +63,7 @@ export const ParentTopicInfo = bean('ParentTopicInfo', {
   liteTopicCount: integer()
 })
 
-/** Answer to GET_LITE_TOPIC_INFO (200076). */
+/** Response to GET_LITE_TOPIC_INFO (200076). */
 export const LiteTopicInfo = bean('LiteTopicInfo', {
   parentTopic: text(),
   liteTopic: text(),
@@ -72,7 +72,7 @@ export const LiteTopicInfo = bean('LiteTopicInfo', {
   shardingToBroker: boolean()
 })
 
-/** Answer to GET_LITE_CLIENT_INFO (200077). */
+/** Response to GET_LITE_CLIENT_INFO (200077). */
 export const LiteClientInfo = bean('LiteClientInfo', {
   parentTopic: text(),
   group: text(),
@@ -95,7 +95,7 @@ const lagFields = {
 export interface LiteLag extends BeanOf<typeof lagFields> {}
 const LiteLag: Bean<LiteLag> = bean('LiteLag', lagFields)
 
-/** Answer to GET_LITE_GROUP_INFO (200078). */
+/** Response to GET_LITE_GROUP_INFO (200078). */
 export const LiteGroupInfo = bean('LiteGroupInfo', {
   group: text(),
   parentTopic: text(),

@@ -73,7 +73,7 @@ const raftStatusBodyFields = {
 }
 /** A broker's Raft group as the queried node sees it. */
 export interface RaftStatusBody extends BeanOf<typeof raftStatusBodyFields> {}
-/** Answer to RAFT_STATUS (710001). @internal */
+/** Response to RAFT_STATUS (710001). @internal */
 export const RaftStatusBody: Bean<RaftStatusBody> = bean('RaftStatusBody', raftStatusBodyFields)
 
 const raftAnswerBodyFields = {
@@ -87,7 +87,7 @@ const raftAnswerBodyFields = {
 /** Result of a change to a Raft group. */
 export interface RaftAnswerBody extends BeanOf<typeof raftAnswerBodyFields> {}
 /**
- * Answer to RAFT_CHANGE_MEMBER, RAFT_TRANSFER_LEADER, RAFT_FORCE_RECOVER, RAFT_TAKE_OVER (710002 to
+ * Response to RAFT_CHANGE_MEMBER, RAFT_TRANSFER_LEADER, RAFT_FORCE_RECOVER, RAFT_TAKE_OVER (710002 to
  * 710004, 710010). An empty `refusal` means success. @internal
  */
 export const RaftAnswerBody: Bean<RaftAnswerBody> = bean('RaftAnswerBody', raftAnswerBodyFields)

@@ -31,7 +31,7 @@ export const BrokerData = bean('BrokerData', {
 })
 export type BrokerData = Of<typeof BrokerData>
 
-/** Answer to GET_ROUTEINFO_BY_TOPIC (105). Broker ids are always quoted, which all clients read. */
+/** Response to GET_ROUTEINFO_BY_TOPIC (105). Broker ids are always quoted, which all clients read. */
 export const TopicRouteData = bean('TopicRouteData', {
   brokerDatas: list(BrokerData),
   filterServerTable: mapOf(list(text())),
@@ -41,14 +41,14 @@ export const TopicRouteData = bean('TopicRouteData', {
 })
 export type TopicRouteData = Of<typeof TopicRouteData>
 
-/** Answer to GET_BROKER_CLUSTER_INFO (106). */
+/** Response to GET_BROKER_CLUSTER_INFO (106). */
 export const ClusterInfo = bean('ClusterInfo', {
   brokerAddrTable: mapOf(BrokerData),
   clusterAddrTable: mapOf(list(text()))
 })
 export type ClusterInfo = Of<typeof ClusterInfo>
 
-/** Answer to GET_BROKER_MEMBER_GROUP (901). */
+/** Response to GET_BROKER_MEMBER_GROUP (901). */
 export const BrokerMemberGroup = bean('BrokerMemberGroup', {
   brokerAddrs: integerMapOf(text(), 'bare'),
   brokerName: text(),

@@ -43,7 +43,7 @@ export const ConsumeStatus = bean('ConsumeStatus', {
 export type ConsumeStatus = Of<typeof ConsumeStatus>
 
 /**
- * Answer to GET_CONSUMER_RUNNING_INFO (307). Brokers relay it as bytes, because not every client
+ * Response to GET_CONSUMER_RUNNING_INFO (307). Brokers relay it as bytes, because not every client
  * writes this form.
  */
 export const ConsumerRunningInfo = bean('ConsumerRunningInfo', {

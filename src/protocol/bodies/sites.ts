@@ -45,7 +45,7 @@ const siteStatusFields = {
 }
 /** A broker's role in failovers between sites. @internal */
 export interface SiteStatusBody extends BeanOf<typeof siteStatusFields> {}
-/** Answer to SITE_STATUS (710011). @internal */
+/** Response to SITE_STATUS (710011). @internal */
 export const SiteStatusBody: Bean<SiteStatusBody> = bean('SiteStatusBody', siteStatusFields)
 
 const siteFileFields = {

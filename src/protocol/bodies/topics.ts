@@ -75,7 +75,7 @@ export const TopicQueueMappingDetail = bean('TopicQueueMappingDetail', {
 export type TopicQueueMappingDetail = Of<typeof TopicQueueMappingDetail>
 
 /**
- * Answer to GET_ALL_TOPIC_CONFIG (21) and main part of a registration; the mapping fields are 5.x.
+ * Response to GET_ALL_TOPIC_CONFIG (21) and main part of a registration; the mapping fields are 5.x.
  */
 export const TopicConfigSerializeWrapper = bean('TopicConfigSerializeWrapper', {
   dataVersion: DataVersion,
@@ -93,7 +93,7 @@ export const TopicQueueMappingSerializeWrapper = bean('TopicQueueMappingSerializ
 })
 export type TopicQueueMappingSerializeWrapper = Of<typeof TopicQueueMappingSerializeWrapper>
 
-/** Answer to GET_TOPIC_CONFIG (351): the topic's fields, and its mapping if it is static. */
+/** Response to GET_TOPIC_CONFIG (351): the topic's fields, and its mapping if it is static. */
 export const TopicConfigAndQueueMapping = bean('TopicConfigAndQueueMapping', {
   ...topicFields,
   mappingDetail: optional(TopicQueueMappingDetail)
@@ -117,7 +117,7 @@ export const CreateTopicListRequestBody = bean('CreateTopicListRequestBody', {
 })
 export type CreateTopicListRequestBody = Of<typeof CreateTopicListRequestBody>
 
-/** Answer to several requests for topic names, and body of 5002. 304 and 343 set `brokerAddr`. */
+/** Response to several requests for topic names, and body of 5002. 304 and 343 set `brokerAddr`. */
 export const TopicList = bean('TopicList', {
   brokerAddr: optional(text()),
   topicList: list(text())

@@ -6,12 +6,12 @@ import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 
 /**
  * Searches all topics that the sender may read. Fields: `key`, a key or a producer's id, and
- * optionally `after`. Answered with `FoundMessages`.
+ * optionally `after`. Responds with `FoundMessages`.
  */
 export const FIND_MESSAGES = 710_090
 /**
  * Fields: `offset`, the log position of any copy; or `topic` and `uniqueKey`. Optional:
- * `groups`, further ones, separated by commas. Leader only. Answered with `TrackedMessage`.
+ * `groups`, further ones, separated by commas. Leader only. Responds with `TrackedMessage`.
  */
 export const TRACK_MESSAGE = 710_091
 /** Counts the unacknowledged messages that the lag omits. The response is `OpenMessages`. */

@@ -14,7 +14,7 @@ import { enumeration, integer, list, text } from '../json/schema.ts'
 export const TAKE_PERMITS = 710_060
 /** Fields: `consumerGroup`, `topic`, `clientId`. Body: `CallReports`. */
 export const PUT_REPORTS = 710_061
-/** Fields: `topic`, `messageId`. Answered with `HandlerReports`. */
+/** Fields: `topic`, `messageId`. Responds with `HandlerReports`. */
 export const GET_REPORTS = 710_062
 
 /** Range of a rate, messages per second. */

@@ -37,7 +37,7 @@ const REMARKS_MAX = 64
 const REMARK_CHARACTERS_MAX = 255
 
 /**
- * Writes the head of a pull answer, length word included. The messages follow as they are stored.
+ * Writes the head of a pull response, length word included. The messages follow as they are stored.
  */
 export class PullResponseWriter {
   readonly #version: number

@@ -38,7 +38,7 @@ const TRANSACTION_ID_CHARACTERS_MAX = 255
 /** As `writeHexLong` writes them. */
 const HEX_LONG_BYTES = 16
 
-/** The latest answer, with the positions of its varying values and their numbers of digits. */
+/** The latest response, with the positions of its varying values and their numbers of digits. */
 interface Written {
   readonly bytes: Buffer
   readonly code: number
@@ -51,7 +51,7 @@ interface Written {
   readonly opaqueDigits: number
 }
 
-/** Writes complete answers to sends, length word included, without creating a command. */
+/** Writes complete responses to sends, length word included, without creating a command. */
 export class SendResponseWriter {
   readonly #version: number
   readonly #language: number
@@ -59,7 +59,7 @@ export class SendResponseWriter {
   readonly #jsonEnd: Buffer
   readonly #jsonTail: Buffer
   readonly #binaryEnd: Buffer
-  /** The latest JSON answer in the plain form. */
+  /** The latest JSON response in the plain form. */
   #last: Written | null = null
 
   constructor(options: SendResponseOptions) {
@@ -196,7 +196,7 @@ function isLike(last: Written, answer: SendAnswer): boolean {
   )
 }
 
-/** Copies the latest answer and replaces its digits, which takes a quarter of the time. */
+/** Copies the latest response and replaces its digits, which takes a quarter of the time. */
 function writeLike(last: Written, target: Uint8Array, from: number, answer: SendAnswer): number {
   target.set(last.bytes, from)
   writeDecimal(target, from + last.queueIdAt, answer.queueId)

@@ -31,7 +31,7 @@ export const historyTable = {
      * Changes the record of the group's bucket. Members that do not support tiered storage halt
      * here.
      */
-    history: command({ number: 70, apply })
+    tiered: command({ number: 70, apply })
   },
   loaded: ({ history }) => history.loaded(),
   topicPut: ({ history }, { topicName }) => history.topicPut(topicName),

@@ -1,11 +1,11 @@
 /**
- * Messages in flight of POP: popped and not acknowledged. Each batch has one checkpoint, identical
- * on all replicas. The pop's command creates it and moves the group's offset. Acknowledgements,
- * changes of the invisible time and revivals empty it; a revival acknowledges the message in the
- * entry of its retry message. The messages stay in the log, which is not trimmed beyond the oldest
- * of them unless the leader has appended copies (carried.ts).
+ * POP messages in flight, that is, popped but not acknowledged. Each batch has one checkpoint,
+ * identical on all replicas. The pop's command creates it and advances the group's offset.
+ * Acknowledgements, changes of the invisible time and revivals empty it; a revival acknowledges the
+ * message in the same entry as its retry message. The messages stay in the log, which is not
+ * trimmed past the oldest of them unless the leader has relocated them (relocated.ts).
  *
- * All checkpoints are in memory, at some 300 bytes each. The broker's `popCkMaxBufferSize` limits
+ * All checkpoints are in memory, at about 300 bytes each. The broker's `popCkMaxBufferSize` limits
  * their number.
  */
 
@@ -22,7 +22,7 @@ import type {
 } from './popTypes.ts'
 import { POP_MESSAGES_MAX } from './popTypes.ts'
 
-/** Messages that `PopView.ranges` tells of one queue. */
+/** Maximum number of messages that `PopView.ranges` reports for one queue. */
 const RANGED_MAX = 100_000
 
 /** A popped batch in flight. */
@@ -42,11 +42,10 @@ export class PopCheckpoint implements PopCheckpointRef {
   /** Log positions of copies, by offset; null if there are none. */
   #copies: Map<number, number> | null
   /**
-   * Attempt of the pop, as in `PopTake`. The state database does not have it: undefined also after
-   * a restart.
+   * Attempt of the pop, as in `PopTake`. It is not persisted, so it is undefined after a restart.
    */
   attempt: number | undefined
-  /** Gateway that has the messages, as in `PopTake`. Undefined after a restart, too. */
+  /** The gateway that popped the messages, as in `PopTake`. Also undefined after a restart. */
   gateway: number | undefined
   /** As in `PopChange`. */
   readonly failures: number
@@ -82,12 +81,12 @@ export class PopCheckpoint implements PopCheckpointRef {
     return this.queue.queueId
   }
 
-  /** Log time at which unacknowledged messages are delivered again, ms. */
+  /** Log time at which unacknowledged messages are redelivered, ms. */
   get dueMs(): number {
     return this.popTime + this.invisibleMs
   }
 
-  /** Whether no message of the batch was acknowledged, nor its time changed. */
+  /** Whether no message of the batch was acknowledged or had its invisible time changed. */
   get isWhole(): boolean {
     return this.remaining === this.#count
   }
@@ -111,7 +110,7 @@ export class PopCheckpoint implements PopCheckpointRef {
     this.#copies.set(offset, place)
   }
 
-  /** Lower limit of the log positions of its messages. */
+  /** Lower bound of the log positions of its messages. */
   get oldestPosition(): number {
     if (this.#copies === null) return this.position
     let oldest = Number.POSITIVE_INFINITY
@@ -205,15 +204,15 @@ export interface PopView {
   readonly shares: SharesView
   find(ref: PopCheckpointRef): PopCheckpoint | undefined
   /**
-   * Returns the checkpoint that has the message of this handle in flight: the one that the handle
-   * names, or the message's own since its time was extended.
+   * Returns the checkpoint in which this receipt handle's message is in flight: the one that the
+   * handle names, or the message's own if its invisible time was extended.
    */
   holding(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined
-  /** Returns the number of messages that the group has in flight of the queue. */
+  /** Returns the number of the queue's messages that the group has in flight. */
   inFlight(queue: PopQueueRef): number
   /**
-   * Returns what the group has in flight of the queue, as ascending ranges with their first offset
-   * and their end.
+   * Returns the queue's offsets that the group has in flight, as ascending ranges of first offset
+   * and end.
    */
   ranges(queue: PopQueueRef): [first: number, end: number][]
   of(queue: PopQueueRef): Iterable<PopCheckpoint>
@@ -275,7 +274,7 @@ export class PopTable implements PopView {
     for (const queue of this.#queues.values()) yield* queue.checkpoints.values()
   }
 
-  /** Lower limit of the log positions of all messages in flight; infinite if there are none. */
+  /** Lower bound of the log positions of all messages in flight; infinite if there are none. */
   get oldestPosition(): number {
     let oldest = Number.POSITIVE_INFINITY
     for (const { checkpoints } of this.#queues.values())
@@ -387,9 +386,9 @@ export class PopTable implements PopView {
   }
 
   /**
-   * Merges two batches with the same name: the offset was moved back, and the same messages were
-   * popped again in the same millisecond. Messages in flight of either stay so. Beyond 32 messages
-   * the older ones are dropped: moving the offset back delivers them again.
+   * Merges two batches with the same name, which happens if the offset was rewound and the same
+   * messages were popped again in the same millisecond. Messages in flight in either batch stay in
+   * flight. Beyond 32 messages the older ones are dropped, because the rewind redelivers them.
    */
   #merged(queue: PopQueue, record: PopCheckpointRecord): PopCheckpointRecord {
     const before = queue.checkpoints.get(checkpointName(record))
@@ -422,7 +421,7 @@ export class PopTable implements PopView {
 
   #gone(checkpoint: PopCheckpoint): void {
     this.shares.remove(checkpoint.group)
-    // A checkpoint that came and went between two writes of the state leaves no trace.
+    // A checkpoint that was created and completed between two writes of the state is never written.
     if (checkpoint.written) this.#dirty.add(checkpoint)
     else this.#dirty.delete(checkpoint)
   }

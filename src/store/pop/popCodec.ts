@@ -5,13 +5,13 @@
  *   take     name · i64 invisible · i64 expected offset · i64 next offset · i64 position · offsets
  *              · u32 attempt, if any; 0 if there is only a gateway · u32 gateway, if any
  *   acks     (name · offsets) …
- *   change   name · i64 offset · i64 new pop time · i64 new invisible · u32 failures, if given
+ *   change   name · i64 offset · i64 new pop time · i64 new invisible · u32 failures, if set
  *              · u32 gateway, if there is one
  *   offsets  u8 count · i64 first · u32 distance from the first, for each of the others
  *
  *   record   P group 00 topic 00 u32 queue id · i64 start offset · i64 pop time
- *              → i64 invisible · i64 position · u32 bits of what is not acknowledged · offsets
- *                · (i64 offset · i64 place of its copy) … · (i64 -1 · i64 failures), unless 1
+ *              → i64 invisible · i64 position · u32 bitmap of unacknowledged messages · offsets
+ *                · (i64 offset · i64 position of its copy) … · (i64 -1 · i64 failures), unless 1
  */
 import { getInt64, getUint32, putInt32, putInt64 } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
@@ -199,7 +199,7 @@ export function decodeChange(bytes: Buffer): PopChange {
   return { ...name, offset, newPopTime, newInvisibleMs, failures, gateway }
 }
 
-/** `gone`: removes the record. */
+/** If `isRemoved` is set, returns the removal of the record. */
 export function encodeCheckpointRecord(record: PopCheckpointRecord, gone: boolean): KeyValueChange {
   const key = recordKey(record)
   if (gone) return { key, value: null }

@@ -1,8 +1,8 @@
 /**
  * Ordered pops: the current batch of each group and queue. The group's offset stays at the batch's
- * first unacknowledged message. The next batch can be popped when all messages are acknowledged or
- * the invisible time of the others is over. Only commands change a batch. Expiry is not stored: the
- * leader checks it at each pop.
+ * first unacknowledged message. The next batch can be popped when every message is acknowledged or
+ * its invisible time has expired. Only commands change a batch. Expiry is not stored: the leader
+ * checks it on each pop.
  */
 
 import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
@@ -14,7 +14,7 @@ export const POP_ORDER_RECORD = 'S'
 
 /** Messages of an ordered pop. They replace the previous batch. */
 export interface PopOrderTake extends PopQueueRef {
-  /** Time of day, ms. */
+  /** Wall-clock time, ms. */
   readonly popTime: number
   /** As in `PopTake`. */
   readonly invisibleMs: number
@@ -26,7 +26,7 @@ export interface PopOrderTake extends PopQueueRef {
   readonly startOffset: number
   /** Ascending. If empty, only the offset moves. */
   readonly offsets: readonly number[]
-  /** Client's id for the attempt. An equal id repeats a pop whose answer was lost. */
+  /** The client's id for the attempt. The same id retries a pop whose response was lost. */
   readonly attemptId: string | null
 }
 
@@ -42,7 +42,7 @@ export interface PopOrderChange extends PopQueueRef {
   readonly offset: number
   /** Log time, ms. */
   readonly visibleMs: number
-  /** Holds up all messages of the batch, and does not count as a delivery (lite topics). */
+  /** Suspends all messages of the batch, and does not count as a delivery (lite topics). */
   readonly suspends?: boolean
   /** With `suspends`: no handler saw the messages, so even a first delivery does not count. */
   readonly isUntried?: boolean
@@ -62,7 +62,7 @@ export interface PopOrderMessage {
   readonly acknowledged: boolean
   /** Log time, ms; null for the batch's pop time + `invisibleMs`. */
   readonly visibleMs: number | null
-  /** Whether its next delivery has the number of this one. */
+  /** Whether its next delivery keeps the same delivery count. */
   readonly isUntried?: true
 }
 
@@ -117,7 +117,8 @@ export class PopOrderTable {
       if (ack.offsets.includes(message.offset)) message.acknowledged = true
     this.records.touch(name)
     const first = order.messages.find(message => !message.acknowledged)
-    // Forget finished batches of light queues: a broker may have a million of those.
+    // Remove finished batches of light message queues, because a broker may have a million of
+    // those.
     if (first === undefined && isLightQueue(ack.topic)) this.#orders.delete(name)
     return first === undefined ? order.messages.at(-1)!.offset + 1 : first.offset
   }

@@ -15,19 +15,19 @@ export interface PopQueueRef {
   readonly queueId: number
 }
 
-/** Identifies a checkpoint. Clients have it in their handles. */
+/** Identifies a checkpoint. It is part of the clients' receipt handles. */
 export interface PopCheckpointRef extends PopQueueRef {
   /** The group's offset at the pop. */
   readonly startOffset: number
-  /** Time of day at the pop, ms. Clients compare it with their own clocks. */
+  /** Wall-clock time of the pop, ms. Clients compare it with their own clocks. */
   readonly popTime: number
 }
 
 /** Messages that a pop took from one queue. */
 export interface PopTake extends PopCheckpointRef {
   /**
-   * The messages become visible at log time `popTime` + `invisibleMs`. It can be negative, because
-   * the pop time is a time of day: the log has another clock (`store.raft.timeMs()`,
+   * The messages become visible at log time `popTime` + `invisibleMs`. This can be negative,
+   * because the pop time is wall-clock time and the log has its own clock (`store.raft.timeMs()`,
    * `store.dates`).
    */
   readonly invisibleMs: number
@@ -43,7 +43,7 @@ export interface PopTake extends PopCheckpointRef {
   readonly position: number
   /** CRC-32 of the client's id for the attempt. Missing if it has none. */
   readonly attempt?: number | undefined
-  /** CRC-32 of the gateway's name that popped for its clients. Missing for other clients. */
+  /** CRC-32 of the name of the gateway that popped for its clients. Missing for other clients. */
   readonly gateway?: number | undefined
 }
 
@@ -53,14 +53,14 @@ export interface PopAck extends PopCheckpointRef {
 
 /**
  * Moves one message to a checkpoint of its own, which starts at `offset`. If the pop time stays the
- * same, `PopView.holding` still finds the message by its earlier handle.
+ * same, `PopView.holding` still finds the message by its earlier receipt handle.
  */
 export interface PopChange extends PopCheckpointRef {
   readonly offset: number
   readonly newPopTime: number
   /** As in `PopTake`. */
   readonly newInvisibleMs: number
-  /** Failed deliveries that the message counts when it is given out again; 1 if missing. */
+  /** The message's count of failed deliveries when it is redelivered; 1 if missing. */
   readonly failures?: number | undefined
   /** Gateway that keeps the message, as in `PopTake`. */
   readonly gateway?: number | undefined

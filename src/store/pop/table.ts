@@ -34,7 +34,7 @@ export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, TrimVi
 function popTake(tables: Needs, { take }: { take: PopTake }): boolean {
   // The topic or group was deleted meanwhile, and its messages in flight with it.
   if (!tables.topics.has(take.topic) || !tables.groups.has(take.group)) return false
-  // The topic got its attribute while the pop was under way.
+  // The topic received its ordering attribute while the pop was in flight.
   if (take.gateway !== undefined && tables.notify('ordersTopic', take.topic)) return false
   moveOffset(tables, take, take.expectedOffset, take.nextOffset)
   if (take.offsets.length > 0) tables.pops.add(take)
@@ -51,7 +51,7 @@ function popChange({ pops }: Needs, { change }: { change: PopChange }): boolean 
   return pops.change(change)
 }
 
-/** Consumers of a history always have old messages in flight. The bucket keeps those. */
+/** Consumers of tiered storage always have old messages in flight. The bucket keeps those. */
 function pinned({ pops, history, trim }: Needs): number {
   if (!history.isOn) return pops.oldestPosition
   let position = Number.POSITIVE_INFINITY
@@ -70,13 +70,16 @@ export const popTable = {
       apply: popTake,
       codec: { encode: ({ take }) => encodeTake(take), decode: b => ({ take: decodeTake(b) }) }
     }),
-    /** Ends messages in flight: consumed, or stored again in the same entry. Ignores others. */
+    /**
+     * Completes in-flight messages that were consumed, or stored again in the same entry. Ignores
+     * other messages.
+     */
     popAcks: command({
       number: 41,
       apply: popAcks,
       codec: { encode: ({ acks }) => encodeAcks(acks), decode: b => ({ acks: decodeAcks(b) }) }
     }),
-    /** Gives a message in flight a new invisible time, and so a new handle. */
+    /** Sets a new invisible time for a message in flight, which changes its receipt handle. */
     popChange: command({
       number: 42,
       apply: popChange,

@@ -1,6 +1,6 @@
 /**
- * A queue that got messages in one apply. Valid during the call only. Its offsets are unit numbers,
- * which are lower than those of the messages if the queue has gaps.
+ * A queue that received messages in one apply. Valid during the call only. Its offsets are unit
+ * numbers, which are lower than the message offsets if the queue has gaps.
  */
 export interface Arrival {
   readonly topic: string

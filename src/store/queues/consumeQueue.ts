@@ -1,12 +1,12 @@
 /**
- * One consume queue: the messages of the log that belong to it, in order. Its units have RocketMQ's
- * format (`ConsumeQueue`).
+ * One consume queue: the ordered index of the log's messages that belong to it. Its entries, called
+ * units, have RocketMQ's format (`ConsumeQueue`).
  *
- *   unit      min          flushed            tailFirst...          max
- *    0 … gone | on disk ......................| in memory (tail) .....|
- *                           ^ tail covers everything from here on at least
+ *   unit         min          flushed            tailFirst...          max
+ *    0 … trimmed | on disk ......................| in memory (tail) .....|
+ *                              ^ tail covers everything from here on at least
  *
- * Its "offsets" number the units. They are those of the messages unless the queue has gaps
+ * Its "offsets" number the units. They equal the message offsets unless the queue has gaps
  * (offsetGaps.ts).
  *
  * Only an apply appends. The tail's bytes never move while a checkpoint writes them: a full tail
@@ -47,7 +47,7 @@ export class ConsumeQueue implements Arrival {
   readonly queueId: number
   /**
    * Unique among all queues of this process, so that cached blocks of a deleted queue are never
-   * taken for its successor's.
+   * mistaken for its successor's.
    */
   readonly serial: number
   /** Hash state of the key index after this topic (keyHash.ts). */
@@ -58,7 +58,9 @@ export class ConsumeQueue implements Arrival {
   maxOffset = 0
   /** Offset of the last appended message minus its unit number. A cache of the queue's gaps. */
   skipped = 0
-  /** Offset behind the last message that pulls or pops took since the store was opened. */
+  /**
+   * Offset after the last message that was delivered to a pull or pop since the store was opened.
+   */
   givenOffset = 0
   /** Units below this offset are in the queue's files. */
   flushedOffset = 0
@@ -77,8 +79,8 @@ export class ConsumeQueue implements Arrival {
    */
   checkedFrom = 0
   /**
-   * The units from here to `minOffset` are of the history, and still to be built on this node
-   * (history/backfill.ts); -1 if there are none.
+   * The units from here to `minOffset` are in tiered storage and have yet to be built on this node
+   * (tiered/backfill.ts); -1 if there are none.
    */
   lacksFrom = -1
   /** The record in the state database is out of date. */

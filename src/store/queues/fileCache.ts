@@ -29,7 +29,7 @@ export class FileCache {
     try {
       return await work(await held.file)
     } catch (error) {
-      // Forget a handle that failed to open: the file may be created later.
+      // Evict a handle that failed to open, because the file may be created later.
       if (this.#held.get(path) === held && !(await isOpen(held))) this.#held.delete(path)
       throw error
     } finally {
@@ -56,10 +56,10 @@ export class FileCache {
     let held = this.#held.get(path)
     if (held === undefined) {
       const open = (): Promise<DiskFile> => this.#disk.open(path, { create })
-      // An open could overtake the close that makes room for it.
+      // The open must not overtake the close that frees a file descriptor for it.
       const file = this.#held.size < this.#filesMax ? open() : this.#evictOldest().then(open)
       held = { file, users: 0, evicted: false }
-      // Each user gets the error. Without users there is nobody to report it to.
+      // Each user receives the error. Without users, it can be ignored.
       held.file.catch(() => {})
     } else {
       this.#held.delete(path)

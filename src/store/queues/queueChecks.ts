@@ -1,17 +1,18 @@
 /**
- * Checksums of the consume queues' files. RocketMQ's units have no room for any, so there is one
- * CRC-32 for each block of 1024 units. Those of whole blocks are records of the state database,
- * written in the batch that makes their units valid. That of the last, growing block is in the
- * queue's own record. The CRC of a growing block continues from its previous value, so nothing is
- * read for it, and an apply does not touch checksums.
+ * Checksums of the consume queue files. RocketMQ's units have no space for one, so there is one
+ * CRC-32 for each block of 1024 units. The checksums of complete blocks are records in the state
+ * database, written in the batch that makes their units valid. That of the last, growing block is
+ * in the queue's own record. It is updated incrementally, so nothing is read for it, and an apply
+ * does not touch checksums.
  *
  *   C topic 00 u32 queueId u48 first unit   u32 crc
  *
- * A queue that came with a snapshot starts in the middle of a block, and so does the CRC of that
- * block (`queue.checkedFrom`). All later units are checked, because a truncated file reads as zeros
- * once it has grown again.
+ * A queue from a snapshot starts in the middle of a block, and so does the CRC of that block
+ * (`queue.checkedFrom`). All later units are checked, because a truncated file reads as zeros once
+ * it has grown again.
  *
- * Lost, torn, stale and misplaced writes are detected: each key names a block of a queue.
+ * Lost, torn, stale and misdirected writes are detected, because each key identifies a block of a
+ * queue.
  */
 import { crc32 } from 'node:zlib'
 import { getUint32, putInt32, putUint48 } from '../../protocol/index.ts'
@@ -22,7 +23,7 @@ import { type ConsumeQueue, UNIT_BYTES } from './consumeQueue.ts'
 export const BLOCK_UNITS = 1024
 const KEY_TAIL_BYTES = 10
 
-/** Assigns units to blocks. Blocks start anew with each file, so that none spans two. */
+/** Assigns units to blocks. Blocks restart with each file, so that none spans two. */
 export class BlockGeometry {
   readonly fileUnits: number
 

@@ -1,8 +1,8 @@
 /**
- * Consume queues on the disk: `consumequeue/<topic>/<queueId>/<first byte, 20 digits>`, as in
- * RocketMQ, each of `fileBytes`. Reads use cached blocks of 1024 units, because a group that
- * catches up asks for neighbors. A block is valid if its checksum matches (queueChecks.ts).
- * Otherwise it is rebuilt from the log (derivedRepair.ts) and read again.
+ * Consume queues on disk: `consumequeue/<topic>/<queueId>/<first byte, 20 digits>`, as in RocketMQ,
+ * each of `fileBytes`. Reads use cached blocks of 1024 units, because a group that is catching up
+ * reads adjacent units. A block is valid if its checksum matches (queueChecks.ts). Otherwise it is
+ * rebuilt from the log (derivedRepair.ts) and read again.
  */
 import { dirname, join } from 'node:path'
 import { type Disk, type Host, QUEUE_FILES_SHARE } from '../../platform/index.ts'
@@ -17,12 +17,12 @@ const BLOCKS_MAX = 512
  */
 const OPEN_FILES_MAX = 16_384
 /**
- * The file system combines several syncs into one commit. More would take all threads from the
- * log's own writes.
+ * The file system combines several syncs into one commit. More would starve the log's own writes of
+ * threads.
  */
 const SYNCS_AT_ONCE = 3
 
-/** Units of the queue are unreadable or damaged. They are being rebuilt: try again. */
+/** Units of the queue are unreadable or damaged, and are being rebuilt. The caller should retry. */
 export class QueueDamagedError extends Error {
   override readonly name = 'QueueDamagedError'
   readonly queue: ConsumeQueue
@@ -170,7 +170,7 @@ export class QueueFiles {
   async readBlock(queue: ConsumeQueue, first: number): Promise<Uint8Array | null> {
     const { checkedFrom } = queue
     const bytes = await this.#checkedBlock(queue, first)
-    // Older units may have been put before the queue's first one meanwhile.
+    // Older units may have been prepended to the queue meanwhile.
     return queue.checkedFrom === checkedFrom ? bytes : await this.readBlock(queue, first)
   }
 
@@ -244,7 +244,7 @@ export class QueueFiles {
     await this.#disk.remove(directory)
   }
 
-  /** Removes the directory of a topic whose queues are gone. */
+  /** Removes the directory of a topic whose queues were deleted. */
   async removeTopicDirectory(topic: string): Promise<void> {
     const directory = join(this.#directory, topic)
     const left = await this.#disk.list(directory)

@@ -49,8 +49,8 @@ export class QueueTable {
   }
 
   /**
-   * Returns topics that have queues, even without settings: DELETE_UNUSED_TOPIC and cleanExpiredCQ
-   * look for these.
+   * Returns the topics that have queues, even without settings. DELETE_UNUSED_TOPIC and
+   * cleanExpiredCQ need these.
    */
   topics(): string[] {
     return [...this.#byName.keys()]

@@ -1,11 +1,11 @@
 import type { Clock } from '../../platform/index.ts'
 
-/** Limit while reads from the bucket fail: enough to get a block that is in the cache, ms. */
+/** The limit while reads from the bucket fail, ms. It is enough to get a cached block. */
 const FAILING_MS = 5
 
 /**
- * Limits the total time for which one round of work waits for the bucket (R-H11). Work that serves
- * many keys, queues or groups in turn would otherwise stall for each old message. A download that
+ * Limits the total time that one round of work waits for the bucket (R-H11). Work that serves many
+ * keys, queues or groups round robin would otherwise stall on each old message. A download that
  * takes longer continues, so a later round finds its block in the cache.
  */
 export class BucketWait {
@@ -19,14 +19,14 @@ export class BucketWait {
     this.#leftMs = limitMs
   }
 
-  /** Settles as `read` does, or rejects when the round's time is used up. */
+  /** Settles like `read`, or rejects when the round's time budget is exhausted. */
   limit<T>(read: Promise<T>): Promise<T> {
     if (this.#bucket.isFailing) this.#leftMs = Math.min(this.#leftMs, FAILING_MS)
     const startMs = this.#clock.monotonicMs()
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(Math.max(0, this.#leftMs), () => {
         this.#leftMs = 0
-        reject(new Error('the bucket has not answered yet'))
+        reject(new Error('the bucket has not responded yet'))
       })
       const charged = read.finally(() => {
         timer.cancel()

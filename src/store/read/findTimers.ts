@@ -2,12 +2,12 @@ import { decodeStoredMessage, MessageProperty } from '../../protocol/index.ts'
 import { TIMER_TOPIC, type TimerRef } from '../timers/timers.ts'
 import type { Lookups } from './lookups.ts'
 
-/** Messages with one UNIQ_KEY: a producer that repeated a send made several. */
+/** Maximum number of messages with one UNIQ_KEY. A producer that retried a send creates several. */
 const CANDIDATES_MAX = 32
 
 /**
- * Finds the messages of the timer topic with this topic and UNIQ_KEY, also those that wait no more.
- * Resolves to null if an unreadable one may be among them.
+ * Finds the messages in the timer topic with this topic and UNIQ_KEY, including those that are no
+ * longer pending. Resolves to null if an unreadable one may be among them.
  */
 export async function findTimers(
   lookups: Lookups,

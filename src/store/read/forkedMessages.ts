@@ -8,8 +8,8 @@ const TOPICS_MAX = 100
 const OTHER_TOPICS = 'other topics'
 
 /**
- * Counts the messages of this log that a slave lacked when it took over. Uncommitted ones count
- * too: a member that has just started does not know how far its group had committed.
+ * Counts the messages of this log that a slave lacked at its failover. Uncommitted ones count too,
+ * because a member that has just started does not know how far its group had committed.
  */
 export async function forkedMessages(
   log: LogReader,

@@ -1,9 +1,10 @@
-/** Relates store times and positions in the history, without a request to the bucket. */
+/** Maps between store times and positions in tiered storage, without a request to the bucket. */
 import type { HistoryView } from '../history/history.ts'
 
 /**
- * Returns log positions [from, to). Messages before them were stored before `timeMs`, or are gone;
- * those after them were not. `localPosition`: the start of the local log.
+ * Returns the log range [from, to) in which `timeMs` falls. Messages before it were stored before
+ * `timeMs` or have been deleted; messages after it were not. `localPosition` is the start of the
+ * local log.
  */
 export function rangeOfTime(
   history: HistoryView,

@@ -1,6 +1,6 @@
 /**
- * Finds single messages and positions: by log position, queue offset, time or key. Rare, so
- * promises are fine here.
+ * Looks up single messages and positions by log position, queue offset, time or key. Lookups are
+ * rare, so promises are fine here.
  */
 
 import { type Clock, reasonOf } from '../../platform/index.ts'
@@ -31,14 +31,14 @@ const MESSAGE_HEAD_BYTES = 40
 const ROUND_WAIT_MS = 500
 /** Limit of the search for an entry with messages. */
 const NEAR_BYTES = 65_536
-/** Candidates read beyond those wanted: hash collisions, and messages of other topics. */
+/** Extra candidates to read, to allow for hash collisions and messages of other topics. */
 const CANDIDATES_EXTRA = 64
 /**
  * Size limit of a query's result, which always has at least one message. The older messages are
  * left out.
  */
 export const QUERY_BYTES_MAX = 16 * 1024 * 1024
-/** The same for `visit`, which keeps none: a message of 4 MiB with 16 retries fits. */
+/** The same for `visit`, which retains no messages. A message of 4 MiB with 16 retries fits. */
 const VISIT_BYTES_MAX = 96 * 1024 * 1024
 
 export interface KeyQuery {
@@ -48,9 +48,9 @@ export interface KeyQuery {
   maxMessages: number
   beginTimestamp: number
   endTimestamp: number
-  /** Whether to search the history in the bucket too. Default: the local log only. */
+  /** Whether to search tiered storage too. By default, only the local log is searched. */
   withHistory?: boolean
-  /** Gets the messages one by one, newest first, in place of the result. */
+  /** Receives the messages one by one, newest first, instead of the result. */
   visit?: (message: Buffer) => void
 }
 
@@ -61,7 +61,7 @@ export interface KeyQueryResult {
   unreadable: number
   /** Set if older messages may have the key too. */
   isCut?: true
-  /** Reason why messages of the history may be missing; absent if none can be. */
+  /** The reason why messages in tiered storage may be missing; absent if none can be. */
   incomplete?: string
   /** Store time and position of the newest indexed message; 0 if there is none. */
   lastUpdateTimestamp: number
@@ -78,7 +78,7 @@ export interface LookupsHost {
   readonly whole: WholeLog
   readonly tables: Tables
   readonly pullLimits: PullLimits
-  /** End of the last applied entry. Nothing behind it is visible. */
+  /** End of the last applied entry. Nothing after it is visible. */
   appliedPosition(): number
 }
 
@@ -96,20 +96,24 @@ export class Lookups {
     return this.#host.appliedPosition()
   }
 
-  /** Returns a limit, in ms, for the reads from the bucket of one round of work. */
+  /** Returns a time budget, in ms, for the bucket reads of one round of work. */
   bucketWait(limitMs = ROUND_WAIT_MS): BucketWait {
     return new BucketWait(this.#host.clock, this.#host.whole, limitMs)
   }
 
   /**
-   * Returns the message stored at this position, even if only a copy is left (carried.ts); null if
-   * no committed message starts there. Accepts any number, because ids come from clients.
+   * Returns the message stored at this position, even if only a relocated copy is left
+   * (relocated.ts). Returns null if no committed message starts there. Accepts any number, because
+   * ids come from clients.
    */
   messageAt(position: number, wait?: BucketWait): Promise<Buffer | null> {
     return this.namedMessage(position, wait).catch(() => null)
   }
 
-  /** As `messageAt`, but rejects if the history cannot be read: a client would take it for gone. */
+  /**
+   * Like `messageAt`, but rejects if tiered storage cannot be read, because a client would
+   * otherwise assume that the message was deleted.
+   */
   async namedMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
     const [place = position] = this.#host.tables.collect('copyOf', position)
     try {
@@ -118,11 +122,13 @@ export class Lookups {
     } catch (error) {
       // The position is inside an entry, or the message is trimmed or damaged.
       if (!this.#host.whole.isRemote(place) || this.isGone(place)) return null
-      throw new Error(`the history cannot be read, try again: ${reasonOf(error)}`, { cause: error })
+      throw new Error(`tiered storage cannot be read, try again: ${reasonOf(error)}`, {
+        cause: error
+      })
     }
   }
 
-  /** Whether retention has deleted the position, from the disk and from the history. */
+  /** Whether retention has deleted the position from both the disk and tiered storage. */
   isGone(position: number): boolean {
     return this.#host.whole.keptFrom(position) > position
   }
@@ -133,7 +139,7 @@ export class Lookups {
     try {
       if (!whole.isRemote(position)) return await this.#localMessage(position, patienceMs)
     } catch (error) {
-      // The segment may have left the disk during the read.
+      // The segment may have been deleted locally during the read.
       if (!whole.isRemote(position)) throw error
     }
     if (!Number.isSafeInteger(position) || this.isGone(position)) return null
@@ -143,7 +149,10 @@ export class Lookups {
     return (await this.#isQueued(message)) ? message : null
   }
 
-  /** Whether its queue leads to the message: not if its topic was deleted, or if it is a body. */
+  /**
+   * Whether its queue refers to the message. It does not if the topic was deleted, or if the bytes
+   * are another message's body.
+   */
   async #isQueued(message: Buffer): Promise<boolean> {
     const view = new StoredMessageView()
     if (view.read(message, 0, message.length) !== null) return false
@@ -221,7 +230,7 @@ export class Lookups {
     return units
   }
 
-  /** Whether the message lies further back than `memoryReachBytes`, or in the bucket only. */
+  /** Whether the message is further back than `memoryReachBytes`, or only in the bucket. */
   async isInDisk(topic: string, queueId: number, offset: number): Promise<boolean> {
     if (isUnbuilt(this.#host.readable.find(topic, queueId), offset)) return true
     const unit = await this.unit(topic, queueId, offset)
@@ -232,9 +241,9 @@ export class Lookups {
   }
 
   /**
-   * Returns the store time of the message at this queue offset; -1 if there is none. Statistics
-   * must not fail with the bucket, so a time in the history is estimated if it cannot be read, or
-   * if `isRough`.
+   * Returns the store time of the message at this queue offset, or -1 if there is none. Statistics
+   * must not fail when the bucket does, so a time in tiered storage is estimated if it cannot be
+   * read, or if `isRough` is set.
    */
   async storeTimeAt(
     topic: string,
@@ -294,7 +303,7 @@ export class Lookups {
       const unit = await this.unitOf(queue, queue.minOffset)
       if (unit !== null && unit.physicalOffset < position) position = unit.physicalOffset
     }
-    // Min offsets follow the start of a history with a delay.
+    // Min offsets follow the start of tiered storage with a delay.
     if (position === Number.MAX_SAFE_INTEGER || this.#host.whole.isRemote(position)) return -1
     return await this.#storeTimeOf(position)
   }
@@ -325,7 +334,7 @@ export class Lookups {
     return Math.max(queue.minOffset, offsetAfter(queue, low, -1))
   }
 
-  /** Returns limits for `offsetByTime`, so that it reads one segment of the bucket at most. */
+  /** Returns bounds for `offsetByTime`, so that it reads at most one segment from the bucket. */
   async #offsetsNear(
     queue: ReadableQueue,
     timestamp: number,
@@ -341,15 +350,16 @@ export class Lookups {
   }
 
   /**
-   * Returns the first `max` timed messages that are due by `untilMs`, from `from` (inclusive) on,
-   * by due time and log position.
+   * Returns the first `max` timer messages that are due by `untilMs`, starting at `from`
+   * (inclusive), ordered by due time and log position.
    */
   timers(from: TimerRef, untilMs: number, max: number): Promise<TimerRef[]> {
     return readTimers(this.#host.tables.timers, this.#host.state, from, untilMs, max)
   }
 
   /**
-   * Returns the first `max` timed messages before a log position, by due time. Scans all that wait.
+   * Returns the first `max` timer messages before a log position, ordered by due time. Scans all
+   * pending timers.
    */
   timersBefore(position: number, max: number): Promise<TimerRef[]> {
     return readTimersBefore(this.#host.tables.timers, this.#host.state, position, max)
@@ -431,7 +441,9 @@ export class Lookups {
     }
   }
 
-  /** Returns the position before which the topic's keys belong to a deleted one of its name. */
+  /**
+   * Returns the position before which the topic's keys belong to a deleted topic of the same name.
+   */
   #startOf(topic: string): number {
     const { topicEpochs, history } = this.#host.tables
     return Math.max(topicEpochs.startOf(topic), history.bornAt(topic))

@@ -11,8 +11,8 @@ export interface PullRequest {
   /** At least 1. */
   maxMessages: number
   /**
-   * Size limit of the answer; the first message is always returned. Absent: only the store's own
-   * limits apply.
+   * Size limit of the response; the first message is always returned. If absent, only the store's
+   * own limits apply.
    */
   maxBytes?: number
   /**
@@ -20,13 +20,16 @@ export interface PullRequest {
    * the next one is further away, the result is OFFSET_TOO_SMALL with its offset. Absent: no limit.
    */
   maxSpan?: number
-  /** Whether settings for clients do not limit the answer: the caller reads for many. */
+  /** Whether the limits for clients are lifted, because the caller reads for many of them. */
   isBulk?: boolean
-  /** Whether a tool only looks: it sees withdrawn messages too, and nothing counts as given out. */
+  /**
+   * Whether a tool only inspects messages: it also sees cancelled ones, and nothing counts as
+   * delivered.
+   */
   isPeek?: boolean
   /**
-   * Java hash codes of the wanted tags; null for all. Collisions pass, and the client compares the
-   * text.
+   * Java hash codes of the requested tags; null for all. Collisions pass, and the client compares
+   * the text.
    */
   tagHashes: ReadonlySet<number> | null
   /**
@@ -34,11 +37,13 @@ export interface PullRequest {
    */
   filter?: MessageFilter | null
   /**
-   * Time to wait for the first message if the log is damaged there, ms: a peer repairs it. Absent:
-   * no wait.
+   * How long to wait for a peer to repair the first message if the log is damaged there, ms. If
+   * absent, the pull does not wait.
    */
   patienceMs?: number
-  /** Limit that this pull shares with others. Absent: it waits as long as any read does. */
+  /**
+   * A time budget that this pull shares with others. If absent, the normal read timeout applies.
+   */
   bucketWait?: BucketWait
   /**
    * Hold `chunks` in `platform.blocks`. The caller must release each once, or the memory is reused
@@ -80,8 +85,8 @@ export interface PullResult {
   minOffset: number
   maxOffset: number
   /**
-   * Consecutive stored messages; empty unless FOUND. Views of the log's memory, valid until the end
-   * of the turn unless held, written or copied.
+   * Consecutive stored messages; empty unless FOUND. They are views of the log's memory, valid
+   * until the end of the event loop tick unless held, written or copied.
    */
   chunks: Buffer[]
   bytes: number

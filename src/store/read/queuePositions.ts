@@ -9,8 +9,8 @@ import type { ReadableQueue } from './readableQueue.ts'
 const FOREIGN_DISTANCE = 1_000_000
 
 /**
- * Arithmetic on queue offsets. They ascend but may have gaps (R-F2), so a difference of offsets is
- * not a number of messages, and a client's offset may name no message at all.
+ * Arithmetic on queue offsets. They increase but may have gaps (R-F2), so a difference of offsets
+ * is not a number of messages, and a client's offset may not refer to any message.
  */
 export abstract class QueuePositions {
   readonly #tables: StoreTables
@@ -74,10 +74,12 @@ export abstract class QueuePositions {
     return isForeign ? this.epochStart(topic, queueId) : offset
   }
 
-  /** Returns whether a reader can have this offset only from messages that this log lacks. */
+  /**
+   * Returns whether a reader can only have obtained this offset from messages that this log lacks.
+   */
   isUnused(topic: string, queueId: number, offset: number): boolean {
     if (!(offset > 0) || this.resolve(topic, queueId, offset) === offset) return false
-    // The start of a gap follows a message, and servers are sent to the floor to wait there.
+    // The start of a gap follows a message, and servers are redirected to the floor to wait there.
     return (
       this.resolve(topic, queueId, offset - 1) !== offset - 1 &&
       this.#tables.epochs.startOf(offset) !== offset
@@ -113,7 +115,10 @@ export abstract class QueuePositions {
     return Math.min(first, this.maxOffset(topic, queueId))
   }
 
-  /** Returns the offset of the first message of a light queue that began in an epoch; else 0. */
+  /**
+   * Returns the offset of the first message of a light message queue that began in an epoch,
+   * otherwise 0.
+   */
   #lightStart(topic: string): number {
     const { epochs, light } = this.#tables
     // Such a queue has no record of its gap: there may be millions of them.

@@ -1,7 +1,7 @@
 import type { QueueGaps } from '../../protocol/index.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 
-/** A queue as reads see it: a consume queue, or a light queue. */
+/** A queue as reads see it: a consume queue, or a light message queue. */
 export type ReadableQueue = Pick<
   ConsumeQueue,
   'topic' | 'queueId' | 'minOffset' | 'maxOffset' | 'removed' | 'checkedFrom' | 'spanInMemory'

@@ -13,8 +13,8 @@ import type { ReadableQueue } from './readableQueue.ts'
 export type { ReadableQueue }
 
 /**
- * A queue whose oldest units are still being built from the bucket. Readers must not be told that
- * their messages are gone.
+ * A queue whose oldest units are still being built from the bucket. It must not report to readers
+ * that their messages were deleted.
  */
 class UnfinishedQueue implements ReadableQueue {
   readonly queue: ConsumeQueue
@@ -61,7 +61,7 @@ class UnfinishedQueue implements ReadableQueue {
   }
 }
 
-export const NOT_INDEXED = 'this member is still indexing the history in the bucket'
+export const NOT_INDEXED = 'this member is still indexing tiered storage'
 
 class ReadableLightQueue implements ReadableQueue {
   readonly queue: LightQueue
@@ -88,7 +88,7 @@ class ReadableLightQueue implements ReadableQueue {
     return this.queue.maxOffset
   }
 
-  /** The queue's next life, if it has one, continues its offsets. */
+  /** If the queue is recreated, it continues its offsets. */
   get removed(): boolean {
     return false
   }
@@ -150,7 +150,7 @@ export class ReadableQueues extends QueuePositions {
     return highest
   }
 
-  /** See `QueueTable`. Light queues belong to no topic. */
+  /** See `QueueTable`. Light message queues belong to no topic. */
   queueIds(topic: string): number[] {
     return this.#queues.queueIds(topic)
   }
@@ -169,7 +169,7 @@ export class ReadableQueues extends QueuePositions {
     return queue instanceof ConsumeQueue && this.#files.spanInCache(queue, offset, into)
   }
 
-  /** Reads units from the disk. Returns false if their messages are gone from the log. */
+  /** Reads units from disk. Returns false if their messages were trimmed from the log. */
   loadSpan(queue: ReadableQueue, offset: number, into: UnitSpan): Promise<boolean> {
     if (queue instanceof GappedQueue)
       return this.loadSpan(queue.units, queue.gaps.unitOf(offset), into).then(
@@ -184,7 +184,7 @@ export class ReadableQueues extends QueuePositions {
       : this.#tables.light.loadSpan(this.#state, (queue as ReadableLightQueue).queue, offset, into)
   }
 
-  /** Returns the error for a reader whose unit leads to another message. */
+  /** Returns the error for a reader whose unit points to the wrong message. */
   damaged(queue: ReadableQueue, offset: number, what: string): Error {
     if (queue instanceof GappedQueue)
       return this.damaged(queue.units, queue.gaps.unitOf(offset), what)

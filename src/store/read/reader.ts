@@ -1,7 +1,7 @@
 /**
- * Pulls. Selects units of the queue first and then takes their messages from the log, with adjacent
- * messages of an entry as one view. Answers at once if everything is in memory, or else with a
- * promise.
+ * Serves pulls. It first selects units of the queue and then reads their messages from the log,
+ * with adjacent messages of an entry as one view. It returns synchronously if everything is in
+ * memory, otherwise a promise.
  */
 import type { Arrival } from '../queues/arrival.ts'
 import {
@@ -39,9 +39,12 @@ export const DEFAULT_PULL_LIMITS: PullLimits = {
 
 /** Size limit of a pull for a server that reads for many clients. */
 export const BULK_BYTES_MAX = 1024 * 1024
-/** Most work of a filter for one pull, about ten milliseconds. */
+/** Maximum filter work for one pull, about ten milliseconds. */
 export const FILTER_WORK_MAX = 500_000
-/** Most messages that one pull reads from disk for its filter. Each read loads a block of 1 MiB. */
+/**
+ * Maximum number of messages that one pull reads from disk for its filter. Each read loads a block
+ * of 1 MiB.
+ */
 const FILTER_READS_MAX = 8
 
 export class Reader {
@@ -56,12 +59,12 @@ export class Reader {
     this.#openedMs = host.clock.monotonicMs()
   }
 
-  /** Time for which `givenOffset` has been counted, ms. */
+  /** How long `deliveredOffset` has been tracked, ms. */
   get countedMs(): number {
     return this.#host.clock.monotonicMs() - this.#openedMs
   }
 
-  /** Returns the offset behind the last message that this member has given out of a queue. */
+  /** Returns the offset after the last message of a queue that this member has delivered. */
   givenOffset(topic: string, queueId: number): number {
     return this.#host.queues.find(topic, queueId)?.givenOffset ?? 0
   }
@@ -75,7 +78,7 @@ export class Reader {
     }
   }
 
-  /** Repeats the pull when the damaged units are rebuilt, within the request's patience. */
+  /** Retries the pull once the damaged units are rebuilt, within the request's repair timeout. */
   async #retry(request: PullRequest, error: unknown): Promise<PullResult> {
     const { patienceMs } = request
     if (!(error instanceof QueueDamagedError) || patienceMs === undefined) throw error
@@ -107,7 +110,7 @@ export class Reader {
   ): PullResult | Promise<PullResult> {
     const isBeyond = request.offset > offset
     const mustBeTold = request.maxSpan !== undefined
-    // Clients take up to 20 s to follow PULL_OFFSET_MOVED, so they get the messages at once.
+    // Clients take up to 20 s to act on PULL_OFFSET_MOVED, so return the messages immediately.
     if (!isBeyond && !mustBeTold) return this.#pull({ ...request, offset })
     this.#host.counters.getMissed += 1
     if (!isBeyond) return emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, offset)
@@ -118,8 +121,8 @@ export class Reader {
 
   /**
    * Returns the result for a queue that has no message of the current epoch yet. A server for many
-   * readers is sent to the next message's offset: it waits for some of them to reach its own
-   * position, which may lie in the gap.
+   * readers is redirected to the next message's offset, because it waits for some of them to reach
+   * its own position, which may lie in the gap.
    */
   #atEnd(request: PullRequest, queue: ReadableQueue | undefined): PullResult {
     const next = request.isBulk === true ? this.#floorOf(request) : request.offset
@@ -173,7 +176,7 @@ export class Reader {
     return queue.removed ? await this.pull(request) : result
   }
 
-  /** Returns an answer if the first unit does not exist any more. */
+  /** Returns a result if the first unit no longer exists. */
   async #loadUnits(
     request: PullRequest,
     queue: ReadableQueue,
@@ -185,12 +188,16 @@ export class Reader {
       if (!queue.removed) this.#take(request, queue, span, selection)
       return null
     }
-    // The unit was trimmed during the read. The client asks again from the first message left.
+    // The unit was trimmed during the read. The client pulls again from the first remaining
+    // message.
     const edge = edgeStatus(queue, selection.next) ?? PullStatus.OFFSET_TOO_SMALL
     return edgeResult(edge, queue, selection.next)
   }
 
-  /** Reads the message that the filter needs. Returns an answer if it is the first and trimmed. */
+  /**
+   * Reads the message that the filter needs. Returns a result if it is the first one and was
+   * trimmed.
+   */
   async #loadMessage(
     request: PullRequest,
     queue: ReadableQueue,
@@ -209,7 +216,7 @@ export class Reader {
       )
       return null
     } catch (error) {
-      // Return the messages before the unreadable place. The client comes back for the rest.
+      // Return the messages before the unreadable position. The client pulls the rest again.
       selection.done = true
       if (!isFirst) return null
       if (this.#host.whole.keptFrom(position) === position) throw error
@@ -222,11 +229,14 @@ export class Reader {
     return limited(this.#host.log().read(position, length, hold), wait)
   }
 
-  /** Answers a pull whose first message, at `position`, was deleted. It goes on from `next`. */
+  /**
+   * Responds to a pull whose first message, at `position`, was deleted. The client continues from
+   * `next`.
+   */
   async #passGone(queue: ReadableQueue, position: number, next: number): Promise<PullResult> {
     const { whole, counters, offsetAt } = this.#host
     counters.getMissed += 1
-    // A gap in the history may hold millions of messages, and the min offset does not pass them.
+    // A gap in tiered storage may span millions of messages, and the min offset does not skip them.
     const behind = whole.isRemote(position) ? await offsetAt(queue, whole.keptFrom(position)) : 0
     return emptyResult(PullStatus.MESSAGE_WAS_REMOVING, queue, Math.max(next, behind))
   }
@@ -248,7 +258,7 @@ export class Reader {
     return selection.lackedSize === 0
   }
 
-  /** Selects units until the answer is full, the span ends, or a message must be read. */
+  /** Selects units until the response is full, the span ends, or a message must be read. */
   #take(request: PullRequest, queue: ReadableQueue, span: UnitSpan, selection: Selection): void {
     const { tagHashes, filter = null, isPeek = false } = request
     const withdrawn = withdrawnOf(queue.topic).encoded(this.#host.tables)
@@ -268,7 +278,7 @@ export class Reader {
         (tagHashes !== null && !tagHashes.has(unitTagsLow(span.bytes, at))) ||
         (hides && withdrawn.has(String(position)))
       ) {
-        // The filter may have had it read before it was withdrawn.
+        // The filter may have had it read before it was cancelled.
         selection.read = null
         selection.pass(position)
         continue
@@ -287,7 +297,8 @@ export class Reader {
         }
       }
       if (selection.messages > 0) {
-        // Small pulls spare the disk. The bucket's messages come in whole blocks either way.
+        // Small pulls reduce the disk load. The bucket's messages are downloaded in whole blocks
+        // either way.
         const old =
           logEnd - position > limits.memoryReachBytes && !this.#host.whole.isRemote(position)
         const { isBulk = false } = request
@@ -374,7 +385,7 @@ export class Reader {
         if (chunk === null && chunks.length > 0 && whole.isRemote(position)) break
         chunks.push(chunk ?? (await log.patiently(read, patienceMs)))
       } catch (error) {
-        // Return the messages before the unreadable place. The client comes back for the rest.
+        // Return the messages before the unreadable position. The client pulls the rest again.
         if (chunks.length > 0) break
         const kept = whole.keptFrom(position)
         if (kept === position) throw error
@@ -394,7 +405,7 @@ export class Reader {
     for (let i = 0; i < chunks.length; i++) {
       const count = selection.counts[i]! - (i === 0 ? 0 : selection.counts[i - 1]!)
       const wrong = firstStranger(chunks[i]!, queue, selection.nexts[i]! - count)
-      if (wrong !== -1) throw this.#host.queues.damaged(queue, wrong, 'lead to other messages')
+      if (wrong !== -1) throw this.#host.queues.damaged(queue, wrong, 'point to the wrong messages')
     }
   }
 

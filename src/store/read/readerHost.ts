@@ -5,7 +5,7 @@ import type { StoreTables } from '../state/tables.ts'
 import type { ReadableQueue, ReadableQueues } from './readableQueues.ts'
 import type { MessageLog, WholeLog } from './wholeLog.ts'
 
-/** Access of pulls to the rest of the store. */
+/** The parts of the store that pulls use. */
 export interface StoreReaderHost {
   readonly clock: Clock
   readonly blocks: Blocks
@@ -13,10 +13,10 @@ export interface StoreReaderHost {
   readonly queues: ReadableQueues
   readonly counters: StoreCounters
   readonly whole: WholeLog
-  /** Returns `whole`, or the log itself if the group has no history. */
+  /** Returns `whole`, or the log itself if the group does not use tiered storage. */
   log(): MessageLog
   /** As `Lookups.offsetAt`. */
   offsetAt(queue: ReadableQueue, position: number): Promise<number>
-  /** Resolves to true when the queue's damaged block is rebuilt, to false after `patienceMs`. */
+  /** Resolves to true when the queue's damaged block is rebuilt, or to false after `timeoutMs`. */
   whenBack(queue: ConsumeQueue, first: number, patienceMs: number): Promise<boolean>
 }

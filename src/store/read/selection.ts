@@ -9,7 +9,7 @@ export class Selection {
   bytes = 0
   readonly first: number
   next: number
-  /** Number of units that were added or passed. */
+  /** Number of units that were added or skipped. */
   units = 0
   lastPosition = 0
   /** Position of the last message that did not match. */

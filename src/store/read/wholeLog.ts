@@ -1,4 +1,7 @@
-/** Reads the log by position: from the disk, and before its start from the group's bucket. */
+/**
+ * Reads the log by position: from disk, or from the group's bucket for positions before the local
+ * start.
+ */
 import type { Entry, LogReader } from '../../raft/index.ts'
 import type { StoreTables } from '../state/tables.ts'
 
@@ -16,7 +19,7 @@ export interface BucketReader {
   read(position: number, length: number, purpose: Purpose, hold?: boolean): Promise<Buffer>
   /** Starts to fetch the first few of these positions. */
   expect(positions: readonly number[], purpose: Purpose): void
-  /** Yields the stored entries that overlap [from, until), past the cache. */
+  /** Yields the stored entries that overlap [from, until), bypassing the cache. */
   entries(from: number, until: number): AsyncGenerator<readonly Entry[]>
   /** Whether a read has failed in the last seconds. */
   readonly isFailing: boolean
@@ -24,14 +27,17 @@ export interface BucketReader {
 
 export interface WholeLogHost {
   readonly tables: StoreTables
-  /** Position before which this member's queues and key index lack the history; 0 if complete. */
+  /**
+   * Position before which this member's queues and key index do not cover tiered storage; 0 if they
+   * are complete.
+   */
   readonly unindexed: { before: number }
   log(): LogReader
   /** Returns null if this member has no bucket. */
   bucket(): BucketReader | null
 }
 
-export const NO_BUCKET = 'the group has a history, but this member has no historyBucket'
+export const NO_BUCKET = 'the group uses tiered storage, but this member has no historyBucket'
 
 export class WholeLog implements MessageLog {
   readonly #host: WholeLogHost
@@ -76,7 +82,7 @@ export class WholeLog implements MessageLog {
     return this.#read(position, length, 'consume', hold)
   }
 
-  /** Reads for a lookup, which waits for the bucket apart from consumers. */
+  /** Reads for a lookup, which is queued for the bucket separately from consumers. */
   lookUp(position: number, length: number): Promise<Buffer> {
     return this.#read(position, length, 'lookUp')
   }
@@ -85,7 +91,7 @@ export class WholeLog implements MessageLog {
     try {
       if (!this.isRemote(position)) return await this.#host.log().read(position, length, hold)
     } catch (error) {
-      // The segment may have left the disk during the read.
+      // The segment may have been deleted locally during the read.
       if (!this.isRemote(position)) throw error
     }
     return await this.#bucket.read(position, length, purpose, hold)

@@ -1,7 +1,7 @@
 /**
  * Rebuilds damaged derived files from the log: blocks of consume queues and runs of the key index.
  * Readers report damage, and can wait for the rebuild. If the log itself is damaged there, the
- * peers repair it meanwhile. Failed rebuilds are repeated later, and do not hold up the others.
+ * peers repair it meanwhile. Failed rebuilds are retried later, and do not block the others.
  */
 import { type Clock, pause, type Timer } from '../../platform/index.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
@@ -105,7 +105,7 @@ export class DerivedRepair {
     // Log one line per queue: a lost file has many blocks.
     if (blocks.size === 1) {
       const { topic, queueId } = queue
-      this.#host.logger.error('Consume queue damaged; rebuilding it from the log', {
+      this.#host.logger.error('LMQ2025: Consume queue damaged; rebuilding it from the log', {
         topic,
         queueId,
         firstUnit: first
@@ -120,7 +120,7 @@ export class DerivedRepair {
       return
     }
     this.#runs.add(run)
-    this.#host.logger.error('Key index damaged; rebuilding it from the log', {
+    this.#host.logger.error('LMQ2026: Key index damaged; rebuilding it from the log', {
       run: run.sequence,
       records: run.records
     })
@@ -128,8 +128,8 @@ export class DerivedRepair {
   }
 
   /**
-   * Resolves to true when the block is rebuilt or not needed any more; to false after `patienceMs`,
-   * or if too many readers wait.
+   * Resolves to true when the block is rebuilt or no longer needed. Resolves to false after
+   * `timeoutMs`, or if too many readers are waiting.
    */
   whenBack(queue: ConsumeQueue, first: number, patienceMs: number): Promise<boolean> {
     if (!this.#isDamaged(queue, first)) return Promise.resolve(true)
@@ -197,7 +197,7 @@ export class DerivedRepair {
       },
       (error: unknown) => {
         if (!this.#stopped) {
-          this.#host.logger.warn('Damaged files could not be rebuilt yet', {
+          this.#host.logger.warn('LMQ2027: Could not rebuild damaged files yet; retrying', {
             queueBlocks: this.#blockCount,
             indexRuns: this.#runs.size,
             error

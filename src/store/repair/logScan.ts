@@ -16,11 +16,11 @@ export interface ScanRange {
 export interface ScanVisitor {
   /** `message` is refilled for each call. Its properties are not scanned. */
   message(message: StoredMessageView, entryIndex: number): void
-  /** Called after each piece of the log with its size. Returns whether to continue. */
+  /** Called after each chunk of the log with its size. Returns whether to continue. */
   pieceDone(bytes: number): Promise<boolean>
   /**
-   * Called if a piece is unreadable. Resolve to try again, reject to end the scan. Damaged entries
-   * are repaired meanwhile.
+   * Called if a chunk is unreadable. Resolve to retry, reject to end the scan. Damaged entries are
+   * repaired meanwhile.
    */
   readFailed(error: unknown): Promise<void>
 }

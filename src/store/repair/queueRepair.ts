@@ -1,7 +1,7 @@
 /**
  * Rebuilds blocks of consume queues from the log. One pass over a part of the log serves all blocks
- * with messages in it. Each block is written as soon as the pass is past it, so an obstacle for one
- * does not hold up the others.
+ * with messages in it. Each block is written as soon as the pass has moved beyond it, so a problem
+ * with one does not block the others.
  */
 import type { Logger } from '../../platform/index.ts'
 import { putInt32, putInt64 } from '../../protocol/index.ts'
@@ -32,7 +32,7 @@ export interface QueueRepairHost {
   readonly whole: WholeLog
   log(): LogReader
   appliedPosition(): number
-  /** Marks the queue's record to be written again. */
+  /** Marks the queue's record as dirty. */
   noteChanged(queue: ConsumeQueue): void
   /** Whether the block is known to be damaged and must be rebuilt. */
   isDamaged(queue: ConsumeQueue, first: number): boolean
@@ -54,7 +54,10 @@ export interface Job {
   missing: number
   /** The complete block did not match its current checksum. */
   refuted: boolean
-  /** The history was not indexed when the job began, so it may miss messages that exist. */
+  /**
+   * Whether tiered storage was not yet indexed when the job began, so that it may miss existing
+   * messages.
+   */
   readonly isPartial: boolean
 }
 
@@ -103,8 +106,8 @@ export class QueueRepair {
   }
 
   /**
-   * Ends all jobs by `done` or `failed`, except those behind an unreadable place of the log. Ends
-   * at least one.
+   * Ends all jobs with `done` or `failed`, except those after an unreadable position in the log.
+   * Ends at least one.
    */
   async rebuild(
     jobs: readonly Job[],
@@ -185,7 +188,7 @@ export class QueueRepair {
       if (view.physicalOffset < job.fromPosition || view.physicalOffset >= job.endPosition) return
       if (view.physicalOffset < tables.history.bornAt(queue.topic)) return
       view.scanProperties()
-      // If a topic was deleted and created again, the log has several messages with this offset.
+      // If a topic was deleted and recreated, the log contains several messages with this offset.
       // The last one counts.
       const at = unit * UNIT_BYTES
       putInt64(job.bytes, at, view.physicalOffset)
@@ -252,7 +255,7 @@ export class QueueRepair {
     const missing = job.found.findIndex((found, i) => found === 0 && first + i >= queue.minOffset)
     if (missing !== -1) {
       const { topic, queueId } = queue
-      logger.error('The log lacks the message of a consume queue unit', {
+      logger.error('LMQ2028: The log lacks the message of a consume queue unit', {
         topic,
         queueId,
         unit: first + missing
@@ -274,7 +277,7 @@ export class QueueRepair {
     this.#host.done(queue, first, true)
   }
 
-  /** Makes units whose messages were lost in a gap of the history point into that gap. */
+  /** Points the units whose messages were lost in a gap of tiered storage into that gap. */
   #fillGaps({ queue, first, found, bytes, fromPosition, endPosition, isPartial }: Job): void {
     const { history } = this.#host.tables
     if (!history.isOn || isPartial) return

@@ -1,12 +1,12 @@
 /**
- * Verifies everything on the disk in the background, because nobody notices damage in data that
- * nobody reads: the log with its index, the consume queues, and the runs of the key index. Damage
- * is repaired as if a reader had found it.
+ * Verifies everything on disk in the background, because damage in data that is never read would go
+ * unnoticed. It checks the log with its index, the consume queues, and the runs of the key index.
+ * Damage is repaired as if a reader had found it.
  *
  *   waiting ──▶ log ──▶ queues ──▶ keys ──▶ waiting, until `intervalMs` after the round began
  *
- * Reads at most `bytesPerSecond`, or an eighth of that while the log grows faster. The progress is
- * stored in the state database.
+ * It reads at most `bytesPerSecond`, or an eighth of that while the log grows faster. The progress
+ * is stored in the state database.
  */
 import type { Clock, Logger, Timer } from '../../platform/index.ts'
 import type { RaftNode } from '../../raft/index.ts'
@@ -86,7 +86,7 @@ export class Scrubber {
   #running: Promise<void> | null = null
   #stopped = false
   #saveDueMs = 0
-  /** End of the log at the last look. */
+  /** End of the log at the last check. */
   #seen = { position: 0, ms: 0 }
 
   constructor(host: ScrubberHost, settings: ScrubSettings, record: ScrubRecord | null) {
@@ -105,7 +105,7 @@ export class Scrubber {
     if (this.#settings.bytesPerSecond === 0) return
     this.#running = this.#run().catch((error: unknown) => {
       if (!(error instanceof Stopped))
-        this.#host.logger.error('The background verification of the disk has stopped', { error })
+        this.#host.logger.error('LMQ2029: The disk scrubber has stopped', { error })
     })
   }
 
@@ -119,7 +119,8 @@ export class Scrubber {
   }
 
   /**
-   * Verifies queues and key index at once, without pauses. For use while the scrubber does not run.
+   * Verifies queues and key index immediately, without throttling. Use it only while the scrubber
+   * is not running.
    */
   async lookAtDerived(): Promise<void> {
     await this.#queues()
@@ -133,7 +134,7 @@ export class Scrubber {
         await this.#round()
       } catch (error) {
         if (error instanceof Stopped) throw error
-        this.#host.logger.warn('The background verification of the disk failed; trying again', {
+        this.#host.logger.warn('LMQ2030: The disk scrubber failed; retrying', {
           error
         })
         await this.#sleep(RETRY_MS)
@@ -169,9 +170,9 @@ export class Scrubber {
     record.lastRoundMs = clock.wallMs()
     await this.#enter('waiting')
     const { bytes, damaged } = record
-    const text = 'Everything on the disk was read once'
+    const text = 'Disk scrub completed'
     const fields = { bytes, damaged, tookMs: record.lastRoundMs - record.roundStartedMs }
-    if (damaged > 0) logger.warn(text, fields)
+    if (damaged > 0) logger.warn(`LMQ2031: ${text} and found damage`, fields)
     else logger.info(text, fields)
   }
 
@@ -238,7 +239,7 @@ export class Scrubber {
     await this.#sleep(this.#isBusy() ? ms * BUSY_FACTOR : ms)
   }
 
-  /** Whether this node writes much, as leader or follower. */
+  /** Whether this node is under heavy write load, as leader or follower. */
   #isBusy(): boolean {
     const position = this.#host.node().log.committedPosition
     const ms = this.#host.clock.monotonicMs()

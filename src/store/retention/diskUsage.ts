@@ -1,7 +1,8 @@
 /**
- * Judges this member's disk: how full it is, and who fills it. Files that have been beside the
- * store since its first start, such as the operating system, make the disk smaller. Files that came
- * later never cost a message: the log is judged as if they were not there.
+ * Evaluates how full this member's disk is, and what fills it. Files that have been next to the
+ * store since its first start, such as the operating system, reduce the disk's capacity. Files that
+ * were added later never cause messages to be deleted: the log is evaluated as if they did not
+ * exist.
  */
 import { join } from 'node:path'
 import type { Clock, Disk, DiskSpace, Logger } from '../../platform/index.ts'
@@ -9,16 +10,16 @@ import type { RaftNode, RaftStatus } from '../../raft/index.ts'
 import type { Tables } from '../state/tables.ts'
 import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
 
-/** Interval at which the store's files are added up while the disk has room, ms. */
+/** Interval at which the store's files are measured while the disk has enough space, ms. */
 const MEASURE_MS = 600_000
 /**
- * Adding up the files of many queues is slow. It is followed by a pause this many times as long.
+ * Measuring the files of many queues is slow, so it is followed by a pause this many times as long.
  */
 const PAUSE_FACTOR = 4
 const PAUSE_MS_MAX = 30_000
-/** Changes of other files below this share of the disk are neither saved nor reported. */
+/** Changes of other files below this fraction of the disk are neither saved nor reported. */
 const NOISE_SHARE = 0.002
-/** A disk is smaller than those of the group if it has less than this share of their size. */
+/** A disk counts as smaller than the group's if it has less than this fraction of their size. */
 const SMALLER_SHARE = 0.8
 const MIB = 1024 * 1024
 
@@ -39,17 +40,19 @@ export interface DiskUsageHost {
 
 /** State of this member's disk, at most a few seconds old. */
 export interface DiskUsageView {
-  /** Bytes that the store may take before sends are rejected; infinite if that is unknown. */
+  /** Bytes that the store may use before sends are rejected; infinite if that is unknown. */
   readonly roomBytes: number
-  /** Used share in percent, rounded up as in RocketMQ. */
+  /** Disk usage in percent, rounded up as in RocketMQ. */
   readonly usedPercent: number
-  /** Whether this node takes no sends. */
+  /** Whether this node rejects sends. */
   readonly isFull: boolean
   /** Bytes of other programs that push the disk beyond `diskForcePercent`; 0 if none do. */
   readonly foreignBytes: number
   /** Position at which the log must start to fit on this disk; 0 if it fits. */
   readonly trimTo: number
-  /** Both sizes in words if the disk is smaller than those of a majority; null if it is not. */
+  /**
+   * A description of both sizes if the disk is smaller than those of a majority; otherwise null.
+   */
   readonly smaller: string | null
 }
 
@@ -61,10 +64,10 @@ export class DiskUsage implements DiskUsageView {
   smaller: string | null = null
   readonly #host: DiskUsageHost
   readonly #settings: DiskUsageSettings
-  /** Monotonic times from which on the files may, and must, be added up again, ms. */
+  /** Monotonic times after which the files may, and must, be measured again, ms. */
   #measureMs = { may: 0, must: 0 }
   #totalBytes = 0
-  /** Bytes of other files that count as a part of the disk. */
+  /** Bytes of other files that count against the disk's capacity. */
   #lasting = 0
   /** Content of OTHER_FILES while it cannot be written. */
   #unsavedBytes: number | null = null
@@ -80,7 +83,7 @@ export class DiskUsage implements DiskUsageView {
   }
 
   get mustTrim(): boolean {
-    // Segments that the bucket has can go without a loss.
+    // Uploaded segments can be deleted without data loss.
     return this.#isTight && (this.#settings.cleanFileForcibly || this.#host.tables.history.isOn)
   }
 
@@ -88,7 +91,10 @@ export class DiskUsage implements DiskUsageView {
     return this.usedPercent > this.#settings.diskForcePercent
   }
 
-  /** Reads the free space and tells the Raft node. `thorough`: also finds out who uses the rest. */
+  /**
+   * Reads the free space and reports it to the Raft node. With `thorough`, also determines what
+   * uses the rest.
+   */
   async look(thorough: boolean): Promise<void> {
     const { disk, directory, node } = this.#host
     const space = await disk.space(directory)
@@ -109,14 +115,15 @@ export class DiskUsage implements DiskUsageView {
     const { logger, directory } = this.#host
     const percent = this.usedPercent
     const { diskFullPercent } = this.#settings
-    // Between the two limits the state stays as it was, unless no deletion will reach the lower
+    // Between the two watermarks the state is unchanged, unless no deletion will reach the lower
     // one.
     const staysTight = this.foreignBytes > 0 && this.trimTo === 0 && percent < diskFullPercent
     const isFull = percent > diskFullPercent || (this.isFull && this.#isTight && !staysTight)
     if (isFull === this.isFull) return
     this.isFull = isFull
-    if (isFull) logger.error('The disk is full: sends are rejected', { directory, percent })
-    else logger.info('The disk has room again: sends are accepted', { percent })
+    if (isFull)
+      logger.error('LMQ2032: The disk is full: sends are rejected', { directory, percent })
+    else logger.info('The disk has free space again: sends are accepted', { percent })
   }
 
   #compareSize(ownBytes: number): void {
@@ -128,7 +135,7 @@ export class DiskUsage implements DiskUsageView {
     this.smaller = isSmaller ? `${own} MiB, most voters have ${usual} MiB` : null
     if (!isSmaller || wasSmaller) return
     this.#host.logger.warn(
-      "This member's disk is smaller than the others'. Nothing is deleted early for it: it is paused when it is full",
+      "LMQ2033: This member's disk is smaller than the others'. Retention is not shortened for it: it is paused when it is full",
       { details: this.smaller }
     )
   }
@@ -161,15 +168,16 @@ export class DiskUsage implements DiskUsageView {
     this.trimTo = needsRoom ? startPosition + missingBytes : 0
   }
 
-  /** Whether no trim is under way: while its segments occupy space, its effect is unknown. */
+  /** Whether no trim is in progress. While its segments occupy space, its effect is unknown. */
   #isSettledAt(startPosition: number): boolean {
     const { node, tables } = this.#host
     return !node().isFreeing && tables.trim.position <= startPosition
   }
 
   /**
-   * Returns the least that other files have ever taken. It is saved, because a restart must not
-   * turn a foreign file into a part of the disk. Operators delete the file to accept what is there.
+   * Returns the minimum space that other files have ever used. It is saved, because a restart must
+   * not count a foreign file against the disk's capacity. Operators delete the saved file to accept
+   * the current usage.
    */
   async #lastingBytes(otherBytes: number, noiseBytes: number): Promise<number> {
     const { disk, directory } = this.#host
@@ -197,7 +205,7 @@ export function ofMajority(
   return values.sort((a, b) => b - a)[Math.floor(values.length / 2)] ?? 0
 }
 
-/** Adds up the space that the entries of a directory take; with `names`, only that of those. */
+/** Sums the space used by the entries of a directory, or only by those in `names`. */
 async function bytesBelow(disk: Disk, path: string, names?: ReadonlySet<string>): Promise<number> {
   let sum = 0
   for (const { name, isDirectory, bytes, takenBytes } of await disk.list(path)) {

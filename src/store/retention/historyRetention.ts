@@ -1,6 +1,7 @@
 /**
- * Retention of a group with a history (docs/operating/tiered-storage.md). Segments leave the disks without a loss
- * once the bucket has them. Messages go for good when they expire there, or in a gap.
+ * Retention for a group with tiered storage (docs/operating/tiered-storage.md). Segments are
+ * deleted locally without data loss once they are uploaded. Messages are lost permanently when they
+ * expire in the bucket, or in a gap.
  */
 
 import type { Logger } from '../../platform/index.ts'
@@ -13,14 +14,14 @@ import { firstHeld } from './holds.ts'
 import type { Loss, Losses } from './losses.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 
-/** Segments that a full disk may lose although the bucket lacks them. */
+/** Which segments may be deleted from a full disk although they are not uploaded. */
 export type WhenDiskFull = 'DELETE_CONSUMED' | 'REFUSE_SENDS' | 'DELETE_ANY'
 
 export interface HistorySettings {
   /** Infinite for no limit. */
   historyReservedMs: number
   historyWhenDiskFull: WhenDiskFull
-  /** The operator gives up the history. */
+  /** Whether the operator has turned tiered storage off. */
   historyEnds: boolean
   cleanFileForcibly: boolean
 }
@@ -34,7 +35,7 @@ export interface TrimVerdict {
   readonly isStalled: boolean
 }
 
-/** Reads stored segments back before they leave the disks (R-H2). */
+/** Reads uploaded segments back before they are deleted locally (R-H2). */
 export interface TrimVerifier {
   /** Resolves within seconds. Longer work continues, and counts for the next call. */
   verify(from: number, until: number): Promise<TrimVerdict>
@@ -53,7 +54,7 @@ export interface HistoryRetentionHost extends CountingHost {
 }
 
 export class HistoryRetention {
-  /** Reason why the last pass could not make room on the disks; null if it did, or need not. */
+  /** The reason why the last pass could not free disk space; null if it did, or did not need to. */
   obstacle: string | null = null
   readonly #host: HistoryRetentionHost
   readonly #settings: HistorySettings
@@ -64,24 +65,25 @@ export class HistoryRetention {
   }
 
   /**
-   * Gives up the oldest segments of the history. `byDate`: the time of day may be trusted. Returns
-   * whether there were any.
+   * Expires the oldest segments in tiered storage. `byDate` means that the wall clock can be
+   * trusted. Returns whether there were any.
    */
   async expire(byDate: boolean): Promise<boolean> {
     const { tables, losses, logger, whole } = this.#host
     const from = tables.keptFrom(0)
     if (this.#settings.historyEnds && from === tables.trim.position) {
-      const { changed } = await losses.execute({ type: 'history', change: { kind: 'end' } }, [])
-      if (changed) logger.warn('The history has ended. Its objects stay in the bucket')
+      const { changed } = await losses.execute({ type: 'tiered', change: { kind: 'end' } }, [])
+      if (changed)
+        logger.warn('LMQ2034: Tiered storage is turned off. Its objects remain in the bucket')
       return changed
     }
     const to = this.#expiredUntil(from, byDate)
-    // Losses are counted in the queues. With `historyEnds` nothing builds them any more.
+    // Losses are counted in the queues. With `tieredEnds`, those are no longer built.
     if (to === from || (to < whole.indexedPosition && !this.#settings.historyEnds)) return false
     if (!this.#isUnpinned(to)) return false
     const lost = await lossesOfTrim(this.#host, { from, early: to, to })
-    logger.info('Deleting old segments of the history', { position: to })
-    await losses.execute({ type: 'history', change: { kind: 'expire', position: to } }, lost)
+    logger.info('Deleting expired segments from tiered storage', { position: to })
+    await losses.execute({ type: 'tiered', change: { kind: 'expire', position: to } }, lost)
     return true
   }
 
@@ -107,8 +109,8 @@ export class HistoryRetention {
   }
 
   /**
-   * Removes segments from the disks, at most up to the last of `starts`, which are those that the
-   * log could begin with. `isUrgent`: the disks are full. Returns whether it did.
+   * Deletes segments locally, at most up to the last of `starts`, which are the segments that the
+   * log could begin with. `isUrgent` means that the disks are full. Returns whether it deleted any.
    */
   async trim(starts: readonly SegmentInfo[], isUrgent: boolean): Promise<boolean> {
     const { tables, losses, logger } = this.#host
@@ -120,12 +122,12 @@ export class HistoryRetention {
     if (first === undefined) return false
     const { firstIndex: index, firstPosition: position } = first
     if (position <= tables.trim.position) return false
-    logger.info('Deleting segments from the disk that the bucket has', { index, position })
+    logger.info('Deleting uploaded segments from the disk', { index, position })
     await losses.execute({ type: 'trimPrefix', index, position }, [])
     return true
   }
 
-  /** Returns the position up to which stored segments may leave the disks now. */
+  /** Returns the position up to which uploaded segments may be deleted locally now. */
   async #safeUntil(wanted: number, isUrgent: boolean): Promise<number> {
     const { verifier, tables, logger } = this.#host
     const from = tables.trim.position
@@ -144,11 +146,13 @@ export class HistoryRetention {
       this.obstacle = `the bucket has lost objects of the segment at ${from}`
       return from
     }
-    logger.error('Deleting a segment whose objects the bucket has lost', { position: from })
+    logger.error('LMQ2035: Deleting a segment whose objects the bucket has lost', {
+      position: from
+    })
     return tables.history.endOf(tables.history.segmentAt(from)!)
   }
 
-  /** Deletes segments that the bucket lacks, as far as the operator's rule allows. */
+  /** Deletes segments that are not uploaded, as far as the operator's policy allows. */
   async #makeGap(starts: readonly SegmentInfo[], stored: number): Promise<boolean> {
     const { tables, losses, logger } = this.#host
     const { cleanFileForcibly, historyWhenDiskFull } = this.#settings
@@ -164,10 +168,14 @@ export class HistoryRetention {
       if (unread !== undefined && rule !== 'DELETE_ANY') {
         const whose = unread.groups.length > 0 ? unread.groups.join(', ') : 'no group yet'
         obstacle = `they have unconsumed messages of ${unread.topic} (${whose})`
-      } else if (!this.#isUnpinned(position)) obstacle = 'messages of POP are in flight'
+      } else if (!this.#isUnpinned(position)) obstacle = 'POP messages are in flight'
       else {
         this.obstacle = null
-        logger.warn('Deleting segments that the bucket lacks', { from, to: position, rule })
+        logger.warn('LMQ2036: Deleting segments that are not uploaded', {
+          from,
+          to: position,
+          rule
+        })
         const command = { type: 'trimPrefix', index, position, makesGap: true } as const
         await losses.execute(command, lost.map(inGap))
         return true
@@ -177,7 +185,9 @@ export class HistoryRetention {
     return false
   }
 
-  /** Has pinned messages before the position relocated. Returns whether there are none. */
+  /**
+   * Requests the relocation of pinned messages before the position. Returns whether there are none.
+   */
   #isUnpinned(position: number): boolean {
     if (oldestReadable(this.#host.tables) >= position) return true
     this.#host.pinned(position)

@@ -1,7 +1,7 @@
 /**
- * Holds keep the log from a position on until a time, whatever `fileReservedTime` and
- * `historyReservedTime` say. They give records that live in the log, such as deduplication keys, a
- * lifetime of their own. A full disk overrides them.
+ * A hold retains the log from a position on until a time, regardless of `fileReservedTime` and
+ * `historyReservedTime`. Holds give records that live in the log, such as deduplication keys, their
+ * own retention. A full disk overrides them.
  */
 
 import type { Command } from '../state/commands.ts'
@@ -18,7 +18,7 @@ export interface LogHold {
   readonly position: number
 }
 
-/** Returns all holds, also those that have ended. */
+/** Returns all holds, including expired ones. */
 export function holdsOf(tables: StoreTables): LogHold[] {
   return Array.from(HOLDS.keys(tables), key => {
     const [untilMs, position] = key.split(' ').map(Number)

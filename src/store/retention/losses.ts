@@ -1,7 +1,7 @@
 /**
- * The one place that is told when acknowledged messages go before they were consumed, or before
- * their time. It writes the WARN lines, and keeps the numbers in the log, so that every member
- * knows them after a restart or a failover. Conditions and metrics read them from here.
+ * Records every deletion of acknowledged messages that were not consumed, or had not expired. It
+ * writes the WARN lines and keeps the counts in the log, so that every member knows them after a
+ * restart or a failover. Conditions and metrics read them from here.
  */
 import { type Logger, Mutex, reasonOf } from '../../platform/index.ts'
 import type { Command } from '../state/commands.ts'
@@ -11,49 +11,49 @@ import { jsonValues, ValueMap } from '../values/valueMap.ts'
 
 /** By cause. */
 const ACCOUNTS = new ValueMap('losses', jsonValues<LossAccount>())
-/** Topics that are remembered for each cause, and named in the log at a time. */
+/** Maximum number of topics that are kept for each cause, and logged at a time. */
 const TOPICS_MAX = 20
 /** Groups that are named for each topic. */
 const GROUPS_MAX = 5
-/** Most reports that wait for the log. More are written to the broker's log only. */
+/** Maximum number of reports that wait to be replicated. Further ones are only logged. */
 const WAITING_MAX = 10_000
 /** Losses that are further apart than this are not added up in `recent`, ms. */
 const APART_MS = 86_400_000
 
 const SAYS = {
   /** Counts all messages, consumed or not. */
-  early: 'Deleted messages before fileReservedTime to make room on the disk',
-  /** The same for a group with a history. */
-  gap: 'Deleted messages that the bucket lacks to make room on the disk',
-  disk: 'Deleted unconsumed messages to make room on the disk',
-  expired: 'Deleted unconsumed messages after fileReservedTime',
-  /** Consumers that broadcast keep their offsets themselves, so these may have been consumed. */
-  noGroup: 'Deleted expired messages for which no consumer group has an offset',
-  command: 'Deleted unconsumed messages with their topic or group',
-  dropped: 'Dropped waiting messages that cannot be delivered',
-  transaction: 'A transaction was given up: nobody decided it'
+  early: 'LMQ2040: Deleted messages before fileReservedTime to free disk space',
+  /** The same for a group with tiered storage. */
+  gap: 'LMQ2041: Deleted messages that were not uploaded, to free disk space',
+  disk: 'LMQ2042: Deleted unconsumed messages to free disk space',
+  expired: 'LMQ2043: Deleted unconsumed messages after fileReservedTime',
+  /** Broadcasting consumers keep their own offsets, so these may have been consumed. */
+  noGroup: 'LMQ2044: Deleted expired messages for which no consumer group has an offset',
+  command: 'LMQ2045: Deleted unconsumed messages with their topic or group',
+  dropped: 'LMQ2046: Dropped pending messages that cannot be delivered',
+  transaction: 'LMQ2047: A transaction was discarded: no commit or rollback'
 } as const
 
 export type LossCause = keyof typeof SAYS
 export const LOSS_CAUSES = Object.keys(SAYS) as readonly LossCause[]
 
-/** Messages of one topic that are gone. */
+/** Lost messages of one topic. */
 export interface Loss {
   readonly cause: LossCause
   /** '' if unknown. */
   readonly topic: string
-  /** Groups that have not consumed all of them; of transactions, the producers' group. */
+  /** The groups that have not consumed all of them; for transactions, the producer group. */
   readonly groups: readonly string[]
   readonly messages: number
 }
 
-/** Everything that a group of brokers has lost by one cause. */
+/** A broker group's total losses from one cause. */
 export interface LossAccount {
-  /** Messages since the group was founded. */
+  /** Messages lost since the group was bootstrapped. */
   readonly total: number
   /** Log time of the latest loss, ms. */
   readonly lastMs: number
-  /** Messages since the last day without any, and the topics that lost most of them. */
+  /** Messages lost since the last day without a loss, and the topics that lost most of them. */
   readonly recent: number
   readonly topics: readonly Omit<Loss, 'cause'>[]
 }
@@ -67,7 +67,7 @@ export interface LossesHost {
 
 export class Losses {
   readonly #host: LossesHost
-  /** Accounts are read, changed and written, so one change waits for the one before it. */
+  /** Serializes the read-modify-write of accounts. */
   readonly #mutex = new Mutex()
   #waiting: Loss[] = []
 
@@ -81,20 +81,23 @@ export class Losses {
   }
 
   /**
-   * Executes a command that deletes messages, after the entry of its losses: no leader can die
-   * between the deletion and its record. Leader only. Rejects as `Store.execute`.
+   * Executes a command that deletes messages, after the record of its losses, so that no leader can
+   * fail between the deletion and its record. Leader only. Rejects like `Store.execute`.
    */
   async execute(command: Command, losses: readonly Loss[]): Promise<CommandResult> {
     const { execute } = this.#host
     if (losses.length === 0) return await execute(command)
-    // Proposed in one turn, and so usually in one entry.
+    // Proposed in one event loop tick, and therefore usually in one entry.
     const propose = () => Promise.all([...this.#commands(losses), command].map(execute))
     const results = await this.#mutex.run(propose)
     this.#warn(losses)
     return results.at(-1)!
   }
 
-  /** Records a loss that has happened already. Many in a row become one line. Leader only. */
+  /**
+   * Records a loss that has already happened. Consecutive reports are combined into one line.
+   * Leader only.
+   */
   report(loss: Loss): void {
     if (this.#waiting.length >= WAITING_MAX) this.#warn([loss])
     else if (this.#waiting.push(loss) === 1) void this.#mutex.run(() => this.#recordWaiting())
@@ -106,7 +109,9 @@ export class Losses {
     this.#waiting = []
     this.#warn(losses)
     await Promise.all(this.#commands(losses).map(execute)).catch((error: unknown) =>
-      logger.warn('Lost messages are missing in the metrics', { reason: reasonOf(error) })
+      logger.warn('LMQ2048: Could not record lost messages in the metrics', {
+        reason: reasonOf(error)
+      })
     )
   }
 

@@ -1,10 +1,10 @@
 /**
  * Decides when old messages are deleted. Every 10 s the leader checks the age of whole segments,
- * and how full the disks are. Its decision is a command in the log, which every replica carries out
- * (trimmer.ts). Each member judges its own disk (diskUsage.ts) and tells the leader. Messages are
- * deleted before their time only if the log does not fit on a majority of the voters. Each deletion
- * goes through losses.ts, which tells the operator what it costs. A group with a history deletes
- * by the rules of historyRetention.ts.
+ * and how full the disks are. Its decision is a command in the log, which every replica executes
+ * (trimmer.ts). Each member evaluates its own disk (diskUsage.ts) and reports to the leader.
+ * Messages are deleted early only if the log does not fit on a majority of the voters. Each
+ * deletion goes through losses.ts, which reports the lost messages to the operator. A group with
+ * tiered storage follows the rules of tieredRetention.ts.
  */
 import { Mutex, PeriodicTask, type Timer } from '../../platform/index.ts'
 import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
@@ -27,14 +27,14 @@ const SPACE_INTERVAL_MS = 1_000
 /** Maximum number of segments deleted in one pass, as in RocketMQ. */
 const SEGMENTS_A_PASS = 10
 /**
- * Expiry by the time of day requires that no clock has stepped for this long, because one may be
- * wrong for a while.
+ * Expiry by wall-clock time requires that no clock has stepped for this long, because a clock may
+ * be wrong for a while.
  */
 const SETTLED_MS = 3_600_000
 const STEP_MS = 1_000
 /**
- * Limit of what is reported as pinned at once, but always one segment: the disk must hold the
- * copies beside the originals.
+ * Maximum range that is reported as pinned at once, but at least one segment. The disk must hold
+ * the copies in addition to the originals.
  */
 const PINNED_BYTES = 16 * 1024 * 1024
 
@@ -50,13 +50,13 @@ export interface RetentionHost extends DiskUsageHost, HistoryRetentionHost {
   readonly queues: QueueTable
   readonly lookups: CompactedLookups
   readonly trimmer: Trimmer
-  /** Whether this member is configured to keep a history. */
+  /** Whether tiered storage is configured on this member. */
   readonly hasBucket: boolean
 }
 
 /** What a table may read to find the messages that it pins. */
 interface PinReader extends Pick<RetentionHost, 'lookups'> {
-  /** The segments that may be deleted. A position needs to be exact at their borders only. */
+  /** The segments that may be deleted. A position only needs to be exact at their boundaries. */
   readonly segments: readonly SegmentInfo[]
   queueIds(topic: string): Iterable<number>
   /** Resolves to the position of a queue's first message from `offset` on; infinite if none. */
@@ -73,7 +73,9 @@ export class Retention {
   #looking: Promise<unknown> = Promise.resolve()
   readonly #cleanings = new Mutex()
   #cleanDueMs: number
-  /** Time of day minus log time, and the monotonic time since when it has been the same, ms. */
+  /**
+   * Wall-clock time minus log time, and the monotonic time since which that has been constant, ms.
+   */
   #distance = { ms: 0, sinceMs: 0 }
   readonly diskUsage: DiskUsage
   readonly history: HistoryRetention
@@ -94,15 +96,15 @@ export class Retention {
     this.#timer = this.#host.clock.every(SPACE_INTERVAL_MS, () => this.#tick())
   }
 
-  /** Starts no more passes. Resolves when the present one writes no file any more. */
+  /** Starts no more passes. Resolves when the current one has stopped writing files. */
   async stop(): Promise<void> {
     this.#timer?.cancel()
     await Promise.allSettled([this.#looking])
   }
 
   /**
-   * Deletes expired segments now, whatever the hour. Returns false if there are none, or if this
-   * node is not the leader.
+   * Deletes expired segments now, regardless of the hour. Returns false if there are none, or if
+   * this node is not the leader.
    */
   cleanExpired(): Promise<boolean> {
     return this.#clean(true)
@@ -115,7 +117,7 @@ export class Retention {
 
   #tryPass(): Promise<void> {
     return this.#pass().catch((error: unknown) => {
-      this.#host.logger.warn('The disk could not be checked; trying again', { error })
+      this.#host.logger.warn('LMQ2037: The retention check failed; retrying', { error })
     })
   }
 
@@ -128,14 +130,15 @@ export class Retention {
   }
 
   /**
-   * Whether the whole segment is older than fileReservedTime, by log time, which stands still while
-   * all machines are off, or by the time of day. The latter counts once it has been steady for an
-   * hour, or at once if an operator asks, who may have to make room after days off.
+   * Whether the whole segment is older than fileReservedTime, by log time, which pauses while all
+   * machines are off, or by wall-clock time. The latter counts once it has been steady for an hour,
+   * or immediately on an operator's request, since space may have to be freed after days of
+   * downtime.
    */
   async #isExpired(segment: SegmentInfo, next: SegmentInfo, manual: boolean): Promise<boolean> {
     const { node, lookups, tables } = this.#host
     const { fileReservedMs } = this.#settings
-    // With a history, held records are read from the bucket.
+    // With tiered storage, held records are read from the bucket.
     if (!tables.history.isOn && next.firstPosition > firstHeld(tables, node().timeMs()))
       return false
     if (segment.lastTimeMs + fileReservedMs < node().timeMs()) return true
@@ -221,7 +224,7 @@ export class Retention {
   ): Promise<{ count: number; expired: number }> {
     const { node, tables, hasBucket } = this.#host
     const settings = this.#settings
-    // A history that is wanted but has not begun holds back as much as an empty bucket.
+    // Tiered storage that is configured but not yet started holds back as much as an empty bucket.
     const stored = tables.history.head?.stored ?? (hasBucket ? 0 : Number.POSITIVE_INFINITY)
     const byTime =
       manual ||
@@ -237,7 +240,7 @@ export class Retention {
     let expired = 0
     // Segments of `count` that can be deleted now.
     let free = 0
-    // The limit softens deletions that cost messages.
+    // The limit spreads out deletions that lose messages.
     const countMax = tables.history.isOn ? segments.length : SEGMENTS_A_PASS
     while (count < countMax && count + 1 < segments.length) {
       const segment = segments[count]!
@@ -271,8 +274,8 @@ export class Retention {
   #firstNeeded(): number {
     const { node } = this.#host
     let index = Number.POSITIVE_INFINITY
-    // A member that does not respond, is paused, or is behind the log's start gets a snapshot.
-    // Waiting for one with a full disk would fill the others' too.
+    // A member that does not respond, is paused, or lags behind the log's start gets a snapshot.
+    // Waiting for one with a full disk would fill the other disks too.
     const start = node().segments()[0]?.firstIndex ?? 0
     for (const { active, paused, matchIndex } of node().status().peers)
       if (active && !paused && matchIndex + 1 >= start) index = Math.min(index, matchIndex + 1)
@@ -304,7 +307,7 @@ export class Retention {
   }
 }
 
-/** Any member may have expired segments deleted outside the hours of `deleteWhen`. */
+/** Any member may trigger the deletion of expired segments outside the hours of `deleteWhen`. */
 function isShortOfRoom({ active, trimTo }: RaftStatus['peers'][number]): boolean {
   return active && trimTo > 0
 }

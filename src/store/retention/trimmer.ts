@@ -1,10 +1,10 @@
 /**
- * Carries out a trim decided in the log, identically on every replica. First it raises the queues'
- * min offsets, so that nobody asks for trimmed messages. Then it writes a synced checkpoint,
- * because nobody could rebuild the state from a log without its start. Then it deletes the log's
- * segments, and last the queue files and key index runs below. Each step can be repeated.
+ * Executes a trim decided in the log, identically on every replica. First it raises the queues' min
+ * offsets, so that no client requests trimmed messages. Then it writes a synced checkpoint, because
+ * the state could not be rebuilt from a log without its start. Then it deletes the log's segments,
+ * and finally the queue files and key index runs below them. Each step is idempotent.
  *
- * With a history, queues and key index follow its start instead of the log's.
+ * With tiered storage, queues and key index follow its start instead of the local log's.
  */
 import { type Clock, endOfTurn, type Logger } from '../../platform/index.ts'
 import type { RaftNode } from '../../raft/index.ts'
@@ -17,7 +17,7 @@ import type { QueueTable } from '../queues/queueTable.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { Tables } from '../state/tables.ts'
 
-/** Light queues that are looked at in one turn of the event loop, about a millisecond. */
+/** Light message queues that are checked per event loop tick, about a millisecond. */
 const LIGHT_A_TURN = 10_000
 
 export interface TrimmerHost {
@@ -30,7 +30,7 @@ export interface TrimmerHost {
   readonly machine: Machine
   readonly lookups: Lookups
   readonly checkpoints: Checkpoints
-  /** Whether the disk is so full that even a snapshot in transfer is no reason to keep anything. */
+  /** Whether the disk is so full that even a snapshot transfer must not delay the trim. */
   mustTrim(): boolean
   node(): RaftNode
 }
@@ -39,7 +39,10 @@ export class Trimmer {
   readonly #host: TrimmerHost
   #running: Promise<void> | null = null
   #stopped = false
-  /** Start of the history to which queues and key index were trimmed; null without a history. */
+  /**
+   * The start of tiered storage to which queues and key index were trimmed; null without tiered
+   * storage.
+   */
   #historyStart: number | null = null
 
   constructor(host: TrimmerHost) {
@@ -61,7 +64,7 @@ export class Trimmer {
       (error: unknown) => {
         this.#running = null
         if (!this.#stopped) {
-          this.#host.logger.error('The log could not be trimmed; trying again', { error })
+          this.#host.logger.error('LMQ2038: Could not trim the log; retrying', { error })
         }
       }
     )
@@ -101,7 +104,8 @@ export class Trimmer {
     const moved: ConsumeQueue[] = []
     for (const queue of [...queues.all()]) {
       if (this.#stopped) return
-      // A compacted topic has no history: its readers want the last values, which are carried on.
+      // A compacted topic does not use tiered storage: its readers need the last values, which are
+      // relocated.
       const isCompacted = tables.compacted.has(queue.topic)
       if (!isCompacted && start === this.#historyStart) continue
       if (await this.#moveMin(queue, isCompacted ? position : start)) moved.push(queue)
@@ -122,8 +126,8 @@ export class Trimmer {
   }
 
   /**
-   * Frees what light queues know of trimmed messages. Reads do so too, for the queue that they
-   * read.
+   * Frees the units of trimmed messages in light message queues. Reads also do so for the queue
+   * that they read.
    */
   async #settleLight(): Promise<void> {
     const { tables, clock } = this.#host

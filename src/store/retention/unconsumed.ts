@@ -1,4 +1,4 @@
-/** Counts the messages that a deletion takes, and those of them that groups have not consumed. */
+/** Counts the messages that a deletion removes, and those of them that groups have not consumed. */
 import { type Clock, endOfTurn } from '../../platform/index.ts'
 import { isSystemTopic, liteTopicOf, RETRY_PREFIX, topicTypeOf } from '../../protocol/index.ts'
 import type { Lookups } from '../read/lookups.ts'
@@ -6,7 +6,7 @@ import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
 import type { Tables } from '../state/tables.ts'
 import type { Loss } from './losses.ts'
 
-/** Queues that are looked at in one turn of the event loop. */
+/** Queues that are checked per event loop tick. */
 const QUEUES_A_TURN = 2_000
 
 export interface CountingHost {
@@ -31,9 +31,7 @@ type Count = (from: number, to: number) => number
 /** Groups with their offsets in one queue. */
 type Readers = readonly (readonly [group: string, offset: number])[]
 
-/**
- * Returns what is lost by a trim. Waiting messages and those in flight are carried on before it.
- */
+/** Returns the losses of a trim. Delayed and in-flight messages are relocated before it. */
 export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promise<Loss[]> {
   const { clock, lookups, readable } = host
   const losses: Loss[] = []
@@ -52,7 +50,7 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
     if (to === queue.minOffset) continue
     // The trim before this one may not have moved the queue's start yet.
     const known = await lookups.offsetAt(queue, range.from)
-    // Units that are not built yet belong to the oldest part of the history.
+    // Units that are not built yet belong to the oldest part of tiered storage.
     const from = known === queue.builtOffset && isOfHistory ? queue.minOffset : known
     const early = await lookups.offsetAt(queue, range.early)
     deleted.set(name, (deleted.get(name) ?? 0) + count(from, to))
@@ -74,7 +72,10 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
   return losses
 }
 
-/** Moves groups that have cursors to these: a stuck message keeps their offsets far behind. */
+/**
+ * Advances groups that have cursors to those cursors, because a stuck message keeps their offsets
+ * far behind.
+ */
 async function atCursors(
   { tables, lookups }: CountingHost,
   topic: string,
@@ -90,7 +91,7 @@ async function atCursors(
   return moved
 }
 
-/** Returns what is lost if the topic is deleted now. */
+/** Returns the losses if the topic is deleted now. */
 export function lossesOfTopic(host: Queues, topic: string): Loss[] {
   const losses: Loss[] = []
   for (const { name, queueId, readers } of queuesOf(host, topic)) {
@@ -109,8 +110,8 @@ export function lossesOfTopic(host: Queues, topic: string): Loss[] {
 }
 
 /**
- * Returns how many messages in [from, to) at least one group has not consumed; all of them if the
- * queue has no group. null if there are none, or if others count them.
+ * Returns how many messages in [from, to) at least one group has not consumed, or all of them if
+ * the queue has no group. Returns null if there are none, or if they are counted elsewhere.
  */
 function lagging(
   readers: Readers | null,
@@ -126,7 +127,8 @@ function lagging(
 }
 
 /**
- * Lists the queues that applications read, of one topic or of all. Lite topics go by their parent.
+ * Lists the queues that applications read, for one topic or for all. Lite topics are listed under
+ * their parent.
  */
 function* queuesOf(
   { tables, readable }: Queues,
@@ -165,7 +167,7 @@ function* queuesOf(
     const readers: [string, number][] = []
     for (let reader = first; reader !== null; reader = reader.next)
       readers.push([reader.group, reader.offset])
-    // Consumers of other light queues may keep their offsets themselves.
+    // Consumers of other light message queues may keep their own offsets.
     if (parent === undefined && readers.length === 0) continue
     yield { topic: parent ?? name, name, queueId: 0, readers, isLight: true }
   }

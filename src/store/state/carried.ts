@@ -1,8 +1,9 @@
 /**
- * Copies of messages that are still needed: half messages in doubt, messages in flight of POP, and
- * last messages of keys in compacted topics. Before the log loses the original, the leader appends
- * a copy near the log's end. Applying it makes the tables of all replicas refer to the copy. A copy
- * needs no other mark: a second one only moves the position again, and a late one is ignored.
+ * Relocated copies of messages that are still needed: unresolved half messages, POP messages in
+ * flight, and the last messages of keys in compacted topics. Before the original is trimmed, the
+ * leader appends a copy at the end of the log. Applying it makes the tables of all replicas refer
+ * to the copy. A copy needs no other marker: a second one only moves the position again, and a late
+ * one is ignored.
  *
  *   topic rmq_sys_carried, in no queue · body: the original's bytes as they were in the log
  *   properties, if the original is in flight: GROUP, START_OFFSET and POP_TIME of its checkpoint
@@ -76,7 +77,7 @@ export function lastCopy(original: Buffer, storeHost: Buffer): MessageInput {
   return { ...carriedCopy(original, null, storeHost), properties: LAST_PROPERTIES }
 }
 
-/** Whether a copy is one of `lastCopy`. */
+/** Whether a copy was created by `lastCopy`. */
 export function isLastCopy({ bytes, propertiesStart, propertiesEnd }: StoredMessageView): boolean {
   return LAST_PROPERTIES.compare(bytes, propertiesStart, propertiesEnd) === 0
 }
@@ -94,7 +95,7 @@ export function readCarried(copy: StoredMessageView): Carried {
   const original = new StoredMessageView()
   const wrong = original.read(bytes, body.start, body.end)
   if (wrong !== null)
-    throw new Error(`the copy at ${copy.physicalOffset} holds no message: ${wrong}`)
+    throw new Error(`the copy at ${copy.physicalOffset} contains no message: ${wrong}`)
   const { physicalOffset, queueOffset, queueId, topicStart, topicEnd } = original
   const owner = decodeProperties(bytes.subarray(propertiesStart, propertiesEnd))
   const group = owner.get('GROUP')
@@ -110,8 +111,8 @@ export function readCarried(copy: StoredMessageView): Carried {
 }
 
 /**
- * Returns the original that a copy contains, or the message itself if it is no copy. The last
- * message of a key gets the copy's position: consumers name it by that to send it back.
+ * Returns the original that a copy contains, or the message itself if it is not a copy. The last
+ * message of a key gets the copy's position, because consumers refer to it by that to send it back.
  */
 export function originalOf(stored: Buffer): Buffer {
   const transaction = getSysFlag(stored, 0) & MessageSysFlag.transactionMask

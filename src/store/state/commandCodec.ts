@@ -5,7 +5,7 @@
  *
  *   | message | message | … | command | command | length of the commands (u32) |
  *
- * A command is u16 type · u32 length · body. Its table gives it the type number, and the format of
+ * A command is u16 type · u32 length · body. Its table defines the type number and the format of
  * the body: JSON (UTF-8) for rare commands, binary for frequent ones.
  */
 import { getUint32, putInt32 } from '../../protocol/index.ts'
@@ -37,7 +37,7 @@ export function encodeCommand(command: Command): Buffer {
 }
 
 /**
- * Decodes the commands in [at, end). Throws UnknownCommandError, or Error if the bytes are no
+ * Decodes the commands in [at, end). Throws UnknownCommandError, or Error if the bytes are not
  * commands.
  */
 export function decodeCommands(bytes: Buffer, at: number, end: number): Command[] {
@@ -49,7 +49,9 @@ export function decodeCommands(bytes: Buffer, at: number, end: number): Command[
     const length = getUint32(bytes, at + 2)
     const bodyAt = at + ENVELOPE_BYTES
     if (length > end - bodyAt) {
-      throw new Error(`command ${number} says ${length} bytes, ${end - bodyAt} are left`)
+      throw new Error(
+        `command ${number} has a length of ${length} bytes, but only ${end - bodyAt} are left`
+      )
     }
     const type = TYPES.get(number)
     if (type === undefined) {

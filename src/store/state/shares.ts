@@ -1,4 +1,4 @@
-/** Read-only view of `Shares`. */
+/** Read-only view of `QuotaUsage`. */
 export interface SharesView {
   /** Sum over all owners. */
   readonly total: number
@@ -13,7 +13,7 @@ interface Share {
   count: number
 }
 
-/** Counts items by owner, so that owners can share a limit. */
+/** Counts items by owner, to enforce quotas. */
 export class Shares implements SharesView {
   readonly #byOwner = new Map<string, Share>()
   total = 0
@@ -22,10 +22,7 @@ export class Shares implements SharesView {
     return this.#byOwner.get(owner)?.count ?? 0
   }
 
-  /**
-   * Returns the stored copy of the owner's name, so that equal names of many items take memory
-   * once.
-   */
+  /** Returns the interned name of the owner, so that many items share one string. */
   add(owner: string, count = 1): string {
     let share = this.#byOwner.get(owner)
     if (share === undefined) {

@@ -1,9 +1,9 @@
 /**
- * What a feature gives the store to keep replicated state. tableList.ts lists all tables, and
- * locks/table.ts is a small example.
+ * The interface that a feature implements to keep replicated state in the store. tableList.ts lists
+ * all tables, and locks/table.ts is a small example.
  *
- * A table is a constant without state. `create` puts its state into the object that all tables
- * share, and every function gets that object. Its type `T` lists the members that the table uses.
+ * A table is a constant without state. `create` adds its state to the object that all tables share,
+ * and every function receives that object. Its type `T` lists the members that the table uses.
  */
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
@@ -25,7 +25,10 @@ export interface CommandType<T, Body> {
     encode(body: Body): Buffer
     decode(bytes: Buffer): NoInfer<Body>
   }
-  /** Applies the command, identically on every member. A boolean tells whether it had an effect. */
+  /**
+   * Applies the command, identically on every member. A boolean result indicates whether it had an
+   * effect.
+   */
   apply(tables: T, body: Body, entry: EntryInfo): boolean | CommandResult
 }
 
@@ -36,9 +39,9 @@ export function command<T, Body>(type: CommandType<T, Body>): CommandType<T, Bod
 
 /** Records of the state database whose keys begin with the same letter. */
 export interface RecordType<T> {
-  /** Loads one record. Omit it if there may be millions: a start then skips their range. */
+  /** Loads one record. Omit it if there may be millions; startup then skips their range. */
   load?(tables: T, key: Buffer, value: Buffer): void
-  /** Applying the log anew would add to these records instead of overwriting them. */
+  /** Replaying the log would add to these records instead of overwriting them. */
   readonly isCumulative?: true
   /** Returns whether the record refers to a relocated message, which needs snapshot format 2. */
   namesCopy?(key: Buffer, value: Buffer): boolean
@@ -48,13 +51,16 @@ export interface RecordType<T> {
 export interface Backlog {
   readonly topic: string
   readonly group: string
-  /** Upper limit of their number. */
+  /** Upper bound of their number. */
   readonly messages: number
-  /** Lower limit of their log positions. */
+  /** Lower bound of their log positions. */
   readonly firstPosition: number
 }
 
-/** What tables are told and asked. Except for the last group, these run within `apply`. */
+/**
+ * Notifications and queries that tables receive. Except for the last group, these run within
+ * `apply`.
+ */
 export interface TableHooks {
   /** Returns true to leave the topic's settings as they are. */
   rejectsTopic(settings: TopicSettings): boolean
@@ -77,13 +83,13 @@ export interface TableHooks {
   isDelivering(topic: string, group: string, sinceMs: number): boolean
   /** Returns whether the table decides the order in which the topic's messages are delivered. */
   ordersTopic(topic: string): boolean
-  /** Called when the start of the log or of its history has moved, and after a load. */
+  /** Called when the start of the log or of tiered storage has moved, and after a load. */
   trimmed(): void
-  /** Called for each copy of a relocated message (carried.ts), of whichever table. */
+  /** Called for each copy of a relocated message (relocated.ts), whichever table it belongs to. */
   copyApplied(copy: StoredMessageView): void
-  /** Returns a lower limit of the positions that must stay on the disks; infinite if none. */
+  /** Returns a lower bound of the positions that must stay on disk; infinite if there are none. */
   oldestOnDisk(): number
-  /** The same for positions that must stay readable, be it from the history. */
+  /** The same for positions that must stay readable, possibly from tiered storage. */
   oldestReadable(): number
 
   /** Adds the records that changed since the last call. */
@@ -92,11 +98,15 @@ export interface TableHooks {
   saved(): void
   /** Called when all records are loaded. */
   loaded(): void
-  /** Returns the position of the newest copy of the message that clients name by `position`. */
+  /** Returns the position of the newest copy of the message that clients refer to by `position`. */
   copyOf(position: number): number | undefined
-  /** Returns the log position up to which the group has read, if its offsets do not tell. */
+  /**
+   * Returns the log position up to which the group has read, if its offsets do not reflect that.
+   */
   cursorOf(topic: string, group: string): number | undefined
-  /** Returns what groups lose before their cursors if these log positions are deleted. */
+  /**
+   * Returns the messages before their cursors that groups lose if these log positions are deleted.
+   */
   backlogsIn(from: number, to: number): Backlog[]
 }
 
@@ -120,7 +130,7 @@ type Hooks<T> = {
   ) => ReturnType<Hook<Name>>
 }
 
-/** `Log`: what `pinned` needs of the `PinReader` in retention.ts. */
+/** `Log` is the part of `PinReader` (retention.ts) that `pinned` needs. */
 export interface Table<T, Log = unknown> extends Hooks<T> {
   /**
    * Returns its members of `Tables`. Only members of earlier tables exist yet. `secret` differs
@@ -139,16 +149,20 @@ export interface Table<T, Log = unknown> extends Hooks<T> {
   >
   /** Its members of `Applied`. Each returns what was added since its last call. */
   readonly changes?: Readonly<Record<string, (tables: T) => readonly unknown[]>>
-  /** What holds after each of its commands, by description. Each takes constant time. */
+  /**
+   * The invariants that hold after each of its commands, by description. Each check takes constant
+   * time.
+   */
   readonly invariants?: Readonly<Record<string, (tables: T) => boolean>>
   /**
-   * Returns the position of its first message on the disks that retention must not delete;
-   * infinite if there is none. Only the leader asks, and its broker relocates what is in the way.
+   * Returns the position of its first local message that retention must not delete; infinite if
+   * there is none. Only the leader calls this, and its broker relocates the messages that block a
+   * trim.
    */
   pinned?(tables: T, log: Log): number | Promise<number>
 }
 
-/** Throws if the state contradicts itself: the member stops rather than diverge. */
+/** Throws if the state is inconsistent, so that the member halts rather than diverges. */
 export function invariant(holds: boolean, description: string): asserts holds {
   if (!holds) throw new Error(`invariant violated: ${description}`)
 }

@@ -27,7 +27,7 @@ interface Core extends Dispatcher, Progress {
   load(key: Buffer, value: Buffer): void
 }
 
-/** Read-only view of the tables. Do not keep its maps over a turn. */
+/** Read-only view of the tables. Do not keep its maps beyond one event loop tick. */
 export interface StoreTables extends Merged<'view'>, Readonly<Progress> {}
 
 export interface Tables
@@ -35,7 +35,7 @@ export interface Tables
     Merged<'create'>,
     Omit<Merged<'view'>, keyof Merged<'create'>> {}
 
-/** What the tables add to `Applied`. */
+/** The members that the tables add to `Applied`. */
 export type TableChanges = {
   readonly [Name in keyof Merged<'changes'>]: ReturnType<Merged<'changes'>[Name]>
 }

@@ -20,10 +20,12 @@ export interface Needs extends Dispatcher {
   readonly history: HistoryTable
 }
 
-/** `makesGap`: also beyond what the history's bucket has. */
+/** `makesGap` allows trimming beyond what is uploaded to tiered storage. */
 type Trim = LogStart & { makesGap?: true }
 
-/** Returns a lower limit of the positions that tables need readable, be it from the history. */
+/**
+ * Returns a lower bound of the positions that tables need to read, possibly from tiered storage.
+ */
 export function oldestReadable(tables: Dispatcher): number {
   return Math.min(...tables.collect('oldestReadable'))
 }
@@ -32,7 +34,7 @@ function trimPrefix(tables: Needs, { index, position, makesGap }: Trim): boolean
   const { history } = tables
   if (position <= tables.trim.position) return false
   const isStored = position <= history.storedUntil
-  // R-H2: the leader may have decided before the history began.
+  // R-H2: the leader may have decided before tiered storage was started.
   if (history.isOn && !isStored && makesGap !== true) return false
   // Check again here: a message may have been pinned after the leader decided on the trim.
   if (position > Math.min(...tables.collect('oldestOnDisk'))) return false

@@ -16,7 +16,7 @@ export interface Own {
 }
 
 export interface View {
-  /** Timed messages that are not due yet. `Lookups.timers` lists them. */
+  /** Timer messages that are not due yet. `Lookups.timers` lists them. */
   readonly timers: { readonly count: number }
 }
 
@@ -37,7 +37,10 @@ function done(tables: Needs, { timers }: { timers: readonly TimerRef[] }): boole
   return true
 }
 
-/** The table knows the position to the MiB. Reads the exact one only if a segment ends there. */
+/**
+ * The table knows the position only to the MiB. This reads the exact one only if a segment ends in
+ * that range.
+ */
 async function pinned(tables: Needs, { segments, lookups }: Log): Promise<number> {
   const from = tables.timers.oldestPosition
   const end = from + TIMER_REGION_BYTES
@@ -55,7 +58,7 @@ export const timerTable = {
     }
   },
   commands: {
-    /** Ends the wait of timed messages: delivered in the same entry, recalled or lost. */
+    /** Removes timer messages that were delivered in the same entry, recalled or lost. */
     timersDone: command({
       number: 30,
       apply: done,
@@ -75,5 +78,5 @@ export const timerTable = {
   save: ({ timers }, into) => timers.capture(into),
   saved: ({ timers }) => timers.flushed(),
   pinned,
-  invariants: { 'a timed message ends once': ({ timers }) => timers.count >= 0 }
+  invariants: { 'a timer is removed only once': ({ timers }) => timers.count >= 0 }
 } satisfies Table<Needs, Log>

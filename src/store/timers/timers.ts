@@ -1,8 +1,8 @@
 /**
- * Timed messages that wait in the timer topic. The set is derived from the log: a message adds
- * itself, the command of its delivery removes it. It is ordered by due time and kept in the state
- * database, so a million of them take no memory. Changes since the last checkpoint are in memory
- * and are merged into each read.
+ * The pending messages of the timer topic. The set is derived from the log: a message adds itself,
+ * and the command of its delivery removes it. It is ordered by due time and kept in the state
+ * database, so a million timers take no memory. Changes since the last checkpoint are in memory and
+ * are merged into each read.
  */
 import {
   ByteRange,
@@ -19,17 +19,19 @@ import { type KeyValueChange, type KeyValueStore, NO_VALUE } from '../database/k
 import type { StoredMessageView } from '../storedMessageView.ts'
 
 export const TIMER_TOPIC: string = SystemTopic.TIMER
-/** One record for each waiting message. A start does not read them: there may be a million. */
+/**
+ * One record for each pending timer. Startup does not read them, because there may be a million.
+ */
 export const TIMER_RECORD = 'W'
-/** Number of waiting messages in a region of the log. */
+/** Number of pending timers in a region of the log. */
 export const TIMER_REGION_RECORD = 'N'
 
 const KEY_BYTES = 17
 const REGION_KEY_BYTES = 9
 const TIMER_BYTES = 16
 /**
- * Waiting messages are counted by region of the log, so that the trimmer finds the oldest without
- * scanning all.
+ * Pending timers are counted by region of the log, so that the trimmer finds the oldest without a
+ * full scan.
  */
 export const TIMER_REGION_BYTES = 1_048_576
 /** Limit of changes that no checkpoint has written. Above it sends are rejected as busy. */
@@ -45,7 +47,7 @@ const MERGE_ROOM = 256
 const SCAN_TIMERS = 4_096
 const dueName = Buffer.from(MessageProperty.TIMER_DELIVER_MS)
 
-/** A waiting message. */
+/** A pending timer message. */
 export interface TimerRef {
   /** ms since 1970. */
   readonly dueMs: number
@@ -69,10 +71,11 @@ export class TimerTable {
   #capturing: Changes | null = null
   readonly #regions = new Map<number, number>()
   readonly #changedRegions = new Set<number>()
-  /** Number of waiting messages. */
+  /** Number of pending timers. */
   count = 0
   /**
-   * Records deleted from the state database since `takeBuried`, and the latest of their due times.
+   * Records deleted from the state database since `takeTombstones`, and the latest of their due
+   * times.
    */
   #buried = 0
   #buriedUntilMs = 0
@@ -80,14 +83,14 @@ export class TimerTable {
   flushes = 0
   #earliestMs = Number.POSITIVE_INFINITY
 
-  /** Whether more changes wait for the disk than allowed. */
+  /** Whether the backlog of unwritten changes exceeds its limit. */
   get isBehind(): boolean {
     return this.#recent.size + (this.#capturing?.size ?? 0) > UNWRITTEN_MAX
   }
 
   /**
-   * Lower limit of the positions of waiting messages; the oldest is at most 1 MiB behind it.
-   * Infinite if none wait.
+   * Lower bound of the positions of pending timers; the oldest is at most 1 MiB after it. Infinite
+   * if there are none.
    */
   get oldestPosition(): number {
     let oldest = Number.POSITIVE_INFINITY
@@ -98,7 +101,7 @@ export class TimerTable {
 
   /**
    * Called when a message of the timer topic was applied. Returns its due time, or -1 if it has
-   * none and does not wait.
+   * none and is not scheduled.
    */
   addMessage(message: StoredMessageView): number {
     const dueMs = dueOf(message)
@@ -118,15 +121,15 @@ export class TimerTable {
   }
 
   /**
-   * Removes a message: delivered, recalled or lost. It must be waiting: the leader checks that
-   * before it proposes the command.
+   * Removes a timer that was delivered, recalled or lost. It must be pending, which the leader
+   * checks before it proposes the command.
    */
   remove({ dueMs, position }: TimerRef): void {
     if (!this.#recent.added.delete(position)) this.#recent.removed.set(position, dueMs)
     this.#count(position, -1)
   }
 
-  /** Loads the record of a region at the start. */
+  /** Loads the record of a region at startup. */
   load(key: Buffer, value: Buffer): void {
     const waiting = getUint32(value, 0)
     this.#regions.set(getInt64(key, 1), waiting)
@@ -234,9 +237,9 @@ export function compareTimers(a: TimerRef, b: TimerRef): number {
 }
 
 /**
- * Returns the first `max` waiting messages from `from` (inclusive) on that are due by `untilMs`, in
- * order. Merges the state database with the changes in memory, and starts again if a checkpoint
- * moved some of them from one to the other meanwhile.
+ * Returns the first `max` pending timers that are due by `untilMs`, in order, starting at `from`
+ * (inclusive). Merges the state database with the changes in memory, and starts again if a
+ * checkpoint moved some of them from one to the other meanwhile.
  */
 export async function readTimers(
   table: TimerTable,
@@ -254,14 +257,15 @@ export async function readTimers(
     const timers = found.filter(({ position }) => !table.isRemoved(position))
     // Some were removed during the read: more may follow.
     if (isFull && timers.length < max) continue
-    // Whether one message waits is asked for thousands when they move: no other comes before it.
+    // A relocation checks thousands of single timers, and no other timer can precede an exact
+    // match.
     if (max === 1 && timers.length === 1 && compareTimers(timers[0]!, from) === 0) return timers
     table.mergeFresh(timers, from, untilMs, max)
     return timers
   }
 }
 
-/** Returns the first `max` waiting messages before a log position, by due time. */
+/** Returns the first `max` pending timers before a log position, by due time. */
 export async function readTimersBefore(
   table: TimerTable,
   state: KeyValueStore,

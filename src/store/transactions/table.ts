@@ -19,9 +19,9 @@ const RECORD = 'H'
 export interface TransactionsView {
   /** Half messages neither committed nor rolled back, by log position, oldest first. */
   readonly transactions: ReadonlyMap<number, TransactionInDoubt>
-  /** The same by producer group. */
+  /** Their count by producer group. */
   readonly transactionShares: SharesView
-  /** The same by the topic to which they were sent. */
+  /** Their count by the topic to which they were sent. */
   readonly transactionsOfTopics: SharesView
 }
 
@@ -74,7 +74,7 @@ export const transactionTable = {
     }
   },
   commands: {
-    /** Counts checks of transactions, before their producers are asked. Each check counts once. */
+    /** Counts transaction checks before they are sent to the producers. Each check counts once. */
     checkTransactions: command({
       number: 20,
       codec: {
@@ -83,7 +83,7 @@ export const transactionTable = {
       },
       apply: check
     }),
-    /** Ends a transaction: committed, rolled back or given up. */
+    /** Ends a transaction that was committed, rolled back or discarded. */
     closeTransaction: command({
       number: 21,
       codec: {

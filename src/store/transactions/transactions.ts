@@ -1,8 +1,8 @@
 /**
- * Transactions in doubt: half messages neither committed nor rolled back. Each has a record,
- * identical on all replicas. Applying the half message creates it, commands count its checks and
- * remove it. The message stays in the log, which is not trimmed beyond the oldest of them unless
- * the leader has appended copies (carried.ts).
+ * Unresolved transactions: half messages that are neither committed nor rolled back. Each has a
+ * record, identical on all replicas. Applying the half message creates it, and commands count its
+ * checks and remove it. The message stays in the log, which is not trimmed past the oldest of them
+ * unless the leader has relocated them (relocated.ts).
  */
 import { getInt64, getUint32, MessageProperty, putInt32, putInt64 } from '../../protocol/index.ts'
 import { Shares } from '../state/shares.ts'
@@ -21,7 +21,7 @@ const topicName = Buffer.from(MessageProperty.REAL_TOPIC)
 const TOPIC_MARK = '\u0002'
 const immunityName = Buffer.from(MessageProperty.CHECK_IMMUNITY_TIME_IN_SECONDS)
 
-/** A transaction in doubt. Times are log times of entries, ms. */
+/** An unresolved transaction. Times are log times of entries, ms. */
 export interface TransactionInDoubt {
   /**
    * Log position of the half message, which producers call commitLogOffset. Identifies the
@@ -109,7 +109,7 @@ export class TransactionTable {
     return kept
   }
 
-  /** Returns false if the transaction is not in doubt. */
+  /** Returns false if the transaction is already resolved. */
   close(physicalOffset: number): boolean {
     const transaction = this.#byOffset.get(physicalOffset)
     if (transaction === undefined) return false
@@ -119,9 +119,7 @@ export class TransactionTable {
     return this.#byOffset.delete(physicalOffset)
   }
 
-  /**
-   * Returns false if the transaction is not in doubt any more, or if this is not its next check.
-   */
+  /** Returns false if the transaction is already resolved, or if this is not its next check. */
   check(check: TransactionCheck, timeMs: number): boolean {
     const transaction = this.#byOffset.get(check.physicalOffset)
     if (transaction === undefined || transaction.checks !== check.times - 1) return false
@@ -131,7 +129,10 @@ export class TransactionTable {
     return true
   }
 
-  /** Called when a copy of the half message was applied. Ignored if it is not in doubt any more. */
+  /**
+   * Called when a copy of the half message was applied. Ignored if the transaction is already
+   * resolved.
+   */
   carried(physicalOffset: number, place: number): void {
     const transaction = this.#byOffset.get(physicalOffset)
     if (transaction === undefined) return
@@ -139,7 +140,7 @@ export class TransactionTable {
     this.#dirty.add(physicalOffset)
   }
 
-  /** Lower limit of the log positions of half messages in doubt; infinite if there are none. */
+  /** Lower bound of the log positions of unresolved half messages; infinite if there are none. */
   get oldestPosition(): number {
     let oldest = Number.POSITIVE_INFINITY
     for (const { physicalOffset, place } of this.#byOffset.values())
@@ -166,7 +167,7 @@ function immunityOf(message: StoredMessageView): number {
  */
 export function encodeTransaction(transaction: TransactionInDoubt): Buffer {
   const names = Buffer.from(transaction.group + TOPIC_MARK + transaction.topic)
-  // A group name may contain a 00, which must not be taken for the marker.
+  // A group name may contain a 00, which must not be mistaken for the marker.
   const { physicalOffset, place = names.includes(0) ? physicalOffset : undefined } = transaction
   const placeAt = RECORD_BYTES + names.length
   const bytes = Buffer.alloc(place === undefined ? placeAt : placeAt + PLACE_BYTES)

@@ -7,8 +7,8 @@ export interface ValuesView {
   /** Returns the encoded values of a namespace. */
   values(namespace: string): ReadonlyMap<string, string>
   /**
-   * Returns the characters of keys and values in the namespaces whose names have `family` up to
-   * their last colon, by the rest of the name.
+   * Returns the size in characters of the keys and values in each namespace whose name is `family`
+   * up to its last colon, keyed by the rest of the name.
    */
   valueShares(family: string): SharesView & Pick<Shares, 'owners'>
 }

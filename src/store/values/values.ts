@@ -8,7 +8,7 @@ const NO_VALUES: ReadonlyMap<string, string> = new Map()
 /** Called before a value is set, removed (null) or loaded. */
 type Watcher = (key: string, value: string | null, before: string | undefined) => void
 
-/** Texts by namespace and key. `ValueMap` gives a namespace its type. */
+/** Strings by namespace and key. `ValueMap` provides typed access to a namespace. */
 export class ValueTable {
   readonly #namespaces = new Map<string, Map<string, string>>()
   readonly #families = new Map<string, Shares>()
@@ -20,7 +20,7 @@ export class ValueTable {
     return this.#namespaces.get(namespace) ?? NO_VALUES
   }
 
-  /** See `StoreTables.valueShares`. */
+  /** See `StoreTables.valueUsage`. */
   shares(family: string): Shares {
     return this.#families.get(family) ?? new Shares()
   }

@@ -1,11 +1,12 @@
 /**
- * Marks of messages that stay in their queues and must not be delivered from there. Each topic has
- * a map of them, by log position. A message in a delay level counts to the topic that it waits for.
+ * Markers of cancelled messages, which stay in their queues but must not be delivered from there.
+ * Each topic has a map of them, by log position. A message in a delay level belongs to its target
+ * topic.
  */
 import type { ValuesView } from './table.ts'
 import { numberLists, ValueMap } from './valueMap.ts'
 
-/** Start of the names of these maps. */
+/** Prefix of the names of these maps. */
 export const WITHDRAWN = 'withdrawn:'
 
 /** Empty unless the message is in a delay level. */
