@@ -81,7 +81,7 @@ t.test('a listing goes on after a page that calls itself complete', async t => {
   t.teardown(() => bucket.close())
   t.strictSame(await bucket.list('f'), all)
   aws.intercept = (_request, response) => Boolean(response.end('<html>Back soon</html>'))
-  await t.rejects(bucket.list('f'), /is no list/)
+  await t.rejects(bucket.list('f'), /is not a list/)
 })
 
 const SOURCES: Record<string, (aws: FakeAws) => Promise<Record<string, string>>> = {

@@ -42,7 +42,7 @@ async function readAll(t: Test, { address, store }: Broker): Promise<number[]> {
   const numbers: number[] = []
   while (numbers.length < store.queues.maxOffset('T', 0)) {
     const answer = await client.pull('T', 0, numbers.length)
-    if (/has not answered/.test(answer.remark ?? '')) continue
+    if (/has not responded/.test(answer.remark ?? '')) continue
     if (answer.body === null) throw new Error(`${answer.code} ${answer.remark}`)
     for (const { body } of decodeStoredMessages(answer.body)) {
       const number = Number.parseInt(body.toString('latin1', 0, 8), 10)
@@ -131,7 +131,7 @@ for (const [program, name] of Object.entries(STORES)) {
       '-c',
       await fileOf({ ...settings, storePathRootDir: newDirectory() })
     )
-    t.match(twice.text, /name one of these histories with -g: b\/\w{16} \(cluster C/)
+    t.match(twice.text, /select one of these tiered storage folders with -g: b\/\w{16} \(cluster C/)
     const mistyped = await fileOf({ ...settings, storePathRootDir: newDirectory() })
     const other = await mqadmin('restore', '-d', `${PLACE}q`, '-c', mistyped)
     t.match(other, { status: 1, text: /-d is not the historyBucket of / })

@@ -276,14 +276,14 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   t.test('what cannot be done is rejected, and says why', async t => {
     const file = await configFile(root, 'last')
     const again = await mqadmin('restore', '-d', place, '-c', file, '-y')
-    t.match(again, { status: 1, err: /has a store already/ })
+    t.match(again, { status: 1, err: /already contains a store/ })
     const fresh = await configFile(root, 'fresh')
     const asked = await mqadmin('restore', '-d', place, '-c', fresh)
     t.match(asked, { status: 1, out: /^g as of /, err: /nothing was changed: add -y/ })
     const misnamed = await mqadmin('restore', '-d', place, '-c', fresh, '-g', 'other')
     t.match(misnamed, { status: 1, err: /no complete backup of this group: .* -g$/m })
     const late = await mqadmin('restore', '-d', place, '-c', fresh, '-t', '99999999999999')
-    t.match(late, { status: 1, err: /the last backup is of/ })
+    t.match(late, { status: 1, err: /the last backup is from/ })
     const other = await Group.start(t)
     const { address } = (await other.settled()).leader
     const foreign = await mqadmin('backup', '-b', address, '-d', place)

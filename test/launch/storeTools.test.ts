@@ -146,7 +146,7 @@ t.test('a damaged or lost state database is built again, with everything on requ
 
 t.test('what cannot be done is rejected with a sentence', async t => {
   const directory = await stopped(t, root, 'refused')
-  t.match(await mqadmin('checkStore', '-p', root), { status: 1, err: /is no store/ })
+  t.match(await mqadmin('checkStore', '-p', root), { status: 1, err: /is not a store/ })
   t.match(await mqadmin('checkStore', '-p', directory, '-a'), { status: 1, err: /give both/ })
   const store = await open(directory)
   t.match(await mqadmin('checkStore', '-p', directory), {
@@ -236,7 +236,7 @@ t.test('a RocketMQ store is taken over, after it was said what there is', async 
   t.equal(done.status, 0, done.err)
   t.match(done.out, /Start this broker\.\n$/)
   t.equal((await mqadmin('checkStore', '-p', settings.storePathRootDir)).status, 0)
-  t.match(await mqadmin(...argv, '-y'), { status: 1, err: /has a store already/ })
+  t.match(await mqadmin(...argv, '-y'), { status: 1, err: /already contains a store/ })
   const store = await open(settings.storePathRootDir)
   t.equal(store.queues.maxOffset('Fill0', 1), 55)
   await store.stop()

@@ -156,7 +156,7 @@ t.test('a broker that runs', { skip: process.platform !== 'linux' }, async t => 
   const lock = await lockStore(platform.disk, t.testdirName)
   linkSync(join(t.testdirName, 'lock', 'LOCK'), join(root, 'lock'))
   const source = { platform, root, logDirectory: join(root, 'commitlog'), progress: () => {} }
-  await t.rejects(planImport(source), { name: 'SourceError', message: /a broker runs on/ })
+  await t.rejects(planImport(source), { name: 'SourceError', message: /a broker is running on/ })
   await lock.release()
   await planImport(source)
 })
@@ -191,11 +191,11 @@ t.test('rejections, and an import that was interrupted', async t => {
   const space = async () => ({ totalBytes: 1e9, freeBytes: 1e5 })
   const full = { ...platform, disk: { ...platform.disk, space } }
   await t.rejects(importStore({ ...options, platform: full }), {
-    message: /needs room for 1 MiB, but only 0 MiB are free/
+    message: /needs 1 MiB, but only 0 MiB are free/
   })
   await importStore(options)
   t.strictSame(readdirSync(directory).includes('import'), false)
-  await t.rejects(importStore(options), { message: /has a store already/ })
+  await t.rejects(importStore(options), { message: /already contains a store/ })
   await t.rejects(planImport({ ...source, root: t.testdirName }), { message: /topics\.json is m/ })
   await t.rejects(planImport({ ...source, logDirectory: t.testdirName }), { message: /no CommitL/ })
 })

@@ -42,7 +42,10 @@ t.test('the log of a DLedger node lies beside commitlog', async t => {
 t.test('or in storePathDLedgerCommitLog', async t => {
   const root = ledgerNode(t, 'elsewhere')
   const source = { platform, root, progress }
-  await t.rejects(planImport(source), { name: 'SourceError', message: /hold no CommitLog: name / })
+  await t.rejects(planImport(source), {
+    name: 'SourceError',
+    message: /contain no CommitLog: specify /
+  })
   const { survey } = await planImport({ ...source, logDirectory: join(root, 'elsewhere') })
   t.ok(survey.messages > 100, `${survey.messages} messages`)
 })

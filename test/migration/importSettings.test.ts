@@ -23,7 +23,7 @@ t.test('files that a killed broker was writing', async t => {
   truncateSync(config('consumerOffset.json.bak'))
   await t.rejects(planImport(source), {
     name: 'SourceError',
-    message: /consumerOffset\.json is damaged, and .+\.bak is no replacement/
+    message: /consumerOffset\.json is damaged, and .+\.bak is not usable either/
   })
   for (const name of ['consumerOffset.json', 'consumerOffset.json.bak']) rmSync(config(name))
   t.strictSame((await planImport(source)).settings.offsets, [])

@@ -43,7 +43,7 @@ t.test('a group copies a running master of 4.9.7 and takes its place', async t =
   t.strictSame(differences(broker, master), [], 'it goes on where it was')
   t.strictSame(new Map(master.settings), old, 'the master is unchanged')
 
-  t.match(await mqadmin('raftPromote', '-b', broker.address), /has taken the place of 127/)
+  t.match(await mqadmin('raftPromote', '-b', broker.address), /has replaced 127/)
   t.equal(master.settings.get('brokerRole'), 'SLAVE')
   await until(() => master.settings.get('brokerName') === 'broker-a-replaced')
   const { tables, queues } = broker.store
@@ -131,7 +131,7 @@ t.test('clients go on at a member that leads no more', thorough, async t => {
   t.strictSame(master.consumers, ['consumer'], 'it keeps its queues')
   const second = await leaderOf(group)
   await caughtUp(second)
-  t.match(await mqadmin('raftPromote', '-b', first.address), /has taken the place/)
+  t.match(await mqadmin('raftPromote', '-b', first.address), /has replaced/)
   t.match(await client.send('Fill1', 'to the group'), { code: ResponseCode.SUCCESS })
   const bodies = (await new TestClient(t, second.address).read('Fill1', 0, 50)).map(({ body }) =>
     body.toString()
@@ -209,7 +209,7 @@ for (const [moment, key, value, options] of [
         else if (killed !== null) restored ??= new Map(master.settings)
       }
       const other = group.brokers.find(broker => broker !== first)!
-      t.match(await mqadmin('raftPromote', '-b', other.address), /has taken the place/)
+      t.match(await mqadmin('raftPromote', '-b', other.address), /has replaced/)
       await until(() => killed !== null)
       await killed
       t.strictSame(restored, value === 'SLAVE' ? own : null, 'the master has its place meanwhile')
@@ -230,7 +230,7 @@ t.test('a master that is killed while clients move keeps its place', async t => 
   const promoted = mqadmin('raftPromote', '-b', broker.address)
   await until(() => master.settings.get('listenPort') === broker.address.split(':')[1])
   await master.stop()
-  const told = /keeps its place: .+ before you start it: (printf .+ >> broker.conf)/.exec(
+  const told = /remains the master: .+ before you start it: (printf .+ >> broker.conf)/.exec(
     await promoted
   )
   const cwd = t.testdir()
@@ -240,7 +240,7 @@ t.test('a master that is killed while clients move keeps its place', async t => 
   own.set('haListenPort', restarted.settings.get('haListenPort')!)
   await caughtUp(broker)
   t.strictSame(restarted.settings, own)
-  t.match(await mqadmin('raftPromote', '-b', broker.address), /has taken the place/)
+  t.match(await mqadmin('raftPromote', '-b', broker.address), /has replaced/)
 })
 
 t.test('a master that is late with its queues keeps all messages in the copy', async t => {
@@ -255,7 +255,7 @@ t.test('a master that is late with its queues keeps all messages in the copy', a
   await pause(platform.clock, 200)
   t.equal(broker.migration?.isCopying, true, 'it is waited for')
   master.notQueued = 0
-  t.match(await promoted, /has taken the place/)
+  t.match(await promoted, /has replaced/)
   t.equal(queues.minOffset('Fill0', 3), before)
 })
 
@@ -293,7 +293,7 @@ t.test('a producer is asked only about transactions that are open', async t => {
   // The producer has sent the same message object a second time.
   commit('sent again', half('sent again'))
   half('sent again', 2)
-  t.match(await mqadmin('raftPromote', '-b', broker.address), /has taken the place/)
+  t.match(await mqadmin('raftPromote', '-b', broker.address), /has replaced/)
   t.equal(broker.store.tables.transactions.size, before + 2)
 })
 
@@ -302,7 +302,7 @@ for (const archive of lightMasters)
     const master = await RocketMqMaster.start(t, archive)
     const broker = await copyOf(t, master.address)
     await caughtUp(broker)
-    t.match(await mqadmin('raftPromote', '-b', broker.address), /has taken the place/)
+    t.match(await mqadmin('raftPromote', '-b', broker.address), /has replaced/)
     await checkLightMaster(t, broker.store, archive)
     const end = broker.store.tables.light.find('%LMQ%a')!.maxOffset
     const client = new TestClient(t, broker.address)

@@ -51,7 +51,7 @@ t.test('a group copies a running DLedger group and takes its place', async t => 
   await caughtUp(broker)
   t.strictSame(differences(broker, group), [], 'after a restart of its own it goes on where it was')
 
-  t.match(await mqadmin('raftPromote', '-b', broker.address), /has taken the place of 127/)
+  t.match(await mqadmin('raftPromote', '-b', broker.address), /has replaced 127/)
   await until(() => group.leader.settings.get('brokerName') === 'RaftNode00-replaced')
   for (const { broker } of group.members) {
     await until(() => broker.settings.get('brokerPermission') === '0')
@@ -75,7 +75,7 @@ t.test(
     const promoted = mqadmin('raftPromote', '-b', broker.address)
     await until(() => group.leader.settings.get('listenPort') === broker.address.split(':')[1])
     group.lead('n2')
-    t.match(await promoted, /keeps its place: .+ is no longer the leader of its DLedger group/)
+    t.match(await promoted, /remains the master: .+ is no longer the leader of its DLedger group/)
     await until(
       () => group.members[0]!.broker.settings.get('listenPort') === old[0]!.get('listenPort')
     )
@@ -89,7 +89,7 @@ t.test(
     await caughtUp(broker)
     t.match(
       await mqadmin('raftPromote', '-b', broker.address),
-      /has taken/,
+      /has replaced/,
       'the next try succeeds'
     )
   }
@@ -111,7 +111,7 @@ t.test('a DLedger group whose leader dies in the middle keeps its place', async 
     }
     return set(key, value)
   }
-  t.match(await mqadmin('raftPromote', '-b', broker.address), /keeps its place/)
+  t.match(await mqadmin('raftPromote', '-b', broker.address), /remains the master/)
   t.ok(stopped)
   for (const { settings } of [elected!, last!])
     await until(() => settings.get('brokerName') === 'RaftNode00')
@@ -131,7 +131,7 @@ t.test('all members must be known and run', async t => {
   await caughtUp(whole)
   await group.members[2]!.broker.stop()
   const refused = await mqadmin('raftPromote', '-b', whole.address)
-  t.match(refused, /all members of the DLedger group must run/)
+  t.match(refused, /all members of the DLedger group must be running/)
   t.equal(group.leader.settings.get('brokerRole'), 'SYNC_MASTER')
 })
 
@@ -140,7 +140,7 @@ t.test('a log whose beginning is deleted is copied from there', async t => {
   group.trim(100)
   const broker = await copyOfGroup(t, group)
   await caughtUp(broker)
-  t.match(await mqadmin('raftPromote', '-b', broker.address), /has taken/)
+  t.match(await mqadmin('raftPromote', '-b', broker.address), /has replaced/)
   t.strictSame(differences(broker, group), [])
 })
 

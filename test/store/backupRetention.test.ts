@@ -191,7 +191,7 @@ t.test('a lost newest point fails the restore; half of an unfinished one does no
   place.files.set(newest.replace(/20$/, '30'), place.files.get(newest)!.subarray(0, 50))
   t.equal(await place.restore(), 20)
   place.files.delete(newest)
-  await t.rejects(place.restore(), /is missing or damaged: give an earlier time with -t/)
+  await t.rejects(place.restore(), /is missing or damaged: specify an earlier time with -t/)
   t.equal((await planBackupRestore(place, 10)).timeMs, 10)
   await place.backUp(member(0, 0, 40), 2)
   t.equal(await place.restore(), 40)

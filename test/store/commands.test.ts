@@ -401,6 +401,6 @@ t.test('a command that breaks an invariant stops the member', async t => {
   const timers = [{ dueMs: 1, position: 0 }]
   t.throws(
     () => createTables().apply({ type: 'timersDone', timers }, 0),
-    /invariant violated: a timed message ends once/
+    /invariant violated: a timer is removed only once/
   )
 })

@@ -387,7 +387,7 @@ t.test('who reads what could not be built again is not kept waiting for the next
   const platform = { ...createRealPlatform(), clock }
   const again = await openFake(directory, { log, state, platform, logger, ...OPTIONS })
   const tries = (): number =>
-    logger.messages('warn').filter(text => /could not be rebuilt yet/.test(text)).length
+    logger.messages('warn').filter(text => /Could not rebuild damaged files yet/.test(text)).length
   await t.rejects(pull(again.store, {}), /rebuilt/)
   await until('the pauses are long', () => {
     clock.advance(500)

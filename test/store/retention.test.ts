@@ -241,7 +241,7 @@ t.test('only a majority of the voters has messages deleted early, and it is told
   )
   t.match(store.losses.of('early'), { total: 5 })
   t.match(store.losses.of('disk'), { total: 3, topics: [{ topic: 'T', groups: ['g'] }] })
-  t.match(logger.messages('warn').join(), 'Deleted unconsumed messages to make room')
+  t.match(logger.messages('warn').join(), 'Deleted unconsumed messages to free disk space')
   log.timeMs += 25 * HOUR_MS
   clock.advance(25 * HOUR_MS)
   node.peerFacts = [much, much, { voter: false }]

@@ -16,7 +16,7 @@ t.test('a full disk at the start is named, with what to do', t => {
   const error = new Error('Database failed to open', { cause: new Error(reason) })
   t.equal(
     lockError('/data/store', error).message,
-    'the disk is full at /data/store: make room, then start again'
+    'the disk is full at /data/store: free up space, then start again'
   )
   t.match(lockError('/data/store', new Error('other')).message, /cannot be locked: Error: other$/)
   t.end()

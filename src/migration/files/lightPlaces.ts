@@ -46,7 +46,7 @@ export class LightPlaces {
     this.#endOf = endOf
   }
 
-  /** Returns null if the message is in no light queue. Its properties must have been scanned. */
+  /** Returns null if the message is in no LMQ. Its properties must have been scanned. */
   place(topic: string, message: StoredMessageView): LightPlace | null {
     const { bytes, lightStart, lightEnd, lightOffsetsStart, lightOffsetsEnd } = message
     if (lightOffsetsEnd === 0 || !feedsLightQueues(topic)) return null

@@ -65,7 +65,7 @@ export interface Survey {
   readonly bytes: number
   /** Messages of topics that do not exist any more. */
   readonly unknown: number
-  /** Whether messages are in light queues. */
+  /** Whether messages are in light message queues. */
   readonly hasLightQueues: boolean
   /** End of the last message, as a position in RocketMQ's log. */
   readonly endPosition: number

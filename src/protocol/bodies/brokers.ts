@@ -108,5 +108,5 @@ const epochEntryCacheFields = {
 }
 /** Start of each master's epoch in one broker's log. */
 export interface EpochEntryCache extends BeanOf<typeof epochEntryCacheFields> {}
-/** Response to GET_BROKER_EPOCH_CACHE (1007): where each leader's term began in the log. @internal */
+/** Response to GET_BROKER_EPOCH_CACHE (1007): where each term began in the log. @internal */
 export const EpochEntryCache: Bean<EpochEntryCache> = bean('EpochEntryCache', epochEntryCacheFields)

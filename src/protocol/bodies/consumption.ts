@@ -122,7 +122,7 @@ export const ResetOffsetBodyForC = bean('ResetOffsetBodyForC', {
 export type ResetOffsetBodyForC = Of<typeof ResetOffsetBodyForC>
 
 /**
- * Responses to 221, which fill `messageQueueTable`, and to 223, which fill `consumerTable` by client
+ * Response to 221, which fills `messageQueueTable`, or 223, which fills `consumerTable` by client
  * id.
  */
 export const GetConsumerStatusBody = bean('GetConsumerStatusBody', {

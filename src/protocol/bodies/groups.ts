@@ -115,7 +115,10 @@ export function retriesOf({ retryMaxTimes }: { retryMaxTimes: number }): number 
   return retryMaxTimes < 0 ? DEFAULT_RETRIES : retryMaxTimes
 }
 
-/** Response to GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201). `forbiddenTable`: group, topic, bits; 5.3. */
+/**
+ * Response to GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201). `forbiddenTable` (5.3) has bits by group and
+ * topic.
+ */
 export const SubscriptionGroupWrapper = bean('SubscriptionGroupWrapper', {
   dataVersion: DataVersion,
   forbiddenTable: optional(mapOf(mapOf(integer()))),

@@ -1,4 +1,4 @@
-/** LedgerMQ's own requests of a job queue (docs/guides/node/scheduling.md). All but the last are for the leader. */
+/** Job queue requests (docs/guides/node/scheduling.md). All but the last are sent to the leader. */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 

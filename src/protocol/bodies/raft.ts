@@ -87,7 +87,7 @@ const raftAnswerBodyFields = {
 /** Result of a change to a Raft group. */
 export interface RaftAnswerBody extends BeanOf<typeof raftAnswerBodyFields> {}
 /**
- * Response to RAFT_CHANGE_MEMBER, RAFT_TRANSFER_LEADER, RAFT_FORCE_RECOVER, RAFT_TAKE_OVER (710002 to
- * 710004, 710010). An empty `refusal` means success. @internal
+ * Response to RAFT_CHANGE_MEMBER, RAFT_TRANSFER_LEADER, RAFT_FORCE_RECOVER and RAFT_TAKE_OVER
+ * (710002 to 710004, 710010). An empty `refusal` means success. @internal
  */
 export const RaftAnswerBody: Bean<RaftAnswerBody> = bean('RaftAnswerBody', raftAnswerBodyFields)

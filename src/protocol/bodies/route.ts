@@ -31,7 +31,7 @@ export const BrokerData = bean('BrokerData', {
 })
 export type BrokerData = Of<typeof BrokerData>
 
-/** Response to GET_ROUTEINFO_BY_TOPIC (105). Broker ids are always quoted, which all clients read. */
+/** Response to GET_ROUTEINFO_BY_TOPIC (105). Broker ids are quoted, which all clients read. */
 export const TopicRouteData = bean('TopicRouteData', {
   brokerDatas: list(BrokerData),
   filterServerTable: mapOf(list(text())),

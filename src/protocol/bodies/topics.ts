@@ -75,7 +75,7 @@ export const TopicQueueMappingDetail = bean('TopicQueueMappingDetail', {
 export type TopicQueueMappingDetail = Of<typeof TopicQueueMappingDetail>
 
 /**
- * Response to GET_ALL_TOPIC_CONFIG (21) and main part of a registration; the mapping fields are 5.x.
+ * Response to GET_ALL_TOPIC_CONFIG (21) and main part of a registration; mapping fields are 5.x.
  */
 export const TopicConfigSerializeWrapper = bean('TopicConfigSerializeWrapper', {
   dataVersion: DataVersion,

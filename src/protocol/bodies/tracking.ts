@@ -71,7 +71,7 @@ const copyFields = {
    * | STORED | is in its topic; each group has an entry of its own |
    * | UNCOMMITTED | waits for the end of its transaction |
    * | DELAYED | waits until `dueTimestamp` |
-   * | ENDED | is no longer pending. Without a later copy, it was cancelled, skipped or rolled back |
+   * | ENDED | is not pending. Without a later copy, it was cancelled, skipped or rolled back |
    * | QUEUED | has not been delivered to a consumer yet |
    * | BEHIND | is blocked by an earlier message of its queue or key, `blockerId` |
    * | FETCHED | was pulled, and the group's offset has not passed it |

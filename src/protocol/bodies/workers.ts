@@ -1,4 +1,4 @@
-/** LedgerMQ's own requests for rate limits and progress (docs/guides/node/jobs.md). All are for the leader. */
+/** Leader requests for rate limits and progress (docs/guides/node/jobs.md). */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { enumeration, integer, list, text } from '../json/schema.ts'
 

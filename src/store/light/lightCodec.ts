@@ -1,5 +1,5 @@
 /**
- * Records of light queues in the state database. Integers are big-endian:
+ * Records of light message queues in the state database. Integers are big-endian:
  *
  *   U name             i64 min · i64 max · i64 memory from · u32 stored, s · u48 number
  *                      · u32 units · (u48 position · u32 size · i32 tags) …

@@ -230,7 +230,7 @@ export class LightQueue {
   }
 }
 
-/** A group's progress in a light queue, and its clients that subscribe to it. */
+/** A group's progress in a light message queue, and its clients that subscribe to it. */
 export class LightReader {
   readonly record: number
   readonly #records: LightMemory
@@ -275,7 +275,7 @@ function readerAt(records: LightMemory, record: number): LightReader | null {
   return record === NO_RECORD ? null : new LightReader(records, record)
 }
 
-/** A client that subscribes to light queues for its group. */
+/** A client that subscribes to light message queues for its group. */
 export class LightClient {
   readonly id: string
   readonly group: string
