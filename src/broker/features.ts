@@ -33,7 +33,7 @@ import { RepeatingJobs } from './schedule/cron/index.ts'
 import { delayedMessages } from './schedule/delay/index.ts'
 import { TimerService, timedMessages } from './schedule/timer/index.ts'
 
-/** The features of one broker, and what its shared services need of them. */
+/** The features of one broker, and the parts of them that its shared services need. */
 export interface Features {
   /** In the order in which they start, lead and stop. */
   readonly all: readonly Feature<AdminContext>[]
@@ -66,7 +66,7 @@ export function createFeatures(
   const concurrent = new ConcurrentMode(broker, polls)
   const keyed = new KeyedMode(broker, polls, concurrent.takeRetries)
   const lite = new LiteService(broker, polls)
-  // The first that claims a request gets it.
+  // The first mode that claims a request handles it.
   const modes = new DeliveryModes(
     [lite.mode, keyed, new OrderedMode(broker, polls), concurrent],
     new PullMode(broker)
@@ -115,7 +115,7 @@ export function createFeatures(
     new CarryService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     new ConditionLog(broker),
     brokerMetrics(broker),
-    // Last: it registers this broker as leader, and clients come then.
+    // Must be last: it registers this broker as leader, after which clients connect.
     firstState(broker, member)
   ]
   return {

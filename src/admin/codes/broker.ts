@@ -214,5 +214,124 @@ export const brokerCodes: LogCodes = {
     level: 'warn',
     summary: 'A setting requests a RocketMQ feature that LedgerMQ does not support.',
     remedy: 'Read the explanation in the log line, and remove the setting.'
+  },
+  LMQ3039: {
+    level: 'warn',
+    summary: 'The ordering keys that a dead gateway held could not be released early.',
+    remedy: 'No action is needed: they are redelivered when their invisible time expires.'
+  },
+  LMQ3040: {
+    level: 'warn',
+    summary:
+      'A group cannot start consuming by key while it has locked queues, retries or unordered deliveries.',
+    remedy: 'Stop the consumers that read the topic in another mode, and let their messages finish.'
+  },
+  LMQ3041: {
+    level: 'warn',
+    summary:
+      'Messages of a topic that is ordered by key could not be read, so some keys are delayed.',
+    remedy: 'No action is needed unless it repeats; then check the disk and tiered storage.'
+  },
+  LMQ3042: {
+    level: 'warn',
+    summary: 'A dead letter could not be stored, so its ordering key stays blocked.',
+    remedy:
+      'No action is needed unless it repeats; then fix the logged reason, such as a full disk.'
+  },
+  LMQ3043: {
+    level: 'warn',
+    summary: 'The next message of an ordering key could not be read, so the key is delayed.',
+    remedy: 'No action is needed unless it repeats; then check the disk and tiered storage.'
+  },
+  LMQ3044: {
+    level: 'warn',
+    summary: 'Expired lite topics or subscriptions could not be removed.',
+    remedy: 'No action is needed unless it repeats; then fix the logged reason.'
+  },
+  LMQ3045: {
+    level: 'warn',
+    summary:
+      'Retries that a group left behind when it switched from PULL to POP could not be moved.',
+    remedy: 'No action is needed unless it repeats: the next pop retries it.'
+  },
+  LMQ3046: {
+    level: 'warn',
+    summary: 'An unacknowledged POP message could not be redelivered.',
+    remedy:
+      'No action is needed unless it repeats; then fix the logged reason, such as a damaged file or a reached limit.'
+  },
+  LMQ3047: {
+    level: 'warn',
+    summary:
+      'An unacknowledged POP message was deleted from the log before its redelivery and is lost.',
+    remedy: 'Resend the message. Check for disk pressure, which deletes segments early.'
+  },
+  LMQ3048: {
+    level: 'warn',
+    summary: 'Messages could not be read for a pull; the client retries.',
+    remedy: 'No action is needed unless it repeats; then check the disk and tiered storage.'
+  },
+  LMQ3049: {
+    level: 'error',
+    summary:
+      'A delayed or retried message is too large or invalid to be stored again, and was dropped.',
+    remedy: 'Resend the message. Check whether `maxMessageSize` was lowered.'
+  },
+  LMQ3050: {
+    level: 'warn',
+    summary: 'A background task that delivers due messages failed and is retried.',
+    remedy:
+      'No action is needed unless it repeats; then fix the logged reason, such as a full disk.'
+  },
+  LMQ3051: {
+    level: 'warn',
+    summary:
+      'A shared quota rejected a request. The log line names the limit and its largest owner.',
+    remedy: 'Reduce the usage of that owner, or raise the limit if it is a setting.'
+  },
+  LMQ3052: {
+    level: 'warn',
+    summary: 'A client could not register some of its groups because a limit is reached.',
+    remedy: 'Raise the limit in the logged reason, or use fewer groups, clients or subscriptions.'
+  },
+  LMQ3053: {
+    level: 'warn',
+    summary: 'A consumer group or its retry topic could not be created.',
+    remedy: 'No action is needed unless it repeats: the next heartbeat retries it.'
+  },
+  LMQ3054: {
+    level: 'warn',
+    summary: "A consumer's SQL92 filter expression does not compile.",
+    remedy: "Correct the logged expression in the consumer's subscription."
+  },
+  LMQ3055: {
+    level: 'warn',
+    summary: 'A consumer group could not be created automatically.',
+    remedy: 'If the reason is `maxGroups`, delete unused groups or raise it.'
+  },
+  LMQ3056: {
+    level: 'warn',
+    summary:
+      'A consumer had read messages that a failover, restore or topic deletion dropped. It continues with the first new message.',
+    remedy:
+      "Nothing is skipped. Reconcile the processed messages with the producers' data if that matters."
+  },
+  LMQ3057: {
+    level: 'warn',
+    summary:
+      'A completed server-side offset reset could not be removed, so the consumer may be reset to that offset again.',
+    remedy: 'No action is needed unless it repeats; expect some redeliveries.'
+  },
+  LMQ3058: {
+    level: 'warn',
+    summary:
+      'An offset query failed. The broker sends no response, so that the client retries instead of skipping messages.',
+    remedy: 'No action is needed unless it repeats; then fix the logged reason.'
+  },
+  LMQ3059: {
+    level: 'warn',
+    summary:
+      'A due message of a static topic could not be forwarded to the group that now leads its queue. It is stored in another queue, or retried.',
+    remedy: 'Check that the logged broker group is running and reachable.'
   }
 }

@@ -7,7 +7,7 @@ import type { Connection } from '../../remoting/index.ts'
  * connection.
  */
 export interface Caller {
-  /** Connection for the answer; the member's if `forwarded`. */
+  /** Connection for the response; the member's if `forwarded`. */
   readonly connection: Connection
   /** `ip:port` of the client itself, IPv6 in brackets. */
   readonly address: string
@@ -19,7 +19,7 @@ export interface Caller {
   readonly heldMs: number
 }
 
-/** Returns where the client itself is, for `AccessGate`. */
+/** Returns the address of the client itself, for `AccessGate`. */
 export function placeOf({ connection, address, hostBytes, forwarded }: Caller): Place {
   if (!forwarded) return connection
   const remoteHost = address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '')

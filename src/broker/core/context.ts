@@ -21,7 +21,7 @@ export interface CoreContext {
   readonly client: RemotingClient
   /** Connections to the other members. */
   readonly members: MemberLinks
-  /** Limits shared by clients. */
+  /** Quotas shared by clients. */
   readonly limits: FairLimits
   readonly stats: BrokerStats
   /** Decides what clients may do; everything if no access control is configured. */
@@ -31,8 +31,8 @@ export interface CoreContext {
   /** `address` as 8 or 20 bytes: the store host of messages. */
   readonly storeHost: Buffer
   /**
-   * The current leadership; one that has ended while this member does not lead. Read it once, when
-   * a piece of work begins.
+   * The current leader term; an ended one while this member does not lead. Read it once, at the
+   * start of an operation.
    */
   readonly term: LeaderTerm
   /** Returns whether this node leads and accepts writes. */

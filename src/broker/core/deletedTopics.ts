@@ -13,13 +13,13 @@ import type { MessageFilter, Store, StoreTables } from '../../store/index.ts'
 
 const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 const RETRY_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
-/** Cost of one look at a message's properties, see `MessageFilter.work`. */
+/** Cost of inspecting a message's properties once; see `MessageFilter.work`. */
 const WORK_PER_MESSAGE = 100
 const range = new ByteRange()
 
 /**
- * Returns the topics with which a stored message ends: the one that it is in or waits for, and for
- * a retry also the one from which it came.
+ * Returns the topics whose deletion also deletes a stored message: its current or target topic, and
+ * for a retry also its original topic.
  */
 function topicsOf(bytes: Uint8Array, at: number): string[] {
   const text = (): string =>
@@ -47,14 +47,14 @@ export function deletedTopicOf(
 }
 
 /**
- * Returns whether the deletion of the message's topic is proposed and not applied. A copy appended
- * now would lie in the next epoch.
+ * Returns whether the deletion of the message's topic is proposed but not applied. A copy appended
+ * now would belong to the next epoch.
  */
 export function awaitsDeletion(store: Store, stored: Uint8Array): boolean {
   return topicsOf(stored, 0).some(topic => store.isBeingDeleted(topic))
 }
 
-/** Filters a retry topic: hides the retries of deleted topics, and asks `next` about the others. */
+/** Filters a retry topic: hides the retries of deleted topics, and passes the others to `next`. */
 export class DeletedRetriesFilter implements MessageFilter {
   readonly #tables: StoreTables
   readonly #next: MessageFilter | null

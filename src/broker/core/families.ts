@@ -18,7 +18,7 @@ export function groupLabels(topic: string, group: string): Labels {
   }
 }
 
-/** Collects families of metrics by 5.3's names. Every value gets the broker's labels. */
+/** Collects metric families under RocketMQ 5.3's names. Every value gets the broker's labels. */
 export class Families {
   readonly list: MetricFamily[] = []
   readonly #common: Labels

@@ -7,8 +7,8 @@ import type { LeaderTerm } from './leaderTerm.ts'
 import type { PinnedMessages } from './pinned.ts'
 
 /**
- * What a feature gives the broker. All parts are optional. `Context` is the context of the
- * feature's layer, which its handlers receive. features.ts lists all features.
+ * The hooks that a feature provides to the broker; all are optional. `Context` is the context of
+ * the feature's layer, which its handlers receive. features.ts lists all features.
  */
 export interface Feature<Context = CoreContext> {
   /** Returns the handlers of its request codes. Called once, before the start. */
@@ -27,9 +27,9 @@ export interface Feature<Context = CoreContext> {
   lead?(term: LeaderTerm): void
   /** Called on every member when its role or its group's leader changes, before `lead`. */
   roleChanged?(status: RaftStatus): void
-  /** Forgets a client's connection. */
+  /** Clears the state of a client's closed connection. */
   closed?(connection: Connection): void
-  /** Its messages that keep old segments of the log. */
+  /** Its messages that pin old segments of the log. */
   readonly pinned?: PinnedMessages
   /** Adds its metrics to a scrape. */
   metrics?(families: Families): void | Promise<void>

@@ -4,34 +4,38 @@ import type { CoreContext } from './context.ts'
 
 export type { Caller }
 
-/** null if the request is answered later through `caller.connection.respond`, or never. */
+/** Null if the response is sent later through `caller.connection.respond`, or never. */
 export type Answer = RemotingCommand | null | Promise<RemotingCommand | null>
 
 /**
- * Handles one request code. A throw or rejection is answered with SYSTEM_ERROR (1) and its message.
- * After a NotLeaderError of a handler that needs the leader, the next leader gets the request.
+ * Handles one request code. An exception or rejection results in SYSTEM_ERROR (1) with its message.
+ * If a handler that needs the leader throws NotLeaderError, the request is forwarded to the next
+ * leader.
  */
 export interface Handler<Context = CoreContext> {
   readonly code: number
   /**
-   * Whether only the leader can do it. Other members forward the request, and hold it up to
+   * Whether only the leader can handle it. Other members forward the request, and hold it for up to
    * `forwardHoldMillis` while there is no leader.
    */
   readonly needsLeader: boolean
-  /** Whether the leader does it as long as this member does not know the group's consumers. */
+  /** Whether it is forwarded to the leader until this member knows the group's consumers. */
   readonly needsKnownConsumers?: true
   /**
-   * Answer if no leader is elected in time: `refuse` (default) sends SERVICE_NOT_AVAILABLE (14),
-   * `silence` nothing, for requests for which clients take any error as "no offset".
+   * The response if no leader is elected in time: `refuse` (default) sends SERVICE_NOT_AVAILABLE
+   * (14). `silence` sends nothing, for requests whose clients interpret any error as "no offset".
    */
   readonly withoutLeader?: 'refuse' | 'silence'
-  /** Whether a slave answers it itself while its master is gone. */
+  /** Whether a slave handles it itself while its master is down. */
   readonly servedWithoutMaster?: true
-  /** Whether it is about this member alone: no other one answers for it while it restarts. */
+  /**
+   * Whether it concerns only this member, so that no other member responds for it while it
+   * restarts.
+   */
   readonly aboutThisMember?: true
-  /** Whether a node that was removed from its group answers it too. */
+  /** Whether a node that was removed from its group still handles it. */
   readonly servedAfterRemoval?: true
-  /** Whether it can safely run twice: if its leader fails, the request is sent to the next one. */
+  /** Whether it is idempotent: if its leader fails, the request is sent to the next one. */
   readonly repeatable?: true
   /**
    * Returns how long the leader may hold the request, ms. Members that forward it wait that much

@@ -2,16 +2,17 @@ import { type Clock, endOfTurn, Mutex } from '../../platform/index.ts'
 import { type RemotingCommand, ResponseCode, response } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 
-/** Most queues of an answer that is built in one turn of the event loop. */
+/** Maximum number of queues that are added to a response in one event loop tick. */
 const QUEUES_AT_ONCE = 1_000
-/** Most queues that fit into a frame, at 150 to 250 bytes each. */
+/** Maximum number of queues that fit into a frame, at 150 to 250 bytes each. */
 const QUEUES_MAX = 80_000
-/** Most requests that wait for a large answer. */
+/** Maximum number of requests that wait for a large response. */
 const WAITING_MAX = 256
 
 /**
- * Builds answers with tens of thousands of queues, which take seconds and tens of megabytes: one at
- * a time, with a pause for other requests every thousand queues. Rejects those that exceed a frame.
+ * Builds responses with tens of thousands of queues, which take seconds and tens of megabytes. It
+ * builds one at a time, and yields to other requests every thousand queues. Rejects those that
+ * exceed a frame.
  */
 export class LargeAnswers {
   readonly #clock: Clock
@@ -24,8 +25,8 @@ export class LargeAnswers {
   }
 
   /**
-   * Returns the body with a whole table, encoded once for each version of what it holds: slaves,
-   * proxies and consoles ask for it every few seconds, and 5000 groups take 50 ms.
+   * Returns the body with a whole table, encoded once per version of its content: slaves, proxies
+   * and consoles request it every few seconds, and 5000 groups take 50 ms.
    */
   ofTable(code: number, holds: object, encode: () => Buffer): Buffer {
     const version = JSON.stringify(holds)
@@ -37,7 +38,7 @@ export class LargeAnswers {
   }
 
   /**
-   * Runs `make`, which awaits `pace.step()` for each queue. Resolves to null if the client has
+   * Runs `build`, which awaits `yielder.step()` for each queue. Resolves to null if the client has
    * disconnected.
    */
   run(
@@ -48,14 +49,16 @@ export class LargeAnswers {
     const pace = new Pace(this.#clock)
     if (queues <= QUEUES_AT_ONCE) return make(pace)
     if (queues > QUEUES_MAX)
-      return refuse(`${queues} queues do not fit an answer, the limit is ${QUEUES_MAX}`)
+      return refuse(`${queues} queues do not fit into a response, the limit is ${QUEUES_MAX}`)
     if (this.#mutex.pending >= WAITING_MAX)
-      return refuse(`${WAITING_MAX} questions with large answers wait already, try again later`)
+      return refuse(
+        `${WAITING_MAX} requests with large responses are already waiting, try again later`
+      )
     return this.#mutex.run(async () => (connection.closed ? null : make(pace)))
   }
 }
 
-/** Ends the turn of the event loop now and then. */
+/** Yields to the event loop periodically during long-running work. */
 export class Pace {
   readonly #clock: Clock
   #steps = 0

@@ -22,7 +22,10 @@ export type AppendResult<Reason = AppendFailure> =
 export interface AppendOptions {
   /** Applied together with the messages, or not at all (R-A3). */
   readonly commands?: readonly Command[]
-  /** The append lets old segments go, so it is accepted while the disk is full. */
+  /**
+   * Whether the append allows old segments to be deleted, so that it is accepted while the disk is
+   * full.
+   */
   readonly makesRoom?: boolean | undefined
 }
 
@@ -31,8 +34,8 @@ type ClassOf<T> = abstract new (...parameters: never) => T
 /**
  * One leadership of this member: from when it has applied all entries of earlier leaders until it
  * steps down or stops. Everything that a feature starts as leader belongs to the term and ends with
- * it. Work that holds on to its term cannot write in a later one, where another leader may have
- * done the same work meanwhile.
+ * it. This fences stale work: it cannot write in a later term, where another leader may have done
+ * the same work meanwhile.
  *
  * Apart from clients' sends, which go to the store without a promise, this is the broker's only way
  * to append messages.
@@ -50,7 +53,7 @@ export class LeaderTerm {
     this.#clock = clock
   }
 
-  /** Returns a term that is over: that of a member which has not led yet. */
+  /** Returns an ended term, for a member that has not led yet. */
   static ended(store: Store, clock: Clock): LeaderTerm {
     const term = new LeaderTerm(store, clock)
     term.end()
@@ -97,7 +100,7 @@ export class LeaderTerm {
     return state
   }
 
-  /** As `Clock.every`, until the timer is cancelled or the term ends. */
+  /** Like `Clock.every`, until the timer is cancelled or the term ends. */
   every(periodMs: number, callback: () => void): Timer {
     return this.#own(this.#clock.every(periodMs, callback))
   }
@@ -109,7 +112,7 @@ export class LeaderTerm {
     return task
   }
 
-  /** As `Clock.after`, unless the timer is cancelled or the term ends first. */
+  /** Like `Clock.after`, unless the timer is cancelled or the term ends first. */
   after(delayMs: number, callback: () => void, dueInMs?: number): Timer {
     const ring = (): void => {
       this.#timers.delete(timer)
@@ -130,7 +133,7 @@ export class LeaderTerm {
     }
   }
 
-  /** As `Store.onApplied`, until the term ends. */
+  /** Like `Store.onApplied`, until the term ends. */
   onApplied(listener: (applied: Applied) => void): void {
     if (this.isActive) this.onEnd(this.#store.onApplied(listener))
   }
@@ -160,7 +163,7 @@ export class LeaderTerm {
   }
 
   /**
-   * As `tryAppend`, with a rejection by the log as one more result.
+   * Like `tryAppend`, but a rejection by the log is one more result.
    * @throws NotLeaderError if nothing was appended because the term has ended.
    */
   async append(
@@ -172,7 +175,7 @@ export class LeaderTerm {
     return typeof result === 'string' ? { stored: false, reason: result } : await result
   }
 
-  /** As `Store.execute`, but only in this term. */
+  /** Like `Store.execute`, but only in this term. */
   execute(command: Command): Promise<CommandResult> {
     return this.isActive ? this.#store.execute(command) : Promise.reject(this.notLeader())
   }

@@ -1,16 +1,16 @@
 import type { MessageInput, Store } from '../../store/index.ts'
 
-/** Pause between two entries of a relocation, ms, so that sends and deliveries go on. */
+/** Pause between two entries of a relocation, so that sends and deliveries continue. In ms. */
 export const RELOCATION_PAUSE_MS = 20
-/** Number of messages whose sizes are taken as typical. */
+/** Number of messages sampled to estimate the mean size. */
 export const SIZE_SAMPLES = 16
 
 /** Appends copies that may be stored twice. Resolves to their number. */
 export type AppendCopies = (copies: AsyncIterable<MessageInput>) => Promise<number>
 
 /**
- * Messages that a feature needs for longer than the log is kept. Its table pins them
- * (`Table.pinned`), and the leader relocates those that are in the way of the retention.
+ * Messages that a feature needs beyond the log's retention. Its table pins them (`Table.pinned`),
+ * and the leader relocates those that block retention.
  */
 export interface PinnedMessages {
   /** Names them in log lines. */
@@ -19,7 +19,7 @@ export interface PinnedMessages {
   settle?(): Promise<void>
   /** Estimates the size of all of them. */
   bytes(): Promise<number>
-  /** Stores those before a log position anew at the end of the log. Resolves to their number. */
+  /** Copies those before a log position to the end of the log. Resolves to their number. */
   relocate(before: number, append: AppendCopies): Promise<number>
 }
 

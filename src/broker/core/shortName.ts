@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 
-/** Longer names are replaced by their beginning and a hash, characters. */
+/** Maximum name length in characters; longer names are replaced by a prefix and a hash. */
 const NAME_LENGTH_MAX = 128
 const NAME_START_LENGTH = 96
 
@@ -8,6 +8,6 @@ const NAME_START_LENGTH = 96
 export function shortName(text: string): string {
   if (text.length <= NAME_LENGTH_MAX) return text
   const hash = createHash('sha256').update(text).digest('base64url').slice(0, 22)
-  // The copy mends a split surrogate pair, and lets the long text go.
+  // The copy repairs a split surrogate pair, and lets the long string be garbage collected.
   return Buffer.from(`${text.slice(0, NAME_START_LENGTH)}~${hash}`).toString()
 }

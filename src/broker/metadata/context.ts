@@ -28,8 +28,8 @@ export interface MetadataContext extends CoreContext {
   /** Locks that this slave grants while it acts as master; null if it does not. */
   readonly actingLocks: ActingLocks | null
   /**
-   * Returns whether all consumers of the group have had time for a heartbeat since this member
-   * started. Until then, the other members know them better.
+   * Returns whether all consumers have had time to send a heartbeat since this member started.
+   * Until then, the other members have more complete lists.
    */
   knowsConsumers(): boolean
 }

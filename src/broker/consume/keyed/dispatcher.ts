@@ -1,11 +1,11 @@
 /**
- * Gives the keys of one topic to the consumers of one group, on the leader. It works in rounds, one
+ * Dispatches the keys of one topic to the consumers of one group, on the leader. It runs one round
  * at a time, so nothing else changes a key while it waits for the disk:
  *
- *   acknowledgements and other operations → read the topic → serve pops → one command → answers
+ *   acknowledgements and other operations → read the topic → serve pops → one command → responses
  *
- * Requests that arrive meanwhile share the next round. If a command fails, or the log has changed
- * otherwise, all that is in memory is built again from the log's records.
+ * Requests that arrive meanwhile are batched into the next round. If a command fails, or the log
+ * has changed in another way, the in-memory state is rebuilt from the log's records.
  */
 
 import { endOfTurn } from '../../../platform/index.ts'
@@ -18,7 +18,7 @@ import { Reading } from './reading.ts'
 import { GRACE_MS } from './readyKeys.ts'
 import { type Given, Serving, type Want } from './serving.ts'
 
-/** Rounds of reading after which a pop that cannot wait gets nothing. */
+/** Maximum number of read rounds after which a pop that cannot wait gets an empty response. */
 const ROUNDS_MAX = 8
 const SLEEP_MS_MAX = 1_000
 
@@ -28,7 +28,7 @@ interface Pending {
   reject(error: unknown): void
 }
 
-/** Answers that a round owes once its command is applied. */
+/** Responses that a round sends once its command is applied. */
 interface Owed {
   readonly operations: (Pending & { changed: boolean })[]
   readonly pops: (readonly [Want, Given])[]
@@ -47,7 +47,7 @@ export class Dispatcher {
   #filling: { want: Want; isCancelled: boolean } | null = null
   #isRunning: boolean = false
   #isAsked: boolean = false
-  /** Reason why it stopped. */
+  /** The reason why it stopped. */
   #stopped: { error: unknown } | null = null
 
   constructor(host: KeyedHost) {
@@ -79,13 +79,16 @@ export class Dispatcher {
     this.wake()
   }
 
-  /** Answers a waiting pop with nothing, unless it is getting messages already. */
+  /** Sends an empty response to a waiting pop, unless it is already receiving messages. */
   cancel(want: Want): void {
     if (this.#filling?.want === want) this.#filling.isCancelled = true
     else if (this.#remove(want)) want.answer(null)
   }
 
-  /** Resolves when the log has the operation's change. Rejects as it does, or as the commit. */
+  /**
+   * Resolves when the operation's change is committed. Rejects if the operation or the commit
+   * fails.
+   */
   run(operation: Operation): Promise<boolean> {
     return new Promise((resolve, reject) => {
       this.#operations.push({ operation, resolve, reject })
@@ -101,7 +104,7 @@ export class Dispatcher {
     void this.#work()
   }
 
-  /** Answers the waiting pops with nothing, and rejects operations with `error`. */
+  /** Sends empty responses to the waiting pops, and rejects operations with `error`. */
   stop(error: unknown): void {
     this.#stopped = { error }
     this.#alarm.cancel()
@@ -194,7 +197,7 @@ export class Dispatcher {
     }
   }
 
-  /** Resolves to whether the round was too short for all pops. */
+  /** Serves the waiting pops. Resolves to whether the round ended before all were served. */
   async #serve(reading: Reading, fresh: readonly Want[], owed: Owed): Promise<boolean> {
     const host = this.#host
     const { book } = reading
@@ -219,7 +222,7 @@ export class Dispatcher {
     return serving.isFull || serving.hasFreed
   }
 
-  /** Returns the oldest pop of the worker whose turn it is. Equal ones take turns. */
+  /** Returns the oldest pop of the worker with the lowest rank. Ties are served round robin. */
   #neediest({ book }: Reading): { want: Want; worker: Worker } | null {
     let best: { want: Want; worker: Worker } | null = null
     for (const [id, waiting] of this.#wants) {
@@ -229,7 +232,7 @@ export class Dispatcher {
       }
       const { worker, wants } = waiting
       if (best !== null && worker.rank >= best.worker.rank) continue
-      // A repeated pop must get its own messages first.
+      // A retried pop must first receive the messages of its earlier attempt.
       for (const want of wants)
         if (this.#fresh.get(want) !== 0) {
           best = { want, worker }
@@ -239,7 +242,7 @@ export class Dispatcher {
     return best
   }
 
-  /** Resolves to false if the pop got nothing and still waits. */
+  /** Resolves to false if the pop received nothing and still waits. */
   async #fill(want: Want, owed: Owed, choose: () => Promise<Given | null>): Promise<boolean> {
     if (this.#fresh.get(want) === 0) this.#fresh.set(want, 1)
     const filling = { want, isCancelled: false }
@@ -254,7 +257,10 @@ export class Dispatcher {
     return true
   }
 
-  /** Holds pops that got nothing, or ends them. `hasMore`: the next round may find something. */
+  /**
+   * Holds or completes pops that received nothing. `hasMore` is whether the next round may find
+   * messages.
+   */
   #holdFresh(hasMore: boolean, wants: readonly Want[] = [...this.#fresh.keys()]): void {
     for (const want of wants) {
       const rounds = this.#fresh.get(want)

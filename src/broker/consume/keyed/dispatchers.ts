@@ -51,13 +51,19 @@ type Needs = Pick<
   | 'storeHost'
 >
 
-/** Failures in the records of all groups, bytes. Those of one group must fit into a command. */
+/**
+ * Quota for failure details in the records of all groups, in bytes. One group's must fit into a
+ * command.
+ */
 const FAILURE_BYTES_MAX = 4 * 1_048_576
-/** A group with less may exceed that limit fourfold: nine groups could fill it. */
+/**
+ * A group that uses less than this may exceed the quota fourfold, because nine groups could exhaust
+ * it.
+ */
 const FEW_FAILURE_BYTES = 32_768
-/** A dispatcher without requests for so long frees its memory, ms. */
+/** Idle time after which a dispatcher frees its memory, in ms. */
 const UNUSED_MS = 300_000
-/** Shortest time between two log lines about one group and topic, ms. */
+/** Minimum interval between two log lines about one group and topic, in ms. */
 const LOG_INTERVAL_MS = 10_000
 
 interface Entry {
@@ -74,11 +80,11 @@ export class Dispatchers {
   readonly #limit: FairLimit
   readonly #notifications: PopHolds
   readonly #polls: LongPolls<PopRequest>
-  /** Ends a held pop. */
+  /** Callbacks that cancel each held pop. */
   readonly #cancels = new Map<PopRequest, () => void>()
   /** By topic, then by group. */
   readonly #topics = new Map<string, Map<string, Entry>>()
-  /** Size of the failures that are on their way into the log, bytes by group. */
+  /** Bytes of failure details that are not committed yet, by group. */
   readonly #coming = new Shares()
 
   /** `limit` bounds the keys with open messages. */
@@ -127,12 +133,18 @@ export class Dispatchers {
     return this.#topics.get(topic)?.get(group)?.dispatcher.readyMs ?? 0
   }
 
-  /** Resolves to whether it changed anything. Rejects as the operation, or as `Store.execute`. */
+  /**
+   * Resolves to whether the operation changed anything. Rejects like the operation or
+   * `Store.execute`.
+   */
   async run(topic: string, group: string, operation: Operation): Promise<boolean> {
     return await this.#obtain(topic, group).dispatcher.run(operation)
   }
 
-  /** Runs an operation that stores a failure. Beyond the group's share, a short reason only. */
+  /**
+   * Runs an operation that stores a failure. Beyond the group's quota, only a short reason is
+   * stored.
+   */
   async runWith(
     topic: string,
     group: string,
@@ -157,7 +169,10 @@ export class Dispatchers {
     }
   }
 
-  /** Frees the keys that a dead gateway has. If that fails, they are free when their time ends. */
+  /**
+   * Releases the keys that a dead gateway holds. If that fails, they are released when their
+   * invisible time expires.
+   */
   release(gateway: number): void {
     for (const { topic, group, keys } of this.#broker.store.tables.keyed.all())
       for (const { out } of keys.values()) {
@@ -172,7 +187,10 @@ export class Dispatchers {
       while (await this.run(topic, group, release(gateway)));
     } catch (error) {
       const fields = { topic, group, reason: reasonOf(error) }
-      this.#broker.logger.warn('Keys of a dead gateway wait for the end of their time', fields)
+      this.#broker.logger.warn(
+        'LMQ3039: Failed to release the keys of a dead gateway; they stay blocked for their invisible time',
+        fields
+      )
     }
   }
 
@@ -204,7 +222,7 @@ export class Dispatchers {
         fromMax: pop.fromMax,
         mayWait: !pop.isOver(platform.clock.monotonicMs()),
         accepts: stored => passesFilter(stored, pop),
-        // A pop without room would keep the others from their turn.
+        // A pop that requests no messages would starve the others.
         isGone: () =>
           connection.closed || pop.maxMessages < 1 || 'code' in checkRead(pop, this.#broker, ''),
         hold: () => {
@@ -302,20 +320,24 @@ export class Dispatchers {
       tables: () => store.tables,
       timeMs: () => store.raft.timeMs(),
       wallMs: () => store.dates.wallMs(),
-      // RocketMQ's POP would begin with each queue's last message, without those before it.
+      // RocketMQ's POP would start with each queue's last message and skip those before it.
       firstOffset: (queueId, fromMax) =>
         firstOffset(this.#broker, { group, topic, queueId }, fromMax, true),
       isChangingOver: () => {
         const obstacle = obstacleOf(this.#broker, topic, group)
         if (obstacle === null) return false
-        warn('A group gets no keys until it has finished what it read otherwise', obstacle)
-        // Only a new pop looks into the retry topics.
+        warn(
+          'LMQ3040: A group cannot consume by key until its earlier deliveries have finished',
+          obstacle
+        )
+        // Only a new pop reads the retry topics.
         if (leftRetries(this.#broker, topic, group) !== undefined)
           for (const [pop, cancel] of this.#cancels)
             if (pop.topic === topic && pop.group === group) cancel()
         return true
       },
-      // A dozen groups that each take half of what is free would leave nothing.
+      // Without a guaranteed minimum, a dozen groups that each use half of the free quota would
+      // leave nothing.
       admitsKeys: () =>
         store.tables.keyed.shares.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
       commit: async change => (await store.execute({ type: 'keyedChange', change })).changed,

@@ -5,7 +5,7 @@ import type { BookLimits } from './keyBook.ts'
 import type { TopicLog } from './topicLog.ts'
 
 export interface KeyedLimits extends BookLimits {
-  /** Messages of one slice. */
+  /** Maximum number of messages in one slice. */
   readonly slice: number
   /** The topic is read ahead while fewer keys are ready. */
   readonly readyLow: number
@@ -20,7 +20,10 @@ export const KEYED_LIMITS: KeyedLimits = {
   round: 2_048
 }
 
-/** Surroundings of the dispatcher of one group and topic. The order checker has its own. */
+/**
+ * The environment of the dispatcher of one group and topic. The order checker has its own
+ * implementation.
+ */
 export interface KeyedHost {
   readonly topic: string
   readonly group: string
@@ -30,33 +33,36 @@ export interface KeyedHost {
   tables(): StoreTables
   /** Returns the log time, ms. */
   timeMs(): number
-  /** Returns the time of day, ms. */
+  /** Returns the wall clock time in ms. */
   wallMs(): number
   /** Returns where a group without an offset begins in a queue. */
   firstOffset(queueId: number, fromMax: boolean): Promise<number>
-  /** Returns whether the group must finish what it read in another way before it begins. */
+  /** Returns whether the group must first finish deliveries of another mode. */
   isChangingOver(): boolean
   /** Returns whether the group may have records of more keys. */
   admitsKeys(): boolean
-  /** Resolves to whether the change had an effect. Rejects as `Store.execute`. */
+  /** Resolves to whether the change had an effect. Rejects like `Store.execute`. */
   commit(change: KeyedChange): Promise<boolean>
-  /** Stores a copy of a message among the group's dead letters. Rejects if that is not certain. */
+  /**
+   * Stores a copy of a message in the group's dead letter queue. Rejects unless it is certainly
+   * stored.
+   */
   bury(stored: Buffer, deliveries: number, failure: Failure | null): Promise<void>
   /** Called after a round that may have freed keys. */
   changed(): void
-  /** Reports a failure that is tried again. */
+  /** Logs a failure that will be retried. `text` begins with its log code. */
   warn(text: string, error: unknown): void
 }
 
 /** A group's settings for keys. */
 export interface KeyPolicy {
-  /** Messages of a key in one delivery. */
+  /** Maximum number of a key's messages in one delivery. */
   readonly inFlight: number
-  /** Time that a key rests for each message, ms. */
+  /** How long a key pauses per message because of its rate limit, in ms. */
   readonly restMs: number
-  /** Deliveries of a message after the first. */
+  /** Maximum number of redeliveries of a message. */
   readonly retries: number
-  /** Whether a key stops at a message that used up its deliveries. */
+  /** Whether a key stops at a message whose retries are exhausted. */
   readonly holds: boolean
 }
 
@@ -64,7 +70,7 @@ export function policyOf(group: GroupSettings): KeyPolicy {
   const attributes = (group['attributes'] ?? {}) as Record<string, string | undefined>
   const holds = attributes['key.on.exhausted'] === 'HOLD'
   const rate = Number(attributes['key.max.rate'] ?? 0) || Number.POSITIVE_INFINITY
-  // A client that gives up on a message continues with the next one of the same answer.
+  // A client that abandons a message continues with the next one of the same response.
   const inFlight = holds ? 1 : Math.min(rate, Number(attributes['key.max.inflight'] ?? 1))
   return { inFlight, restMs: 1_000 / rate, retries: retriesOf(group), holds }
 }

@@ -1,6 +1,6 @@
 import type { KeyOut, KeyState } from '../../../store/index.ts'
 
-/** A key as the leader knows it: its record in the log, and what can be derived again. */
+/** A key's state on the leader: its record in the log, plus state that can be rebuilt. */
 export class Key {
   readonly name: string
   /** Positions of its first waiting messages. */
@@ -13,15 +13,15 @@ export class Key {
   out: KeyOut | undefined = undefined
   /** Whether the log has a record of it. */
   isStored: boolean = false
-  /** Time of day of its last delivery, ms. */
+  /** Wall clock time of its last delivery, in ms. */
   popTime = 0
-  /** Log time before which it is not given out, because of its rate or a failed read. */
+  /** Log time before which it is not delivered, because of its rate limit or a failed read. */
   notBeforeMs = 0
-  /** Log time of its place among the keys that fall due; infinite if it has none. */
+  /** Log time of its entry in the due queue; infinite if it has none. */
   dueMs = Number.POSITIVE_INFINITY
   /** Log time since which it is in a ready list; -1 if it is in none. */
   readyMs = -1
-  /** Worker that got it last. */
+  /** The worker that it was last delivered to. */
   worker: Worker | null = null
   /** Whether it counts in that worker's load. */
   isLoad: boolean = false
@@ -35,7 +35,7 @@ export class Key {
     return !this.isRewound && this.list.length === this.waiting
   }
 
-  /** Log time from which it may be given out, ms. */
+  /** Log time from which it may be delivered, in ms. */
   get freeMs(): number {
     const { out } = this
     if (out?.state === 'held') return Number.POSITIVE_INFINITY
@@ -50,10 +50,10 @@ export class Key {
   }
 }
 
-/** A consumer, with the ready keys that it had last, oldest first. */
+/** A consumer, with the ready keys that were last delivered to it, oldest first. */
 export class Worker {
   readonly id: string
-  /** Keys that it works on. */
+  /** Number of keys that it is processing. */
   load = 0
   /** Number of its pops that wait. */
   pops = 0
@@ -73,7 +73,9 @@ export class Worker {
     return this.#head < this.#keys.length
   }
 
-  /** Its place among waiting workers, the lowest first: own keys weigh less than a fair load. */
+  /**
+   * Its priority among waiting workers, lowest first. Key affinity weighs less than a fair load.
+   */
   get rank(): number {
     return this.hasReady ? this.load * 0.75 - 0.5 : this.load
   }

@@ -9,38 +9,38 @@ import { Key, type Worker } from './key.ts'
 import { ReadyKeys } from './readyKeys.ts'
 import type { Slice } from './topicLog.ts'
 
-/** Bounds of the leader's memory for one group and topic. */
+/** Bounds on the leader's memory for one group and topic. */
 export interface BookLimits {
-  /** Positions of waiting messages that each key may have in memory. */
+  /** Number of waiting message positions that each key may always keep in memory. */
   readonly listMin: number
-  /** A key may have more while it has less than a sixteenth of what is left of so many. */
+  /** Shared budget for further positions. A key may use up to a sixteenth of what is left of it. */
   readonly listed: number
-  /** Keys without messages that are kept to remember their worker. */
+  /** Number of keys without messages that are kept for their worker affinity. */
   readonly idle: number
-  /** Requests, changed keys and messages read for pops, each in one round. */
+  /** Limit per round for each of: requests, changed keys, and messages read for pops. */
   readonly round: number
 }
 
-/** Entries of the due queue that may be out of date. */
+/** Number of stale entries that the due queue may contain. */
 const STALE_ROOM = 1_000
 
-/** A delivered message, as its handle names it. */
+/** A delivered message, as identified by its receipt handle. */
 export interface Delivered {
   readonly queueId: number
   readonly offset: number
   readonly popTime: number
 }
 
-/** Terms of a delivery. */
+/** The lease of a delivery. */
 export type Lease = Pick<KeyOut, 'popTime' | 'visibleMs' | 'attempt' | 'gateway'>
 
 /**
- * The keys of one group and topic on the leader. It is built from the log's records, and runs ahead
- * of them by the changes that were not taken yet. A key is in one of four places:
+ * The keys of one group and topic on the leader. It is built from the log's records, and is ahead
+ * of them by the changes that `takeChanges` has not returned yet. A key is in one of four states:
  *
- *   due       a consumer has it, or it pauses; a held key is due never
+ *   due       it is in flight or paused; a held key is never due
  *   ready     its next message is known
- *   starving  its next message must be searched in the log
+ *   starving  its next message must be searched for in the log
  *   idle      it has no message
  */
 export class KeyBook {
@@ -57,7 +57,7 @@ export class KeyBook {
   readonly #idle = new Set<Key>()
   readonly #incomplete = new Set<Key>()
   readonly #dirty = new Set<Key>()
-  /** Keys by `queueId offset` of the messages that are out. */
+  /** Keys by the `queueId offset` of their outstanding messages. */
   readonly #byMessage = new Map<string, Key>()
   readonly #byAttempt = new Map<string, Set<Key>>()
   #listed = 0
@@ -109,7 +109,7 @@ export class KeyBook {
     }
   }
 
-  /** Adds the messages at the cursor to their keys, and moves the cursor behind them. */
+  /** Adds the messages at the cursor to their keys, and advances the cursor past them. */
   append({ messages, end }: Slice): void {
     for (const { position, key: name } of messages) {
       const key = this.#obtain(name)
@@ -120,7 +120,9 @@ export class KeyBook {
     this.cursor = Math.max(this.cursor, end)
   }
 
-  /** Gives a slice before the cursor, which begins at `from`, to all keys that continue in it. */
+  /**
+   * Applies a slice before the cursor, which starts at `from`, to all keys that resume within it.
+   */
   refill(from: number, { messages, end }: Slice): void {
     const riders = new Set<Key>()
     for (const key of this.#incomplete) if (key.resume >= from && key.resume <= end) riders.add(key)
@@ -144,7 +146,10 @@ export class KeyBook {
     }
   }
 
-  /** Removes and returns a ready key, as `ReadyKeys.take`. Give it out, or `place` it again. */
+  /**
+   * Removes and returns a ready key, like `ReadyKeys.take`. The caller must deliver or `classify`
+   * it.
+   */
   takeReady(worker: Worker, isEmpty: boolean, beforeMs: number): Key | null {
     for (;;) {
       const key = this.ready.take(worker, isEmpty, beforeMs)
@@ -159,7 +164,7 @@ export class KeyBook {
     return key.out?.messages[i]?.position ?? key.list[0]
   }
 
-  /** Moves a key's first waiting message to those that are out. */
+  /** Makes a key's first waiting message outstanding. */
   draw(key: Key, queueId: number, offset: number): void {
     const message = { position: this.#shift(key), queueId, offset, deliveries: 0 }
     if (key.out === undefined) {
@@ -169,7 +174,9 @@ export class KeyBook {
     this.#byMessage.set(nameOf(message), key)
   }
 
-  /** Marks open message number `i` as done, counted as in `positionOf`. Call `place` afterwards. */
+  /**
+   * Marks open message number `i` as done, counted as in `positionOf`. Call `classify` afterwards.
+   */
   finish(key: Key, i: number): void {
     const { out } = key
     this.#dirty.add(key)
@@ -183,7 +190,10 @@ export class KeyBook {
     if (out.messages.length === 0) key.out = undefined
   }
 
-  /** Gives a worker the first `count` messages that are out. `counts`: as a delivery. */
+  /**
+   * Delivers the first `count` outstanding messages to a worker. `counts` is whether their delivery
+   * count increases.
+   */
   give(key: Key, count: number, worker: Worker, lease: Lease, counts: boolean): void {
     const out = key.out!
     this.#setLoad(key, false)
@@ -199,17 +209,19 @@ export class KeyBook {
     this.#changed(key)
   }
 
-  /** Returns the keys of a pop whose answer may have been lost. */
+  /** Returns the keys of a pop whose response may have been lost. */
   ofAttempt(attempt: string): Key[] {
     return [...(this.#byAttempt.get(attempt) ?? [])]
   }
 
-  /** Returns the key that has this message out. */
+  /** Returns the key for which this message is outstanding. */
   ofMessage(message: Omit<Delivered, 'popTime'>): Key | undefined {
     return this.#byMessage.get(nameOf(message))
   }
 
-  /** Returns a message's key and its number there; null unless its last delivery is meant. */
+  /**
+   * Returns a message's key and its index there; null unless the handle is from its last delivery.
+   */
   delivery(message: Delivered): { key: Key; out: KeyOut; i: number } | null {
     const key = this.ofMessage(message)
     const out = key?.out
@@ -218,14 +230,14 @@ export class KeyBook {
     return i < out.given ? { key, out, i } : null
   }
 
-  /** Changes the state or the times of what a key has out. */
+  /** Changes the state or the times of a key's outstanding delivery. */
   update(key: Key, change: Partial<Omit<KeyOut, 'messages' | 'attempt'>>): void {
     this.#setAttempt(key, undefined)
     Object.assign(key.out!, change)
     this.#changed(key)
   }
 
-  /** Makes a key's messages from a position on wait again. False if none of them is done. */
+  /** Rewinds a key to a position. Returns false if none of its messages from there on is done. */
   rewind(name: string, position: number): boolean {
     const state = this.#keys.get(name)?.state ?? null
     if (position >= (state === null ? this.cursor : firstOpen(state))) return false
@@ -234,14 +246,14 @@ export class KeyBook {
     key.list = []
     key.resume = position
     key.isRewound = true
-    // Only a consumer that still works keeps the key from beginning again.
+    // Only a consumer that is still processing the key delays its restart.
     if (key.out === undefined) this.#changed(key)
     else if (key.out.state === 'given') this.update(key, { isVoid: true })
     else this.update(key, { isVoid: true, state: 'given', given: 0 })
     return true
   }
 
-  /** Puts a key where its state says. */
+  /** Moves a key into the collection that matches its state. */
   place(key: Key): void {
     const { nowMs } = this
     const { freeMs } = key
@@ -301,7 +313,7 @@ export class KeyBook {
     if (this.#idle.size > this.#limits.idle)
       for (const key of this.#idle) {
         if (this.#idle.size <= this.#limits.idle * 0.9) break
-        // A ready list would bring it back.
+        // A ready list still references it.
         if (key.readyMs >= 0) continue
         this.#idle.delete(key)
         this.#keys.delete(key.name)
@@ -331,7 +343,7 @@ export class KeyBook {
   #list(key: Key, position: number): boolean {
     const { listMin, listed } = this.#limits
     if (key.list.length >= Math.max(listMin, (listed - this.#listed) / 16)) return false
-    // A push would reserve room for seventeen.
+    // A push would allocate capacity for seventeen elements.
     if (key.list.length === 0) key.list = [position]
     else key.list.push(position)
     this.#listed += 1

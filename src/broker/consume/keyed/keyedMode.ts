@@ -39,10 +39,13 @@ import { acknowledge, hold, pause, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress } from './progress.ts'
 import { keyNamed } from './topicLog.ts'
 
-/** Keys with open messages, of all groups. A new leader takes up a group's keys in one turn. */
+/**
+ * Maximum number of keys with open messages across all groups. A new leader loads a group's keys in
+ * one event loop tick.
+ */
 const KEYS_MAX = 500_000
 
-/** Delivers from a retry topic, in no order. Resolves to null if it has nothing. */
+/** Delivers from a retry topic, unordered. Resolves to null if the topic has no messages. */
 type TakeRetries = (pop: PopRequest, retry: TopicSettings) => Promise<RemotingCommand | null>
 
 /** Order by key (docs/guides/order-by-key.md): a message blocks its key, not its queue. */
@@ -52,7 +55,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly #takeRetries: TakeRetries
   readonly #limit: FairLimit
   readonly needsRetryQueues = false
-  /** A key's next message may lie in a queue that was closed. */
+  /** A key's next message may be in a queue that was closed. */
   readonly readsClosedQueues = true
 
   constructor(broker: ConsumeContext, polls: PopPolls, takeRetries: TakeRetries) {
@@ -84,7 +87,10 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     term.hold(new Dispatchers(this.#broker, term, this.#polls, this.#limit))
   }
 
-  /** Leader only, as the lag: a sum over all members would count keys several times. */
+  /**
+   * Only the leader exports these, like the lag: a sum over all members would count keys several
+   * times.
+   */
   metrics(families: Families): Promise<void> {
     const { store, platform, term } = this.#broker
     const groups = term.isActive ? [...this.#table.all()] : []
@@ -99,7 +105,8 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     const { topic, group } = pop
     const broker = this.#broker
     if (!isOrderedByKey(broker.topics.find(topic)?.attributes)) return false
-    // Until a group begins by key, its queues tell whether there is something to pop.
+    // Until a group starts consuming by key, its queues determine whether there is something to
+    // pop.
     if (pop.code === RequestCode.NOTIFICATION)
       return pop.order && (this.serves(topic, group) || obstacleOf(broker, topic, group) !== null)
     // Gateways and proxies that do not know the topic's order yet would take held keys.
@@ -113,7 +120,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return checkPop(pop, this.#broker)
   }
 
-  /** Delivers first what unordered pops have left in a retry topic. */
+  /** First delivers the messages that unordered pops have left in a retry topic. */
   async take(pop: PopRequest): Promise<RemotingCommand | null> {
     if (!pop.order && pop.gateway !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `${pop.topic} orders by key: pop it in order`)
@@ -140,12 +147,12 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return isOrdered && this.serves(topic, group)
   }
 
-  /** Its key waits for the acknowledgement all the same. */
+  /** The key still waits for the acknowledgement. */
   outlivesLog(): boolean {
     return true
   }
 
-  /** Only a round of the dispatcher can tell. */
+  /** Only a dispatcher round can determine which are in flight. */
   inFlight({ offsets }: PopAck): readonly number[] {
     return offsets
   }
@@ -184,8 +191,8 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   }
 
   /**
-   * Holds a message's key if its group wants that instead of a dead letter. False if not. The
-   * handle of an earlier delivery has neither effect.
+   * Holds a message's key if its group is configured to do so instead of dead-lettering; otherwise
+   * returns false. A receipt handle of an earlier delivery has neither effect.
    */
   async #holdsInstead({ group, message, handle, failure }: DeadLetter): Promise<boolean> {
     const { topic, queueId, queueOffset: offset } = message
@@ -202,7 +209,9 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return true
   }
 
-  /** The log forgets the group's keys with it, and the dispatcher begins at the new offsets. */
+  /**
+   * Storing the offsets also clears the group's keys, and the dispatcher starts at the new offsets.
+   */
   reset(reset: Reset): Promise<null> {
     return storeOffsets(reset, this.#broker)
   }
@@ -217,7 +226,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     }
   }
 
-  /** Offsets stay at the oldest open message, while other keys have gone on. */
+  /** Offsets stay at the oldest open message, while other keys have advanced. */
   async backlog(topic: string, group: string, pace: Pace): Promise<number> {
     await pace.step(this.#table.find(topic, group)?.keys.size ?? 0)
     return await keyLag(this.#broker.store, topic, group)

@@ -5,7 +5,7 @@ import type { Delivered } from './keyBook.ts'
 import type { Reading } from './reading.ts'
 import { bury } from './serving.ts'
 
-/** Slices that a skip reads to find a key's first message. */
+/** Maximum number of slices that a skip reads to find a key's first message. */
 const SKIP_SLICES_MAX = 64
 
 /** Returns whether it changed anything. It may throw only before a change of its own. */
@@ -34,7 +34,10 @@ export function renew(message: Delivered, invisibleMs: number): Operation {
   }
 }
 
-/** Gives a key back for a later delivery. `failures`: deliveries that this one counts as. */
+/**
+ * Releases a key for a later redelivery. `failures` is the number of deliveries that this one
+ * counts as.
+ */
 export function pause(
   message: Delivered,
   pauseMs: number,
@@ -46,8 +49,8 @@ export function pause(
     const found = book.delivery(message)
     if (found === null) return false
     const { key, out, i } = found
-    // Requests about the messages of a delivery come in any order, and may be repeated. Until its
-    // own arrives, a message behind a failed one counts as not tried.
+    // Requests for the messages of a delivery arrive in any order, and may be repeated. Until its
+    // own request arrives, a message after a failed one counts as not attempted.
     for (const each of out.messages.slice(failures === 0 ? 0 : i, out.given)) {
       const counted = each === out.messages[i] ? failures : (each.failures ?? 0)
       each.deliveries = Math.max(0, each.deliveries + counted - (each.failures ?? 1))
@@ -59,7 +62,10 @@ export function pause(
   }
 }
 
-/** Stops the key of a message that its consumer has given up. Any delivery if none is named. */
+/**
+ * Holds the key of a message that its consumer has abandoned. Without `popTime`, any delivery
+ * matches.
+ */
 export function hold(
   message: Delivered | Omit<Delivered, 'popTime'>,
   failure?: Failure
@@ -68,13 +74,16 @@ export function hold(
     const key = 'popTime' in message ? book.delivery(message)?.key : book.ofMessage(message)
     if (key === undefined) return false
     if (failure !== undefined) key.out!.messages[0]!.failure = failure
-    // A rewound key begins again anyway.
+    // A rewound key restarts anyway.
     book.update(key, { state: key.out!.isVoid === true ? 'given' : 'held', given: 0 })
     return true
   }
 }
 
-/** Ends as many deliveries to a dead gateway as fit into a round. Repeat it while it ends any. */
+/**
+ * Releases as many deliveries of a dead gateway as fit into a round. Repeat it until it returns
+ * false.
+ */
 export function release(gateway: number): Operation {
   return ({ book }, { limits }) => {
     const keys = [...book.all()]
@@ -85,7 +94,7 @@ export function release(gateway: number): Operation {
   }
 }
 
-/** Delivers a key's first message now, with all of its deliveries. */
+/** Redelivers a key's first message immediately, and resets its delivery count. */
 export function retry(name: string): Operation {
   return ({ book }) => {
     const key = book.find(name)
@@ -96,7 +105,7 @@ export function retry(name: string): Operation {
   }
 }
 
-/** Moves a key's first open message to the dead letters. */
+/** Dead-letters a key's first open message. */
 export function skip(name: string): Operation {
   return async (reading, host) => {
     const { book } = reading
@@ -114,7 +123,7 @@ export function skip(name: string): Operation {
   }
 }
 
-/** Delivers a key's messages from a position of the log on again. */
+/** Redelivers a key's messages from a log position on. */
 export function rewind(name: string, position: number): Operation {
   return reading => reading.rewind(name, position)
 }

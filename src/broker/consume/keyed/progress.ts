@@ -1,4 +1,4 @@
-/** Lag and stuck keys of a group, from the log's records alone. */
+/** Computes a group's lag and stuck keys from the log's records only. */
 
 import { getStoreTimestamp, type KeyInfo, type KeyProgress } from '../../../protocol/index.ts'
 import {
@@ -17,7 +17,7 @@ const SLOW_MS = 30_000
 const STUCK_STATES = ['HELD', 'RETRYING', 'SLOW'] as const
 
 export interface KeySummary extends KeyProgress {
-  /** Store time of the oldest message that was never given out; 0 if there is none. */
+  /** Store time of the oldest message that was never delivered; 0 if there is none. */
   readonly unreadTimestamp: number
 }
 
@@ -37,7 +37,7 @@ export async function keyLag(store: Store, topic: string, group: string): Promis
   return lag + (await countBehind(store, topic, cursor, consumed))
 }
 
-/** Counts the unconsumed messages from the cursor on, which no key's record has yet. */
+/** Counts the unconsumed messages from the cursor on, which are not in any key's record yet. */
 async function countBehind(
   store: Store,
   topic: string,
@@ -119,7 +119,7 @@ export async function keyMetrics(
 ): Promise<void> {
   const open: [Labels, number][] = []
   const stuck: [Labels, number][] = []
-  // The limit of values drops the last ones.
+  // The cardinality limit drops the last values.
   for (const { topic, group, keys } of groups.toSorted((a, b) => b.keys.size - a.keys.size)) {
     await pace.step(1 + keys.size)
     const nowMs = store.raft.timeMs()
@@ -139,7 +139,7 @@ export async function keyMetrics(
 function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {
   if (out?.state === 'held') return 'HELD'
   if (out === undefined || out.given === 0) return 'WAITING'
-  // Given back untried, as for a rate limit.
+  // Released without an attempt, for example because of a rate limit.
   if (out.state === 'paused' && out.messages[0]!.deliveries === 0) return 'WAITING'
   if (out.state === 'paused' || out.visibleMs <= nowMs || out.messages[0]!.deliveries > 1)
     return 'RETRYING'

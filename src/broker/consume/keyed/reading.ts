@@ -4,34 +4,37 @@ import type { KeyedHost } from './host.ts'
 import { KeyBook } from './keyBook.ts'
 import { countFrom, type Offsets, offsetsAt, readSlice } from './topicLog.ts'
 
-/** Slices of one round while no key is ready. */
+/** Maximum number of slices per round while no key is ready. */
 const SLICES_MAX = 16
-/** Interval at which consumer offsets follow the oldest open message, ms. */
+/** Interval at which consumer offsets advance to the oldest open message, in ms. */
 const OFFSETS_MS = 1_000
-/** Pause after a failed read, or at the limit of keys, ms. */
+/** Backoff after a failed read, or at the key limit, in ms. */
 export const AGAIN_MS = 1_000
-/** Longest pause of a starving key after a failed read. Many such keys pause longer, ms. */
+/**
+ * Maximum backoff of a starving key after a failed read, in ms. The backoff grows with the number
+ * of such keys.
+ */
 const PAUSE_MS_MAX = 15_000
 
-/** A group's way through a topic: fills its keys from the log, and keeps its consumer offsets. */
+/** Reads a topic for one group: fills its keys from the log, and maintains its consumer offsets. */
 export class Reading {
   readonly book: KeyBook
   /** Serial of the last change that was taken. */
   serial: number
   /** Log time at which the consumer offsets must be moved; infinite if they are up to date. */
   offsetsDueMs = Number.POSITIVE_INFINITY
-  /** Log time before which a read at the cursor is not tried again. */
+  /** Log time before which a read at the cursor is not retried. */
   #aheadMs = 0
   readonly #host: KeyedHost
   /** Offsets at the cursor. */
   readonly #ahead: Offsets
-  /** Consumer offsets, and those that the log has. */
+  /** The current consumer offsets, and the committed ones. */
   #offsets: Offsets
   readonly #committed: Offsets
 
   /**
-   * Continues where the log says. Resolves to null while the topic is not ordered by key, the group
-   * does not exist, or messages that it read in another way are open.
+   * Resumes from the state in the log. Resolves to null while the topic is not ordered by key, the
+   * group does not exist, or deliveries of another mode are open.
    */
   static async open(host: KeyedHost, fromMax: boolean): Promise<Reading | null> {
     const { topic, group, log } = host
@@ -94,7 +97,7 @@ export class Reading {
     for (let i = 0; i < SLICES_MAX && this.readMs <= book.nowMs; i++) {
       const [key] = book.starving
       if (key !== undefined) {
-        // Starving keys take turns: one may be far behind the others.
+        // Starving keys are served round robin: one may be far behind the others.
         book.starving.delete(key)
         book.starving.add(key)
         if (!(await this.#tried(this.refill(key.resume)))) {
@@ -119,12 +122,13 @@ export class Reading {
     this.book.refill(from, await readSlice(log, offsets, this.book.cursor, limits.slice))
   }
 
-  /** As `KeyBook.rewind`. Rejects while that would bring back messages of other keys too. */
+  /** Like `KeyRegistry.rewind`. Rejects while that would also redeliver messages of other keys. */
   async rewind(name: string, position: number): Promise<boolean> {
     const { log } = this.#host
     await this.#readAhead()
     const back = await offsetsAt(log, position, new Map())
-    // Only the consumer offsets say that these messages are done, and other keys may yet read them.
+    // Only the consumer offsets record that these messages are done, and other keys may still read
+    // them.
     for (const [queueId, offset] of await offsetsAt(log, this.book.firstWaiting(name), back))
       if ((this.#offsets.get(queueId) ?? 0) > offset)
         throw new Error(
@@ -136,7 +140,10 @@ export class Reading {
     return true
   }
 
-  /** Returns what the log lacks; null if nothing. The first change must be `isWanted`. */
+  /**
+   * Returns the uncommitted changes, or null if there are none. An empty first change is only
+   * created if `isRequested`.
+   */
   async takeChange(isWanted: boolean): Promise<KeyedChange | null> {
     const { book } = this
     const { topic, group } = this.#host
@@ -170,13 +177,13 @@ export class Reading {
     this.book.append(await readSlice(log, this.#ahead, Number.POSITIVE_INFINITY, limits.slice))
   }
 
-  /** Resolves to false if a read failed. Keys that do not need it go on. */
+  /** Resolves to false if a read failed. Keys that do not depend on it continue. */
   async #tried(read: Promise<void>): Promise<boolean> {
     try {
       await read
       return true
     } catch (error) {
-      this.#host.warn('Messages could not be sorted by key, trying later', error)
+      this.#host.warn('LMQ3041: Failed to read messages for ordering by key; retrying later', error)
       return false
     }
   }

@@ -1,21 +1,21 @@
 import { BoundedMap } from '../../../platform/index.ts'
 import { type Key, Worker } from './key.ts'
 
-/** Time for which a key waits for its last worker, which may be about to ask again, ms. */
+/** How long a key waits for its last worker, which may be about to pop again, in ms. */
 export const GRACE_MS = 20
-/** A worker prefers its own keys to others that have waited up to so much longer, ms. */
+/** A worker prefers its own keys to others that have waited up to this much longer, in ms. */
 const AFFINITY_MS = 1_000
-/** Workers that are remembered. Keys of a forgotten one go to any other. */
+/** Maximum number of tracked workers. The keys of an evicted worker go to any other. */
 const WORKERS_MAX = 4_096
 
 /**
- * Keys that can be given out. Each waits in the list of the worker that had it last, so that it
- * tends to stay there. Any worker takes it if that one is busy or gone.
+ * Keys that are ready for delivery. Each waits in the list of its last worker, which makes
+ * assignment sticky. Any worker may steal it if that one is busy or has disconnected.
  */
 export class ReadyKeys {
   size = 0
   readonly #workers = new BoundedMap<string, Worker>(WORKERS_MAX)
-  /** Has the keys without a worker. */
+  /** Contains the keys without a worker. */
   readonly #nobody = new Worker('')
   readonly #withKeys = new Set<Worker>()
 
@@ -34,8 +34,8 @@ export class ReadyKeys {
   }
 
   /**
-   * Removes and returns the next key for a worker; null if there is none. It takes from a worker
-   * that waits too only if it `isEmpty` handed, and from others what was ready by `beforeMs`.
+   * Removes and returns the next key for a worker, or null. It steals from another waiting worker
+   * only if its own pop `isEmpty`, and from other workers only keys that were ready by `beforeMs`.
    */
   take(worker: Worker, isEmpty: boolean, beforeMs: number): Key | null {
     let from = worker.readyMs <= this.#nobody.readyMs ? worker : this.#nobody

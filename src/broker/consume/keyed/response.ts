@@ -5,8 +5,8 @@ import { underOwnTopic } from '../delivery/retryMessage.ts'
 import type { Given } from './serving.ts'
 
 /**
- * Largest distance of a message from its queue's first one in the answer. Clients acknowledge with
- * a bit for each offset between them, so a message beyond it gets a handle of its own.
+ * Maximum distance of a message from its queue's first one in the response. Clients acknowledge
+ * with a bit for each offset between them, so a message beyond it gets its own receipt handle.
  */
 const SPREAD_MAX = 1_024
 const mark = RetryMark.none

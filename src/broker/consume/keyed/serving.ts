@@ -5,7 +5,10 @@ import type { Key, Worker } from './key.ts'
 import type { KeyBook } from './keyBook.ts'
 import { AGAIN_MS } from './reading.ts'
 
-/** An answer takes no further message beyond this size, nor a round a further pop. Bytes. */
+/**
+ * Byte limits: a response accepts no further message beyond the first, and a round no further pop
+ * beyond the second.
+ */
 const ANSWER_BYTES = 262_144
 const ROUND_BYTES = 8_388_608
 
@@ -21,11 +24,11 @@ export interface Want {
   readonly mayWait: boolean
   /** Returns whether a message passes the pop's filter. Others count as done. */
   accepts(stored: Buffer): boolean
-  /** Returns whether the pop must get no message any more. */
+  /** Returns whether the pop must not receive messages any more. */
   isGone(): boolean
-  /** Called once if nothing is there yet. Returns false if the pop cannot wait. */
+  /** Called once if no messages are available yet. Returns false if the pop cannot wait. */
   hold(): boolean
-  /** Ends the pop; null if it gets nothing. */
+  /** Completes the pop; null for an empty response. */
   answer(given: Given | null): void
   fail(error: unknown): void
 }
@@ -46,7 +49,7 @@ export class Serving {
   readonly #host: KeyedHost
   readonly #book: KeyBook
   readonly #policy: KeyPolicy
-  /** Keys whose first message has used up its deliveries. */
+  /** Keys whose first message has exhausted its retries. */
   readonly #exhausted: Key[] = []
   #reads = 0
   #bytes = 0
@@ -57,7 +60,7 @@ export class Serving {
     this.#policy = policy
   }
 
-  /** Whether the round has done its share of work. */
+  /** Whether the round has reached its work limit. */
   get isFull(): boolean {
     return this.#reads >= this.#host.limits.round || this.#bytes >= ROUND_BYTES
   }
@@ -67,7 +70,10 @@ export class Serving {
     return this.#exhausted.length > 0
   }
 
-  /** Gives a pop up to `keysMax` ready keys; null if there are none. See `ReadyKeys.take`. */
+  /**
+   * Delivers up to `keysMax` ready keys to a pop; returns null if there are none. See
+   * `ReadyKeys.take`.
+   */
   async fill(want: Want, worker: Worker, keysMax: number, beforeMs: number): Promise<Given | null> {
     const picks: Picked[] = []
     const bytesMax = this.#bytes + ANSWER_BYTES
@@ -84,7 +90,9 @@ export class Serving {
     return this.#give(picks, want, worker, true)
   }
 
-  /** Gives a repeated pop what its lost answer had; null if there was none. */
+  /**
+   * Delivers the messages of a lost response to the retried pop; returns null if there were none.
+   */
   async repeat(want: Want, worker: Worker): Promise<Given | null> {
     const picks: Picked[] = []
     let room = want.maxMessages
@@ -103,7 +111,7 @@ export class Serving {
     return this.#give(picks, want, worker, false)
   }
 
-  /** Holds the exhausted keys, or moves their first messages to the dead letters. */
+  /** Holds the exhausted keys, or dead-letters their first messages. */
   async end(): Promise<void> {
     const book = this.#book
     const settle = async (key: Key): Promise<void> => {
@@ -111,24 +119,27 @@ export class Serving {
       try {
         await bury(this.#host, book, key)
       } catch (error) {
-        this.#postpone(key, 'A dead letter could not be stored, trying later', error)
+        this.#postpone(key, 'LMQ3042: Failed to store a dead letter; retrying later', error)
         book.place(key)
       }
     }
     await Promise.all(this.#exhausted.map(settle))
   }
 
-  /** Returns a key's next messages, which are out then. A key without any is placed again. */
+  /**
+   * Returns a key's next messages and makes them outstanding. A key without any is reclassified.
+   */
   async #next(key: Key, want: Want, room: number, bytesMax: number): Promise<Buffer[]> {
     const book = this.#book
     const stored: Buffer[] = []
-    // A gateway divides an answer among its clients.
+    // A gateway divides a response among its clients.
     const most = want.gateway === undefined ? Math.min(room, this.#policy.inFlight) : 1
     while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {
       const i = stored.length
       const position = book.positionOf(key, i)
       const again = key.out?.messages[i]
-      // A failed message comes alone, or it would use up the deliveries of those behind it.
+      // A failed message is redelivered on its own; otherwise it would use up the retries of those
+      // after it.
       if (position === undefined || (i > 0 && key.out!.messages[0]!.deliveries > 0)) break
       this.#reads += 1
       if (again !== undefined && again.deliveries > this.#policy.retries) {
@@ -145,7 +156,7 @@ export class Serving {
           stored.push(this.#copy(message))
         }
       } catch (error) {
-        this.#postpone(key, 'The message of a key could not be read, trying later', error)
+        this.#postpone(key, 'LMQ3043: Failed to read the message of a key; retrying later', error)
         break
       }
     }
@@ -161,7 +172,8 @@ export class Serving {
     const lease = { popTime, visibleMs: this.#host.timeMs() + want.invisibleMs, attempt, gateway }
     const messages = picks.flatMap(({ key, stored }) => {
       const out = key.out!
-      // The answer that counts as lost may have arrived, so a repetition never shortens its time.
+      // The supposedly lost response may have arrived, so a retry never shortens the invisible
+      // time.
       const visibleMs = counts ? lease.visibleMs : Math.max(lease.visibleMs, out.visibleMs)
       this.#book.give(key, stored.length, worker, { ...lease, visibleMs }, counts)
       return stored.map((bytes, i) => ({ ...out.messages[i]!, stored: bytes }))
@@ -181,8 +193,8 @@ export class Serving {
 }
 
 /**
- * Moves a key's first message to the dead letters, and frees the key. The copy is stored first: a
- * failover in between leaves two copies, never none.
+ * Dead-letters a key's first message, and frees the key. The copy is stored first: a failover in
+ * between leaves two copies, never none.
  */
 export async function bury(host: KeyedHost, book: KeyBook, key: Key): Promise<void> {
   const stored = await host.log.message(book.positionOf(key, 0)!)

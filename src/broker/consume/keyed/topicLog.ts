@@ -2,7 +2,7 @@ import { ByteRange, findProperty, getPropertiesRange, orderKeyOf } from '../../.
 import type { QueueUnit, Store } from '../../../store/index.ts'
 import { shortName } from '../../core/shortName.ts'
 
-/** A slice ends after so many bytes of messages. */
+/** Maximum bytes of messages in a slice. */
 const SLICE_BYTES = 4_194_304
 
 /** The queues of one topic. */
@@ -15,16 +15,16 @@ export interface TopicLog {
   count(queueId: number, from: number): number
   /** Returns the offset itself, or the end of the gap that contains it. */
   resolve(queueId: number, offset: number): number
-  /** Returns a position behind all messages of the queues, and not behind any future one. */
+  /** Returns a position after all messages of the queues, and not after any future one. */
   endPosition(): number
   /** As `Lookups.units`. */
   units(queueId: number, offset: number, max: number): Promise<readonly QueueUnit[]>
   /**
-   * Resolves to a view that is valid in this turn; null if retention has deleted the message.
-   * Rejects if it cannot be read now.
+   * Resolves to a view that is valid in this event loop tick, or to null if retention has deleted
+   * the message. Rejects if it cannot be read now.
    */
   message(position: number): Promise<Buffer | null>
-  /** Renews the time for which `message` may wait for the bucket. */
+  /** Renews the time that `message` may wait for tiered storage. */
   beginRound?(): void
 }
 
@@ -34,7 +34,7 @@ export type Offsets = Map<number, number>
 /** Consecutive messages of a topic, in log order. */
 export interface Slice {
   readonly messages: readonly { readonly position: number; readonly key: string }[]
-  /** The slice has all messages before this position; 0 if it could not be read. */
+  /** The slice contains all messages before this position; 0 if it could not be read. */
   readonly end: number
 }
 
@@ -77,7 +77,7 @@ export async function offsetsAt(
     let low = first
     let high = log.maxOffset(queueId)
     while (low < high) {
-      // Often nothing lies before the position, so check the first unit first.
+      // Often no message precedes the position, so check the first unit first.
       const middle = low === first ? low : Math.floor((low + high) / 2)
       const [unit] = await log.units(queueId, middle, 1)
       if (unit === undefined || unit.physicalOffset < position)
@@ -99,7 +99,7 @@ export function countFrom(log: TopicLog, offsets: ReadonlyMap<number, number>): 
 }
 
 /**
- * Reads about `max` messages before position `until`, and moves `offsets` behind them. Rejects if
+ * Reads about `max` messages before position `until`, and advances `offsets` past them. Rejects if
  * the first one cannot be read.
  */
 export async function readSlice(
@@ -108,7 +108,7 @@ export async function readSlice(
   until: number,
   max: number
 ): Promise<Slice> {
-  // The end and the ranges must be of the same moment.
+  // The end and the ranges must be captured at the same moment.
   let end = Math.min(until, log.endPosition())
   const ranges = log
     .queueIds()
@@ -121,7 +121,7 @@ export async function readSlice(
   const units: { position: number; size: number; queueId: number; offset: number }[] = []
   for (const { queueId, from, count } of ranges) {
     const read = await log.units(queueId, from, Math.min(share, count))
-    // The queue's next message may lie before those of other queues.
+    // The queue's next message may precede those of other queues.
     if (read.length < count) end = Math.min(end, (read.at(-1)?.physicalOffset ?? -1) + 1)
     for (const [i, { physicalOffset: position, size }] of read.entries())
       units.push({ position, size, queueId, offset: from + i })

@@ -5,19 +5,21 @@ import { type LightQueue, orderFreeMs, type Store } from '../../../store/index.t
 import { DueQueue } from '../../core/due/index.ts'
 import type { LitePopRequest } from './litePopRequest.ts'
 
-/** Interval at which blocked lite topics are looked at, ms. */
+/** Interval for checking blocked lite topics, in ms. */
 const LOOK_MS = 100
 
 import type { Caller } from '../../core/caller.ts'
 
 /**
- * Time for which a client of another member holds its id, ms. The leader does not see its
- * connection end. Clients repeat their subscription every 30 s.
+ * How long a client of another member keeps its id, in ms. The leader does not see its connection
+ * close. Clients renew their subscription every 30 s.
  */
 const FORWARDED_OWNER_MS = 60_000
-/** Lite topics that one pop looks at in vain, some milliseconds of work. */
+/**
+ * Maximum number of lite topics that one pop scans without a result; a few milliseconds of work.
+ */
 const SEARCH_MAX = 20_000
-/** Items that are done and stay in the queue of those that fall due. */
+/** Number of stale entries that the due queue may contain. */
 const DONE_MAX = 10_000
 
 /** A client of a lite group, or all clients of a wildcard group together. */
@@ -25,21 +27,24 @@ export class Audience {
   readonly group: string
   readonly #all: () => Iterator<LightQueue>
   /**
-   * Ready list: lite topics that got a message or became free, oldest first. Each is in it once, by
-   * its record, so the subscriptions bound it.
+   * Ready list: lite topics that received a message or became free, oldest first. Each appears
+   * once, keyed by its record, so the subscriptions bound its size.
    */
   readonly #news = new Map<number, LightQueue>()
-  /** The rest of the search by which a new leader or client finds older news; null after it. */
+  /**
+   * The rest of the scan with which a new leader or client finds older messages; null when it is
+   * finished.
+   */
   #search: Iterator<LightQueue> | null
-  /** Another search was asked for while this one runs. */
+  /** Whether another scan was requested while this one runs. */
   #searchesAgain = false
-  /** A pop whose answer may be lost, and what it took. */
+  /** The last pop, whose response may have been lost, and the queues that it read. */
   last: { attemptId: string | null; queues: readonly LightQueue[] } = {
     attemptId: null,
     queues: []
   }
   readonly waiting = new Set<LitePopRequest>()
-  /** Connection of its latest request, for notices. */
+  /** Connection of its latest request, for notifications. */
   connection: Connection | null = null
   /** Sender of its latest request. */
   #owner: { clientId: string; user: string; forwarded: boolean } | null = null
@@ -48,14 +53,14 @@ export class Audience {
   /** Wall clock time of its latest pop, ms since 1970; -1 before. */
   poppedMs = -1
 
-  /** `all` returns the lite topics that it gets. */
+  /** `all` returns the lite topics that it subscribes to. */
   constructor(group: string, all: () => Iterator<LightQueue>) {
     this.group = group
     this.#all = all
     this.#search = all()
   }
 
-  /** Notes the sender of a request. */
+  /** Records the sender of a request. */
   heardFrom(clientId: string, user: string, { connection, forwarded }: Caller): void {
     if (!forwarded) this.connection = connection
     this.#owner = { clientId, user, forwarded }
@@ -75,18 +80,20 @@ export class Audience {
     this.#news.set(queue.record, queue)
   }
 
-  /** Looks at all lite topics again. */
+  /** Rescans all lite topics. */
   search(): void {
     if (this.#search === null) this.#search = this.#all()
     else this.#searchesAgain = true
   }
 
-  /** Whether it may have messages to take. */
+  /** Whether it may have messages to consume. */
   get hasNews(): boolean {
     return this.#news.size > 0 || this.#search !== null
   }
 
-  /** Returns lite topics to look at. Those that are not taken from the iterator stay. */
+  /**
+   * Yields lite topics to check. Those that the caller does not consume from the iterator remain.
+   */
   *candidates(attemptId: string | null): Generator<LightQueue> {
     if (attemptId !== null && attemptId === this.last.attemptId) yield* this.last.queues
     for (const [record, queue] of this.#news) {
@@ -112,8 +119,8 @@ interface Blocked {
 }
 
 /**
- * Knows on the leader which clients have lite topics with messages to take. Derived from the log's
- * tables: a new leader searches through all that its clients subscribe to.
+ * Tracks on the leader which clients have lite topics with messages to consume. It is derived from
+ * the log's tables: a new leader scans all subscriptions.
  */
 export class Audiences {
   readonly #store: Store
@@ -121,14 +128,14 @@ export class Audiences {
   readonly #parentOfWildcard: (group: string) => string | null
   /** By group and client. */
   readonly #byClient = new Map<string, Map<string, Audience>>()
-  /** Audiences of wildcard groups, by group and by parent. */
+  /** Subscribers of wildcard groups, by group. */
   readonly #wildcards = new Map<string, Audience>()
   #blocked = new Map<string, Blocked>()
   readonly #due = new DueQueue<Blocked>()
   readonly #clock: Clock
   #timer: Timer | null = null
 
-  /** `parentOfWildcard` returns null for other groups. `wake` lets a waiting pop look again. */
+  /** `parentOfWildcard` returns null for other groups. `wake` reruns a waiting pop. */
   constructor(
     clock: Clock,
     store: Store,
@@ -189,7 +196,7 @@ export class Audiences {
     return [...(this.#byClient.get(group)?.keys() ?? [])]
   }
 
-  /** Lets a client look at all of its lite topics again. */
+  /** Makes a client rescan all of its lite topics. */
   search(group: string, clientId: string): void {
     const audience = this.of(group, clientId)
     audience.search()
@@ -201,14 +208,14 @@ export class Audiences {
     if (clients?.delete(clientId) === true && clients.size === 0) this.#byClient.delete(group)
   }
 
-  /** Forgets clients without a request since `beforeMs`. */
+  /** Evicts clients without a request since `beforeMs`. */
   forgetSilent(beforeMs: number): void {
     for (const [group, clients] of this.#byClient)
       for (const [clientId, { seenMs, waiting }] of clients)
         if (seenMs < beforeMs && waiting.size === 0) this.forget(group, clientId)
   }
 
-  /** Tells all groups of a lite topic of its new message. */
+  /** Notifies all groups of a lite topic of its new message. */
   arrived(queue: LightQueue): void {
     if (this.#byClient.size > 0)
       for (let reader = queue.readers; reader !== null; reader = reader.next) {
@@ -221,7 +228,7 @@ export class Audiences {
         this.#tell(audience, queue)
   }
 
-  /** Tells a group that it may take messages of a lite topic again. */
+  /** Notifies a group that a lite topic is unblocked. */
   freed(queue: LightQueue, group: string): void {
     this.#blocked.delete(keyOf(group, queue.name))
     if (!hasMore(this.#store, queue, group)) return
@@ -231,7 +238,7 @@ export class Audiences {
       this.#tell(this.#byClient.get(group)?.get(id), queue)
   }
 
-  /** Looks at a lite topic again when its messages in flight are acknowledged or visible. */
+  /** Checks a lite topic again when its in-flight messages are acknowledged or become visible. */
   block({ name }: LightQueue, group: string): void {
     const key = keyOf(group, name)
     if (this.#blocked.has(key)) return
@@ -265,7 +272,7 @@ export class Audiences {
       const key = keyOf(blocked.group, blocked.name)
       if (this.#blocked.get(key) !== blocked) continue
       const freeMs = this.#freeMs(blocked)
-      // Its time was extended meanwhile.
+      // Its invisible time was extended meanwhile.
       if (freeMs > nowMs) this.#due.add(freeMs, blocked)
       else {
         this.#blocked.delete(key)
@@ -282,12 +289,12 @@ export class Audiences {
 
 const NOTHING: readonly LightQueue[] = []
 
-/** Returns whether the lite topic has messages that were not given to the group. */
+/** Returns whether the lite topic has messages that were not delivered to the group. */
 export function hasMore(store: Store, queue: LightQueue, group: string): boolean {
   return unreadOf(store, queue, group) > 0
 }
 
-/** Returns the number of messages of the lite topic that were not given to the group. */
+/** Returns the number of the lite topic's messages that were not delivered to the group. */
 export function unreadOf({ tables }: Store, queue: LightQueue, group: string): number {
   const offset = queue.readerOf(group)?.offset ?? -1
   const unit = tables.gaps.isEmpty ? offset : tables.gaps.of(queue.name, 0).unitOf(offset)

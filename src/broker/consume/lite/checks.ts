@@ -9,12 +9,12 @@ import type { PopRequest } from '../delivery/popRequest.ts'
 import type { Audience } from './audiences.ts'
 import { liteGroupOf } from './liteGroup.ts'
 
-/** A pop that arrives so long after its client stopped waiting has nobody to answer, ms. */
+/** A pop that arrives this long after its client's deadline is rejected as timed out, in ms. */
 const LATE_MS = 500
 
 /**
- * Returns the answer that rejects a POP_LITE_MESSAGE, checked in the order of
- * `PopLiteMessageProcessor`; null if it may be read.
+ * Checks a POP_LITE_MESSAGE in the order of `PopLiteMessageProcessor`. Returns the rejection, or
+ * null.
  */
 export function checkLitePop(
   pop: PopRequest,
@@ -55,7 +55,7 @@ export function checkLitePop(
   return checkInvisible(pop.invisibleMs, broker)
 }
 
-/** As `idRefusal`, also for a client that subscribes and pops without a heartbeat. */
+/** Like `idRejection`, but also for a client that subscribes and pops without a heartbeat. */
 export function liteIdRefusal(
   clientId: string,
   audience: Audience | undefined,

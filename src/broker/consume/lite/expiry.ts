@@ -10,13 +10,13 @@ import type { LiteSubscriptions } from './subscriptions.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'logger' | 'store'>
 
-/** Interval at which lite topics and subscriptions are looked at (liteTtlCheckInterval), ms. */
+/** Interval for checking lite topics and subscriptions (liteTtlCheckInterval), in ms. */
 const CHECK_MS = 120_000
-/** Least time after its last message that a lite topic lives (minLiteTTl), ms. */
+/** Minimum TTL of a lite topic after its last message (minLiteTTl), in ms. */
 const LIFE_MS_MIN = 900_000
-/** Clients repeat their subscription every 30 s (liteSubscriptionCheckTimeoutMills), ms. */
+/** Subscription timeout (liteSubscriptionCheckTimeoutMills), in ms. Clients renew every 30 s. */
 const SILENCE_MS = 180_000
-/** Lite topics that are looked at in one turn, and that one command removes. */
+/** Maximum number of lite topics scanned in one event loop tick, and removed by one command. */
 const SLICE = 10_000
 const DROPS_MAX = 1_000
 const PAUSE_MS = 1
@@ -29,10 +29,11 @@ interface Life {
 }
 
 /**
- * Ends subscriptions of clients that are gone, and removes lite topics: `lite.topic.expiration`
- * after the last message if nobody subscribes to them and every group has read them, or when the
- * log has none of their messages any more. A history may keep those for ever, so lite topics that
- * were read also go when their last message has left the disks.
+ * Ends the subscriptions of clients that have timed out, and removes lite topics:
+ * `lite.topic.expiration` after the last message if they have no subscribers and every group has
+ * read them, or when the log no longer contains any of their messages. Tiered storage may keep
+ * messages forever, so lite topics that were read are also removed when their last message has left
+ * the disks.
  */
 export class LiteExpiry {
   readonly #broker: Needs
@@ -59,7 +60,7 @@ export class LiteExpiry {
       await this.#run(term)
     } catch (error) {
       if (error instanceof NotLeaderError) return
-      this.#broker.logger.warn('Lite topics could not be cleaned; trying again', {
+      this.#broker.logger.warn('LMQ3044: Failed to clean up lite topics; retrying', {
         reason: reasonOf(error)
       })
     }
@@ -100,14 +101,14 @@ export class LiteExpiry {
     const beforeMs = this.#clock.monotonicMs() - SILENCE_MS
     for (const { group, id } of [...this.#broker.store.tables.light.clients()]) {
       const seenMs = this.#audiences().find(group, id)?.seenMs ?? 0
-      // A new leader has not heard of them before its time.
+      // A new leader has seen no renewals from before its term.
       if (Math.max(seenMs, this.#startedMs) > beforeMs) continue
       await this.#subscriptions.remove(group, id)
     }
     this.#audiences().forgetSilent(beforeMs)
   }
 
-  /** Returns the lives by parent. */
+  /** Returns the lifetimes by parent. */
   #lives(): Map<string, Life> {
     const { topics, groups } = this.#broker.store.tables
     const lives = new Map<string, Life>()
@@ -123,14 +124,14 @@ export class LiteExpiry {
     return lives
   }
 
-  /** `offloadedMs`: store time of the last message that only the bucket has. */
+  /** `offloadedMs` is the store time of the last message that is only in tiered storage. */
   #isOver(queue: LightQueue, lives: ReadonlyMap<string, Life>, offloadedMs: number): boolean {
     if (hasClients(queue)) return false
     const { light } = this.#broker.store.tables
     const { minOffset = 0, maxOffset = 0 } = light.find(queue.name) ?? {}
     const lite = liteTopicOf(queue.name)
     const isEmpty = minOffset === maxOffset
-    // Consumers of other light queues know their offsets themselves.
+    // Consumers of other light message queues track their own offsets.
     if (lite === null) return isEmpty && queue.readers === null
     if (isEmpty) return true
     const life = lives.get(lite.parent)

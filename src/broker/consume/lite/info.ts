@@ -24,13 +24,13 @@ import type { ConsumeContext } from '../context.ts'
 import { type Audiences, queuesOf, unreadOf } from './audiences.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
-/** Most lite topics in one answer (`LiteManagerProcessor`). */
+/** Maximum number of lite topics in one response (`LiteManagerProcessor`). */
 const RETURN_MAX = 10_000
 const CLIENT_TOPICS = 1_000
 const TOP = 20
 
 /**
- * GET_BROKER_LITE_INFO (200074) to TRIGGER_LITE_DISPATCH (200079), what mqadmin 5.5 asks
+ * GET_BROKER_LITE_INFO (200074) to TRIGGER_LITE_DISPATCH (200079): the queries of mqadmin 5.5
  * (`LiteManagerProcessor`).
  */
 export function liteInfoHandlers(audiences: () => Audiences): Handler<ConsumeContext>[] {
@@ -111,7 +111,7 @@ function groupsOf(parent: string, { store }: ConsumeContext): string[] {
     .map(({ groupName }) => groupName)
 }
 
-/** Returns a parent topic, or the answer to a request for another. */
+/** Returns a lite parent topic, or the rejection for any other topic. */
 function liteParent(name: string, { topics }: ConsumeContext): TopicSettings | RemotingCommand {
   const topic = topics.find(name)
   if (topic === undefined)
@@ -225,7 +225,7 @@ async function groupInfo(
   const group = requiredText(extFields, 'group')
   const lite = liteGroup(group, broker)
   if ('code' in lite) return lite
-  // Whoever makes a group can bind it to any topic.
+  // A group's creator can bind it to any topic, so the permission for that topic is checked.
   const refusal = broker.gate.lack(clientOf(request, caller), [topicNeed(lite.parent, GET)])
   if (refusal !== null) return refusal
   const liteTopic = optionalText(extFields, 'liteTopic') ?? ''
@@ -246,7 +246,7 @@ async function groupInfo(
   const lagCountTopK = await Promise.all(
     lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, group, count, broker))
   )
-  // The longest silent ones are the likeliest to be the oldest.
+  // The lite topics that have been idle longest most likely have the oldest messages.
   lags.sort((a, b) => a.queue.storedS - b.queue.storedS)
   const lagTimestampTopK = await Promise.all(
     lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, group, count, broker))

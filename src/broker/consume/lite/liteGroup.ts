@@ -1,19 +1,19 @@
 import type { GroupSettings } from '../../../store/index.ts'
 
-/** Lite topics of one client unless `lite.sub.client.quota` says otherwise. */
+/** Maximum number of lite topics per client, unless `lite.sub.client.quota` is set. */
 const QUOTA = 2_000
 
 /** A consumer group for the lite topics of one parent, by its attributes (5.5). */
 export interface LiteGroup {
   readonly parent: string
-  /** A lite topic has one client of the group at a time: the last that subscribed. */
+  /** Whether a lite topic has only one client of the group at a time: the last that subscribed. */
   readonly isExclusive: boolean
-  /** Clients get the messages of all lite topics of the parent. */
+  /** Whether clients receive the messages of all lite topics of the parent. */
   readonly isWildcard: boolean
   readonly quota: number
-  /** A lite topic that another client takes over begins anew. */
+  /** Whether a lite topic's offset is reset when another client takes it over. */
   readonly restartsTakenOver: boolean
-  /** A lite topic that a client gives up begins anew. */
+  /** Whether a lite topic's offset is reset when a client unsubscribes. */
   readonly restartsGivenUp: boolean
 }
 

@@ -40,7 +40,7 @@ import { queueInFlight } from './queueInFlight.ts'
 
 /**
  * Ordered POP from any lite topics that the client subscribes to (`PopLiteMessageProcessor` of
- * 5.5). It gets the requests that it has parsed itself.
+ * 5.5). It handles only the requests that it has parsed itself.
  */
 export class LiteMode extends OrderedMode implements DeliveryMode {
   readonly #audiences: () => Audiences
@@ -61,10 +61,10 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return this.#held.size
   }
 
-  /** Lets a waiting pop look again. */
+  /** Reruns a waiting pop. */
   readonly wake = (pop: LitePopRequest): void => this.#held.wake(pop)
 
-  /** Responds to all that wait: this node no longer leads. */
+  /** Responds to all waiting pops, because this node no longer leads. */
   stop(): void {
     this.#held.wakeAll()
   }
@@ -77,7 +77,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return [...this.broker.store.tables.groups.keys()].filter(group => this.serves(topic, group))
   }
 
-  /** Looks in the queue of the message's lite topic, where the group reads it. */
+  /** Looks up the state in the queue of the message's lite topic, which the group reads. */
   override stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
     const { properties } = message
     const topic = lightQueueOf(at.topic, properties.get(MessageProperty.LITE_TOPIC) ?? '')
@@ -140,7 +140,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     for (const topic of this.#names(asked, audience, looked)) {
       const queue = looked.get(topic)!
       if (this.isFree({ group, topic, queueId: 0 })) {
-        // It stays there for the pop that follows.
+        // The lite topic stays in the ready list for the pop that follows.
         audience.add(queue)
         return notificationResponse(true)
       }
@@ -171,7 +171,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return liteLag(topic, group, pace, this.broker)
   }
 
-  /** Tells the group's clients that they may take from a light queue again. */
+  /** Notifies the group's clients that a light message queue is unblocked. */
   announce({ topic, group }: PopQueueRef): void {
     const queue = this.broker.store.tables.light.find(topic)
     if (queue !== undefined) this.#audiences().freed(queue, group)
@@ -205,7 +205,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     }
   }
 
-  /** Returns the lite topics that the pop can take from. They are noted in `looked`. */
+  /** Yields the lite topics that the pop can read, and records them in `scanned`. */
   *#names(
     pop: LitePopRequest,
     audience: Audience,
@@ -217,7 +217,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
       // The group may have been bound to another parent before. Access is checked for this one.
       if (!queue.name.startsWith(ofParent)) continue
       if (looked.has(queue.name) || !hasMore(this.broker.store, queue, pop.group)) continue
-      // The subscription may have ended, or another client taken it over, since the news came.
+      // The subscription may have ended, or another client may have taken it over, since the lite
+      // topic became ready.
       const clients = queue.readerOf(pop.group)?.clients ?? []
       if (!isWildcard && !clients.some(({ id }) => id === pop.clientId)) continue
       looked.set(queue.name, queue)

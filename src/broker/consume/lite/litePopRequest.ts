@@ -12,7 +12,7 @@ import { PopRequest } from '../delivery/popRequest.ts'
 /** One POP_LITE_MESSAGE, or NOTIFICATION of a lite consumer: ordered, of no particular queue. */
 export class LitePopRequest extends PopRequest {
   readonly clientId: string
-  /** Who sent it; null once its client's record knows that. */
+  /** The sender; null once it is recorded in its `Subscriber`. */
   origin: { readonly sender: Sender; readonly caller: Caller } | null
 
   constructor(request: RemotingCommand, caller: Caller, nowMs: number, wallMs: number) {

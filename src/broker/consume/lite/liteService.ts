@@ -13,8 +13,8 @@ import { LiteSubscriptions } from './subscriptions.ts'
 const CLEARED_AT_ONCE = 5_000
 
 /**
- * Lite topics (5.5): light queues below a parent topic, of which a broker has a million. All that
- * clients rely on is in the log; which client has news is derived from it by the leader.
+ * Lite topics (5.5): light message queues under a parent topic; a broker can have a million. All
+ * state that clients rely on is in the log; the leader derives from it which clients have messages.
  */
 export class LiteService implements LightUse {
   readonly #broker: ConsumeContext
@@ -58,11 +58,15 @@ export class LiteService implements LightUse {
 
   metrics(families: Families): void {
     const { count } = this.#broker.store.tables.light
-    families.gauge('rocketmq_lmq_number', 'Light queues, with those of lite topics', count)
+    families.gauge(
+      'rocketmq_lmq_number',
+      'Light message queues (LMQ), including lite topics',
+      count
+    )
   }
 
   /**
-   * Removes all lite topics of a topic, in steps: a million would keep the group from its other
+   * Removes all lite topics of a topic in batches: a million at once would block the group's other
    * work.
    */
   async clear(parent: string): Promise<void> {

@@ -8,9 +8,12 @@ import { liteGroupOf } from './liteGroup.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups'>
 
-/** Offsets of one command. */
+/** Maximum number of offsets in one command. */
 const RESET_AT_ONCE = 5_000
-/** Lite topics whose oldest message is read for the lag's age. With more, it is a lower bound. */
+/**
+ * Maximum number of lite topics whose oldest message is read for the lag's age. With more, the age
+ * is a lower bound.
+ */
 const AGES_MAX = 100
 
 export async function liteLag(

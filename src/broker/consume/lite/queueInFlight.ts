@@ -10,13 +10,13 @@ import type { PopQueueRef } from '../../../store/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
-/** Fields of a handle before the message's position in the log, which proxies add. */
+/** Index of the receipt handle's field with the message's log position, which proxies add. */
 const POSITION_FIELD = 8
 
 /**
- * Resolves to the lite topic's queue of a message in flight; null if it has none. Clients before
- * 5.2 and proxies that renew a message leave out `liteTopic` (RocketMQ 5.5.0 then changes nothing);
- * the message itself tells it.
+ * Resolves to the lite topic queue of an in-flight message, or null if it has none. Clients before
+ * 5.2 and proxies that renew a message omit `liteTopic` (RocketMQ 5.5.0 then changes nothing), so
+ * it is read from the message.
  */
 export async function queueInFlight(
   { extFields }: RemotingCommand,

@@ -26,7 +26,7 @@ type Needs = Pick<
 
 const POLICY_MIN = 1
 const POLICY_MAX = 2
-/** Most changes in one request; proxies send one. */
+/** Maximum number of changes in one request; proxies send one. */
 const CHANGES_MAX = 1_000
 const REMOVED_AT_ONCE = 10_000
 
@@ -41,9 +41,9 @@ export class LiteSubscriptions {
   }
 
   /**
-   * LITE_SUBSCRIPTION_CTL (200071), `LiteSubscriptionCtlProcessor` of 5.5: answered when the log
-   * has the change. Clients repeat their whole subscription every 30 s, which costs the log
-   * nothing.
+   * LITE_SUBSCRIPTION_CTL (200071), `LiteSubscriptionCtlProcessor` of 5.5. Responds once the change
+   * is committed. Clients resend their whole subscription every 30 s, which writes nothing to the
+   * log.
    */
   get handler(): Handler<ConsumeContext> {
     return {
@@ -69,7 +69,7 @@ export class LiteSubscriptions {
     return response(ResponseCode.SUCCESS)
   }
 
-  /** Resolves to the answer that rejects the change, null if it is made. */
+  /** Applies a change. Resolves to the rejection, or to null on success. */
   async #apply(
     change: LiteSubscription,
     caller: Caller,
@@ -122,7 +122,7 @@ export class LiteSubscriptions {
           ? [...known].filter(name => !named.has(name))
           : []
     if (lite.isExclusive && action === 'COMPLETE_ADD') {
-      // It has not heard yet that another client took them over.
+      // The client does not know yet that another client took them over.
       const lost = add.filter(name => this.#others(group, name) > 0)
       for (const name of lost) this.notify({ clientId, group, name })
       add = add.filter(name => !lost.includes(name))
@@ -146,7 +146,7 @@ export class LiteSubscriptions {
     return this.#broker.store.tables.light.find(name)?.readerOf(group)?.clients.length ?? 0
   }
 
-  /** Returns the offsets at which the group is to go on. */
+  /** Returns the offsets at which the group should resume. */
   async #offsets(
     { action, group, offsetOption }: LiteSubscription,
     lite: LiteGroup,
@@ -169,8 +169,8 @@ export class LiteSubscriptions {
   }
 
   /**
-   * Returns the offset that an option means; null to go on. In RocketMQ 5.5.0 TAIL_N counts from
-   * the group's offset, and TIMESTAMP has no effect.
+   * Returns the offset that an option specifies, or null to keep the current one. In RocketMQ 5.5.0
+   * TAIL_N counts from the group's offset, and TIMESTAMP has no effect.
    */
   async #offsetOf(
     name: string,
@@ -205,14 +205,17 @@ export class LiteSubscriptions {
       const subscribe = { group, clientId, add: [], remove, exclusive: false, offsets: [] }
       await store.execute({ type: 'lightSubscribe', subscribe })
     }
-    // Others get the messages that it left.
+    // Other clients receive its remaining messages.
     for (const name of names) {
       const queue = store.tables.light.find(name)
       if (queue !== undefined) this.#audiences().freed(queue, group)
     }
   }
 
-  /** NOTIFY_UNSUBSCRIBE_LITE (200073): tells a client that a lite topic is another's now. */
+  /**
+   * NOTIFY_UNSUBSCRIBE_LITE (200073): notifies a client that another client has taken over a lite
+   * topic.
+   */
   notify({ clientId, group, name }: TakenOver): void {
     const { liteTopic = '' } = liteTopicOf(name) ?? {}
     this.#audiences()

@@ -24,12 +24,15 @@ import { PopPositions } from './positions.ts'
 import { Revival } from './revival.ts'
 import { Taker } from './take.ts'
 
-/** A changed message is a batch of its own. Groups may have this many times the batches of pops. */
+/**
+ * A message whose invisible time changes becomes its own batch. Such changes may exceed the batch
+ * limit by this factor.
+ */
 const CHANGES_FACTOR = 2
 
 /**
- * POP without order: the consumer offset moves at once, the log keeps the messages in flight, and
- * `Revival` moves those that are not acknowledged to a retry topic.
+ * Unordered POP: the consumer offset advances immediately, the log tracks the in-flight messages,
+ * and `Revival` moves unacknowledged ones to a retry topic.
  */
 export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<ConsumeContext> {
   /** Limits the batches in flight. */
@@ -46,7 +49,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     })
   }
 
-  /** Its `Taker` serves every `PopMode`: they move the same consumer offsets. */
+  /** Its `PopReader` serves every `PopMode`, because they advance the same consumer offsets. */
   lead(term: LeaderTerm): void {
     const { broker } = this
     const positions = new PopPositions(broker.store, broker.platform.clock)
@@ -58,8 +61,9 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   }
 
   /**
-   * Our client and the proxies pop without saying so in their heartbeats, so any sign counts. A
-   * mistake costs nothing: lag and states are the same, and a reset reaches pulling members too.
+   * Our client and the proxies pop without declaring it in their heartbeats, so any evidence
+   * counts. A false positive is harmless: lag and states are the same, and a reset also reaches
+   * pulling members.
    */
   serves(topic: string, group: string): boolean {
     const { broker } = this
@@ -82,7 +86,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     return await this.takeFromQueues(pop, topic, reviveQueueId)
   }
 
-  /** Takes from a retry topic alone, and never holds the pop. Resolves to null if it is empty. */
+  /** Reads only a retry topic, and never holds the pop. Resolves to null if it is empty. */
   readonly takeRetries = async (
     pop: PopRequest,
     retry: TopicSettings

@@ -7,18 +7,19 @@ import { givenOut, Taken } from './take.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 
-/** Time after an election in which clients repeat pops of the former leader, ms. */
+/** How long after an election clients may retry pops of the former leader, in ms. */
 const REPEATED_MS = 60_000
 /**
- * Share of the invisible time that must be left: the client counts it from the answer on, and is to
- * acknowledge or extend before it ends.
+ * Fraction of the invisible time that must remain: the client counts it from the response, and must
+ * acknowledge or extend before it expires.
  */
 const LEFT_MIN = 0.9
 
 /**
- * Pops of former leaders. If a leader died after the commit and before the answer, the messages are
- * in flight and no client has them. A client that repeats the attempt here gets them at once, and
- * not only when their invisible time is over. Ordered pops do without: their queue is read again.
+ * Replays pops of former leaders. If a leader died between the commit and the response, the
+ * messages are in flight but no client has them. A client that retries the attempt here receives
+ * them immediately instead of after their invisible time. Ordered pops do not need this: their
+ * queue is read again.
  */
 export class FormerPops {
   readonly #broker: Needs
@@ -42,8 +43,8 @@ export class FormerPops {
   }
 
   /**
-   * Returns the messages that a former leader took for this attempt; null if there are none, or its
-   * client has shown that it has them.
+   * Returns the messages that a former leader popped for this attempt; null if there are none, or
+   * if the client has shown that it received them.
    */
   async again(pop: PopRequest, reviveQueueId: number): Promise<Taken | null> {
     if (this.#attempts.size === 0) return null
@@ -54,7 +55,7 @@ export class FormerPops {
     const popTime = Math.max(...own.map(batch => batch.popTime))
     const last = own.filter(batch => batch.popTime === popTime)
     if (last.length === 0) return null
-    // The client may have given the messages back just before it repeats the attempt.
+    // The client may have released the messages just before retrying the attempt.
     await this.#inFlight.settle()
     const dueMs = this.#broker.store.dates.wallMs() + pop.invisibleMs * LEFT_MIN
     if (!last.every(batch => batch.isWhole && batch.dueMs >= dueMs)) return null
@@ -63,7 +64,9 @@ export class FormerPops {
     return taken.queues.length === 0 ? null : taken
   }
 
-  /** Adds a batch, unless a message of it cannot be read: it is given out again when it is due. */
+  /**
+   * Adds a batch, unless one of its messages cannot be read; it is then redelivered when it is due.
+   */
   async #read(pop: PopRequest, taken: Taken, batch: PopCheckpoint): Promise<void> {
     const { store } = this.#broker
     const { group, topic, queueId, startOffset } = batch
@@ -94,7 +97,7 @@ export class FormerPops {
   }
 }
 
-/** Returns whether the pop asks for the batch's queue. */
+/** Returns whether the pop requests the batch's queue. */
 function isOf({ group, topic, queueId }: PopCheckpoint, pop: PopRequest): boolean {
   if (group !== pop.group) return false
   if (topic === pop.topic) return pop.queueId < 0 || pop.queueId === queueId

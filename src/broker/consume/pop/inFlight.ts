@@ -10,19 +10,22 @@ import type { ConsumeContext } from '../context.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store'>
 
-/** Acknowledgements of one command; a turn of the event loop may make several. */
+/**
+ * Maximum number of acknowledgements in one command; an event loop tick may produce several
+ * commands.
+ */
 const ACKS_MAX = 2_000
 
 /**
- * Messages in flight as the leader knows them beyond the log's tables: acknowledgements of this
- * turn of the event loop, which leave as one command, and batches that are being given out again,
- * which nobody can change.
+ * The leader's in-flight state that is not in the log's tables: the acknowledgements of this event
+ * loop tick, which are batched into one command, and batches that are being redelivered, which
+ * cannot be changed.
  */
 export class InFlight {
   readonly #broker: Needs
   #acks: PopAck[] = []
   #leaving: Promise<void> | null = null
-  /** Commands under way that take messages out of flight. */
+  /** Number of pending commands that end in-flight deliveries. */
   #pending = 0
   readonly #reviving = new Set<PopCheckpoint>()
 
@@ -30,27 +33,28 @@ export class InFlight {
     this.#broker = broker
   }
 
-  /** Resolves when all earlier requests are applied. Rejects as `Store.execute`. */
+  /** Resolves when all earlier requests are applied. Rejects like `Store.execute`. */
   async settle(): Promise<void> {
     if (this.#pending === 0) return
     const { store, platform } = this.#broker
     await endOfTurn(platform.clock)
-    // An empty command: it is applied after all of them.
+    // An empty command acts as a barrier: it is applied after all of them.
     await store.execute({ type: 'popAcks', acks: [] })
   }
 
-  /** Closes batches to requests: from now on they come too late. */
+  /** Closes batches to requests; further ones are too late. */
   close(checkpoints: readonly PopCheckpoint[]): void {
     for (const checkpoint of checkpoints) this.#reviving.add(checkpoint)
   }
 
-  /** Opens batches again: they are done, or their time was extended. */
+  /** Reopens batches that are done, or whose invisible time was extended. */
   open(checkpoints: readonly PopCheckpoint[]): void {
     for (const checkpoint of checkpoints) this.#reviving.delete(checkpoint)
   }
 
   /**
-   * Returns the batch that has the message of this handle, if it can still be taken out of flight.
+   * Returns the batch that contains the message of this receipt handle, if it can still be
+   * acknowledged.
    */
   holding(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined {
     const checkpoint = this.#broker.store.tables.pops.holding(ref, offset)
@@ -58,8 +62,8 @@ export class InFlight {
   }
 
   /**
-   * Resolves when the acknowledgement is applied; at once if there is nothing to do. Rejects as
-   * `Store.execute`.
+   * Resolves when the acknowledgement is applied; immediately if there is nothing to do. Rejects
+   * like `Store.execute`.
    */
   async acknowledge(ack: PopAck): Promise<void> {
     // A renewal that precedes the acknowledgement in the log moves the message to another batch.
@@ -70,7 +74,9 @@ export class InFlight {
     }
   }
 
-  /** Returns what is in flight of it, by the batches that have it now. */
+  /**
+   * Returns the acknowledged messages that are still in flight, grouped by their current batches.
+   */
   located({ offsets, ...ref }: PopAck): PopAck[] {
     const byBatch = new Map<PopCheckpoint, number[]>()
     for (const offset of offsets) {
@@ -91,8 +97,8 @@ export class InFlight {
   }
 
   /**
-   * Changes the time of one message. Resolves to false if it is not in this batch any more. Rejects
-   * as `Store.execute`.
+   * Changes the invisible time of one message. Resolves to false if it is no longer in this batch.
+   * Rejects like `Store.execute`.
    */
   async change(
     ref: PopCheckpointRef,
@@ -121,19 +127,19 @@ export class InFlight {
   }
 
   /**
-   * Makes batches of their own of all messages but one, each with the time that it has. So the
-   * batch's first message, which keeps the batch's name, can be extended without them.
+   * Splits all messages but one into batches of their own, each with its current invisible time.
+   * The batch's first message, which keeps the batch's identity, can then be extended on its own.
    */
   split(checkpoint: PopCheckpoint, except: number): void {
     const { popTime, dueMs, gateway } = checkpoint
     const invisibleMs = dueMs - this.#broker.store.raft.timeMs()
-    // After a failure they are where they were.
+    // If a change fails, the message stays in its batch.
     for (const offset of checkpoint.remainingOffsets())
       if (offset !== except)
         this.change(checkpoint, offset, { popTime, invisibleMs, gateway }).catch(() => {})
   }
 
-  /** Proposes the acknowledgements of this turn as one command, some 100 bytes each. */
+  /** Proposes this tick's acknowledgements as one command, at about 100 bytes each. */
   async #leave(): Promise<void> {
     const { store, platform } = this.#broker
     this.#pending += 1
@@ -152,7 +158,7 @@ export class InFlight {
   }
 }
 
-/** Returns the position in the log of a message that a pop gave out; null if it is gone. */
+/** Returns the log position of a popped message, or null if it was deleted. */
 export async function placeOf(
   store: Store,
   checkpoint: PopCheckpoint,

@@ -22,8 +22,8 @@ export interface Suspension {
 }
 
 /**
- * POP in the order of each queue: one batch blocks its queue until it is acknowledged or its
- * invisible time is over. The consumer offset stays at its first open message.
+ * POP in queue order: one batch blocks its queue until it is acknowledged or its invisible time
+ * expires. The consumer offset stays at its first open message.
  */
 export class OrderedMode extends PopMode implements DeliveryMode {
   serves(topic: string, group: string): boolean {
@@ -62,7 +62,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     const before = tables.consumerOffset(group, topic, queueId)
     const order = tables.popOrder(ack)
     const offsets = ack.offsets.filter(offset => offset >= before)
-    // It belongs to another batch, or lies behind it: acknowledged before, or given out again.
+    // The acknowledgement is stale: the messages were already acknowledged or redelivered.
     if (offsets.length === 0 || order === undefined || order.popTime !== popTime) return null
     const strange = offsets.find(offset =>
       order.messages.every(message => message.offset !== offset)
@@ -106,7 +106,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     return orderFreeMs(store.tables.popOrder(queue)) <= store.raft.timeMs()
   }
 
-  /** Wakes pops that wait for a queue which became free, or will at another time. */
+  /** Wakes pops that wait for a queue that became free, or whose unblock time changed. */
   protected freed({ topic, group, queueId }: PopQueueRef): void {
     this.polls.pops.wakeQueue(topic, group, queueId)
   }

@@ -3,7 +3,7 @@ import type { CoreContext } from '../../core/context.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
 import { placeOf } from './inFlight.ts'
 
-/** Messages in flight. Each gets a copy, which its checkpoint refers to from then on. */
+/** Pins in-flight messages. After relocation their checkpoint refers to the copy. */
 export function pinnedPops(broker: CoreContext): PinnedMessages {
   const { store } = broker
   return {
@@ -29,7 +29,7 @@ async function* copiesBefore(
   before: number
 ): AsyncGenerator<MessageInput> {
   const { pops, history, trim } = store.tables
-  // Messages in the bucket are in the way of its expiry only.
+  // Messages in tiered storage block only its expiry, not local retention.
   const from = history.isOn && before > trim.position ? trim.position : 0
   const inTheWay = [...pops.all()]
     .filter(({ oldestPosition }) => oldestPosition >= from && oldestPosition < before)
@@ -39,7 +39,8 @@ async function* copiesBefore(
     const stored = position === null ? null : await store.lookups.messageAt(position)
     if (stored !== null) yield carriedCopy(stored, checkpoint, storeHost)
     else if (position === null && store.tables.compacted.has(checkpoint.topic)) {
-      // A newer message of its key has replaced it, and the group gets that one.
+      // Compaction has replaced it with a newer message of its key, which the group receives
+      // instead.
       const { group, topic, queueId, startOffset, popTime } = checkpoint
       const ack = { group, topic, queueId, startOffset, popTime, offsets: [offset] }
       await store.execute({ type: 'popAcks', acks: [ack] })

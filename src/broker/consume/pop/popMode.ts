@@ -20,13 +20,13 @@ import {
 import { readyMs } from './readiness.ts'
 import { type Taken, type TakenQueue, Taker } from './take.ts'
 
-/** Interval at which a pop looks again after a limit kept it from queues, ms. */
+/** Retry interval of a pop that a limit kept from reading queues, in ms. */
 const LIMITED_MS = 1_000
-/** Successive reads of one pop that only move offsets over messages that do not match. */
+/** Maximum number of consecutive reads of one pop that only skip non-matching messages. */
 const PASSES_MAX = 16
 
 /**
- * What the modes share that pop from queues, as RocketMQ's `PopMessageProcessor` does: takes
+ * Base class of the modes that pop from queues, like RocketMQ's `PopMessageProcessor`: it reads
  * messages, waits for the commit and responds, or holds the request.
  */
 export abstract class PopMode extends QueueProgress {
@@ -45,7 +45,7 @@ export abstract class PopMode extends QueueProgress {
     return this.polls.notify(asked, topic => readyMs(this.broker, asked, topic))
   }
 
-  /** Looks at ordered and other pops alike: a group may have both. */
+  /** Checks both ordered and unordered pops: a group may have both. */
   override async stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
     return poppedState(at, this.broker) ?? (await super.stateOf(message, at))
   }
@@ -124,12 +124,12 @@ export abstract class PopMode extends QueueProgress {
   }
 }
 
-/** Returns whether nothing was found although messages remain behind those read. */
+/** Returns whether nothing was found although messages remain after those read. */
 function isPassing({ queues, moved, restNum, busy }: Taken): boolean {
   return queues.length === 0 && moved && restNum > 0 && !busy
 }
 
-/** Returns null if no pop has the message, and none has acknowledged it out of turn. */
+/** Returns null if the message is neither in flight nor acknowledged out of order. */
 function poppedState(at: QueuePosition, broker: ConsumeContext): MessageState | null {
   const { tables } = broker.store
   const { queueId, offset } = at

@@ -2,19 +2,19 @@ import { type Clock, KeyedMutex, pause } from '../../../platform/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import { type Command, type PopQueueRef, type Store, StoreError } from '../../../store/index.ts'
 
-/** Interval at which an entry of unknown fate is looked for, ms. */
+/** Retry interval for resolving an entry whose outcome is unknown, in ms. */
 const SETTLE_MS = 100
 
 interface Position {
   next: number
-  /** Commands under way that move the group's offset. */
+  /** Number of pending commands that move the group's offset. */
   pending: number
 }
 
 /**
- * The offsets at which groups continue to read while the commands that move them are under way: the
- * next pop need not wait for the commit. All others are in the log's tables. Used for one
- * leadership.
+ * The offsets at which groups continue to read while the commands that move them are pending, so
+ * that the next pop need not wait for the commit. All other offsets are in the log's tables. Valid
+ * for one leader term.
  */
 export class PopPositions {
   readonly #store: Store
@@ -29,7 +29,7 @@ export class PopPositions {
     this.#clock = clock
   }
 
-  /** Ends the leadership: commands under way are no longer followed. */
+  /** Ends the term: pending commands are no longer tracked. */
   end(): void {
     this.#ended = true
     this.#positions.clear()
@@ -48,7 +48,7 @@ export class PopPositions {
     return this.#store.tables.consumerOffset(group, topic, queueId)
   }
 
-  /** Returns whether a command under way decides the next offset. */
+  /** Returns whether a pending command determines the next offset. */
   isPending(queue: PopQueueRef): boolean {
     return this.#positions.has(nameOf(queue))
   }
@@ -60,7 +60,7 @@ export class PopPositions {
 
   /**
    * Proposes a command that moves the group's offset to `next`. Resolves to whether it applied as
-   * proposed. Rejects as `Store.execute`; until its fate is known, pops continue behind `next`.
+   * proposed. Rejects like `Store.execute`; until its outcome is known, pops continue from `next`.
    */
   async move(queue: PopQueueRef, next: number, command: Command): Promise<boolean> {
     const name = nameOf(queue)
@@ -87,7 +87,7 @@ export class PopPositions {
   }
 
   /**
-   * Waits until the fate of a command that timed out is known: a later command in the log tells it.
+   * Waits until the outcome of a command that timed out is known, by committing a later command.
    */
   async #settle(name: string, position: Position): Promise<void> {
     while (!this.#ended) {

@@ -21,9 +21,9 @@ type Needs = Pick<
 >
 
 /**
- * Moves messages that a group sent back while it read by PULL, and that now reads by POP, as when a
- * service moves from a client of 4.x to one of 5.x. They lie in %RETRY%group, which nobody pops;
- * RocketMQ never delivers them again. Each goes to the retry topic of POP once.
+ * Migrates the retries of a group that switched from PULL to POP, as when a service upgrades from a
+ * 4.x client to 5.x. They are in %RETRY%group, which no consumer pops; RocketMQ never redelivers
+ * them. Each is moved to the POP retry topic exactly once.
  */
 export class PullRetries {
   readonly #broker: Needs
@@ -34,8 +34,8 @@ export class PullRetries {
   }
 
   /**
-   * Begins to move messages if there are any and no connected member reads the topic itself. Call
-   * it for each pop; it returns at once.
+   * Starts moving messages if there are any and no connected member reads the topic itself. Call it
+   * for each pop; it returns immediately.
    */
   look(group: string): void {
     const topic = retryTopic(group)
@@ -46,7 +46,10 @@ export class PullRetries {
       this.#move(group, topic, queueId)
         .catch((error: unknown) => {
           const reason = reasonOf(error)
-          this.#broker.logger.warn('Retries of a group that pops now wait', { group, reason })
+          this.#broker.logger.warn(
+            'LMQ3045: Failed to move the retries of a group that switched to POP',
+            { group, reason }
+          )
         })
         .finally(() => this.#moving.delete(group))
     }
@@ -82,16 +85,16 @@ export class PullRetries {
         commands: [{ type: 'commitOffsets', offsets }],
         isSet: () => this.#next(group, topic, queueId) > offset
       })
-      if (typeof stored === 'string') throw new Error(`the log does not take one: ${stored}`)
+      if (typeof stored === 'string') throw new Error(`the log rejected a message: ${stored}`)
       if (!(await stored)) throw new Error('an entry did not reach the log')
       if (message !== null) moved += 1
     }
-    logger.info('Retries of a group that pops now were moved', { group, moved })
+    logger.info('Moved the retries of a group that switched to POP', { group, moved })
   }
 
   /**
-   * Resolves to the message to store; null if it is gone or names no topic. Rejects if it cannot be
-   * read now.
+   * Resolves to the message to store, or null if it was deleted or names no topic. Rejects if it
+   * cannot be read now.
    */
   async #messageAt(
     group: string,

@@ -20,13 +20,14 @@ type Needs = Pick<
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'groups' | 'stats' | 'gate' | 'storeHost'
 >
 
-/** Messages of one round, and of one entry. */
+/** Maximum number of messages in one round, and in one entry. */
 const MESSAGES_MAX = 1_024
-/** Messages that could not be given out again are tried after so long, while others go on. Ms. */
+/** Backoff for messages that could not be redelivered, in ms. Other messages continue meanwhile. */
 const AGAIN_MS = 1_000
 const SLEEP_MS_MAX = 5_000
 /**
- * The queue is filled anew when it holds so many times the batches in flight, and this many more.
+ * The due queue is rebuilt when its size exceeds the batches in flight by this factor plus the
+ * slack.
  */
 const STALE_FACTOR = 2
 const STALE_ROOM = 10_000
@@ -38,10 +39,10 @@ interface Popped {
 }
 
 /**
- * Gives out again what was not acknowledged in time (RocketMQ's `PopReviveService`) during one
- * leader term, to the millisecond of the log's time. The message goes into the retry topic of its
- * group and topic, or to the dead letters after as many deliveries as the group allows.
- * Acknowledgements that came before the time are waited for, later ones are late.
+ * Redelivers messages that were not acknowledged in time (RocketMQ's `PopReviveService`) during one
+ * leader term, with millisecond precision in log time. A message moves to the retry topic of its
+ * group and topic, or to the dead letter queue once its retries are exhausted. Acknowledgements
+ * that arrived before the deadline are awaited; later ones are ignored.
  */
 export class Revival {
   readonly #broker: Needs
@@ -68,7 +69,7 @@ export class Revival {
     this.#work.wake()
   }
 
-  /** Gives out again at once what a gateway has popped. */
+  /** Immediately redelivers the messages that a gateway has popped. */
   release(gateway: number): void {
     const nowMs = this.#broker.store.raft.timeMs()
     const held = [...this.#broker.store.tables.pops.all()]
@@ -137,12 +138,16 @@ export class Revival {
         try {
           return await this.#messageOf(checkpoint, offset, wait)
         } catch (error) {
-          // It is unreadable, or its retry topic cannot be made: others go on.
+          // The message is unreadable, or its retry topic cannot be created. Other messages
+          // continue.
           failed.add(checkpoint)
           const { group, topic, queueId } = checkpoint
           const reason = reasonOf(error)
           const fields = { group, topic, queueId, offset, reason }
-          this.#broker.logger.warn('Message in flight not given out again, trying later', fields)
+          this.#broker.logger.warn(
+            'LMQ3046: Failed to redeliver an in-flight message; retrying later',
+            fields
+          )
           return 'skip'
         }
       },
@@ -171,8 +176,8 @@ export class Revival {
   }
 
   /**
-   * Resolves to null if the message, its group or its topic is gone. Rejects if it cannot be read
-   * now.
+   * Resolves to null if the message, its group or its topic was deleted. Rejects if it cannot be
+   * read now.
    */
   async #messageOf(
     checkpoint: PopCheckpoint,
@@ -184,20 +189,26 @@ export class Revival {
     const settings = groups.find(group)
     if (settings === undefined || topics.find(topic) === undefined) return null
     const place = await placeOf(store, checkpoint, offset)
-    // A newer message of its key has replaced it, and the group gets that one.
+    // Compaction has replaced it with a newer message of its key, which the group receives instead.
     if (place === null && store.tables.compacted.has(topic)) return null
     const stored = place === null ? null : await store.lookups.messageAt(place, wait)
     if (stored === null) {
-      // Damaged, or just carried further on.
+      // The message is damaged, or was just relocated.
       const isThere = place !== null && !store.lookups.isGone(place)
       if (isThere || place !== (await placeOf(store, checkpoint, offset)))
         throw new Error(`no message can be read at ${place}`)
-      logger.warn('Message in flight dropped: it is gone', { group, topic, queueId, offset })
+      logger.warn('LMQ3047: In-flight message dropped: it was deleted from the log', {
+        group,
+        topic,
+        queueId,
+        offset
+      })
       store.losses.report({ cause: 'dropped', topic, groups: [group], messages: 1 })
       return null
     }
     const before = getReconsumeTimes(stored, 0)
-    // A gateway's death is no fault of the message. It counts once, to be marked as redelivered.
+    // A gateway's crash is not the message's fault. It counts only once, to mark the message as
+    // redelivered.
     const failures = this.#released.has(checkpoint) ? Math.max(0, 1 - before) : checkpoint.failures
     if (before + failures > retriesOf(settings)) {
       await topics.ensureDeadLetter(group)

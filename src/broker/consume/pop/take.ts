@@ -28,7 +28,7 @@ import { underOwnTopic } from '../delivery/retryMessage.ts'
 import type { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
 
-/** Time for which a pop waits for the bucket, over all of its queues, ms. */
+/** How long a pop waits for tiered storage, across all of its queues, in ms. */
 const BUCKET_WAIT_MS = 2_500
 
 type Needs = Pick<
@@ -50,7 +50,7 @@ type Needs = Pick<
 /** Offsets that a pop may span in a compacted queue. A batch acknowledgement has a bit each. */
 const SPAN_MAX = 65_536
 
-/** Messages that one pop took from one queue. Give them out only when `done` has resolved. */
+/** Messages that one pop read from one queue. Deliver them only after `done` has resolved. */
 export interface TakenQueue extends PopQueueRef {
   readonly mark: string
   readonly startOffset: number
@@ -65,7 +65,7 @@ export interface TakenQueue extends PopQueueRef {
 
 /** The result of one pass over the queues of a pop. */
 export class Taken {
-  /** Time of day, ms: clients compare it with theirs. */
+  /** Wall clock time in ms: clients compare it with theirs. */
   readonly popTime: number
   readonly reviveQueueId: number
   readonly queues: TakenQueue[] = []
@@ -73,17 +73,17 @@ export class Taken {
   bytes = 0
   /** Messages that remain in all queues together. */
   restNum = 0
-  /** The log takes nothing at the moment. */
+  /** Whether the log is applying backpressure. */
   busy = false
-  /** A limit of messages in flight kept the pop from a queue. */
+  /** Whether an in-flight limit kept the pop from a queue. */
   limited = false
-  /** An offset moved over messages that did not match. */
+  /** Whether an offset skipped messages that did not match. */
   moved = false
   /** Why the first unreadable queue cannot be read: its files are damaged and being repaired. */
   unreadable: unknown = null
   /** Shared by the queues of the pop; null before its first read. */
   bucketWait: BucketWait | null = null
-  /** Time of the log at which the first blocked queue becomes free, ms. */
+  /** Log time at which the first blocked queue becomes free, in ms. */
   freeMs = Number.POSITIVE_INFINITY
 
   constructor(popTime: number, reviveQueueId: number) {
@@ -96,7 +96,7 @@ export class Taken {
   }
 }
 
-/** Read results after which a group's offset moves although nothing is given out. */
+/** Read results after which a group's offset advances although nothing is delivered. */
 const passing: readonly PullStatus[] = [
   PullStatus.NO_MATCHED_MESSAGE,
   PullStatus.OFFSET_FOUND_NULL,
@@ -110,9 +110,9 @@ const wrongOffset: readonly PullStatus[] = [
 ]
 
 /**
- * Takes messages for one pop: reads each queue at the group's offset, and in the same step proposes
- * the command that hides the messages and moves the offset, so that no other pop can interfere.
- * Messages are given out only when their command is applied.
+ * Reads messages for one pop. It reads each queue at the group's offset, and in the same step
+ * proposes the command that makes the messages invisible and advances the offset, so that no other
+ * pop can interfere. Messages are delivered only when their command is applied.
  */
 export class Taker {
   readonly #broker: Needs
@@ -128,8 +128,8 @@ export class Taker {
   }
 
   /**
-   * Takes from the queues of a pop in RocketMQ's order until it is full. Rejects if none gives
-   * anything and one cannot be read.
+   * Reads the queues of a pop in RocketMQ's order until it is full. Rejects if no queue yields
+   * messages and one cannot be read.
    */
   async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<Taken> {
     const { store, topics } = this.#broker
@@ -149,14 +149,14 @@ export class Taker {
     return taken
   }
 
-  /** Takes from a retry topic alone. */
+  /** Reads only a retry topic. */
   async takeRetries(pop: PopRequest, retry: TopicSettings, reviveQueueId: number): Promise<Taken> {
     const taken = new Taken(this.#broker.store.dates.wallMs(), reviveQueueId)
     await this.#takeTopic(pop, taken, retry, 0)
     return taken
   }
 
-  /** Takes from light queues, in this order, until the pop is full. */
+  /** Reads light message queues in this order until the pop is full. */
   async takeLight(pop: PopRequest, names: Iterable<string>): Promise<Taken> {
     const taken = new Taken(this.#broker.store.dates.wallMs(), POP_ORDER_REVIVE_QUEUE)
     if (pop.maxMessages > 0)
@@ -169,15 +169,15 @@ export class Taker {
   }
 
   /**
-   * Fixes the start of a new group in all priorities. A low one may not be read for long, and a
-   * start at its end would then skip what was sent meanwhile.
+   * Sets the initial offsets of a new group at all priorities. A low priority may not be read for a
+   * long time, and starting at its end then would skip the messages sent meanwhile.
    */
   async #place(pop: PopRequest, taken: Taken, topic: TopicSettings): Promise<void> {
     for (let queueId = 0; queueId < topic.readQueueNums; queueId++) {
       const queue = { group: pop.group, topic: topic.topicName, queueId }
       if (this.#positions.next(queue) >= 0) continue
       await this.#positions.exclusively(queue, async () => {
-        // A damaged queue must not hold up the others.
+        // A damaged queue must not block the others.
         const first = await firstOffset(this.#broker, queue, true, pop.fromNext).catch(() => null)
         if (first === null || this.#positions.next(queue) >= 0) return
         const command = this.#moveCommand(pop, taken, queue, -1, first)
@@ -195,7 +195,7 @@ export class Taker {
       ? values.popFromRetryProbabilityForPriority
       : values.popFromRetryProbability
     return {
-      // Gateways restore the order of messages that came back.
+      // Gateways restore the order of redelivered messages.
       isRetryFirst: pop.gateway !== undefined || pop.retriesFirst || chance < retryPercent,
       firstQueue: byPriority ? 0 : chance,
       isReversed: byPriority && values.priorityOrderAsc,
@@ -203,7 +203,7 @@ export class Taker {
     }
   }
 
-  /** Returns whether the pop takes its queues by their number, which is a priority (5.5). */
+  /** Returns whether the pop reads its queues by their number, which is a priority (5.5). */
   #goesByPriority({ group, order }: PopRequest, topic: TopicSettings, chance: number): boolean {
     if (order || topicTypeOf(topic) !== 'PRIORITY') return false
     const attributes = this.#broker.groups.find(group)?.['attributes'] as
@@ -226,7 +226,7 @@ export class Taker {
     }
   }
 
-  /** Skips a queue, but counts the messages that wait there. */
+  /** Skips a queue, but counts its remaining messages. */
   #pass(taken: Taken, queue: PopQueueRef): void {
     const { store } = this.#broker
     const next = Math.max(
@@ -301,8 +301,8 @@ export class Taker {
   }
 
   /**
-   * Resolves to null if the queue cannot be read. Messages taken from other queues are hidden
-   * already and must be given out: pops that fail each time would use up their deliveries.
+   * Resolves to null if the queue cannot be read. Messages from other queues are already invisible
+   * and must be delivered: pops that fail each time would use up their retries.
    */
   async #look(
     pop: PopRequest,
@@ -337,7 +337,7 @@ export class Taker {
     // Wait for a repair once per pop, and only while it hides no messages from others.
     const patienceMs = taken.count === 0 && taken.unreadable === null ? REPAIR_PATIENCE_MS : 0
     taken.bucketWait ??= this.#broker.store.lookups.bucketWait(BUCKET_WAIT_MS)
-    // Followers' queues may be read at any time; a pop takes from the leader's only.
+    // Followers' queues may be read at any time; a pop reads only the leader's.
     return await this.#broker.store.reader.pull({
       topic,
       queueId,
@@ -360,7 +360,7 @@ export class Taker {
     const { known, offset, result } = read
     const stored: Buffer[] = []
     for (const chunk of result.chunks) {
-      // The chunk is a view of the log's memory and valid in this turn of the event loop only.
+      // The chunk is a view of the log's memory and valid only in this event loop tick.
       const bytes = Buffer.from(chunk)
       for (let at = 0; at < bytes.length; at += getTotalSize(bytes, at))
         stored.push(bytes.subarray(at, at + getTotalSize(bytes, at)))
@@ -436,7 +436,7 @@ export class Taker {
     return { type: 'popTake', take: { ...common, nextOffset, position, attempt, gateway } }
   }
 
-  /** Returns null if the log takes nothing at the moment; then nothing was taken. */
+  /** Returns null if the log is applying backpressure; nothing is popped then. */
   #propose(
     taken: Taken,
     queue: PopQueueRef,
@@ -454,7 +454,7 @@ export class Taker {
 }
 
 /**
- * Returns messages of one queue as a pop gives them out: retried ones under their original topic.
+ * Returns messages of one queue as a pop delivers them: retried ones under their original topic.
  */
 export function givenOut(
   { config }: Pick<ConsumeContext, 'config'>,
@@ -471,7 +471,7 @@ export function givenOut(
   return stored.map(message => underOwnTopic(message, pop.topic, handle))
 }
 
-/** Returns whether the log was too busy: the client may repeat the request. */
+/** Returns whether the log was too busy, so that the client may retry the request. */
 export function isBusy(error: unknown): boolean {
   return error instanceof StoreError && (error.reason === 'busy' || error.reason === 'timeout')
 }

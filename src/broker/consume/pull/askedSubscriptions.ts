@@ -7,21 +7,21 @@ import {
 } from '../../../protocol/index.ts'
 import type { Pull } from './pull.ts'
 
-/** Time for a consumer's answer, ms. Its pulls wait meanwhile. */
+/** Timeout for a consumer's response, in ms. Its pulls wait meanwhile. */
 const ANSWER_TIMEOUT_MS = 5_000
-/** Longest answer that is read, bytes. Each queue of the consumer takes some 400. */
+/** Maximum response size in bytes. Each queue of the consumer takes about 400. */
 const ANSWER_BYTES_MAX = 524_288
-/** Most pulls that wait for answers. */
+/** Maximum number of pulls that wait for responses. */
 const WAITING_MAX = 4_096
-/** Most subscriptions that are kept. Each is needed until the consumer's next heartbeat. */
+/** Maximum number of cached subscriptions. Each is needed until the consumer's next heartbeat. */
 const KEPT_MAX = 4_096
-/** Longest expression that is kept, characters. */
+/** Maximum length of a cached expression, in characters. */
 const EXPRESSION_CHARACTERS_MAX = 4_096
 
 /**
- * Subscriptions of consumers whose last heartbeat this member lacks, by their own account
- * (GET_CONSUMER_RUNNING_INFO, 307). RocketMQ's Java client drops a heartbeat while another one is
- * on its way (`lockHeartbeat` in `MQClientInstance`), and sends the next one 30 s later.
+ * Queries and caches the subscriptions of consumers whose last heartbeat this member has not
+ * received (GET_CONSUMER_RUNNING_INFO, 307). RocketMQ's Java client drops a heartbeat while another
+ * one is in flight (`lockHeartbeat` in `MQClientInstance`), and sends the next one 30 s later.
  */
 export class AskedSubscriptions {
   /** By connection, group and topic, the oldest first. */
@@ -29,15 +29,15 @@ export class AskedSubscriptions {
   readonly #asking = new Map<string, Promise<void>>()
   #waiting = 0
 
-  /** Returns the subscription of the pull's consumer; undefined if it has to be asked. */
+  /** Returns the subscription of the pull's consumer; undefined if it must be queried. */
   find(pull: Pull): SubscriptionData | undefined {
     const kept = this.#kept.get(keyOf(pull))
     return kept === undefined || kept.subVersion < pull.subVersion ? undefined : kept
   }
 
   /**
-   * Asks the consumer, and calls `again` when it has answered or its time is over. Returns false if
-   * that happened for this pull before, or too many pulls wait.
+   * Queries the consumer, and calls `again` when it has responded or timed out. Returns false if
+   * this pull has already queried, or too many pulls wait.
    */
   ask(pull: Pull, again: () => void): boolean {
     if (pull.asked || this.#waiting >= WAITING_MAX) return false
@@ -73,7 +73,7 @@ export class AskedSubscriptions {
       const subscription = subscriptionSet.find(({ topic }) => topic === pull.topic)
       if (subscription !== undefined) this.#keep(key, subscription)
     } catch {
-      // Without an answer the pull is rejected, as RocketMQ does at once.
+      // Without a response the pull is rejected, which RocketMQ does immediately.
     } finally {
       this.#asking.delete(key)
     }

@@ -32,19 +32,19 @@ type Needs = Pick<
 
 const BROADCASTING = 'BROADCASTING'
 const PULLS_ITSELF = 'CONSUME_ACTIVELY'
-/** Parsed expressions of pulls that are kept; long ones are not worth the memory. */
+/** Maximum number of cached pull expressions; long ones are not worth the memory. */
 const EXPRESSIONS_MAX = 1_000
 const KEPT_EXPRESSION_CHARACTERS_MAX = 1_024
 
-/** A subscription by the consumer's own account. */
+/** A subscription as reported by the consumer itself. */
 interface OwnSubscription {
   readonly subscription: string | null
   readonly expressionType: string
 }
 
 /**
- * Checks a pull before the read, in the order of RocketMQ's `PullMessageProcessor`. One that passes
- * has `tagHashes`, `filter` and `settings`.
+ * Checks a pull before the read, in the order of RocketMQ's `PullMessageProcessor`. A pull that
+ * passes has `tagHashes`, `filter` and `settings` set.
  */
 export class PullChecks {
   readonly #broker: Needs
@@ -56,7 +56,7 @@ export class PullChecks {
     this.#asked = asked
   }
 
-  /** Returns the answer that rejects the pull; null if it may be read. */
+  /** Returns the rejection of the pull, or null if it may read. */
   check(pull: Pull): RemotingCommand | null {
     const { config, groups, topics } = this.#broker
     const host = config.settings.publicHost
@@ -98,7 +98,7 @@ export class PullChecks {
     return this.#filter(pull, group)
   }
 
-  /** Sets the filter. Returns null, or the answer that rejects. */
+  /** Sets the filter. Returns the rejection, or null. */
   #filter(pull: Pull, group: GroupSettings): RemotingCommand | null {
     pull.tagHashes = null
     pull.filter = null
@@ -116,7 +116,7 @@ export class PullChecks {
     return refused
   }
 
-  /** Rejects consumers that pull by themselves if the settings say so, as RocketMQ 5.3 does. */
+  /** Rejects pull consumers if `rejectPullConsumerEnable` is set, as RocketMQ 5.3 does. */
   #rejected(pull: Pull): RemotingCommand | null {
     if (!this.#broker.config.values.rejectPullConsumerEnable || isSystemGroup(pull.group))
       return null
@@ -152,8 +152,8 @@ export class PullChecks {
   }
 
   /**
-   * Serves a consumer whose last heartbeat is missing by its own subscription. Rejects the pull and
-   * sets `unheard` if that is unknown.
+   * Serves a consumer whose last heartbeat is missing, using its own subscription. Rejects the pull
+   * and sets `lacksHeartbeat` if that is unknown.
    */
   #unheard(
     pull: Pull,
@@ -161,7 +161,7 @@ export class PullChecks {
     subscription: Subscription | undefined
   ): RemotingCommand | null {
     if (pull.subscription !== null) return this.#ownFilter(pull, pull)
-    // RocketMQ's Java client compares the tags of what it receives itself (`PullAPIWrapper`).
+    // RocketMQ's Java client filters the received messages by tag itself (`PullAPIWrapper`).
     if (pull.language === LanguageCode.JAVA && isTagType(pull.expressionType)) return null
     const asked = this.#asked.find(pull)
     if (asked !== undefined)
@@ -192,7 +192,7 @@ export class PullChecks {
     return null
   }
 
-  /** Returns the group's filters for the topics from which messages of its retry topic came. */
+  /** Returns the group's filters for the original topics of the messages in its retry topic. */
   #retryFilter(pull: Pull): RetryFilter | null {
     if (pull.topic !== `${RETRY_PREFIX}${pull.group}`) return null
     const filters = new Map<string, MessageFilter>()

@@ -6,19 +6,19 @@ import type { FairLimits } from '../../core/limits/index.ts'
 import { LongPolls, PollRoom } from '../../core/waiting/index.ts'
 import type { Pull } from './pull.ts'
 
-/** Pulls that may be held in any case. One takes about 0.5 KB. */
+/** Number of pulls that may be held regardless of the settings. One takes about 0.5 KB. */
 const HOLDS = 100_000
-/** Accuracy of the end of a hold, ms. */
+/** Precision of the long-polling timeout, in ms. */
 const LOOK_MS = 500
-/** No client's call lasts longer, ms. */
+/** Upper bound for the duration of any client's call, in ms. */
 const HOLD_MS_MAX = 600_000
 
-/** Evaluates a pull that was held once more; it must not be held again. */
+/** Re-evaluates a pull that was held; it must not be held again. */
 export type PullAgain = (pull: Pull) => void
 
 /**
- * Long polling of pulls (RocketMQ's `PullRequestHoldService`): those that found nothing wait for a
- * message of their queue that passes their filter, or for the end of their time.
+ * Long polling of pulls (RocketMQ's `PullRequestHoldService`): a pull that found nothing waits for
+ * a matching message in its queue, or for its timeout.
  */
 export class PullHolds {
   readonly #config: LiveConfig
@@ -63,14 +63,15 @@ export class PullHolds {
     })
   }
 
-  /** Answers all that wait. */
+  /** Responds to all held pulls. */
   stop(): void {
     this.#accepts = false
     this.#polls.wakeAll()
   }
 
   /**
-   * Returns 'full' if a limit is reached, and 'ended' after `stop`: the pull must be answered now.
+   * Holds a pull. Returns 'full' if a limit is reached, and 'ended' after `stop`; the caller must
+   * then respond immediately.
    */
   hold(pull: Pull): 'held' | 'full' | 'ended' {
     if (!this.#accepts) return 'ended'
@@ -108,7 +109,7 @@ export class PullHolds {
       if (end <= pull.offset) continue
       const wants = this.#polls.wants(pull, arrival)
       if (wants === true) this.#polls.wake(pull)
-      // Its filter is asked when the pull is evaluated again, at the next look.
+      // Its filter is evaluated with the pull at the next check.
       else if (wants === null) pull.unchecked = true
     }
   }

@@ -16,10 +16,9 @@ export function pulling(
     start() {
       holds.start(path.again)
       store.onApplied(({ tables, offsetsBack }) => {
-        // Pulls that wait past the deleted queue's end would miss the start of a new topic of this
-        // name.
+        // Pulls that wait beyond the deleted queue's end would miss the start of a recreated topic.
         for (const topic of tables.deletedTopics) holds.wake(topic)
-        // Their queues may go on elsewhere.
+        // Their queues may continue on another broker.
         for (const topic of tables.staticTopics) holds.wake(topic)
         for (const { group, topic, queueId } of offsetsBack)
           stats.forgetPulled(group, topic, queueId)

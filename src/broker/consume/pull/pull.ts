@@ -3,7 +3,7 @@ import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
 import type { QueuePart } from '../../metadata/staticTopics/queuePart.ts'
 
-/** One pull while it is handled or held, with the fields of a header that is reused. */
+/** One pull while it is handled or held. It copies the fields of the header, which is reused. */
 export class Pull implements RequestHead {
   readonly connection: Connection
   readonly code: number
@@ -15,7 +15,7 @@ export class Pull implements RequestHead {
   readonly group: string
   readonly topic: string
   readonly queueId: number
-  /** Moves forward if the client's is of a deleted topic. */
+  /** Advanced if the client's offset belongs to a deleted topic. */
   offset: number
   readonly maxMessages: number
   readonly sysFlag: number
@@ -28,19 +28,22 @@ export class Pull implements RequestHead {
   readonly arrivedMs: number
   /** Part of a logical queue that is read; null if the client names the physical queue. */
   readonly part: QueuePart | null
-  /** Hashes of the tags that pass, set by the last check; null: all. */
+  /** Hashes of the matching tags, set by the last check; null matches all. */
   tagHashes: ReadonlySet<number> | null = null
   /** The SQL92 filter, set by the last check; null if there is none. */
   filter: MessageFilter | null = null
   /** The group's settings, set by the last check. */
   settings: GroupSettings | null = null
-  /** Its consumer's last heartbeat is missing, and so is its subscription. Set by the checks. */
+  /**
+   * Whether its consumer's last heartbeat, and therefore its subscription, is missing. Set by the
+   * checks.
+   */
   unheard: boolean = false
-  /** Its consumer was asked for its subscription. */
+  /** Whether its consumer was queried for its subscription. */
   asked: boolean = false
   /** Latest end of the hold, monotonic ms. */
   deadlineMs = 0
-  /** Messages arrived during the hold that the filter has not been asked about. */
+  /** Whether messages arrived during the hold that the filter has not evaluated. */
   unchecked: boolean = false
 
   constructor(

@@ -47,7 +47,7 @@ export class PullMode extends QueueProgress {
   }
 }
 
-/** RESET_CONSUMER_CLIENT_OFFSET (220): tells members to stop, and to commit the new offsets. */
+/** RESET_CONSUMER_CLIENT_OFFSET (220): instructs members to stop, and to commit the new offsets. */
 export function tellMembers(
   reset: Pick<Reset, 'topic' | 'group' | 'timestamp' | 'force' | 'offsets'>,
   members: readonly ClientInfo[],

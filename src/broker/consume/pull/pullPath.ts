@@ -54,12 +54,12 @@ type Needs = Pick<
 >
 
 /**
- * Unwritten output of a connection above which no messages are read for it, bytes. A pull that
- * waited for its turn does not know what was written before.
+ * Buffered output of a connection above which no messages are read for it, in bytes. This is
+ * backpressure for queued pulls, which do not know what was written before them.
  */
 const UNREAD_BYTES_MAX = 8_388_608
 
-/** Reused for each answer. */
+/** Reused for each response. */
 interface HeadFields {
   opaque: number
   serializeType: number
@@ -98,8 +98,8 @@ function pullCode(status: PullStatus, offset: number): number {
 }
 
 /**
- * PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361), from the frame to the bytes of the answer. Every
- * member serves them.
+ * Handles PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361), from the frame to the bytes of the
+ * response. Every member serves them.
  */
 export class PullPath {
   readonly #broker: Needs
@@ -169,10 +169,10 @@ export class PullPath {
     }))
   }
 
-  /** Evaluates a pull that was held. It is answered in any case. */
+  /** Re-evaluates a pull that was held. It always gets a response. */
   readonly again = (pull: Pull): void => this.#turns.take(pull, false)
 
-  /** Answers all waiting pulls, and later ones at once. */
+  /** Responds to all waiting pulls, and to later ones immediately. */
   end(): void {
     this.#turns.end()
   }
@@ -232,7 +232,7 @@ export class PullPath {
   }
 
   /**
-   * Returns true if the pull was answered because its queue was reset to another offset
+   * Returns true if it responded to the pull because its queue was reset to another offset
    * (useServerSideResetOffset of RocketMQ 5.3).
    */
   #isReset(pull: Pull, offset: number): boolean {
@@ -244,7 +244,7 @@ export class PullPath {
     return true
   }
 
-  /** Reports an offset that this log never assigned. Returns true if the pull was sent back. */
+  /** Reports an offset that this log never assigned. Returns true if the pull was redirected. */
   #fallsBack(pull: Pull): boolean {
     const { offsets } = this.#broker
     const stored = offsets.fallback(pull)
@@ -256,7 +256,7 @@ export class PullPath {
     return stored !== null
   }
 
-  /** Answers without messages: the client continues at `offset`. */
+  /** Responds without messages: the client continues at `offset`. */
   #sendBack(pull: Pull, code: number, remark: string, offset: number): void {
     if (pull.connection.closed || (pull.flag & CommandFlag.oneway) !== 0) return
     const { store } = this.#broker
@@ -287,7 +287,7 @@ export class PullPath {
 
   #failed(pull: Pull, error: unknown): void {
     const reason = reasonOf(error)
-    this.#broker.logger.warn('Pull failed', {
+    this.#broker.logger.warn('LMQ3048: Pull failed', {
       topic: pull.topic,
       queueId: pull.queueId,
       offset: pull.offset,
@@ -300,8 +300,8 @@ export class PullPath {
   }
 
   /**
-   * Commits the client's progress that came with the pull, once for each pull. A follower leaves
-   * that to UPDATE_CONSUMER_OFFSET (15).
+   * Commits the offset that is piggybacked on the pull, once per pull. A follower leaves that to
+   * UPDATE_CONSUMER_OFFSET (15).
    */
   #commit(pull: Pull): void {
     if ((pull.sysFlag & PullSysFlag.commitOffset) === 0 || pull.commitOffset < 0) return
@@ -324,7 +324,7 @@ export class PullPath {
       const outcome = this.#broker.holds.hold(pull)
       if (outcome === 'held') return
       if (outcome === 'full') {
-        // Clients repeat an empty pull at once, and a busy one after 3 s.
+        // Clients retry an empty pull immediately, and a busy one after 3 s.
         pull.connection.respond(pull, tooManyHeld)
         return
       }
@@ -383,8 +383,8 @@ export class PullPath {
   }
 
   /**
-   * Returns whether this follower lags, and so must not send the client back: it does not have the
-   * end of the queue yet.
+   * Returns whether this follower lags, and so must not reset the client's offset: it does not have
+   * the end of the queue yet.
    */
   #isBehind(status: PullStatus, code: number): boolean {
     return (

@@ -2,23 +2,21 @@ import type { Clock } from '../../../platform/index.ts'
 import { GATEWAY_GROUP } from '../../../protocol/index.ts'
 import type { Pull } from './pull.ts'
 
-/**
- * Time that pulls may take in one turn of the event loop, before the sockets are read again, ms.
- */
+/** Time budget for pulls in one event loop tick, before the sockets are read again, in ms. */
 const SHARE_MS = 0.05
 /**
- * The same for a gateway's pulls. One entry wakes those of all its queues: answered in one turn,
- * they take one socket write here, and one for each subscriber there.
+ * The budget for a gateway's pulls. One entry wakes the pulls of all its queues. If they complete
+ * in one tick, they cost one socket write here, and one per subscriber at the gateway.
  */
 const GATEWAY_SHARE_MS = 0.5
 /**
- * Pulls that may wait, and the characters of their names and expressions. Beyond it a pull is
- * evaluated at once.
+ * Maximum number of queued pulls, and of characters in their names and expressions. Beyond that a
+ * pull is evaluated immediately.
  */
 const WAITING_MAX = 16_384
 const WAITING_CHARACTERS_MAX = 16_777_216
 
-/** Evaluates a pull and must not throw. `first`: it was not held yet, and may be. */
+/** Evaluates a pull and must not throw. `first` means that it has not been held yet, and may be. */
 export type RunPull = (pull: Pull, first: boolean) => void
 
 interface WaitingPull {
@@ -27,16 +25,16 @@ interface WaitingPull {
 }
 
 /**
- * Gives sends precedence over pulls: messages in the log can be read later, but a sender has
- * nowhere else to store its own. Pulls get a share of each turn of the event loop, in order of
- * arrival; the rest waits for the next turn, which follows at once if there is nothing else to do.
+ * Gives sends precedence over pulls: messages in the log can be read later, but a producer has
+ * nowhere else to store its messages. Pulls get a time budget in each event loop tick, in order of
+ * arrival; the rest wait for the next tick, which follows immediately if there is no other work.
  */
 export class PullTurns {
   readonly #clock: Clock
   readonly #run: RunPull
   readonly #waiting: WaitingPull[] = []
   #waitingCharacters = 0
-  /** Time used in this turn, ms. */
+  /** Time used in this tick, in ms. */
   #usedMs = 0
   #turnEndAsked = false
   #ended = false
@@ -54,7 +52,7 @@ export class PullTurns {
     } else this.#runNow(pull, first)
   }
 
-  /** Evaluates all pulls at once from now on: the broker stops. */
+  /** Evaluates all pulls immediately from now on, because the broker is stopping. */
   end(): void {
     this.#ended = true
     this.#runWaiting()
@@ -78,7 +76,7 @@ export class PullTurns {
     this.#turnEndAsked = false
     this.#usedMs = 0
     this.#runWaiting()
-    // Time used just now counts until the next turn has ended, even if no pull arrives.
+    // The time just used counts until the next tick has ended, even if no pull arrives.
     if (this.#usedMs > 0 || this.#waiting.length > 0) this.#askTurnEnd()
   }
 

@@ -52,9 +52,9 @@ interface SendBack {
 }
 
 /**
- * CONSUMER_SEND_MSG_BACK (36): stores a failed message again for a later delivery, or among the
- * dead letters. RocketMQ does not know three fields: `reason` and `stack`, which the copy keeps,
- * and `extraInfo`, the handle of a popped message.
+ * CONSUMER_SEND_MSG_BACK (36): stores a failed message for a later redelivery, or in the dead
+ * letter queue. Three fields are extensions: `reason` and `stack`, which the copy keeps, and
+ * `extraInfo`, the receipt handle of a popped message.
  */
 export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
   return {
@@ -117,8 +117,8 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
 }
 
 /**
- * Returns whether the client means a message that a fork has lost. Log positions are used again
- * after a fork, so `found` may be any other message, even one of another topic (R-F3).
+ * Returns whether the client refers to a message that a fork has lost. Log positions are reused
+ * after a fork, so `found` may be any other message, even of another topic (R-F3).
  */
 function isOfLostTail(fields: ExtFields, found: StoredMessage, { store }: ConsumeContext): boolean {
   const id = optionalText(fields, 'originMsgId')
@@ -130,7 +130,7 @@ function isOfLostTail(fields: ExtFields, found: StoredMessage, { store }: Consum
 }
 
 /**
- * Returns whether the message's RETRY_TOPIC can be believed. Consumers get the retry under that
+ * Returns whether the message's RETRY_TOPIC can be trusted. Consumers receive the retry under that
  * topic, and any producer can set the property.
  */
 function keepsOrigin(message: StoredMessage, sender: Sender, { gate }: ConsumeContext): boolean {
@@ -157,13 +157,13 @@ async function putBack(
     )
   const dead = message.reconsumeTimes >= back.maxReconsumeTimes || back.delayLevel < 0
   const target = dead ? await broker.topics.ensureDeadLetter(group.groupName) : retry
-  // The message went with its topic. After an error, clients would send it again themselves.
+  // The message was deleted with its topic. After an error, clients would resend it themselves.
   if (
     deletedTopicOf(broker.store.tables, back.bytes) !== null ||
     awaitsDeletion(broker.store, back.bytes)
   )
     return response(ResponseCode.SUCCESS)
-  // The group's number of retry queues may have changed since the topic was made.
+  // The group's number of retry queues may have changed since the topic was created.
   const chosen = broker.platform.random.below(Math.max(1, group.retryQueueNums))
   const queueId = dead ? 0 : broker.topics.presentQueue(retry.topicName, chosen)
   const level = dead ? 0 : back.delayLevel || FIRST_RETRY_LEVEL + message.reconsumeTimes
@@ -172,7 +172,7 @@ async function putBack(
     message,
     Math.min(level, broker.config.settings.delayLevelsMs.length)
   )
-  // They have the broker's pairs already.
+  // The properties already include those that the broker adds.
   const isWhole = intake.properties.scan(properties, 0, properties.length, true)
   const refusal = isWhole
     ? intake.check(target, queueId, false, dead ? IN_BATCH : IN_PLACE)
@@ -187,7 +187,7 @@ async function putBack(
   if (typeof result === 'string') return response(ResponseCode.SYSTEM_ERROR, result)
   const outcome = await result
   if (!outcome.stored)
-    // Clients send the message themselves then.
+    // Clients then resend the message themselves.
     return response(ResponseCode.SYSTEM_ERROR, `message not stored: ${outcome.reason}`)
   const origin = message.properties.get(MessageProperty.RETRY_TOPIC) ?? message.topic
   const { topic } = input

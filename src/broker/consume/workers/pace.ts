@@ -1,23 +1,27 @@
-/** Permits that were due up to so long ago are still given, since requests and timers lag, ms. */
+/**
+ * Permits that were due up to this long ago are still granted, because requests and timers lag. In
+ * ms.
+ */
 export const SLACK_MS = 50
-/** Lengths of the short and of the long line, ms. */
+/** Maximum lengths of the short and the long retry schedule, in ms. */
 const SHORT_MS_MAX = 1_000
 const LONG_MS_MAX = 3_600_000
 
 /**
- * Gives permits at even intervals (the generic cell rate algorithm). Unused time is not saved up.
- * Each call names the interval, so a changed rate applies at once. Times are log time.
+ * Grants permits at even intervals (the generic cell rate algorithm). Unused time does not
+ * accumulate. Each call specifies the interval, so a changed rate applies immediately. Times are
+ * log time.
  */
 export class Pace {
-  /** Time from which it is as good as new. */
+  /** Time from which its state equals that of a new limiter, so that it can be evicted. */
   forgetMs = 0
   /** Time at which the last permit was due. */
   #lastMs: number
-  /** Ends of the lines of short and of long waits. */
+  /** Ends of the short and the long retry schedule. */
   #shortMs = 0
   #longMs = 0
 
-  /** Gives no permit before `firstMs`. */
+  /** Grants no permit before `firstMs`. */
   constructor(firstMs: number, intervalMs: number) {
     this.#lastMs = firstMs - intervalMs
   }
@@ -27,7 +31,7 @@ export class Pace {
     return this.#lastMs + intervalMs
   }
 
-  /** Takes up to `wanted` permits, for a caller that has wanted them since `sinceMs`. */
+  /** Acquires up to `requested` permits for a caller that has waited since `sinceMs`. */
   take(wanted: number, intervalMs: number, nowMs: number, sinceMs = nowMs): number {
     let nextMs = this.nextMs(intervalMs)
     if (nextMs < sinceMs - SLACK_MS)
@@ -39,9 +43,9 @@ export class Pace {
   }
 
   /**
-   * Returns a wait for a rejected message that no other one was told, so that a backlog comes back
-   * at the rate. It is advice, not a permit. A message that returns a little early joins the short
-   * line, not the end of the backlog.
+   * Returns a distinct retry delay for a rejected message, so that a backlog returns at the limited
+   * rate. It is advice, not a permit. A message that returns slightly early joins the short
+   * schedule, not the end of the backlog.
    */
   lineUp(intervalMs: number, nowMs: number): number {
     let atMs = Math.max(this.#shortMs, this.nextMs(intervalMs))

@@ -23,16 +23,22 @@ import { teamOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
 
-/** Keys that are being paced and requests that wait. One group gets a third, one team half. */
+/**
+ * Maximum number of rate-limited keys and waiting requests. One group may use a third, one team
+ * half.
+ */
 const ENTRIES_MAX = 600_000
-/** A group with fewer entries may exceed that limit by a quarter, also beside large ones. */
+/**
+ * A group with fewer entries than this may exceed that limit by a quarter, even next to large
+ * groups.
+ */
 const FEW_ENTRIES = 256
 const FEW_FACTOR = 1.25
-/** Requests of one group that wait. */
+/** Maximum number of waiting requests per group. */
 const WAITERS_MAX = 4_096
-/** Interval at which held requests end and unused paces go, ms. */
+/** Interval at which held requests are completed and unused limiters are evicted, in ms. */
 const SWEEP_MS = 1_000
-/** Longest time for which a new leader keeps back a first permit, ms. */
+/** Maximum time for which a new leader delays a first permit, in ms. */
 const TAKEOVER_MS = 1_000
 
 interface Waiter {
@@ -45,19 +51,19 @@ interface Waiter {
 }
 
 interface Limited {
-  /** Owner of its entries: the team that asked first. */
+  /** Owner of its entries: the team that made the first request. */
   readonly team: string
-  /** null until a member asks for the group's own limit. */
+  /** Null until a member requests permits for the group as a whole. */
   pace: Pace | null
   readonly keys: Map<string, Pace>
-  /** The one that has waited longest comes first. */
+  /** Waiting requests, longest waiting first. */
   readonly waiters: Waiter[]
   timer: Timer | null
 }
 
 /**
- * TAKE_PERMITS: the rate limits of consumer groups. They are in the leader's memory only. A new
- * leader assumes that the old one gave a permit at its last moment.
+ * TAKE_PERMITS: the rate limits of consumer groups. They exist only in the leader's memory. A new
+ * leader assumes that the old one granted a permit at its last moment.
  */
 export class PermitService {
   readonly #broker: Needs
@@ -108,11 +114,11 @@ export class PermitService {
     const keys = body === null || body.length === 0 ? null : PermitKeys.decode(body).keys
     const count = keys?.length ?? requiredInt(fields, 'count')
     if (count < 0 || count > WORKER_BATCH_MAX)
-      return invalid(`${count} permits are wanted, allowed are 0 to ${WORKER_BATCH_MAX}`)
+      return invalid(`${count} permits were requested, allowed are 0 to ${WORKER_BATCH_MAX}`)
     if (count === 0) return granted(0)
     if (groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    // The table of groups bounds the number of their paces.
+    // The group table bounds the number of rate limiters.
     if (groups.find(group) === undefined)
       return response(ResponseCode.SYSTEM_BUSY, `Group ${group} is not stored yet, try again`)
     const intervalMs = 1_000 / rate
@@ -152,7 +158,7 @@ export class PermitService {
     })
   }
 
-  /** Answers the waiters whose permits are due, and sets the timer for the next one. */
+  /** Responds to the waiters whose permits are due, and sets the timer for the next one. */
   #serve(limited: Limited, sinceMs: number): void {
     const { store, platform } = this.#broker
     const { clock } = platform
@@ -171,7 +177,7 @@ export class PermitService {
       }
       const delayMs = Math.max(1, Math.ceil(pace.nextMs(intervalMs) - nowMs))
       const lateMs = clock.monotonicMs() + delayMs + SLACK_MS
-      // A leader that stood still must not make up for it with a burst.
+      // A leader that was stalled must not catch up with a burst.
       const serve = (): void =>
         this.#serve(limited, clock.monotonicMs() > lateMs ? store.raft.timeMs() : nowMs)
       limited.timer = this.#broker.term.after(delayMs, serve, delayMs)
@@ -179,14 +185,14 @@ export class PermitService {
     }
   }
 
-  /** Returns 0 for a permit, else the time after which to ask again, ms. */
+  /** Returns 0 if a permit is granted, otherwise the retry delay in ms. */
   #takeOfKey(limited: Limited, key: string, intervalMs: number, isInLine: boolean): number {
     const nowMs = this.#broker.store.raft.timeMs()
     const { keys, team } = limited
     let pace = keys.get(key)
     if (pace === undefined) {
-      // To forget another key instead would let that one exceed its rate. Each wait costs a write,
-      // and room comes no faster than intervals end.
+      // Evicting another key instead would let that one exceed its rate. Each wait costs a write,
+      // and capacity is freed only as intervals end.
       if (!this.#admits(limited)) return Math.max(SWEEP_MS, Math.ceil(intervalMs / 10))
       this.#shares.add(team)
       pace = this.#newPace(intervalMs)
@@ -197,7 +203,9 @@ export class PermitService {
     return Math.max(1, Math.ceil(waitMs))
   }
 
-  /** Counts the group's entries once more, so that it leaves room for the others of its team. */
+  /**
+   * Counts the group's entries twice, so that it leaves capacity for the other groups of its team.
+   */
   #admits({ team, keys, waiters }: Limited): boolean {
     const own = keys.size + waiters.length
     return this.#limit.admits(team, own + 1, own < FEW_ENTRIES ? FEW_FACTOR : 1)
@@ -216,7 +224,7 @@ export class PermitService {
     return limited
   }
 
-  /** Ends all held requests. Removes the paces of deleted groups, and those as good as new. */
+  /** Completes all held requests. Evicts the limiters of deleted groups, and expired ones. */
   #forget(timeMs: number): void {
     for (const [group, limited] of this.#groups) {
       const isDeleted = this.#broker.groups.find(group) === undefined

@@ -24,13 +24,15 @@ import { teamOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'gate'>
 
-/** Size of the reports of all groups, characters. */
+/** Quota for the reports of all groups, in characters. */
 const CHARACTERS_MAX = 32 * 1_048_576
 /** Size of a report without its texts, counted as characters. */
 const REPORT_CHARACTERS = 400
-/** Life of the report of a running handler, which repeats it every 5 s unless it died, ms. */
+/**
+ * TTL of a running handler's report, in ms. The handler repeats it every 5 s unless it has died.
+ */
 const RUNNING_KEPT_MS = 30_000
-/** Life of any other report after its time, or after that of the next delivery, ms. */
+/** TTL of any other report, counted from its time or from the next delivery, in ms. */
 const KEPT_MS = 3_600_000
 const SWEEP_MS = 60_000
 
@@ -49,8 +51,9 @@ interface OfGroup {
 }
 
 /**
- * PUT_REPORTS and GET_REPORTS: progress and failures that handlers report. They are in the leader's
- * memory only, so that a report costs no write. Without room, large groups lose their oldest.
+ * PUT_REPORTS and GET_REPORTS: progress and failures that handlers report. They exist only in the
+ * leader's memory, so that a report costs no write. When the quota is exhausted, the oldest reports
+ * of large groups are evicted.
  */
 export class ReportService {
   readonly #broker: Needs
@@ -144,8 +147,8 @@ export class ReportService {
   }
 
   /**
-   * Takes up to a tenth from each group that has more than its part. Teams have equal parts, which
-   * their groups share equally.
+   * Evicts up to a tenth from each group that exceeds its fair share. Teams have equal shares,
+   * which their groups divide equally.
    */
   #makeRoom(): void {
     const shares = this.#shares
@@ -162,7 +165,10 @@ export class ReportService {
     }
   }
 
-  /** Hides failures from a mere sender: stacks tell much about the consumer's program. */
+  /**
+   * Hides failures from a caller that may only send: stack traces reveal much about the consumer's
+   * program.
+   */
   #get(request: RemotingCommand, caller: Caller): RemotingCommand {
     const { gate } = this.#broker
     const fields = request.extFields

@@ -4,8 +4,8 @@ import type { Caller } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 
 /**
- * Returns the owner of a group's share of a limit: the sender's account, else the group's
- * namespace, else the group. A team can create any number of groups.
+ * Returns the owner that a group's quota usage is charged to: the sender's account, otherwise the
+ * group's namespace, otherwise the group. A team can create any number of groups.
  */
 export function teamOf(
   group: string,

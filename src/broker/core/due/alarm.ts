@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 
 /**
- * Wakes its owner at a time of one of the group's clocks, or earlier: the owner looks what is due.
- * Holds one time at most.
+ * Wakes its owner at a time on one of the group's clocks, or earlier; the owner checks what is due.
+ * At most one time is set.
  */
 export class DueAlarm {
   readonly #clock: Pick<Clock, 'after'>
@@ -10,10 +10,12 @@ export class DueAlarm {
   readonly #sleepMsMax: number
   readonly #wake: () => void
   #timer: Timer | null = null
-  /** By that clock; infinite if none is set. */
+  /** The set time on that clock; infinite if none is set. */
   atMs = Number.POSITIVE_INFINITY
 
-  /** `sleepMsMax`: that clock is not this node's, so it is read again after so long. */
+  /**
+   * `sleepMsMax` is the interval at which that clock is read again, because it is not this node's.
+   */
   constructor(
     clock: Pick<Clock, 'after'>,
     timeMs: () => number,
@@ -26,7 +28,7 @@ export class DueAlarm {
     this.#wake = wake
   }
 
-  /** Replaces the time that was set before; infinite: never. */
+  /** Replaces the previously set time; infinite means never. */
   set(atMs: number): void {
     this.cancel()
     if (atMs === Number.POSITIVE_INFINITY) return

@@ -1,7 +1,7 @@
 /**
- * Items by due time, the earliest first: a binary heap in two arrays, so that 100,000 numbers take
- * no object each. Items that are done stay until their time; the owner checks whether they still
- * count, and rebuilds the queue if too many do not.
+ * A priority queue by due time: a binary heap in two arrays, so that 100,000 numbers need no object
+ * each. Completed items stay until their time; the owner checks whether they are stale, and
+ * rebuilds the queue if too many are.
  */
 export class DueQueue<T = number> {
   #due: number[] = []

@@ -4,16 +4,18 @@ import type { LeaderTerm } from '../leaderTerm.ts'
 import { DueAlarm } from './alarm.ts'
 import { type DueContext, type Mark, storeOnce } from './storeOnce.ts'
 
-/** Message bytes of one entry; the first message always fits. */
+/** Maximum message bytes in one entry; the first message always fits. */
 const ENTRY_BYTES_MAX = 1_048_576
-/** The same if messages only change their place: sends and deliveries go on meanwhile. */
+/**
+ * The same limit if messages are only relocated, so that sends and deliveries continue meanwhile.
+ */
 const MOVE_BYTES_MAX = 262_144
-/** Pause after a failure, ms. */
+/** Backoff after a failure, in ms. */
 export const RETRY_MS = 100
-/** Tasks that may wait until no entry is under way. */
+/** Maximum number of tasks that wait until no entry is in flight. */
 const TASKS_MAX = 10_000
 
-/** Results of a round besides a time: go on at once, or wait for `wakeAt`. */
+/** Special results of a round: continue immediately, or wait for `wakeAt`. */
 export const AT_ONCE = 0
 export const NEVER = Number.POSITIVE_INFINITY
 
@@ -21,14 +23,14 @@ export const NEVER = Number.POSITIVE_INFINITY
 export interface DueJob<T> {
   /**
    * Resolves to the message to store, or null if there is none and the item is done. `skip` leaves
-   * the item as it is; `stop` also leaves those behind it.
+   * the item unchanged; `stop` also leaves all later ones.
    */
   messageOf(item: T): Promise<MessageInput | null | 'skip' | 'stop'>
   /** Marks items; `messages` has one for each, null included. */
   markOf(items: readonly T[], messages: readonly (MessageInput | null)[]): Mark
-  /** The messages only change their place in the log. */
+  /** Whether the messages are only relocated within the log. */
   readonly moves?: boolean
-  /** Items that are read together; 1 if left out. */
+  /** Number of items that are read concurrently; 1 by default. */
   readonly readsMax?: number
 }
 
@@ -39,11 +41,15 @@ export interface DueWorkOptions {
   readonly timeMs: () => number
   /** Longest sleep, ms: that clock may step. */
   readonly sleepMsMax: number
-  /** Entries under way at a time: the next one need not wait for the commit of the one before. */
+  /** Maximum number of entries in flight: the next one need not wait for the previous commit. */
   readonly flightsMax: number
-  /** Does some of what is due. Resolves to the time of the next round, `AT_ONCE` or `NEVER`. */
+  /**
+   * Processes some of the due items. Resolves to the time of the next round, `AT_ONCE` or `NEVER`.
+   */
   readonly round: () => Promise<number>
-  /** Returns to the first item that is not marked as done: an entry never reached the log. */
+  /**
+   * Rewinds to the first item that is not marked as done, after an entry failed to reach the log.
+   */
   readonly goBack?: () => void
 }
 
@@ -53,23 +59,23 @@ interface Task {
 }
 
 /**
- * Does what falls due during one leader term. Rounds never overlap. After each `await` its owner
+ * Processes due items during one leader term. Rounds never overlap. After each `await` its owner
  * calls `signal.throwIfAborted()`.
  *
  *   due ── one entry: messages and mark ──▶ in flight ── committed ──▶ done
  *                                              ├─ never reached the log ──▶ due again
- *                                              └─ in doubt ──▶ all wait for its mark
+ *                                              └─ outcome unknown ──▶ all wait for its mark
  */
 export class DueWork<T> {
   readonly #broker: DueContext
   readonly #options: DueWorkOptions
   readonly #alarm: DueAlarm
   readonly #term: LeaderTerm
-  /** Items of each entry under way. */
+  /** The items of each entry in flight. */
   readonly flights = new Set<readonly T[]>()
   #fate: 'known' | 'inDoubt' | 'failed' = 'known'
   #state: 'asleep' | 'working' = 'asleep'
-  /** Earliest time asked for during a round. */
+  /** Earliest wake-up time requested during a round. */
   #askedMs = NEVER
   readonly #tasks: Task[] = []
   #landed: () => void = () => {}
@@ -91,7 +97,7 @@ export class DueWork<T> {
     return this.#term.signal
   }
 
-  /** Begins a round now, or after the one under way. */
+  /** Starts a round now, or after the current one. */
   wake(): void {
     if (this.#state === 'working') this.#askedMs = AT_ONCE
     else if (!this.signal.aborted) void this.#work()
@@ -103,7 +109,10 @@ export class DueWork<T> {
     else if (!this.signal.aborted && atMs < this.#alarm.atMs) this.#alarm.set(atMs)
   }
 
-  /** Runs `work` between two rounds while no entry is under way. Rejects with NotLeaderError. */
+  /**
+   * Runs `work` exclusively between two rounds, while no entry is in flight. Rejects with
+   * NotLeaderError.
+   */
   alone<R>(work: () => Promise<R>): Promise<R> {
     if (this.signal.aborted) return Promise.reject(this.signal.reason)
     if (this.#tasks.length >= TASKS_MAX)
@@ -120,14 +129,15 @@ export class DueWork<T> {
   }
 
   /**
-   * Appends what becomes of the first items, as many as one entry takes, without waiting for the
-   * commit. Resolves to their number, or to why the log rejects them. A message that the log can
-   * never take is dropped: it would hold up the others.
+   * Appends the messages for as many of the first items as fit into one entry, without waiting for
+   * the commit. Resolves to their number, or to why the log rejects them. A message that the log
+   * can never accept is dropped, because it would block the others.
    */
   async deliver(job: DueJob<T>, items: readonly T[]): Promise<number | AppendRefusal> {
     const { taken, done, messages } = await this.#pack(job, items)
     this.signal.throwIfAborted()
-    // An earlier entry failed or is in doubt since this round began: nothing may overtake it.
+    // An earlier entry has failed or become uncertain since this round began: nothing may overtake
+    // it.
     if (this.#fate !== 'known') return 0
     if (done.length === 0) return taken
     const mark = job.markOf(done, messages)
@@ -137,7 +147,7 @@ export class DueWork<T> {
     if (taken > 1) return await this.deliver(job, items.slice(0, 1))
     if (job.moves === true) return refused
     const { topic, queueId, bornTimestamp } = present[0]!
-    this.#broker.logger.error('Message dropped: the log does not take it again', {
+    this.#broker.logger.error('LMQ3049: Message dropped: the log rejects its redelivery', {
       work: this.#options.name,
       topic,
       queueId,
@@ -148,23 +158,26 @@ export class DueWork<T> {
     return this.#send(job, [], job.markOf(done, [null]), done) ?? taken
   }
 
-  /** Stores what becomes of all items, entry by entry. Rejects if the log does not take one. */
+  /** Stores the messages for all items, entry by entry. Rejects if the log rejects one. */
   async deliverAll(job: DueJob<T>, items: readonly T[]): Promise<void> {
     for (let at = 0; at < items.length; ) {
       const taken = await this.deliver(job, items.slice(at))
-      if (typeof taken === 'string') throw new Error(`the log does not take them: ${taken}`)
+      if (typeof taken === 'string') throw new Error(`the log rejected the messages: ${taken}`)
       await this.landed()
       at += taken
     }
   }
 
-  /** As `deliverAll`, within `alone`, for items of another kind than those of the rounds. */
+  /**
+   * Like `deliverAll`, within `exclusively`, for items of a different type than those of the
+   * rounds.
+   */
   deliverOthers<U>(job: DueJob<U>, items: readonly U[]): Promise<void> {
     // Rounds see none of them in `flights`.
     return (this as unknown as DueWork<U>).deliverAll(job, items)
   }
 
-  /** Resolves when no entry is under way. Rejects if one never reached the log. */
+  /** Resolves when no entry is in flight. Rejects if one never reached the log. */
   async landed(): Promise<void> {
     while (this.flights.size > 0) await this.#nextLanding()
     if (this.#fate === 'failed') throw new Error('an entry did not reach the log')
@@ -265,7 +278,8 @@ export class DueWork<T> {
       this.#options.goBack?.()
       return this.#options.timeMs() + RETRY_MS
     }
-    // Without an extra turn: requests that come after the time must find its work begun.
+    // Avoids an extra microtask: requests that arrive after the due time must find its work
+    // started.
     if (this.#tasks.length > 0) await this.#runTasks()
     const nextMs = await this.#options.round()
     this.signal.throwIfAborted()
@@ -287,7 +301,7 @@ export class DueWork<T> {
   }
 
   #warn(error: unknown): void {
-    this.#broker.logger.warn('Due work failed, trying again', {
+    this.#broker.logger.warn('LMQ3050: Failed to deliver due messages; retrying', {
       work: this.#options.name,
       reason: reasonOf(error)
     })

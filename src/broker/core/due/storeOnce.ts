@@ -16,10 +16,10 @@ export interface DueContext extends Pick<CoreContext, 'platform' | 'logger' | 's
   readonly topics: { isQueueOver(topic: string, queueId: number): boolean }
 }
 
-/** Interval at which an entry of unknown fate is looked for, ms. */
+/** Interval for polling an entry whose outcome is unknown, in ms. */
 const FATE_LOOK_MS = 100
 
-/** Says in the log that a piece of work is done. */
+/** Records in the log that a unit of work is done. */
 export interface Mark {
   readonly commands: readonly Command[]
   /** Returns whether the log has applied the commands. */
@@ -27,21 +27,24 @@ export interface Mark {
 }
 
 export interface StoreOnceOptions {
-  /** The messages only change their place: no statistics, and accepted while the disk is full. */
+  /**
+   * Whether the messages are only relocated: they are not counted in statistics, and are accepted
+   * while the disk is full.
+   */
   readonly moves?: boolean | undefined
   /** Called if the entry may or may not be committed. */
   readonly inDoubt?: () => void
 }
 
 /**
- * Appends messages and the mark of their work as one entry (R-A3), so that neither a failover nor a
- * retry delivers them twice. Without messages the mark alone is stored. Copies of messages whose
- * topic was deleted are dropped, and reported as lost (R-P3).
+ * Appends messages and the mark of their work as one entry (R-A3), so that they are delivered
+ * exactly once despite failovers and retries. Without messages only the mark is stored. Copies of
+ * messages whose topic was deleted are dropped, and reported as lost (R-P3).
  *
- * Returns why the log rejected them, or a promise: true when the entry is applied, false if it never
- * reached the log. After any other failure the entry may still be committed, and it will be as long
- * as this node leads. Appending it again would deliver twice, so the mark itself is waited for. The
- * promise rejects with NotLeaderError if the leadership ends first.
+ * Returns why the log rejected them, or a promise: true when the entry is applied, false if it
+ * never reached the log. After any other failure the entry may still be committed, and it will be
+ * as long as this node leads. Appending it again would deliver twice, so the function waits for the
+ * mark instead. The promise rejects with NotLeaderError if the term ends first.
  */
 export function storeOnce(
   broker: DueContext,
@@ -79,7 +82,7 @@ function append(
 ): AppendRefusal | Promise<boolean> {
   if (messages.length === 0)
     return settled(broker, term, messages, mark, options, execute(term, mark))
-  // Since the message was made, its logical queue has moved. A later attempt sends it there.
+  // The logical queue has moved since the message was built. A later attempt sends it there.
   if (messages.some(({ topic, queueId }) => broker.topics.isQueueOver(topic, queueId)))
     return 'busy'
   const result = term.tryAppend(messages, { commands: mark.commands, makesRoom: options.moves })

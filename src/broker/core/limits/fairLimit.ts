@@ -1,23 +1,23 @@
 import { type Clock, type Logger, LogThrottle } from '../../../platform/index.ts'
 import type { SharesView } from '../../../store/index.ts'
 
-/** Shortest time between two log lines about one limit, ms. */
+/** Minimum interval between two log lines about one limit, in ms. */
 const LOG_INTERVAL_MS = 60_000
 
 /** Name and owners of a limit. */
 export interface FairLimitOptions {
-  /** Key of the configuration, or name of what is counted. */
+  /** The configuration key, or the name of the counted resource. */
   readonly name: string
   /** Kind of the owners: `group`, `client`. */
   readonly ownedBy: string
-  /** Returns the owners' shares. Called each time, like `max`, since both can change. */
+  /** Returns the usage by owner. Called each time, like `max`, since both can change. */
   readonly shares: () => SharesView
   readonly max: () => number
 }
 
 /**
- * A limit shared by its owners: none may take more than what is free. A single owner gets half of
- * it, two get a third each, and there is always room for another one.
+ * A quota that is shared fairly: no owner may use more than remains free. A single owner gets half
+ * of it, two get a third each, and capacity always remains for another one.
  */
 export class FairLimit {
   readonly #options: FairLimitOptions
@@ -48,7 +48,7 @@ export class FairLimit {
     return this.#options.max()
   }
 
-  /** Returns whether the owner may take `count` more. `times` multiplies the limit. */
+  /** Returns whether the owner may use `count` more. `times` multiplies the limit. */
   admits(owner: string, count = 1, times = 1): boolean {
     const { shares } = this
     if (shares.of(owner) + shares.total + count <= times * this.max) return true
@@ -62,7 +62,7 @@ export class FairLimit {
     const { name, max, shares, ownedBy } = this
     const largest = shares.largest()
     this.#logger.warn(
-      'Limit reached: remove some of what its largest owner has, or raise the limit',
+      'LMQ3051: Limit reached: reduce the usage of its largest owner, or raise the limit',
       {
         limit: name,
         max,

@@ -4,15 +4,15 @@ import { type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 const KEYS = new ValueMap('broker', TEXT_VALUES)
 const KEY = 'memberKey'
 /**
- * Version 0.1.0 sends this one with each request. It counts while a member of that version is in
- * the group.
+ * Version 0.1.0 sends this key with each request. It is accepted while a member of that version is
+ * in the group.
  */
 const OLD_KEY = 'forwardKey'
 const KEY_BYTES = 24
 
 /**
- * Returns the group's key, by which members prove to each other that they are members. '' until the
- * first leader has written it.
+ * Returns the group's key, with which members authenticate each other; '' until the first leader
+ * has written it.
  */
 export function memberKeyOf({ tables }: Store): string {
   return KEYS.get(tables, KEY) ?? KEYS.get(tables, OLD_KEY) ?? ''
@@ -22,7 +22,10 @@ export function oldKeyOf({ tables }: Store): string | undefined {
   return KEYS.get(tables, OLD_KEY)
 }
 
-/** Returns whether a member sends the old key because it knows nothing else. */
+/**
+ * Returns whether the old key is valid, because a member that supports nothing else is in the
+ * group.
+ */
 export function isOldKey(store: Store, given: string | undefined): boolean {
   if (given === undefined || given !== oldKeyOf(store)) return false
   const { peers } = store.raft.status()

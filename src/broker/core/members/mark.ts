@@ -13,7 +13,7 @@ const fields = {
   oldKey: '__LMQ_FWD',
   address: '__LMQ_ADDR',
   heldMs: '__LMQ_HELD',
-  /** In an answer: the receiver does not lead and did nothing. */
+  /** In a response: the receiver does not lead and did nothing. */
   notLeader: '__LMQ_NL'
 } as const
 
@@ -82,7 +82,7 @@ function hostBytesOf(address: string): Buffer | null {
   }
 }
 
-/** Marks an answer: this node does not lead and did nothing. */
+/** Marks a response to state that this node does not lead and did nothing. */
 export function markNotLeader(answer: RemotingCommand): RemotingCommand {
   answer.extFields = { ...answer.extFields, [fields.notLeader]: '1' }
   return answer

@@ -12,10 +12,10 @@ import type { Store } from '../../../store/index.ts'
 import { memberKeyOf, oldKeyOf } from './keys.ts'
 import { wrapForwarded } from './mark.ts'
 
-/** Time limit for each of the two requests that open a link, ms. */
+/** Timeout for each of the two handshake requests that open a link, in ms. */
 const OPEN_TIMEOUT_MS = 1_000
 
-/** An open connection to another member, on which this node has proven to be one too. */
+/** An open, authenticated connection to another member. */
 export interface MemberLink {
   readonly connection: Connection
   /** Key for each request to a member of an old version; null for others. */
@@ -52,8 +52,8 @@ export class MemberLinks {
   }
 
   /**
-   * Sends a request of this broker itself. Resolves to the answer; rejects if there is none.
-   * `timeoutMs` counts from when the link is open, which takes 2 s at most.
+   * Sends a request on this broker's own behalf. Resolves to the response; rejects if there is
+   * none. `timeoutMs` starts when the link is open, which takes 2 s at most.
    */
   async invoke(
     address: string,

@@ -26,11 +26,14 @@ export const StatName = {
 } as const
 export type StatName = (typeof StatName)[keyof typeof StatName]
 
-/** Most items of all names. Further keys are not counted, so that clients cannot make it grow. */
+/**
+ * Maximum total number of items. Further keys are not counted, so that clients cannot grow the
+ * table without bound.
+ */
 const ITEMS_MAX = 200_000
-/** Items of single queues stop here, so that topics and groups have room. */
+/** Limit for per-queue items, which leaves capacity for topics and groups. */
 const QUEUE_ITEMS_END = ITEMS_MAX / 2
-/** Items of single queues, of which a topic has some ten for each queue and group. */
+/** Per-queue statistics, of which a topic has about ten for each queue and group. */
 const OF_QUEUES: readonly string[] = [
   StatName.QUEUE_PUT_NUMS,
   StatName.QUEUE_PUT_SIZE,
@@ -133,14 +136,14 @@ export class BrokerStats {
   readonly #gets = new Map<string, Map<string, GetStats[]>>()
   readonly #brokerPut: StatItem
   readonly #brokerGet: StatItem
-  /** Receives the counts beyond `itemsMax`. */
+  /** Receives the counts beyond `ITEMS_MAX`. */
   readonly #overflow = new StatItem()
   readonly #timers: Timer[] = []
   #count = 0
   #round = 0
   #day: number
 
-  /** `dates` tells the time of day. `detailed` adds figures that only metrics show. */
+  /** `dates` provides the wall clock. `detailed` adds statistics that only metrics show. */
   constructor(
     clock: Clock,
     clusterName: string,
@@ -196,8 +199,8 @@ export class BrokerStats {
   }
 
   /**
-   * Makes room. Programs that take a new group name at each start would use it up. RocketMQ does so
-   * only if `maxStatsIdleTimeInMinutes` is set.
+   * Evicts idle items. Otherwise programs that use a new group name at each start would fill the
+   * table. RocketMQ does so only if `maxStatsIdleTimeInMinutes` is set.
    */
   #forgetIdle(): void {
     for (const [name, items] of this.#items)
@@ -277,8 +280,8 @@ export class BrokerStats {
   }
 
   /**
-   * Counts delivered messages. `tookMs` is the response time. People who look at messages with
-   * tools or a console consume none.
+   * Counts delivered messages. `tookMs` is the response time. Messages that are viewed with tools
+   * or a console do not count.
    */
   got(
     group: string,
@@ -290,7 +293,7 @@ export class BrokerStats {
       tookMs: number
       behindBytes: number
       lastStoreMs: number
-      /** Absent if the messages were only looked at. */
+      /** Absent if the messages were only peeked. */
       nextOffset?: number
     }
   ): void {
@@ -324,7 +327,7 @@ export class BrokerStats {
     return Math.max(consumed, Math.min(end, pulled))
   }
 
-  /** Forgets deliveries to a group whose offset was reset. */
+  /** Clears the delivered offset of a group whose offset was reset. */
   forgetPulled(group: string, topic: string, queueId: number): void {
     const stats = this.#gets.get(group)?.get(topic)?.[queueId]
     if (stats !== undefined) stats.nextOffset = -1
@@ -356,7 +359,7 @@ export class BrokerStats {
   }
 
   /**
-   * Counts a message of `topic` that was sent back (36) and stored in `storedTopic`. Waiting
+   * Counts a message of `topic` that was sent back (36) and stored in `stored.topic`. Delayed
    * messages count for that topic only.
    */
   sentBack(
@@ -391,7 +394,7 @@ export class BrokerStats {
     this.item(StatName.BROKER_ACK_NUMS, this.#cluster).add(messages, 1)
   }
 
-  /** Forgets a deleted topic (autoDeleteUnusedStats). */
+  /** Removes the statistics of a deleted topic (autoDeleteUnusedStats). */
   forgetTopic(topic: string): void {
     this.#puts.delete(topic)
     this.sizes.delete(topic)
@@ -400,7 +403,7 @@ export class BrokerStats {
       for (const key of items.keys()) if (key.split('@').includes(topic)) this.#drop(items, key)
   }
 
-  /** Forgets a deleted group (autoDeleteUnusedStats). */
+  /** Removes the statistics of a deleted group (autoDeleteUnusedStats). */
   forgetGroup(group: string): void {
     this.#gets.delete(group)
     for (const items of this.#items.values())

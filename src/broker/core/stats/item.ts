@@ -4,7 +4,7 @@ interface Sample {
   times: number
 }
 
-/** Figures of an item over a span of time (RocketMQ `StatsSnapshot`). */
+/** Statistics of an item over a time window (RocketMQ `StatsSnapshot`). */
 export interface Span {
   sum: number
   /** Sum per second. */
@@ -76,8 +76,8 @@ export class StatItem {
   }
 
   /**
-   * Keeps the present values. `round`, from 1: every 60th is kept for the hour, every 360th for the
-   * day.
+   * Samples the current values. `round` counts from 1: every 60th sample is kept for the hour,
+   * every 360th for the day.
    */
   sample(round: number, nowMs: number): void {
     this.#idleSamples = this.times === this.#sampledTimes ? this.#idleSamples + 1 : 0

@@ -2,30 +2,32 @@ import type { Clock, Timer } from '../../../platform/index.ts'
 import type { Arrival, MessageFilter, Store } from '../../../store/index.ts'
 import type { PollCost, PollRoom } from './pollRoom.ts'
 
-/** Work of filters for the arrivals of one entry, in units of MessageFilter's work; some 20 ms. */
+/**
+ * Filter work budget for the arrivals of one entry, in units of `MessageFilter.work`; about 20 ms.
+ */
 const ARRIVAL_WORK_MAX = 1_000_000
 
 /** A request that waits for a message. */
 export interface LongPoll extends PollCost {
-  /** Hashes of the tags that pass; null: all. */
+  /** Hashes of the matching tags; null matches all. */
   readonly tagHashes: ReadonlySet<number> | null
 }
 
 export interface LongPollsOptions<T> {
-  /** Interval at which polls are looked at for their end, ms. */
+  /** Interval for checking poll timeouts, in ms. */
   readonly lookMs: number
   /** Returns whether a poll must not wait any longer; `nowMs` is monotonic. */
   readonly isOver: (poll: T, nowMs: number) => boolean
-  /** Called when a poll waits no more, before it is carried out again. */
+  /** Called when a poll stops waiting, before it is rerun. */
   readonly left: (poll: T) => void
-  /** Carries out a poll again. */
+  /** Reruns a poll. */
   readonly again: (poll: T) => void
 }
 
 /**
  * Requests that found nothing and wait for a message.
  *
- *   waiting ── woken by an arrival, or its time is over ──▶ carried out again at the turn's end
+ *   waiting ── woken by an arrival, or timed out ──▶ rerun at the end of the event loop tick
  *      └─ connection closed ──▶ dropped
  */
 export class LongPolls<T extends LongPoll> {
@@ -37,7 +39,7 @@ export class LongPolls<T extends LongPoll> {
   #woken: T[] = []
   #timer: Timer | null = null
   #workLeft = 0
-  /** Polls with the same filter share its answer for an arrival. */
+  /** Polls with the same filter share its result for an arrival. */
   readonly #answers = new Map<MessageFilter, boolean>()
 
   constructor(clock: Clock, store: Store, room: PollRoom, options: LongPollsOptions<T>) {
@@ -70,7 +72,7 @@ export class LongPolls<T extends LongPoll> {
     this.#endLooks()
   }
 
-  /** Calls `heed` for each arrival if anything waits. */
+  /** Calls `onArrival` for each arrival if any poll waits. */
   arrived(arrivals: readonly Arrival[], heed: (arrival: Arrival) => void): void {
     if (this.#waiting.size === 0) return
     this.#workLeft = ARRIVAL_WORK_MAX
@@ -81,8 +83,8 @@ export class LongPolls<T extends LongPoll> {
   }
 
   /**
-   * Returns whether the messages of the arrival that is being heeded pass the poll's tags and
-   * filter; null if filters have had their share of time.
+   * Returns whether the messages of the current arrival match the poll's tags and filter; null if
+   * the filter budget is exhausted.
    */
   wants({ tagHashes, filter }: T, arrival: Arrival): boolean | null {
     if (tagHashes !== null && !arrival.arrivedMatches(tagHashes)) return false

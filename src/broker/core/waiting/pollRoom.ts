@@ -2,11 +2,11 @@ import type { Connection } from '../../../remoting/index.ts'
 import { type MessageFilter, Shares } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
 
-/** Polls of one connection that may wait. */
+/** Maximum number of waiting polls per connection. */
 const OF_CONNECTION_MAX = 16_384
-/** Characters of all expressions that wait. */
+/** Maximum total characters in the expressions of waiting polls. */
 const CHARACTERS_MAX = 16_777_216
-/** A compiled filter takes so many times the memory of its text. */
+/** A compiled filter takes this many times the memory of its text. */
 const FILTER_WEIGHT = 32
 
 /** The parts of a request that limits count. They must not change while it waits. */
@@ -21,7 +21,7 @@ interface Client {
   polls: number
 }
 
-/** Limits of requests that wait for messages. Client hosts get fair shares. */
+/** The quota for long polls. Client hosts get fair shares. */
 export class PollRoom {
   readonly #hosts = new Shares()
   readonly #clients = new Map<number, Client>()
@@ -33,7 +33,7 @@ export class PollRoom {
     this.#limit = limits.add({ name, ownedBy: 'client', shares: () => this.#hosts, max })
   }
 
-  /** Takes a place; returns false if a limit is reached. */
+  /** Acquires a slot; returns false if a limit is reached. */
   enter(poll: PollCost): boolean {
     const { id, remoteAddress } = poll.connection
     const client = this.#clients.get(id) ?? { host: hostOf(remoteAddress), polls: 0 }

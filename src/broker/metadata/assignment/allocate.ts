@@ -30,7 +30,7 @@ function average(
 
 /**
  * Returns the queues that a member of a group reads; null for an unknown strategy, so that the
- * client keeps its queues. `share` is null for pulls. For pops it is the number of members that
+ * client keeps its queues. `popShare` is null for pulls. For pops it is the number of members that
  * share one member's queues; if it is not positive, all members read all queues, which is queue -1
  * of each broker.
  */

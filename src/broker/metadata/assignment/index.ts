@@ -12,13 +12,13 @@ import {
 } from '../../../protocol/index.ts'
 import { REQUEST_MODES, type RequestMode } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
-// From its file: the index.ts of that folder exports handlers, which need the context.
+// Imported from its file: that folder's index.ts exports handlers, which need the context.
 import { consumerIds } from '../clients/consumerIds.ts'
 import type { MetadataContext } from '../context.ts'
 import { assign } from './allocate.ts'
 import { SubscribeRoutes } from './routes.ts'
 
-/** Most pairs of topic and group with a mode of their own. */
+/** Maximum number of topic and group pairs with their own mode. */
 const modesMax = 100_000
 
 /**
@@ -31,9 +31,9 @@ export function assignmentHandlers(broker: MetadataContext): Handler<MetadataCon
 }
 
 /**
- * QUERY_ASSIGNMENT (400): any member answers. Without a list the client keeps its queues. With
- * `orderOnly`, which RocketMQ ignores, the answer only tells whether the topic orders by key or
- * has priorities.
+ * QUERY_ASSIGNMENT (400): any member can respond. Without a list the client keeps its queues. With
+ * `orderOnly`, which RocketMQ ignores, the response only states whether the topic is ordered by key
+ * or has priorities.
  */
 function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
   return {
@@ -98,7 +98,7 @@ export function readsByPop(broker: MetadataContext, topic: string, group: string
 
 /**
  * SET_MESSAGE_REQUEST_MODE (401), used by `mqadmin setConsumeMode`. The mode is in the log, so that
- * all members answer 400 alike.
+ * all members respond to 400 identically.
  */
 const setMessageRequestMode: Handler<MetadataContext> = {
   code: RequestCode.SET_MESSAGE_REQUEST_MODE,

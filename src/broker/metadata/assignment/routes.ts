@@ -12,7 +12,7 @@ import type { MetadataContext } from '../context.ts'
 
 type Needs = Pick<MetadataContext, 'platform' | 'config' | 'client' | 'topics'>
 
-/** Most topics in the cache. When it is full, it is cleared. */
+/** Maximum number of topics in the cache. When it is full, it is cleared. */
 const topicsMax = 10_000
 /** Timeout for one name server, ms. */
 const timeoutMs = 3_000
@@ -55,7 +55,7 @@ export class SubscribeRoutes {
   async #ask(topic: string, known: Known): Promise<void> {
     const { clock } = this.#broker.platform
     const answer = await this.#fromNameServers(topic)
-    // Without an answer from a name server, this group's own queues are used.
+    // Without a response from a name server, this group's own queues are used.
     if (answer === 'unknown') known.queues = null
     else if (answer !== null) known.queues = answer
     else known.queues ??= this.#own(topic)
@@ -65,7 +65,7 @@ export class SubscribeRoutes {
     known.asking = null
   }
 
-  /** Returns null if no name server answers. */
+  /** Returns null if no name server responds. */
   async #fromNameServers(topic: string): Promise<readonly MessageQueue[] | 'unknown' | null> {
     const { client, config } = this.#broker
     for (const address of config.settings.nameServers) {
@@ -76,7 +76,7 @@ export class SubscribeRoutes {
         if (answer.code !== ResponseCode.SUCCESS) continue
         return queuesIn(topic, TopicRouteData.decode(answer.body))
       } catch {
-        // The next name server may answer.
+        // The next name server may respond.
       }
     }
     return null

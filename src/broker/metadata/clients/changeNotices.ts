@@ -5,8 +5,8 @@ import type { GroupService } from '../groups/index.ts'
 import type { ConsumerGroup, ConsumerTable } from './consumers.ts'
 
 /**
- * Time in which changes of a group are combined into one notice, ms. Otherwise thousands of members
- * that connect at once would each be told of each other.
+ * Window in which changes of a group are combined into one notification, in ms. Otherwise thousands
+ * of members that connect at once would each be notified of every other.
  */
 const gatherMs = 50
 
@@ -28,7 +28,7 @@ export class ChangeNotices {
     this.#groups = groups
   }
 
-  /** Records the change. The notice follows within 50 ms. */
+  /** Records the change. The notification follows within 50 ms. */
   changed(
     group: ConsumerGroup,
     reason: 'register' | 'unregister' | 'closed' | 'leaderMoved',
@@ -45,15 +45,15 @@ export class ChangeNotices {
   }
 
   /**
-   * Makes consumers notice that another member leads at `leaderAddress`. Their connection to the
-   * dead leader is half open, and a consumer that waits for the answer to a pull sends nothing on
-   * it. A notice makes it send one request there. When the address has moved, its new owner answers
-   * with RST, and the consumer pulls again. Every member sends notices: the new leader may have
-   * been away, and not know all consumers.
+   * Makes consumers detect that another member leads at `leaderAddress`. Their connection to the
+   * dead leader is half open, and a consumer that waits for a pull response sends nothing on it. A
+   * notification makes it send one request there. When the address has moved, its new owner
+   * responds with RST, and the consumer pulls again. Every member sends notifications: the new
+   * leader may have been down, and not know all consumers.
    *
-   * The request has to be under way before the address moves. If the first data that reach the new
-   * owner are the offsets that RocketMQ's client writes every 5 s, one request for each queue, RST
-   * meets a write: the client then does not fail its pulls, and waits for 30 s.
+   * The request must be in flight before the address moves. If the first data to reach the new
+   * owner are the offsets that RocketMQ's client writes every 5 s, one request per queue, the RST
+   * hits a write: the client then does not fail its pulls, and waits for 30 s.
    */
   leads(leaderId: string | null, consumers: ConsumerTable): void {
     if (leaderId === null || leaderId === this.#leaderId) return

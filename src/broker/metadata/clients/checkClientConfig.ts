@@ -10,9 +10,9 @@ import { FilterSyntaxError, SQL92 } from '../filter/index.ts'
 import { isTagType } from './subscription.ts'
 
 /**
- * CHECK_CLIENT_CONFIG (46): sent before a consumer with a filter other than tags starts. Answers 23
- * with the compiler's message for an invalid expression, and 1 while `enablePropertyFilter` is off,
- * in RocketMQ's words.
+ * CHECK_CLIENT_CONFIG (46): sent before a consumer with a filter other than tags starts. Responds
+ * with 23 and the compiler's message for an invalid expression, and with 1 and RocketMQ's remark
+ * while `enablePropertyFilter` is off.
  */
 export const checkClientConfig: Handler<MetadataContext> = {
   code: RequestCode.CHECK_CLIENT_CONFIG,

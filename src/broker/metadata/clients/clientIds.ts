@@ -20,8 +20,8 @@ function ownerOf(
 }
 
 /**
- * Returns the answer to a sender that names the client id of another user; null if the id is its
- * own or free. An id belongs to the user that sent a heartbeat with it, while that is connected.
+ * Returns the rejection for a sender that uses another user's client id; null if the id is its own
+ * or free. An id belongs to the user that sent a heartbeat with it, while that client is connected.
  */
 export function idRefusal(
   clientId: string,
@@ -35,9 +35,9 @@ export function idRefusal(
 }
 
 /**
- * Returns null if this member alone can decide on a heartbeat with the id. Else resolves to the
- * user that is connected to another member with it, if any: producers send heartbeats to the leader
- * only.
+ * Returns null if this member can decide on a heartbeat with the id by itself. Otherwise resolves
+ * to the user that is connected to another member with it, if any: producers send heartbeats to the
+ * leader only.
  */
 export function ownerElsewhere(
   clientId: string,

@@ -1,7 +1,7 @@
 import type { Connection } from '../../../remoting/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 
-/** Most producer groups, and most consumer groups, that one connection may register. */
+/** Maximum number of producer groups, and of consumer groups, that one connection may register. */
 export const groupsOfConnectionMax = 1_000
 /** Longest client id and group name. RocketMQ has the same limit for groups. */
 export const nameCharactersMax = 255
@@ -21,7 +21,7 @@ export interface ClientInfo {
   lastHeartbeatWallMs: number
 }
 
-/** Registrations of a connection, so that its end only costs time for these. */
+/** Registrations of a connection, so that closing it only has to visit these. */
 export interface ConnectionClients {
   readonly producerGroups: Set<string>
   readonly consumerGroups: Set<string>

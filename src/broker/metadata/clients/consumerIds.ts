@@ -7,22 +7,22 @@ import {
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 
-/** Time for the answers of the other members, ms. */
+/** Timeout for the other members' responses, in ms. */
 const ANSWERS_TIMEOUT_MS = 500
 
-/** Field of a GET_CONSUMER_LIST_BY_GROUP that is to be answered without asking other members. */
+/** Marks a GET_CONSUMER_LIST_BY_GROUP that must be handled without querying other members. */
 export const OWN_CONSUMERS_ONLY = '__LMQ_OWN'
 
-/** Returns the client ids of a group's consumers that this member has heard. */
+/** Returns the client ids of a group's consumers whose heartbeats this member has received. */
 export function heardConsumerIds(broker: MetadataContext, group: string): string[] {
   const members = broker.consumers.find(group)?.members.values() ?? []
   return [...new Set([...members].map(({ clientId }) => clientId))]
 }
 
 /**
- * Resolves to the client ids of a group's consumers. Until this member has been up for as long as
- * heartbeats take, it asks the others too: a consumer that is missing in the list gives up its
- * queues. A restarted leader is in that position when the group hands the leadership back to it.
+ * Resolves to the client ids of a group's consumers. Until this member has been up for a heartbeat
+ * interval, it also queries the others: a consumer that is missing from the list releases its
+ * queues. This happens to a restarted leader when the group transfers the leadership back to it.
  */
 export async function consumerIds(broker: MetadataContext, group: string): Promise<string[]> {
   const ids = heardConsumerIds(broker, group)
@@ -38,7 +38,7 @@ export async function consumerIds(broker: MetadataContext, group: string): Promi
   return [...new Set([...ids, ...more])]
 }
 
-/** Resolves to the successful answers of the connected members. Late ones are left out. */
+/** Resolves to the successful responses of the connected members. Late ones are omitted. */
 export async function askOtherMembers(
   broker: MetadataContext,
   question: RemotingCommand

@@ -13,8 +13,8 @@ import {
 import type { Subscription } from './subscription.ts'
 
 /**
- * Most characters of topics, expressions and tags of all groups together. A subscription usually
- * has a few hundred.
+ * Maximum total characters in the topics, expressions and tags of all groups. A subscription
+ * usually has a few hundred.
  */
 const charactersMax = 67_108_864
 /** A compiled filter takes as much memory as a text of this many times its length. */
@@ -59,7 +59,7 @@ export interface ConsumerLimits {
 }
 
 /**
- * Consumers that are connected to this member, by group. Each member gets heartbeats of its own.
+ * Consumers that are connected to this member, by group. Each member receives its own heartbeats.
  */
 export class ConsumerTable {
   readonly #groups = new Map<string, ConsumerGroup>()
@@ -229,8 +229,8 @@ export class ConsumerTable {
   }
 
   /**
-   * Records a sign of life: a heartbeat without subscriptions (heartbeat V2). Returns false if the
-   * client is unknown.
+   * Records a heartbeat without subscriptions (heartbeat V2). Returns false if the client is
+   * unknown.
    */
   touch(groupName: string, connection: Connection): boolean {
     const member = this.#groups.get(groupName)?.members.get(connection.id)

@@ -23,15 +23,15 @@ import {
 } from './subscription.ts'
 
 /**
- * Longest body, bytes. A client with a thousand subscriptions sends some 200 KiB, which are kept
- * while it is connected.
+ * Maximum body size in bytes. A client with a thousand subscriptions sends about 200 KiB, which are
+ * kept while it is connected.
  */
 const bodyBytesMax = 2_097_152
 
 /**
- * HEART_BEAT (34), as RocketMQ's `ClientManageProcessor`: answered with 0, or with 1 if a limit is
- * reached. Each member gets heartbeats of its own. Only the leader creates groups and retry topics
- * for them; clients send heartbeats to it too.
+ * HEART_BEAT (34), like RocketMQ's `ClientManageProcessor`: responds with 0, or with 1 if a limit
+ * is reached. Each member receives its own heartbeats. Only the leader creates groups and retry
+ * topics for them; clients send heartbeats to it too.
  */
 export const heartbeat: Handler<MetadataContext> = {
   code: RequestCode.HEART_BEAT,
@@ -55,7 +55,8 @@ export const heartbeat: Handler<MetadataContext> = {
     const refusal =
       idRefusal(clientId, sender, broker) ?? idRefusal(clientId, sender, broker, owner)
     if (refusal !== null) return refusal
-    // A user without any topic has no use for a registration, but could take ids and room with it.
+    // A user without any topic has no use for a registration, but could occupy ids and quota with
+    // it.
     const isIdle = data.consumerDataSet.length === 0 && !broker.gate.isClient(sender)
     if (isIdle || caller.connection.closed) return response(ResponseCode.SUCCESS)
     const { language, version } = request
@@ -84,7 +85,7 @@ export const heartbeat: Handler<MetadataContext> = {
         taken.push(consumer)
     await Promise.all(taken.map(consumer => makeGroup(consumer, broker)))
     if (refused > 0) {
-      broker.logger.warn('Heartbeat rejected: a limit is reached', {
+      broker.logger.warn('LMQ3052: Heartbeat rejected: a limit is reached', {
         clientId,
         address: caller.address,
         groups: refused,
@@ -159,7 +160,7 @@ async function makeGroup(consumer: ConsumerData, broker: MetadataContext): Promi
     await broker.topics.ensureRetry(name, Math.max(1, group.retryQueueNums), consumer.unitMode)
   } catch (error) {
     // The next heartbeat tries again. Until then the consumer works without its retry topic.
-    broker.logger.warn('Retry topic not made', {
+    broker.logger.warn('LMQ3053: Failed to create a retry topic', {
       group: name,
       reason: reasonOf(error)
     })

@@ -12,7 +12,7 @@ import {
 } from './clientInfo.ts'
 
 /**
- * Producers that are connected to this member, by group. Each member gets heartbeats of its own.
+ * Producers that are connected to this member, by group. Each member receives its own heartbeats.
  */
 export class ProducerTable {
   readonly #groups = new Map<string, Map<number, ClientInfo>>()
@@ -44,7 +44,7 @@ export class ProducerTable {
     const { producerGroups } = clientsOf(connection)
     let members = this.#groups.get(group)
     const membersMax = this.#membersMax()
-    // Anybody can name a producer group, so each user has the limit for itself.
+    // Any client can use any producer group name, so the limit applies per user.
     const counted =
       members === undefined || members.size < membersMax || members.has(connection.id)
         ? undefined

@@ -8,7 +8,7 @@ export interface Subscription {
   readonly expression: string
   /** TAG, SQL92 or a class filter's type. The null of old clients becomes TAG. */
   readonly expressionType: string
-  /** The client's version, ms. A pull with a newer one is told to wait (25). */
+  /** The client's version, in ms. A pull with a newer one is rejected with code 25. */
   readonly version: number
   readonly tags: readonly string[]
   /** Hashes of accepted tags; null if all messages pass. The client drops collisions. */
@@ -37,7 +37,7 @@ export function isTagType(expressionType: string | null | undefined): boolean {
 }
 
 const tagsMax = 1_000
-/** Longest list of tags, characters. */
+/** Maximum length of a tag expression, in characters. */
 const expressionCharactersMax = 65_535
 
 /** Parses a tag expression. Throws SubscriptionSyntaxError. */

@@ -4,9 +4,7 @@ import type { Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { idRefusal } from './clientIds.ts'
 
-/**
- * UNREGISTER_CLIENT (35): answered after the client's offsets are committed (R-A2).
- */
+/** UNREGISTER_CLIENT (35): responds after the client's offsets are committed (R-A2). */
 export const unregisterClient: Handler<MetadataContext> = {
   code: RequestCode.UNREGISTER_CLIENT,
   needsLeader: false,

@@ -4,14 +4,14 @@ import { type PropertyLookup, startsWith } from './propertyLookup.ts'
 import { Searcher } from './searcher.ts'
 import { type ConditionNode, isCondition, type Node } from './syntax.ts'
 
-/** Longest list of IN that is compared byte by byte; longer ones are looked up. */
+/** Maximum length of an IN list that is compared byte by byte; longer ones use a set. */
 const SHORT_LIST_MAX = 8
 
 export function compiling(scan: PropertyLookup): Compiling {
   return { scan, condition: node => compileCondition(node, scan) }
 }
 
-/** Makes one closure for each part of the expression. Named properties get slots in `scan`. */
+/** Creates one closure for each part of the expression. Named properties get slots in `scan`. */
 export function compileCondition(node: ConditionNode, scan: PropertyLookup): Test {
   switch (node.kind) {
     case 'boolean': {
@@ -20,7 +20,7 @@ export function compileCondition(node: ConditionNode, scan: PropertyLookup): Tes
     }
     case 'cast': {
       const slot = scan.slotOf(node.name)
-      // A property is a text, and no text is TRUE.
+      // A property is a string, and a string is never TRUE.
       return at => (at.has(slot) ? Outcome.false : Outcome.null)
     }
     case 'not': {
@@ -118,8 +118,8 @@ function compileIn(node: ConditionNode & { kind: 'in' }, scan: PropertyLookup): 
 }
 
 /**
- * Compiles a search in a text. An operand that is no text, and a search for an empty text, give
- * FALSE for the negated forms too.
+ * Compiles a substring search. A non-string operand or an empty search string yields FALSE, even
+ * for the negated forms.
  */
 function compileText(node: ConditionNode & { kind: 'text' }, scan: PropertyLookup): Test {
   const search = Buffer.from(node.search)

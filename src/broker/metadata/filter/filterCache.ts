@@ -45,7 +45,7 @@ export class FilterCache {
       return new SqlFilter(expression)
     } catch (error) {
       if (!(error instanceof FilterSyntaxError)) throw error
-      this.#logger.warn('Filter expression rejected', {
+      this.#logger.warn('LMQ3054: Filter expression rejected', {
         expression: expression.slice(0, 200),
         reason: error.message
       })

@@ -13,9 +13,9 @@ import {
 import { escaped, imageOf, Kind, Lexer, placeOf, type Token, TokenError } from './tokens.ts'
 import { compareValues, FAILED, type Value } from './values.ts'
 
-/** Longest expression, in characters: it is kept as long as its group. */
+/** Maximum expression length in characters: an expression is kept as long as its group. */
 export const EXPRESSION_CHARACTERS_MAX = 65_535
-/** Most comparisons in one expression; a list of IN counts once. */
+/** Maximum number of comparisons in one expression; an IN list counts once. */
 export const TERMS_MAX = 2_048
 /** Deepest nesting of parentheses, signs and chains; RocketMQ is limited by its thread's stack. */
 export const DEPTH_MAX = 200
@@ -71,7 +71,7 @@ const operands: readonly Kind[] = [
 ]
 
 /**
- * Parses an expression of RocketMQ's `SelectorParser`. Like it, ignores text behind a complete
+ * Parses an expression like RocketMQ's `SelectorParser`, which also ignores text after a complete
  * expression. Throws FilterSyntaxError.
  */
 export function parseExpression(text: string): ConditionNode {
@@ -107,7 +107,7 @@ class Parser {
 
   parse(): ConditionNode {
     const node = condition(this.#or())
-    // The token behind it must be valid.
+    // The token after it must be valid.
     this.#peek()
     return node
   }
@@ -117,7 +117,7 @@ class Parser {
     return this.#token
   }
 
-  /** Returns the token behind the current one. */
+  /** Returns the token after the current one. */
   #peekBehind(): Token {
     this.#peek()
     this.#behind ??= this.#lexer.next()
@@ -161,8 +161,8 @@ class Parser {
   }
 
   /**
-   * Makes the error for a NOT with nothing behind it to negate: like RocketMQ, it lists what could
-   * stand in place of the NOT.
+   * Creates the error for a NOT that is not followed by anything negatable. Like RocketMQ, it lists
+   * the tokens that are valid instead of the NOT.
    */
   #notNegatable(): FilterSyntaxError {
     for (const kind of [Kind.between, Kind.in, ...comparing]) this.#expected.add(kind)

@@ -83,7 +83,7 @@ export class PropertyLookup {
   }
 }
 
-/** Returns whether `prefix` stands at `at`; the caller checks that there is room for it. */
+/** Returns whether the bytes at `at` equal `prefix`; the caller checks the bounds. */
 export function startsWith(bytes: Uint8Array, at: number, prefix: Uint8Array): boolean {
   for (let i = 0; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return false
   return true

@@ -1,13 +1,10 @@
-/**
- * Finds one text in others by the algorithm of Knuth, Morris and Pratt: in linear time, whatever
- * the texts are.
- */
+/** Finds a substring with the Knuth-Morris-Pratt algorithm, in linear time for any input. */
 export class Searcher {
   readonly #wanted: Uint8Array
-  /** For each matched length, the next shorter one that may continue. */
+  /** The failure function: for each matched length, the next shorter one that may continue. */
   readonly #shorter: Uint32Array
 
-  /** `wanted` has at least one byte. */
+  /** `pattern` must contain at least one byte. */
   constructor(wanted: Uint8Array) {
     this.#wanted = wanted
     this.#shorter = new Uint32Array(wanted.length)

@@ -17,7 +17,7 @@ export class SqlFilter implements MessageFilter {
   readonly #scan = new PropertyLookup()
   readonly #range = new ByteRange()
   readonly #terms: number
-  /** Most passes over the bytes of the properties in one evaluation. */
+  /** Maximum number of passes over the properties' bytes in one evaluation. */
   readonly #passes: number
 
   /** Throws FilterSyntaxError. */
@@ -37,7 +37,7 @@ export class SqlFilter implements MessageFilter {
     return this.matchesProperties(bytes, range.start, range.end)
   }
 
-  /** Evaluates the expression on the bytes of properties alone. */
+  /** Evaluates the expression on encoded properties, without a message. */
   matchesProperties(bytes: Uint8Array, start: number, end: number): boolean {
     this.work += this.#terms + Math.ceil(((end - start) * this.#passes) / BYTES_OF_ONE_WORK)
     this.#scan.read(bytes, start, end)

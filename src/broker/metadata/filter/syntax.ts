@@ -9,7 +9,7 @@ export interface NumberNode {
   /** A bigint only beyond 2^53. */
   readonly value: number | bigint
   /**
-   * Number of unary minus signs; with any it is no literal. BETWEEN compares its bounds only if
+   * Number of unary minus signs; with any, it is not a literal. BETWEEN compares its bounds only if
    * both are literals.
    */
   readonly minuses: number
@@ -74,7 +74,7 @@ export function isCondition(node: Node): node is ConditionNode {
   )
 }
 
-/** Returns whether a node is a literal; a number behind a minus is none. */
+/** Returns whether a node is a literal; a number after a minus sign is not. */
 export function isConstant(node: Node): boolean {
   return isNumber(node) ? node.minuses === 0 : node.kind === 'string' || node.kind === 'boolean'
 }

@@ -1,6 +1,6 @@
 /**
- * Words and signs of RocketMQ's SQL92 dialect (`SelectorParser`), in the order in which its
- * messages list them.
+ * Keywords and symbols of RocketMQ's SQL92 dialect (`SelectorParser`), in the order in which its
+ * error messages list them.
  */
 export const Kind = {
   end: 0,
@@ -84,7 +84,7 @@ export interface Token {
   readonly at: number
 }
 
-/** No word or sign begins here, or one that begins is never finished. */
+/** No token starts here, or a token is unterminated. */
 export class TokenError extends Error {
   override readonly name = 'TokenError'
 }
@@ -98,8 +98,7 @@ const name = /[a-z_$][a-z0-9_$]*/iy
 const sign = /<>|>=|<=|[=><(),+-]/y
 
 /**
- * Reads tokens one by one, and only as far as asked: behind a complete expression only the first
- * token matters, as in RocketMQ.
+ * Reads tokens lazily: after a complete expression only the first token matters, as in RocketMQ.
  */
 export class Lexer {
   readonly #text: string
@@ -173,13 +172,13 @@ export class Lexer {
   #nothingAt(at: number): TokenError {
     const rest = this.#text.slice(at, at + 2)
     if (rest === '/*') return this.#error(at, this.#text.length)
-    // A number or comment may begin with a point or stroke: the character behind it is the wrong
-    // one.
+    // A number may start with a dot and a comment with a slash, so the following character is the
+    // invalid one.
     return this.#error(at, rest.startsWith('.') || rest.startsWith('/') ? at + 1 : at)
   }
 
   /**
-   * Makes the error for a token that begins at `from` and cannot continue with the character at
+   * Creates the error for a token that starts at `from` and cannot continue with the character at
    * `at`.
    */
   #error(from: number, at: number): TokenError {

@@ -9,7 +9,7 @@ export interface JavaNumber {
   readonly value: number | bigint
 }
 
-/** Stands for an exception in RocketMQ: the whole expression does not match. */
+/** Represents an exception in RocketMQ: the whole expression does not match. */
 export const FAILED = Symbol('failed')
 export type Failed = typeof FAILED
 
@@ -20,7 +20,7 @@ const longMax = 9_223_372_036_854_775_807n
 const LONG_DIGITS_MAX = 19
 const SAFE_DIGITS = 15
 
-/** Parses like `Integer.valueOf`; NaN if it is none. */
+/** Parses like `Integer.valueOf`; returns NaN for invalid input. */
 export function parseInteger(bytes: Uint8Array, start: number, end: number): number {
   const value = parseLong(bytes, start, end)
   if (typeof value === 'bigint') return Number.NaN
@@ -28,8 +28,8 @@ export function parseInteger(bytes: Uint8Array, start: number, end: number): num
 }
 
 /**
- * Parses like `Long.valueOf`; NaN if it is none. Returns a bigint only if a number would not be
- * exact.
+ * Parses like `Long.valueOf`; returns NaN for invalid input. Returns a bigint only if a number
+ * would not be exact.
  */
 export function parseLong(bytes: Uint8Array, start: number, end: number): number | bigint {
   const signByte = bytes[start]
@@ -58,7 +58,7 @@ function longOf(digits: string, negative: boolean): number | bigint {
 const decimalDouble = /^[+-]?(?:NaN|Infinity|(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?)$/
 const hexDouble = /^([+-]?)0[xX]([0-9a-fA-F]*)\.?([0-9a-fA-F]*)[pP]([+-]?\d+)[fFdD]?$/
 
-/** Parses like `Double.valueOf`; null if it is none. NaN is a value. */
+/** Parses like `Double.valueOf`; returns null for invalid input. NaN is a valid value. */
 export function parseDouble(bytes: Uint8Array, start: number, end: number): number | null {
   let from = start
   let to = end
@@ -124,7 +124,7 @@ export function compareDoubles(left: number, right: number): number {
   return Number.isNaN(left) ? 1 : -1
 }
 
-/** Compares integers exactly, and as doubles if one of them is one. */
+/** Compares integers exactly, and as doubles if either number is a double. */
 function compareNumbers(left: JavaNumber, right: JavaNumber): number {
   if (left.kind === 'double' || right.kind === 'double')
     return compareDoubles(Number(left.value), Number(right.value))
@@ -148,7 +148,7 @@ function converted(text: string, kind: JavaNumber['kind']): JavaNumber | Failed 
 export function compareValues(left: Value, right: Value): number | Failed {
   if (typeof left === 'string') return compareText(left, right)
   if (typeof left === 'boolean') {
-    // Throws a ClassCastException in RocketMQ, which takes it for a text on the left.
+    // RocketMQ throws a ClassCastException here, because it assumes a string on the left.
     if (typeof right === 'string') return FAILED
     return typeof right === 'boolean' ? Number(left) - Number(right) : -1
   }

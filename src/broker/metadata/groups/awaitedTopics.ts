@@ -1,6 +1,6 @@
 /**
- * Topics to which a group subscribed before they existed. All their messages came after the
- * subscription, so the group starts at the oldest one, however late it comes back. RocketMQ does so
+ * Topics to which a group subscribed before they existed. All their messages arrived after the
+ * subscription, so the group starts at the oldest one, however late it reconnects. RocketMQ does so
  * only while the first message of a queue is in memory.
  */
 import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
@@ -8,7 +8,7 @@ import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
 
 /** Keys are `topic@group`, as those of offsets. */
 const AWAITED = new ValueMap('awaitedTopics', FLAG_VALUES)
-/** Most pairs of topic and group. Further ones start as in RocketMQ. */
+/** Maximum number of topic and group pairs. Further ones start as in RocketMQ. */
 const AWAITED_MAX = 50_000
 
 /** Returns the pairs, as `topic@group`. */
@@ -21,7 +21,7 @@ export function isAwaited(store: Store, group: string, topic: string): boolean {
   return AWAITED.has(store.tables, `${topic}@${group}`)
 }
 
-/** Records those of a group's topics that do not exist. Rejects as `Store.execute`. */
+/** Records those of a group's topics that do not exist. Rejects like `Store.execute`. */
 export async function awaitTopics(store: Store, group: string, topics: string[]): Promise<void> {
   const missing = topics.filter(
     topic =>
@@ -36,7 +36,7 @@ export async function awaitTopics(store: Store, group: string, topics: string[])
   )
 }
 
-/** Removes the pairs of deleted topics or groups. Rejects as `Store.execute`. */
+/** Removes the pairs of deleted topics or groups. Rejects like `Store.execute`. */
 export async function forgetAwaited(
   store: Store,
   isDeleted: (topic: string, group: string) => boolean

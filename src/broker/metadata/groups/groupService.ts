@@ -14,7 +14,7 @@ import { newGroup, UnusedGroups } from './unusedGroups.ts'
 
 /** Pause after a search that found no unused group, ms. */
 const LOOK_AGAIN_MS = 5_000
-/** Most groups that are created at the same time. */
+/** Maximum number of groups that are created concurrently. */
 const MAKING_MAX = 10_000
 
 /** The consumer groups of this broker: read from the replicated table, created through the log. */
@@ -29,7 +29,7 @@ export class GroupService {
   /** Monotonic time of the next search for unused groups, ms. */
   #clearAgainMs = 0
   readonly #making = new Map<string, Promise<GroupSettings>>()
-  /** Groups that are being added to the table. */
+  /** Number of groups that are being added to the table. */
   #placed = 0
   /** Defaults of groups that are not in the log yet, so that pulls do not wait for it. */
   readonly #defaults = new BoundedMap<string, GroupSettings>(1)
@@ -104,7 +104,7 @@ export class GroupService {
     if (this.#making.size >= MAKING_MAX)
       return Promise.reject(
         new LimitReachedError(
-          `subscription group [${group}] was not made: ${MAKING_MAX} are being made`
+          `subscription group [${group}] was not created: ${MAKING_MAX} are being created`
         )
       )
     const made = this.#make(group)
@@ -113,8 +113,8 @@ export class GroupService {
   }
 
   /**
-   * Runs `put`, which adds a group to the table, when there is room; removes unused groups first if
-   * necessary. Rejects with LimitReachedError if all are in use, else as `put`.
+   * Runs `put`, which adds a group to the table, once there is capacity; evicts unused groups first
+   * if necessary. Rejects with LimitReachedError if all are in use, otherwise like `put`.
    */
   async place<T>(group: string, put: () => Promise<T>): Promise<T> {
     while (this.#store.tables.groups.size + this.#placed >= this.#config.values.maxGroups) {
@@ -122,7 +122,7 @@ export class GroupService {
       if (BUILT_IN_GROUPS.includes(group)) break
       if (this.#clearing === null && this.#clock.monotonicMs() < this.#clearAgainMs)
         throw new LimitReachedError(
-          `subscription group [${group}] was not made: maxGroups is ${this.#config.values.maxGroups}, and all groups are in use or have offsets that may be needed`
+          `subscription group [${group}] was not created: maxGroups is ${this.#config.values.maxGroups}, and all groups are in use or have offsets that may be needed`
         )
       this.#clearing ??= this.#clear()
       await this.#clearing
@@ -140,12 +140,13 @@ export class GroupService {
       const { groups: found, cleanOffsets } = this.#unused.find(this.#config.values.maxGroups)
       // Expires finished pops first, as they count as use.
       if (found.length > 0) await this.#store.execute({ type: 'popAcks', acks: [] })
-      // Checked again and proposed in the same turn, so that nothing comes between in the log.
+      // Checked again and proposed in the same event loop tick, so that no other entry can
+      // intervene.
       const unused = found.filter(group => this.#unused.isUnused(group))
       await Promise.all(unused.map(group => this.#remove(group, cleanOffsets)))
       await forgetAwaited(this.#store, (_, group) => this.find(group) === undefined)
       if (unused.length > 0)
-        this.#logger.info('Unused groups removed to make room', { groups: unused.length })
+        this.#logger.info('Evicted unused groups to free capacity', { groups: unused.length })
       else this.#clearAgainMs = this.#clock.monotonicMs() + LOOK_AGAIN_MS
     } finally {
       this.#clearing = null
@@ -158,7 +159,7 @@ export class GroupService {
     const isLeftOver = topics.has(topic) && this.#store.isUntouched(topic)
     await Promise.all([
       this.#store.execute({ type: 'deleteGroup', group, cleanOffsets }),
-      // No new epoch: retries that still wait are kept for the group's return.
+      // No new epoch: pending retries are kept in case the group returns.
       isLeftOver ? this.#store.execute({ type: 'deleteTopic', topic, endOffset: null }) : null
     ])
   }
@@ -168,7 +169,7 @@ export class GroupService {
       const group = newGroup(name)
       await this.place(name, () => this.#store.execute({ type: 'putGroup', group, ifAbsent: true }))
       this.#limitReached.reset()
-      this.#logger.info('Subscription group made', { group: name })
+      this.#logger.info('Subscription group created', { group: name })
       return this.find(name) ?? newGroup(name)
     } finally {
       this.#making.delete(name)
@@ -179,7 +180,7 @@ export class GroupService {
   #failed(group: string, error: unknown): void {
     if (error instanceof NotLeaderError) return
     if (error instanceof LimitReachedError && !this.#limitReached.isFirst()) return
-    this.#logger.warn('Subscription group not made', {
+    this.#logger.warn('LMQ3055: Failed to create a subscription group', {
       group,
       reason: reasonOf(error)
     })

@@ -2,8 +2,9 @@ import type { PopQueueRef, Store } from '../../../store/index.ts'
 import { isAwaited } from './awaitedTopics.ts'
 
 /**
- * Returns whether a group without an offset starts at the oldest message, whatever its consumers
- * ask for: it subscribed before the topic was created, or read a deleted one of the same name.
+ * Returns whether a group without an offset starts at the oldest message, regardless of what its
+ * consumers request: it subscribed before the topic was created, or read a deleted topic of the
+ * same name.
  */
 export function precedesTopic(store: Store, group: string, topic: string): boolean {
   return isAwaited(store, group, topic) || store.tables.topicEpochs.hadReader(topic, group)

@@ -1,13 +1,13 @@
 import { isSystemGroup } from '../../../protocol/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
 
-/** Most groups removed at a time. Removing one walks over all offsets. */
+/** Maximum number of groups removed at a time. Removing one scans all offsets. */
 const CANDIDATES_MAX = 32
-/** The same with their offsets, which each of them makes slower. */
+/** The same limit if their offsets are removed too, which is slower. */
 const CANDIDATES_WITH_OFFSETS_MAX = 4
 /**
- * Most pairs of topic and group with offsets, per group of `maxGroups`. Above it, offsets are no
- * longer kept for removed groups.
+ * Maximum number of topic and group pairs with offsets, per group of `maxGroups`. Above it, offsets
+ * of removed groups are no longer kept.
  */
 const OFFSETS_PER_GROUP = 10
 
@@ -44,8 +44,9 @@ export class UnusedGroups {
   }
 
   /**
-   * Returns up to 32 groups to remove: those without offsets, or else some with offsets. Those
-   * remain, unless `cleanOffsets` is true: then their messages are gone from the log.
+   * Returns up to 32 groups to remove: those without offsets, or otherwise some with offsets. The
+   * offsets remain unless `cleanOffsets` is true, which means that their messages were deleted from
+   * the log.
    */
   find(groupsMax: number): { groups: readonly string[]; cleanOffsets: boolean } {
     const { groups, offsets } = this.#store.tables

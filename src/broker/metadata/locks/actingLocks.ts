@@ -1,9 +1,9 @@
 import { LockTable, type QueueRef, type Store } from '../../../store/index.ts'
 
 /**
- * Queue locks that a slave grants in place of its master. A lock of the master holds here until it
- * expires or its owner releases it. The master, when it is back, knows its own locks only: a new
- * owner then waits until the one before has expired there.
+ * Queue locks that a slave grants while it acts as master. A lock of the master stays valid here
+ * until it expires or its owner releases it. When the master returns, it knows only its own locks:
+ * a new owner then waits until the previous lock has expired there.
  */
 export class ActingLocks {
   readonly #store: Store

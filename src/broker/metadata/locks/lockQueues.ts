@@ -15,7 +15,10 @@ import type { MetadataContext } from '../context.ts'
 import { leaderOfNamed } from '../staticTopics/index.ts'
 import { queueCount } from '../topics/index.ts'
 
-/** Most queues of one request. A consumer sends those that it subscribes to on one broker. */
+/**
+ * Maximum number of queues in one request. A consumer sends those that it subscribes to on one
+ * broker.
+ */
 const queuesMax = 65_536
 
 const nothing: LockBatchResponseBody = { lockOKMQSet: [] }
@@ -27,8 +30,8 @@ interface Wanted {
 }
 
 /**
- * Returns the requested queues that this group leads. Consumers find the leader of a moved queue
- * with their next look at the route.
+ * Returns the requested queues that this group leads. Consumers find the leader of a moved queue at
+ * their next route refresh.
  */
 function wantedOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataContext): Wanted[] {
   const wanted: Wanted[] = []
@@ -62,7 +65,7 @@ export const lockQueues: Handler<MetadataContext> = {
     const refusal = idRefusal(body.clientId, clientOf(request, caller), broker)
     if (refusal !== null) return refusal
     const { group, isHandover } = groupOfLock(body.consumerGroup)
-    // Locks stay in the table until their group asks again, so only known groups may have some.
+    // Locks stay in the table until their group's next request, so only known groups may hold any.
     if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
       if (!broker.groups.mayBeMade(group))
         return response(ResponseCode.SUCCESS, null, null, LockBatchResponseBody.encode(nothing))
@@ -86,8 +89,8 @@ function keyOf({ topic, queueId }: QueueRef): string {
 }
 
 /**
- * Releases the requested queues of clients that are no members of the group any more. A concurrent
- * consumer only waits for a member that still works on a queue.
+ * Releases the requested queues of clients that have left the group. A concurrent consumer only
+ * waits for a member that is still processing a queue.
  */
 async function unlockGone(
   { consumerGroup: name, clientId, ...body }: LockBatchRequestBody,

@@ -2,42 +2,43 @@ import type { Clock } from '../../../platform/index.ts'
 import type { Caller } from '../../core/caller.ts'
 
 const PRUNE_EVERY_MS = 10_000
-/** Time for which an operator's reset is expected to come back as a commit, ms. */
+/** How long an operator's reset is expected to return as a commit, in ms. */
 const RESET_MS = 60_000
 /** No queue has this name. */
 const LEADERSHIP = ''
 
 /**
- * Decides whether a commit surely arrived in the order in which its client sent it. Only such a
- * commit may move an offset back: a client without an answer continues at another member, while a
- * partition may hold back its earlier commits until it heals.
+ * Decides whether a commit certainly arrived in the order in which its client sent it. Only such a
+ * commit may move an offset back: a client without a response continues at another member, while a
+ * partition may delay its earlier commits until it heals.
  *
- * - A commit that another member forwarded is never sure, as either connection may have delayed it.
+ * - A commit that another member forwarded is never certain, as either connection may have delayed
+ *   it.
  * - A direct commit may be older than this leadership, or than a forwarded commit for the same
  *   queue. It is not if its connection was opened later, or if the server's idle time has passed,
- *   as the server closes a connection that was silent for so long.
+ *   as the server closes a connection that was silent for that long.
  *
  * After a stall, the event loop finds new connections and data of older ones at once, in any order.
- * So a connection counts as later only after a whole turn of the loop, which accepts all that wait.
- * (Not covered: a connection whose last handshake packet the network delays; the client considers
- * it open.)
+ * So a connection counts as later only after a whole event loop tick, which accepts all pending
+ * connections. (Not covered: a connection whose last handshake packet the network delays; the
+ * client considers it open.)
  *
- * An operator's reset may move an offset back by whatever way it comes: consumers that are told of
- * it commit it themselves, over connections that may be older than this leadership.
+ * An operator's reset may move an offset back by any route: consumers that are notified of it
+ * commit it themselves, over connections that may be older than this leadership.
  */
 export class CommitOrder {
   readonly #clock: Clock
   readonly #idleMs: () => number
   /**
-   * Start of the leadership, and times of the last forwarded commits by queue, monotonic ms;
-   * infinite until the turn is over.
+   * Start of the leadership, and times of the last forwarded commits by queue, in monotonic ms;
+   * infinite until the tick has ended.
    */
   readonly #doubtMs = new Map<string, number>()
-  /** Entries of `#doubtMs` from this turn of the loop, and from the one before. */
+  /** Entries of `#uncertainMs` from this event loop tick, and from the previous one. */
   #young = new Set<string>()
   #old = new Set<string>()
   #prunedMs = Number.NEGATIVE_INFINITY
-  /** Offsets that consumers were told to commit, by queue. */
+  /** Offsets that consumers were instructed to commit, by queue. */
   readonly #resets = new Map<string, { offset: number; untilMs: number }>()
 
   /** `idleMs` returns the silence after which the server closes a client's connection. */
@@ -52,7 +53,7 @@ export class CommitOrder {
     this.#doubt(LEADERSHIP)
   }
 
-  /** Records the commit for the group's queue `key`. Returns whether its order is sure. */
+  /** Records the commit for the group's queue `key`. Returns whether it is certainly in order. */
   isSure({ forwarded, connection, heldMs }: Caller, key: string): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (forwarded) {
@@ -64,7 +65,7 @@ export class CommitOrder {
     return heldMs === 0 && (connection.openedMs > doubtMs || nowMs - doubtMs > this.#idleMs())
   }
 
-  /** Records that consumers were told to reset the group's queue `key` to `offset`. */
+  /** Records that consumers were instructed to reset the group's queue `key` to `offset`. */
   told(key: string, offset: number): void {
     const nowMs = this.#clock.monotonicMs()
     for (const [told, { untilMs }] of this.#resets) {
@@ -76,7 +77,7 @@ export class CommitOrder {
     this.#resets.set(key, { offset, untilMs: nowMs + RESET_MS })
   }
 
-  /** Returns whether the commit carries out a reset. The next one of the queue does not. */
+  /** Returns whether the commit performs a reset. The next commit of the queue does not. */
   isReset(key: string, offset: number): boolean {
     const reset = this.#resets.get(key)
     if (reset?.offset !== offset || reset.untilMs <= this.#clock.monotonicMs()) return false
@@ -94,7 +95,7 @@ export class CommitOrder {
     this.#young.add(key)
   }
 
-  /** Ends a turn: connections that waited at the last call are accepted now. */
+  /** Ends a tick: connections that were pending at the last call have been accepted by now. */
   #turned(): void {
     const nowMs = this.#clock.monotonicMs()
     for (const key of this.#old) if (!this.#young.has(key)) this.#doubtMs.set(key, nowMs)

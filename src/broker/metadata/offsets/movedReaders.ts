@@ -1,9 +1,9 @@
 import { BoundedMap, type Clock, type Logger } from '../../../platform/index.ts'
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
 
-/** Most readers that are remembered. The oldest is forgotten first. */
+/** Maximum number of tracked consumers. The oldest is evicted first. */
 const READERS_MAX = 10_000
-/** Most pairs of group and topic that a summary names. The log has all. */
+/** Maximum number of group and topic pairs in a summary. The log lists all. */
 const NAMED_MAX = 5
 
 interface Move {
@@ -14,7 +14,7 @@ interface Move {
 }
 
 /**
- * Reports consumers that come with an offset of a lost part of the log (R-F4), or of a deleted
+ * Reports consumers that present an offset from a lost part of the log (R-F4), or from a deleted
  * topic (R-P4). They have processed messages that the group no longer has, which the operator may
  * have to reconcile.
  */
@@ -50,7 +50,7 @@ export class MovedReaders {
     if (this.#moves.has(key)) return
     this.#moves.set(key, { group, topic, atMs: this.#clock.monotonicMs() })
     this.#logger.warn(
-      'A consumer was moved: it has read messages that this log no longer has, and continues with the first new one',
+      'LMQ3056: A consumer was moved: it has read messages that this log no longer has, and continues with the first new one',
       {
         group,
         topic,

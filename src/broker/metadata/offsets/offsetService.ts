@@ -11,11 +11,11 @@ interface Needs {
   readonly logger: Logger
 }
 
-/** Offsets that a slave keeps outside the log while its master is gone. */
+/** Offsets that a slave buffers outside the log while its master is down. */
 export interface SlaveOffsets {
-  /** Whether the master is gone, so that commits and queries go here. */
+  /** Whether the master is down, so that commits and queries are handled here. */
   readonly isAlone: boolean
-  /** Returns false if the limit of kept offsets is reached. */
+  /** Returns false if the buffer is full. */
   put(offset: ConsumerOffset, mayGoBack: boolean): boolean
   /** Returns -1 if there is no offset. */
   find(group: string, topic: string, queueId: number): number
@@ -24,8 +24,8 @@ export interface SlaveOffsets {
 }
 
 /**
- * Consumer offsets. All of them are in the log (R-A2), but those that a slave takes while its
- * master is gone.
+ * Consumer offsets. All are in the log (R-A2), except those that a slave accepts while its master
+ * is down.
  */
 export class OffsetService {
   readonly order: CommitOrder
@@ -33,7 +33,7 @@ export class OffsetService {
   readonly #store: Store
   readonly #kept: SlaveOffsets | null
 
-  /** `kept` is null if this broker is neither master nor slave. */
+  /** `buffered` is null if this broker is neither master nor slave. */
   constructor({ store, platform, logger }: Needs, order: CommitOrder, kept: SlaveOffsets | null) {
     this.moved = new MovedReaders(store, platform.clock, logger)
     this.#store = store
@@ -42,7 +42,8 @@ export class OffsetService {
   }
 
   /**
-   * Commits an offset that came with a pull. It only moves forward; a known offset costs nothing.
+   * Commits an offset that is piggybacked on a pull. It only moves forward; a known offset costs
+   * nothing.
    */
   ride(group: string, topic: string, queueId: number, offset: number): void {
     if (!this.#store.ready || this.#store.tables.consumerOffset(group, topic, queueId) >= offset)
@@ -66,7 +67,7 @@ export class OffsetService {
     if (!taken && !this.#store.ready) throw new NotLeaderError(this.#store.raft.status().leaderId)
   }
 
-  /** As `update`; resolves when the offset is committed. */
+  /** Like `update`, but resolves when the offset is committed. */
   async updateAndWait(
     offset: { group: string; topic: string; queueId: number; offset: number },
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
@@ -74,7 +75,8 @@ export class OffsetService {
     if (this.#kept?.isAlone !== true)
       await this.#store.offsets.commitAndWait(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
     else if (this.#kept.put(offset, mayGoBack)) await this.#kept.write()
-    else throw new LimitReachedError('this slave keeps no more offsets until its master is back')
+    else
+      throw new LimitReachedError('this slave cannot buffer more offsets until its master is back')
   }
 
   /** Returns the offset as this node knows it now, -1 if there is none. */
@@ -108,7 +110,9 @@ export class OffsetService {
     return stored >= 0 && queues.count(topic, queueId, stored, next) > 0 ? stored : null
   }
 
-  /** Replaces an offset of a lost part of the log, which must not pass for progress in this one. */
+  /**
+   * Replaces an offset from a lost part of the log, which must not count as progress in this one.
+   */
   #resolved(commit: ConsumerOffset): ConsumerOffset {
     const { queues } = this.#store
     const { topic, queueId, offset } = commit
@@ -119,8 +123,8 @@ export class OffsetService {
   }
 
   /**
-   * Resolves when this node knows the ends of all queues. A slave whose master is gone tells those
-   * that it has. Rejects with NotLeaderError.
+   * Resolves when this node knows the ends of all queues. A slave whose master is down reports its
+   * local ones. Rejects with NotLeaderError.
    */
   async endsAreKnown(): Promise<void> {
     if (this.#kept?.isAlone !== true) await this.#store.raft.readIndex()

@@ -6,9 +6,9 @@ const RESETS = new ValueMap('resetOffsets', NUMBER_VALUES)
 
 /**
  * Offsets that were reset at the broker (`useServerSideResetOffset` of RocketMQ 5.3) and that their
- * consumers do not know yet. The next pull gets the offset, and commits of consumers are ignored
+ * consumers do not know yet. The next pull returns the offset, and consumers' commits are ignored
  * until then. Resets are in the log, so that a new leader continues them. A reset ends when the
- * queue is pulled from its offset; RocketMQ forgets it with the first answer, even a lost one.
+ * queue is pulled from its offset; RocketMQ clears it with the first response, even a lost one.
  */
 export class PendingResets {
   readonly #store: Store
@@ -73,7 +73,7 @@ export class PendingResets {
       .execute(RESETS.put(key, null))
       .catch((error: unknown) => {
         const reason = reasonOf(error)
-        this.#logger.warn('A followed reset of offsets stays in the log', { key, reason })
+        this.#logger.warn('LMQ3057: Failed to remove a completed offset reset', { key, reason })
       })
       .finally(() => this.#ending.delete(key))
   }

@@ -14,10 +14,10 @@ import type { MetadataContext } from '../context.ts'
 import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.ts'
 
 /**
- * QUERY_CONSUMER_OFFSET (14). Stays unanswered without a leader: Java clients of 4.9 take every
- * error for "no offset" and skip to the end of the queue.
+ * QUERY_CONSUMER_OFFSET (14). Sends no response without a leader: 4.9 Java clients interpret every
+ * error as "no offset" and skip to the end of the queue.
  *
- * With `inFlight=true`, which RocketMQ does not know, the answer's body has what was popped and not
+ * With the extension `inFlight=true`, the response body lists the offsets that were popped but not
  * acknowledged (`OffsetsInFlight`).
  */
 export const queryConsumerOffset: Handler<MetadataContext> = {
@@ -41,10 +41,15 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
         afterFork = await recentForkOffset(broker.store, { topic, queueId })
     } catch (error) {
       if (error instanceof NotLeaderError) throw error
-      // Too many wait (a large cluster starts anew), or the queue's units are being built again: no
-      // answer, as without a leader; clients ask again.
+      // Too many queries are pending (a large cluster is restarting), or the queue's units are
+      // being rebuilt. Send no response, as without a leader; clients retry.
       const reason = reasonOf(error)
-      broker.logger.warn('Offset query left unanswered', { group, topic, queueId, reason })
+      broker.logger.warn('LMQ3058: Offset query failed; no response is sent', {
+        group,
+        topic,
+        queueId,
+        reason
+      })
       return null
     }
     if (offset >= 0) {
@@ -61,7 +66,8 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
         ResponseCode.QUERY_NOT_FOUND,
         'Not found, do not set to zero, maybe this group boot first'
       )
-    // A new group on a young queue starts at its beginning, whatever the consumer asked for.
+    // A new group on a recently created queue starts at its beginning, regardless of what the
+    // consumer requested.
     if (isYoung || precedesTopic(broker.store, group, topic)) {
       const first = Math.max(0, broker.store.queues.minOffset(topic, queueId))
       return response(ResponseCode.SUCCESS, null, { offset: String(first) })

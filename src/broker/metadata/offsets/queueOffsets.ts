@@ -42,8 +42,8 @@ export const getMinOffset: Handler<MetadataContext> = {
 }
 
 /**
- * SEARCH_OFFSET_BY_TIMESTAMP (29), with the answers of RocketMQ 5.3.3. Uses the read index near the
- * end, where clients choose their first offset by it.
+ * SEARCH_OFFSET_BY_TIMESTAMP (29), with the same results as RocketMQ 5.3.3. Uses the read index
+ * near the end, where clients choose their first offset by it.
  */
 export const searchOffset: Handler<MetadataContext> = {
   code: RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,

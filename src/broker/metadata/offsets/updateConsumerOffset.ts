@@ -12,8 +12,8 @@ import type { MetadataContext } from '../context.ts'
 import { queueCount } from '../topics/index.ts'
 
 /**
- * UPDATE_CONSUMER_OFFSET (15). A one-way request joins the next coalesced command; others are
- * answered when committed.
+ * UPDATE_CONSUMER_OFFSET (15). A one-way request joins the next coalesced command; others get a
+ * response once committed.
  */
 export const updateConsumerOffset: Handler<MetadataContext> = {
   code: RequestCode.UPDATE_CONSUMER_OFFSET,
@@ -48,8 +48,8 @@ export const updateConsumerOffset: Handler<MetadataContext> = {
       broker.offsets.update(progress, { heldMs, mayGoBack })
       return response(ResponseCode.SUCCESS)
     }
-    // A client that still waits asks again; a client that asked another member meanwhile has
-    // continued.
+    // A client that still waits retries; a client that switched to another member meanwhile has
+    // moved on.
     const known = broker.offsets.known(group, topic, queueId)
     if (!mayGoBack && broker.store.queues.count(topic, queueId, offset, known) > 0)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, backRemark)
@@ -59,8 +59,8 @@ export const updateConsumerOffset: Handler<MetadataContext> = {
 }
 
 const backRemark =
-  'the group has a larger offset, and this one may have been long on its way: it came by way of another broker, or over a connection that is older than this leader. ' +
-  'If it is to go back, try again over a new connection to the leader.'
+  'the group has a larger offset, and this one may be stale: it was forwarded by another broker, or arrived over a connection that is older than this leader. ' +
+  'To move the offset back, try again over a new connection to the leader.'
 
 /** Returns the error for an offset or queue that cannot exist; null if there is none. */
 function offsetProblem(queueId: number, queues: number, offset: number): string | null {

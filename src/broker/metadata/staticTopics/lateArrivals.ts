@@ -15,18 +15,21 @@ import type { MetadataContext } from '../context.ts'
 type Needs = Pick<MetadataContext, 'store'>
 
 /**
- * Property of a message that another group has sent on (`storedElsewhere`): that group, and the
- * position in its log at which the message waited.
+ * Property of a message that another group has forwarded (`storedElsewhere`): that group, and the
+ * position in its log at which the message was pending.
  */
 export const SENT_ON = 'LMQ_SENT_ON'
-/** Producer group of messages that another group sends on. */
+/** Producer group of messages that another group forwards. */
 export const SENDERS = 'CLIENT_INNER_PRODUCER'
 const SENT_ON_NAME = Buffer.from(SENT_ON)
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
-/** Messages with one UNIQ_KEY: an application may send an object many times. */
+/**
+ * Maximum number of messages searched for one UNIQ_KEY: an application may send the same object
+ * many times.
+ */
 const CANDIDATES_MAX = 100
 
-/** A message that another group has sent on. */
+/** A message that another group has forwarded. */
 export interface LateArrival {
   readonly topic: string
   readonly key: string
@@ -47,14 +50,13 @@ export function lateArrivalOf(header: SendHeader): LateArrival | null {
 }
 
 /**
- * Stores messages that other groups send on, each once: a group whose leader died before it noted
- * that the message is done sends it again, at any later time. The stored message itself is the
- * mark.
+ * Stores forwarded messages exactly once. A group whose leader died before it recorded a message as
+ * done forwards it again, at any later time. The stored message itself serves for deduplication.
  */
 export class LateArrivals {
   readonly #mutex = new KeyedMutex()
 
-  /** Calls `put` unless the log has the message. Resolves to the answer. */
+  /** Calls `put` unless the log contains the message. Resolves to the response. */
   async once(
     arrival: LateArrival,
     broker: Needs,
@@ -72,7 +74,7 @@ async function isStored(
   { topic, key, sentOn }: LateArrival,
   { store }: Pick<MetadataContext, 'store'>
 ): Promise<boolean> {
-  // When this is applied, so is an earlier attempt that is under way.
+  // This is a barrier: once it is applied, so is any earlier attempt in flight.
   await store.execute({ type: 'commitOffsets', offsets: [] })
   const { messages } = await store.lookups.query({
     topic,

@@ -16,14 +16,17 @@ import { ownersOf, type StaticTopic } from './mapping.ts'
 
 type Needs = Pick<MetadataContext, 'logger' | 'config' | 'topics' | 'otherGroups'>
 
-/** Answers of a group that has stored the message: RocketMQ's codes say what else is missing. */
+/**
+ * Response codes of a group that has stored the message; RocketMQ's codes indicate which guarantee
+ * is missing.
+ */
 const STORED: readonly number[] = [
   ResponseCode.SUCCESS,
   ResponseCode.FLUSH_DISK_TIMEOUT,
   ResponseCode.SLAVE_NOT_AVAILABLE,
   ResponseCode.FLUSH_SLAVE_TIMEOUT
 ]
-/** With these the other group would let the message wait again. */
+/** Properties that would make the other group delay the message again. */
 const WAITED: readonly string[] = [
   MessageProperty.DELAY,
   MessageProperty.TIMER_DELAY_SEC,
@@ -33,14 +36,14 @@ const WAITED: readonly string[] = [
 ]
 
 /**
- * Sends on a delayed, timed or transactional message whose logical queue has moved meanwhile. If
- * the answer is lost, or this leader before it could note that the message is done, it is sent
- * again, which the other group notices (lateArrivals.ts). So it follows the queue from one group to
- * the next: any of them may have stored it, before the queue moved on or came back.
+ * Forwards a delayed, timer or transactional message whose logical queue has moved meanwhile. If
+ * the response is lost, or this leader fails before it records the message as done, it is sent
+ * again, which the other group detects (lateArrivals.ts). So it follows the queue from one group to
+ * the next: any of them may have stored it before the queue moved on or came back.
  *
- * `waitedAt`: position in the log at which the message waited. Resolves to null if the message was
- * sent, else to the message to store here: for the same queue, or for another one if the next group
- * does not answer, since other messages wait behind it. Rejects if there is no other one.
+ * `waitedAt` is the log position at which the message was pending. Resolves to null if the message
+ * was sent, otherwise to the message to store here: for the same queue, or for another one if the
+ * next group does not respond, since it blocks later messages. Rejects if there is no other queue.
  */
 export async function storedElsewhere(
   message: MessageInput,
@@ -62,7 +65,7 @@ export async function storedElsewhere(
     const led = [...owners.values()].filter(({ next }) => next === null)
     const open = led.find(({ queueId }) => queueId === owner.queueId) ?? led[0]
     const fields = { topic: message.topic, queueId: owner.queueId, group, reason: reasonOf(error) }
-    broker.logger.warn('Message not sent on to its moved queue', fields)
+    broker.logger.warn('LMQ3059: Failed to forward a message to its moved queue', fields)
     if (open === undefined) throw error
     return { ...message, queueId: open.segment.queueId }
   }
