@@ -18,7 +18,7 @@ const PIPE_CLOSED = 141
 const SIGNALS = ['SIGTERM', 'SIGINT']
 
 export const STOP_LIMIT_MS = 30_000
-/** Time limit for a stop after a second signal, ms. */
+/** Timeout for a stop after a second signal, ms. */
 const HURRY_MS = 10_000
 
 /**
@@ -64,7 +64,7 @@ export interface Service {
   readonly logs?: readonly Logger[]
   /** Closes everything. Called again for a second signal, which shortens a graceful stop. */
   readonly stop: () => Promise<void>
-  /** Time limit for `stop`, ms, after which the process ends. Default 30 s. */
+  /** Timeout for `stop`, ms, after which the process ends. Default 30 s. */
   readonly stopLimitMs?: number
 }
 

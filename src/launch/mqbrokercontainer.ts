@@ -25,7 +25,7 @@ import { programOptions } from './programOptions.ts'
 /** RocketMQ's exit status for a rejected start, -3. */
 const START_FAILED = 253
 const LISTEN_PORT = 10_811
-/** Time limit for a graceful stop of all brokers, ms: a leader's is 35 s. */
+/** Timeout for a graceful stop of all brokers, ms: a leader's is 35 s. */
 const STOP_LIMIT_MS = 60_000
 
 /** Keys of `BrokerContainerConfig` and `NettyServerConfig`. */

@@ -122,7 +122,7 @@ export class NameServer {
     }
   }
 
-  /** Resolves when the current configuration is on the disk. */
+  /** Resolves when the current configuration is on disk. */
   #saveSoon(): Promise<void> {
     this.#nextSave ??= this.#saving.run(() => {
       this.#nextSave = null

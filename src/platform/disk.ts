@@ -29,7 +29,7 @@ export interface DiskFile {
    */
   writeNow(bytes: Buffer, position: number): void
   /**
-   * As `write`, but resolves when these bytes are on the disk (O_DSYNC). Earlier writes are not
+   * As `write`, but resolves when these bytes are on disk (O_DSYNC). Earlier writes are not
    * covered. After an error a part may have been written.
    */
   writeDurably(buffers: readonly Buffer[], position: number): Promise<void>
@@ -39,7 +39,7 @@ export interface DiskFile {
    * because zeros may be written there.
    */
   appendDurably(buffers: readonly Buffer[], position: number): Promise<void>
-  /** Resolves when all earlier writes are on the disk (fdatasync). */
+  /** Resolves when all earlier writes are on disk (fdatasync). */
   datasync(): Promise<void>
   truncate(length: number): Promise<void>
   size(): Promise<number>
@@ -60,7 +60,7 @@ export interface FileInfo {
   name: string
   isDirectory: boolean
   bytes: number
-  /** Space that it takes on the disk, if that is known to differ from its length. */
+  /** Space that it takes on disk, if that is known to differ from its length. */
   takenBytes?: number
   modifiedMs: number
 }

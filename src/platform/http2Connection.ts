@@ -81,7 +81,7 @@ export class Http2Connection {
     const session = this.#session
     const nowMs = this.#clock.monotonicMs()
     if (session.destroyed) {
-      // Node.js would wait for ever for a client that neither reads nor closes.
+      // Node.js would wait forever for a client that neither reads nor closes.
       this.#endedMs ??= nowMs
       if (nowMs - this.#endedMs >= LINGER_MS) this.destroy()
       return

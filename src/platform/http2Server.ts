@@ -52,7 +52,7 @@ export interface Http2ListenOptions extends Omit<StreamListenOptions, 'protocol'
 }
 
 export interface Http2Listener {
-  /** The port in use, also if 0 was requested. */
+  /** The port in use, even if 0 was requested. */
   readonly port: number
   /**
    * Sends GOAWAY to clients, and resolves when their open streams have ended. After `graceMs` it

@@ -38,7 +38,7 @@ const FILE_BYTES_MAX = 128 * 1024 * 1024
 const FILES_MAX = 10
 /** Longer names and values, which untrusted clients may choose, are truncated. */
 const FIELD_CHARACTERS_MAX = 2_000
-/** Time limit for the last lines, ms, so that a hanging disk does not delay the end. */
+/** Timeout for the last lines, ms, so that a hanging disk does not delay the end. */
 const CLOSE_MS = 2_000
 
 /** Loggers of a process or broker. Each name has its own file, created with its first line. */

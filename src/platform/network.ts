@@ -31,7 +31,7 @@ export interface Socket {
 }
 
 export interface Listener {
-  /** The port in use, also if 0 was requested. */
+  /** The port in use, even if 0 was requested. */
   readonly port: number
   /** Accepts no more connections; open ones stay. */
   close(): Promise<void>
@@ -66,9 +66,9 @@ export interface ListenOptions {
 export interface ConnectOptions {
   host: string
   port: number
-  /** Time limit for connecting, TLS included, ms. */
+  /** Timeout for connecting, TLS included, ms. */
   timeoutMs: number
-  /** Time limit for TLS, which replaces `timeoutMs` when TCP is connected, ms. */
+  /** Timeout for TLS, which replaces `timeoutMs` when TCP is connected, ms. */
   handshakeTimeoutMs?: number
   /**
    * Whether the server serves RocketMQ's clients, in which case the connection uses TLS if the

@@ -15,7 +15,7 @@ const wallMs = original(globalThis, 'Date').now
 const monotonicMs = performance.now.bind(performance)
 
 /**
- * Returns the real function, also if Jest or Vitest replaced it before this module was loaded. Both
+ * Returns the real function, even if Jest or Vitest replaced it before this module was loaded. Both
  * use `@sinonjs/fake-timers`, whose fakes lead to the functions that they replace.
  */
 function original<Owner, Name extends keyof Owner & string>(owner: Owner, name: Name): Owner[Name] {

@@ -59,7 +59,7 @@ export class FileIdentity implements TlsIdentity {
       this.#told('', nowMs)
     } catch (error) {
       this.#told(reasonOf(error), nowMs)
-      // Files are replaced one after the other. Until they match, the previous ones stay in use.
+      // Files are replaced one after another. Until they match, the previous ones stay in use.
       if (this.#good === null) throw error
     }
     return this.#good

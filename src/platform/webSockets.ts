@@ -37,7 +37,7 @@ export async function listenForWebSockets(
   const server = http.createServer((_, answer) => {
     answer.writeHead(426, { connection: 'close' }).end('This port is for WebSockets.\n')
   })
-  // Node.js' own time limits are for servers that listen by themselves.
+  // Node.js' own timeouts are for servers that listen by themselves.
   const opening = new WeakMap<net.Socket, NodeJS.Timeout>()
   server.on('upgrade', (request, stream, head) => {
     clearTimeout(opening.get(request.socket))

@@ -8,7 +8,7 @@ import { dateProblem } from './signedDate.ts'
 import { CallRefusal } from './status.ts'
 import { Code, type Resource } from './wire/index.ts'
 
-/** Fields in which requests name what they touch. */
+/** Fields in which requests name their resources. */
 interface Naming {
   readonly topic?: Resource | undefined
   readonly group?: Resource | undefined
@@ -36,8 +36,8 @@ export class ProxyAccess {
 
   /**
    * Rejects with UNAUTHORIZED if the client is not authenticated, lacks the permission that
-   * `doorRules` names for the call, or uses another user's client id. With a pass of this call, the
-   * permission is noted there.
+   * `protocolRules` specifies for the call, or uses another user's client id. If the call has a
+   * pass, the permission is recorded there.
    */
   async check(name: string, request: Naming, call: Call, pass?: AccessPass): Promise<void> {
     const { brokers, clock, isUtcOnly } = this.#o
@@ -48,7 +48,7 @@ export class ProxyAccess {
       group: group?.name
     }
     refuse(await (pass?.refusal(permission) ?? brokers.refusal(claimantOf(call), permission)))
-    // Unsigned calls pass where brokers trust the address, or check nobody.
+    // Unsigned calls pass if brokers trust the address or have no access control.
     if (call.authorization !== '')
       refuse(dateProblem(call.dateTime, isUtcOnly ? '' : call.language, clock.wallMs()))
     this.checkOwner(call)
@@ -61,7 +61,7 @@ export class ProxyAccess {
       refuse(`the client id ${call.clientId} is in use by another user`)
   }
 
-  /** Returns a pass for a call that lasts. `lost` ends the call. */
+  /** Returns a pass for a long-lived call. `lost` ends the call. */
   pass(call: Call, lost: (refusal: CallRefusal) => void): AccessPass {
     return new AccessPass(this.#o.brokers, claimantOf(call), reason =>
       lost(new CallRefusal(Code.UNAUTHORIZED, reason))

@@ -19,16 +19,16 @@ export interface Call {
   readonly remoteAddress: string
   /** ms since 1970; Infinity if there is no deadline. */
   readonly deadlineMs: number
-  /** Aborted when nobody waits for the answer any longer. */
+  /** Aborted when the client no longer awaits the response. */
   readonly gone: AbortSignal
 }
 
 /** Clients use the name of their machine with some numbers. */
 const ID_CHARACTERS_MAX = 1_024
-/** Java clients before 5.2 end their start on a topic whose message type they do not know. */
+/** Java clients before 5.2 fail to start on a topic whose message type they do not know. */
 const WITHOUT_PRIORITY = /^5\.[01]\./
 
-/** Reserve for the answer before the client's deadline, ms. */
+/** Margin for the response before the client's deadline, ms. */
 const ANSWER_MS = 100
 
 /** Returns the time for which a call may wait for a leader, ms. */
@@ -36,14 +36,14 @@ export function patienceMs({ deadlineMs }: Call, clock: Clock): number {
   return Math.max(1, Math.min(LEADER_WITHIN_MS, deadlineMs - clock.wallMs() - ANSWER_MS))
 }
 
-/** Returns the type that the client is told for a topic, and may send to it. */
+/** Returns the topic type that is reported to the client, and that it may send. */
 export function typeFor({ language, version }: Call, type: TopicType): TopicType {
   return type === 'PRIORITY' && language === 'JAVA' && WITHOUT_PRIORITY.test(version)
     ? 'NORMAL'
     : type
 }
 
-/** Reads headers when they are asked for: most calls need few of them. */
+/** Reads headers lazily, because most calls need few of them. */
 class GrpcCaller implements Call {
   readonly clientId: string
   readonly #grpc: GrpcCall
@@ -84,7 +84,7 @@ class GrpcCaller implements Call {
   }
 }
 
-/** Throws a CallRefusal if the client does not name its id. */
+/** Throws a CallRejection if the client does not send its id. */
 export function callOf(grpc: GrpcCall): Call {
   const clientId = grpc.header('x-mq-client-id')
   if (clientId.trim() === '')

@@ -30,8 +30,8 @@ type MessageDraft = Draft<typeof Message>
 /** Properties of one delivery, in addition to the stored message. */
 export interface Delivery {
   /**
-   * Topic that the client asked for, not the one it was first sent to: clients return it with each
-   * acknowledgement.
+   * The topic that the client requested, not the one the message was first sent to, because clients
+   * return it with each acknowledgement.
    */
   readonly topic: NonNullable<MessageDraft['topic']>
   readonly receiptHandle?: string

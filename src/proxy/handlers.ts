@@ -1,7 +1,7 @@
 import type { Call } from './call.ts'
 import * as wire from './wire/index.ts'
 
-/** Request and answer of each unary call. */
+/** Request and response types of each unary call. */
 export const UNARY = {
   QueryRoute: [wire.QueryRouteRequest, wire.QueryRouteResponse],
   QueryAssignment: [wire.QueryAssignmentRequest, wire.QueryAssignmentResponse],
@@ -27,7 +27,9 @@ export const UNARY = {
 export type UnaryCalls = typeof UNARY
 export type UnaryName = keyof UnaryCalls
 
-/** Answers a call. Exceptions become the answer's status: business errors are never gRPC errors. */
+/**
+ * Handles a call. Exceptions become the response's status: business errors are never gRPC errors.
+ */
 export type UnaryHandler<N extends UnaryName> = (
   request: wire.Read<UnaryCalls[N][0]>,
   call: Call
@@ -35,10 +37,10 @@ export type UnaryHandler<N extends UnaryName> = (
 
 export type ReceiveRequest = wire.Read<typeof wire.ReceiveMessageRequest>
 export type ReceivePart = wire.Draft<typeof wire.ReceiveMessageResponse>
-/** Answers of ReceiveMessage, in order. */
+/** Responses of ReceiveMessage, in order. */
 export interface ReceiveAnswer {
   readonly parts: readonly ReceivePart[]
-  /** Called if the client left before it had all of them. */
+  /** Called if the client disconnected before it received all of them. */
   lost(): void
 }
 
@@ -55,8 +57,8 @@ export interface TelemetryStream {
 }
 
 /**
- * Handlers of all calls of `MessagingService` that clients use. Others are answered with
- * UNIMPLEMENTED, as clients expect.
+ * Handlers of all calls of `MessagingService` that clients use. Other calls get UNIMPLEMENTED, as
+ * clients expect.
  */
 export type Handlers = { readonly [N in UnaryName]: UnaryHandler<N> } & {
   /** Exceptions become a status. */

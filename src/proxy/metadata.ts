@@ -19,7 +19,7 @@ import {
 import { CallRefusal } from './status.ts'
 import { Code } from './wire/index.ts'
 
-/** Time for which answers of brokers are cached, ms. */
+/** How long broker responses are cached, ms. */
 const LIFE_MS = 20_000
 
 interface TopicKind {

@@ -9,7 +9,7 @@ import { Code, type Resource } from './wire/index.ts'
 
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_'
 
-/** Returns the name of a topic that clients may use (`GrpcValidator`). Throws a CallRefusal. */
+/** Returns the name of a topic that clients may use (`GrpcValidator`). Throws a CallRejection. */
 export function topicOf(resource: Resource | undefined): string {
   const name = resource?.name ?? ''
   const problem = topicProblem(name)
@@ -19,7 +19,7 @@ export function topicOf(resource: Resource | undefined): string {
   return name
 }
 
-/** Returns the name of a consumer group. Throws a CallRefusal. */
+/** Returns the name of a consumer group. Throws a CallRejection. */
 export function groupOf(resource: Resource | undefined): string {
   const name = resource?.name ?? ''
   if (groupProblem(name) !== null)

@@ -18,7 +18,8 @@ import { demandsOf, type ProxySettings } from './settings.ts'
 import { OK } from './status.ts'
 
 /**
- * Most concurrent calls on a connection. Consumers wait in calls, and a client has one connection.
+ * Maximum concurrent calls per connection. Consumers long-poll in calls, and a client has one
+ * connection.
  */
 const STREAMS_MAX = 10_000
 /** Time after which a connection without calls is closed, ms. */
@@ -62,7 +63,7 @@ export class ProxyServer {
       credentials !== undefined || settings.authenticationEnabled || settings.authorizationEnabled
     if (settings.authorizationEnabled && !settings.authenticationEnabled)
       logger.warn(
-        'authorizationEnabled without authenticationEnabled: clients can claim to be any user'
+        'LMQ6003: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
       )
     this.#remoting = new RemotingProxy(backend, settings, this.#check, isGuarded)
     const access = !isGuarded
@@ -129,7 +130,7 @@ export class ProxyServer {
     )
   }
 
-  /** The port in use, also if 0 was configured. Throws before `start()`. */
+  /** The port in use, even if 0 was configured. Throws before `start()`. */
   get port(): number {
     return this.#server.port
   }
@@ -148,7 +149,7 @@ export class ProxyServer {
     await this.#remoting.start().catch((error: unknown) => {
       const reason = reasonOf(error)
       const port = this.#options.settings.remotingListenPort
-      this.#options.logger.warn('Remoting proxy disabled: cannot listen on its port', {
+      this.#options.logger.warn('LMQ6004: Remoting proxy disabled: cannot listen on its port', {
         port,
         reason
       })

@@ -23,8 +23,8 @@ const REQUEST_BYTES_MAX = 8 * 1024 * 1024
 export const SERVICE = '/apache.rocketmq.v2.MessagingService/'
 
 /**
- * Returns the calls of the service by path. `access` is asked before each call; null for no access
- * control.
+ * Returns the calls of the service by path. `access` is checked before each call; null for no
+ * access control.
  */
 export function implementation(
   handlers: Handlers,
@@ -34,7 +34,7 @@ export function implementation(
   const failure = (name: string, error: unknown): StatusDraft => {
     const status = failureStatus(error)
     if ((status.code ?? 0) >= wire.Code.INTERNAL_SERVER_ERROR)
-      logger.warn('gRPC call failed', { call: name, reason: status.message ?? '' })
+      logger.warn('LMQ6009: gRPC call failed', { call: name, reason: status.message ?? '' })
     return status
   }
   const receive = async (
@@ -48,7 +48,7 @@ export function implementation(
     let pass: AccessPass | undefined
     try {
       const call = callOf(grpc)
-      // The answer that comes later finds the call over, and releases its messages.
+      // The later response finds the call over, and releases its messages.
       pass = access?.pass(call, refusal =>
         grpc.answer(refused(refusal).parts.map(wire.ReceiveMessageResponse.encode))
       )
@@ -100,7 +100,7 @@ export function implementation(
       } catch (error) {
         const status = failure(name, error)
         if (name !== 'ChangeInvisibleDuration') return { status }
-        // The clients for Java, Go and Python keep the answer's receipt even if it is a rejection.
+        // The Java, Go and Python clients keep the response's receipt even if it is a rejection.
         // They need a valid one to acknowledge the message.
         const { receiptHandle } = request as { receiptHandle: string }
         return { status, receiptHandle }

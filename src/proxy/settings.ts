@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { reasonOf } from '../platform/index.ts'
 import { Demand, parseLenientJson } from '../protocol/index.ts'
 
-/** Also as text, which the original takes. */
+/** Also accepts a string, as RocketMQ does. */
 const port = z.preprocess(
   value => (typeof value === 'string' ? Number(value || Number.NaN) : value),
   z.number().int().min(0).max(65_535)
@@ -16,8 +16,9 @@ const yesOrNo = z.union([z.boolean(), z.stringbool()])
  * reported as `ignored`.
  */
 const form = z.object({
+  /** Name servers, separated by ";". The option `-n` and `NAMESRV_ADDR` take precedence. */
   namesrvAddr: z.string().optional(),
-  /** Cluster to serve. All that the name servers know if it is none of them. */
+  /** The cluster to serve. If the name servers do not know it, all their clusters are served. */
   rocketMQClusterName: z.string().optional(),
   /**
    * The proxy's own account, if brokers require one; clients are then authenticated too. JSON as
@@ -42,28 +43,33 @@ const form = z.object({
         .optional()
     )
     .optional(),
-  /** Whether clients need a user, and its policies, although the brokers ask for none. */
+  /** Whether clients need a user, and its policies, even if the brokers require none. */
   authenticationEnabled: yesOrNo.default(false),
+  /** Whether the policies of users are enforced even if the brokers do not require it. */
   authorizationEnabled: yesOrNo.default(false),
   /** LedgerMQ's own: whether gRPC clients that sign their local time must run in UTC. */
   signedDatesInUtc: yesOrNo.default(false),
-  /** Whether a topic takes messages of its type only. */
+  /** Whether a topic accepts only messages of its type. */
   enableTopicMessageTypeCheck: z.boolean().default(true),
   /** Limits of messages; 0 or less for none. */
   maxMessageSize: whole.default(4 * 1024 * 1024),
+  /** Maximum number of user properties in a message; 0 or less for no limit. */
   userPropertyMaxNum: whole.default(128),
   /** Size of all property names and values, tag and keys together, bytes. */
   maxUserPropertySize: whole.default(16 * 1024),
+  /** Maximum delay of a delayed message, ms; 0 or less for no limit. */
   maxDelayTimeMills: whole.default(86_400_000),
+  /** Port for gRPC clients. */
   grpcServerPort: port.default(8081),
   /** Port for clients of the remoting protocol. */
   remotingListenPort: port.default(8080),
-  /** Broker address that remoting clients are given; empty for the address that they used. */
+  /** Broker address advertised to remoting clients; empty for the address that they used. */
   remotingAccessAddr: z.string().default(''),
   /** false: both ports show the certificate of the two files below, else a self-signed one. */
   tlsTestModeEnable: yesOrNo.optional(),
   /** PEM files. */
   tlsKeyPath: z.string().optional(),
+  /** PEM file with the certificate. */
   tlsCertPath: z.string().optional(),
   /** CLUSTER: clients may use any proxy. LOCAL: each broker has its own proxy, on this port. */
   proxyMode: z
@@ -75,7 +81,7 @@ const form = z.object({
 
 export type ProxySettings = z.output<typeof form>
 
-/** Returns the fields of `Demand` for the checks that the settings ask for. */
+/** Returns the fields of `Demand` for the checks that the settings require. */
 export function demandsOf(settings: ProxySettings): Readonly<Record<string, string>> {
   return {
     ...(settings.authenticationEnabled ? { [Demand.AUTHENTICATION]: '' } : {}),
@@ -108,8 +114,8 @@ const spelled = (key: string): string => key.replace(/[_-]/g, '').toLowerCase()
 const names = new Map(Object.keys(form.shape).map(name => [spelled(name), name]))
 
 /**
- * The original finds its keys in whatever case they are written, with or without `_` and `-`
- * (fastjson); the right spelling wins.
+ * RocketMQ matches keys case-insensitively, with or without `_` and `-` (fastjson); the exact
+ * spelling wins.
  */
 function byOurNames(given: unknown): { known: unknown; ignored: readonly string[] } {
   if (typeof given !== 'object' || given === null || Array.isArray(given))

@@ -13,7 +13,7 @@ const EXTENDED = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
 
 /**
  * Returns why the `x-mq-date-time` of a call is rejected at `nowMs` (since 1970); null if it is
- * recent. For a `language` whose client signs local time, the present time of any zone is recent.
+ * recent. For a `language` whose client signs local time, the current time of any zone is recent.
  */
 export function dateProblem(text: string, language: string, nowMs: number): string | null {
   if (text === '') return 'datetime is null.'

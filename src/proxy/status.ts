@@ -3,7 +3,7 @@ import { reasonOf } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import { Code, codeName, type Draft, type Status } from './wire/index.ts'
 
-/** An error that becomes the status of an answer. */
+/** An error that becomes the status of a response. */
 export class CallRefusal extends Error {
   override readonly name = 'CallRefusal'
   readonly code: Code
@@ -30,7 +30,7 @@ export const OK = statusOf(Code.OK)
 
 /**
  * Returns the common status of several entries. Its text begins with the name of the status, which
- * programs look for.
+ * programs match on.
  */
 export function commonStatus(entries: readonly StatusDraft[]): StatusDraft {
   const codes = new Set(entries.map(each => each.code))
@@ -52,7 +52,7 @@ const BY_RESPONSE = new Map<number, Code>([
   [ResponseCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED, Code.LITE_SUBSCRIPTION_QUOTA_EXCEEDED]
 ])
 
-/** Converts a failure behind this server to a status (`ResponseBuilder`). */
+/** Converts a backend failure to a status (`ResponseBuilder`). */
 export function failureStatus(error: unknown): StatusDraft {
   if (error instanceof CallRefusal) return { code: error.code, message: error.message }
   const message = reasonOf(error)

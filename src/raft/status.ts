@@ -14,14 +14,14 @@ export interface SnapshotProgress {
 export type RaftRole = 'leader' | 'follower' | 'candidate' | 'preCandidate' | 'stopped'
 
 /**
- * This node's part in its group. `waiting`: it belongs to none yet. `removed`: it no longer does,
- * and serves nobody.
+ * This node's membership in its group. `waiting`: it belongs to none yet. `removed`: it no longer
+ * does, and serves no clients.
  */
 export type Membership = 'voter' | 'learner' | 'waiting' | 'removed'
 
 /**
- * A member of the configuration in force. Listed twice while a wiped node comes back: old disk and
- * new (R-M6).
+ * A member of the current configuration. Listed twice while a wiped node rejoins: old disk and new
+ * (R-M6).
  */
 export interface MemberStatus {
   readonly id: string
@@ -29,7 +29,7 @@ export interface MemberStatus {
   readonly role: 'voter' | 'learner'
   /** host:port for the traffic between members. */
   readonly raftAddress: string
-  /** Address for clients, as the member told; '' if unknown. */
+  /** The member's advertised client address; '' if unknown. */
   readonly brokerAddress: string
   /** The voter with the highest priority above 0 is the preferred leader. */
   readonly priority: number
@@ -42,12 +42,12 @@ export interface MemberStatus {
   readonly matchIndex: number
   readonly lagEntries: number
   /**
-   * Whether it answered the leader within the last election timeout; false if this node does not
-   * lead.
+   * Whether it responded to the leader within the last election timeout; false if this node is not
+   * the leader.
    */
   readonly active: boolean
   /**
-   * Whether its disk has no room for messages. Known to the leader, and to each node about itself.
+   * Whether its disk has no space for messages. Known to the leader, and to each node about itself.
    */
   readonly diskFull: boolean
   /** Whether it gets no entries because it cannot write them. Known to the leader only. */
@@ -60,15 +60,15 @@ export interface MemberStatus {
   /** How far its wall clock is ahead of the group's time of day, ms; null if unknown. */
   readonly clockAheadMs: number | null
   /**
-   * Why one of both does not want the connection, such as a wrong certificate; null if there is
-   * one, or if the member cannot be reached.
+   * Why one side rejects the connection, such as a wrong certificate; null if it is connected or
+   * unreachable.
    */
   readonly problem: string | null
 }
 
 /**
  * A change of the group's members. null for `raftAddress` and `priority` leaves them unchanged, or
- * takes what a new node says itself.
+ * uses what a new node advertises.
  */
 export type MembershipChange =
   | {
@@ -110,8 +110,8 @@ export interface Replication {
   /** Bytes that the leader sent here in the last whole second; 0 if this node leads. */
   readonly receivedBytesInSecond: number
   /**
-   * Wall-clock time of the leader's last answered ping (one per second); 0 if it is not connected
-   * or this node leads.
+   * Wall-clock time of the leader's last ping (one per second); 0 if it is not connected or this
+   * node is the leader.
    */
   readonly leaderPingedMs: number
 }
@@ -130,11 +130,13 @@ export interface PeerStatus {
   readonly problem: string | null
   /** Highest index known to be durable there; 0 if unknown or this node does not lead. */
   readonly matchIndex: number
-  /** Whether it answered within the last election timeout; false if this node does not lead. */
+  /**
+   * Whether it responded within the last election timeout; false if this node is not the leader.
+   */
   readonly active: boolean
   /**
-   * Position at which its log would have to start for its disk to have room; 0 if it has room or
-   * this node does not lead.
+   * Position to which its log would have to be trimmed to free enough disk space; 0 if it has
+   * enough or this node is not the leader.
    */
   readonly trimTo: number
   readonly voter: boolean
@@ -191,14 +193,16 @@ export const NO_COUNTERS: RaftCounters = {
 
 export interface RaftStatus {
   readonly group: string
-  /** Random id that the group got when it was founded or restored; '' if this node knows none. */
+  /**
+   * Random id that the group got when it was bootstrapped or restored; '' if this node knows none.
+   */
   readonly logId: string
   readonly selfId: string
   readonly term: number
   readonly role: RaftRole
   /**
-   * Whether this node leads and takes proposals: an entry of its own is committed and applied
-   * (R-E9).
+   * Whether this node is the leader and accepts proposals: an entry of its own is committed and
+   * applied (R-E9).
    */
   readonly ready: boolean
   readonly leaderId: string | null
@@ -207,14 +211,14 @@ export interface RaftStatus {
   /** Why there is no leader, in words; null if there is one, or if this node knows no group. */
   readonly leaderless: string | null
   readonly commitIndex: number
-  /** Committed entries that this follower lacks, as far as its leader has told; else 0. */
+  /** Number of committed entries that this follower lacks, according to its leader; otherwise 0. */
   readonly behind: number
   readonly lastIndex: number
   readonly appliedIndex: number
   readonly durableIndex: number
   /**
    * Why this node does not campaign yet, after a power loss or damage (R-D6, R-E8); null if it is
-   * whole.
+   * intact.
    */
   readonly trouble: string | null
   /**
@@ -222,18 +226,18 @@ export interface RaftStatus {
    * client served.
    */
   readonly lacksState: boolean
-  /** Client addresses of nodes that take this one for a member, but have another log. */
+  /** Client addresses of nodes that consider this one a member, but have another log. */
   readonly strangers: readonly string[]
   /** Why the node stopped; null while it runs. */
   readonly stopReason: string | null
   /**
-   * One for each other id in the configuration in force, or without one, in the configuration file.
+   * One for each other id in the current configuration or, without one, in the configuration file.
    */
   readonly peers: readonly PeerStatus[]
   readonly membership: Membership
   /** 0 if there is none. */
   readonly configurationVersion: number
-  /** Whether this node knows that the configuration in force is committed. */
+  /** Whether this node knows that the current configuration is committed. */
   readonly configurationCommitted: boolean
   readonly members: readonly MemberStatus[]
   readonly snapshots: readonly SnapshotProgress[]

@@ -17,8 +17,8 @@ import type { FileRange } from './wire/index.ts'
 export * from './status.ts'
 
 /**
- * An entry in preparation. `bytes` has ENTRY_HEADER_BYTES of room before the body, so that the
- * write and the frames to the followers need no copy. After `take()` it belongs to the log.
+ * An entry in preparation. `bytes` reserves ENTRY_HEADER_BYTES before the body, so that the write
+ * and the frames to the followers need no copy. After `take()` it belongs to the log.
  */
 export interface Proposal {
   readonly kind: typeof EntryKind.messages | typeof EntryKind.commands
@@ -38,7 +38,7 @@ export interface Proposal {
   appended(index: number, term: number): void
 }
 
-/** Source of the leader's entries. Asked only while this node leads and is ready (R-E9). */
+/** Source of the leader's entries. Polled only while this node is the leader and ready (R-E9). */
 export interface ProposalSource {
   /**
    * Returns what was collected so far as one entry, or null. Called again until null or the budget
@@ -67,13 +67,13 @@ export interface StateMachine {
    */
   saveState?(path: string): Promise<SavedState>
   /**
-   * Returns true if applied entries must reach the disk first. Asked between batches when much is
-   * to be applied; never delays a live log.
+   * Returns true if applied entries must reach the disk first. Polled between batches when there is
+   * a backlog; never delays a live log.
    */
   mustWait?(): boolean
   /**
-   * Returns true while old messages cannot be served. Such a node does not go on leading if another
-   * can (R-H8). Asked with each tick.
+   * Returns true while old messages cannot be served. Such a node transfers leadership if another
+   * can lead (R-H8). Polled with each tick.
    */
   isIndexing?(): boolean
   /** Replies of other members were handled: `copies` may have changed. */
@@ -114,9 +114,9 @@ export interface RaftOptions {
   /** All members, including this node. A single one makes a group of one. */
   peers: readonly RaftPeer[]
   /**
-   * `slave`: never founds a group, but waits to be added to one. `master`: founds a group of one,
-   * which others may join; starts without its port if that is taken and it has no other voter.
-   * Default: a member of the group that `peers` lists.
+   * `slave`: never bootstraps a group, but waits to be added to one. `master`: bootstraps a group
+   * of one, which others may join; starts without its port if that is in use and it has no other
+   * voter. Default: a member of the group that `peers` lists.
    */
   part?: 'master' | 'slave'
   /** Directory for log, index and hard state. */
@@ -145,14 +145,14 @@ export interface RaftOptions {
   /** Bytes of zeros ahead of the log and in the spare, without `warmSegments`. Default 64 MiB. */
   zerosAheadBytes?: number
   preferredLeaderId: string | null
-  /** Address for clients, told to the other members. */
+  /** Address for clients, advertised to the other members. */
   brokerAddress: string
   /** Last entry in the state machine's saved state. */
   appliedIndex: number
   /** Bytes of the newest entries that are kept in memory. */
   tailCacheBytes: number
   /**
-   * Returns the used share of the disk from which on only commands are taken. Asked at every check.
+   * Returns the disk usage ratio above which only commands are accepted. Called at every check.
    * Default 0.9.
    */
   diskRefuseRatio?: () => number
@@ -168,8 +168,8 @@ export interface RaftOptions {
    */
   onInstall?: () => void
   /**
-   * The node has stopped for good: disk failure, broken invariant or rejected identity. `reason` is
-   * a sentence.
+   * The node has stopped permanently: disk failure, broken invariant or rejected identity. `reason`
+   * explains it.
    */
   onFatal?: (reason: string) => void
 }
@@ -194,13 +194,12 @@ export interface LogReader {
    */
   read(position: number, length: number, hold?: boolean): Promise<Buffer>
   /**
-   * Reads a record at `position` whose length follows from its first `headLength` bytes. For
-   * scattered reads: neighbours are only read along if the read continues the previous one. Rejects
-   * like `read`.
+   * Reads a record at `position` whose length follows from its first `headLength` bytes. For random
+   * reads: it reads ahead only if the read continues the previous one. Rejects like `read`.
    */
   readSized(position: number, headLength: number, sizeOf: SizeOf): Promise<Buffer>
   /**
-   * Returns the result of one of these reads. If it meets a damaged entry, waits up to `patienceMs`
+   * Returns the result of one of these reads. If it hits a damaged entry, waits up to `timeoutMs`
    * for the repair.
    */
   patiently<T>(read: () => Promise<T>, patienceMs: number): Promise<T>
@@ -216,15 +215,15 @@ export interface LogReader {
 export interface StopOptions {
   /** Whether to transfer leadership first (R-T). Default true. */
   transfer?: boolean
-  /** Time limit for pending commits and the transfer, in ms. */
+  /** Timeout for pending commits and the transfer, in ms. */
   graceMs?: number
 }
 
 /** Operations for an operator. */
 export interface GroupAffairs {
   /**
-   * Returns the last durable entry of each connected member without a vote, the greatest first;
-   * null if there are other voters, which are counted before an entry is committed. Leader only.
+   * Returns the last durable index of each connected non-voting member, in descending order; null
+   * if there are other voters, which are counted before an entry is committed. Leader only.
    */
   copies(): readonly number[] | null
   /** Adds a peer to connect to, or changes its address. Without effect on the configuration. */
@@ -240,18 +239,18 @@ export interface GroupAffairs {
    */
   changeMembership(change: MembershipChange): Promise<ChangeAnswer>
   /**
-   * Tells followers of commits at once for a second, because a client that made a request through a
-   * follower may look there for the result.
+   * Notifies followers of commits without delay for a second, because a client that made a request
+   * through a follower may read the result there.
    */
   followersAreAsked(): void
   /**
-   * Tells whether a name server lists this node, so that clients find it. One that is not listed
-   * does not lead while another can (R-E12). null: not known yet.
+   * Reports whether a name server lists this node, so that clients can find it. An unlisted node
+   * transfers leadership if another can lead (R-E12). null means not known yet.
    */
   listed(isListed: boolean | null): void
   /** Whether this node follows a leader that no name server lists. */
   readonly leaderUnlisted: boolean
-  /** Excludes voters that are gone for good from the next recovery after a power loss (R-D6w). */
+  /** Excludes permanently lost voters from the next recovery after a power loss (R-D6w). */
   forceRecover(withoutIds: readonly string[]): ChangeAnswer
   replication(): Promise<Replication>
   /** Resolves to the start of each term; the first one starts where the log does. */
@@ -262,26 +261,29 @@ export interface RaftNode extends GroupAffairs {
   /** Listens, connects to the peers and starts the timers. Rejects if the port is not available. */
   start(): Promise<void>
   /**
-   * Proposals wait. `enough` if they are too many to wait for pending commits. Cheap: may be called
-   * for each message.
+   * Signals that proposals are waiting; `enough` if they are too many to wait for pending commits.
+   * Cheap enough to call for each message.
    */
   wake(enough: boolean): void
   status(): RaftStatus
-  /** Whether this node leads and takes proposals; same as `status().ready` but cheap. */
+  /** Whether this node is the leader and accepts proposals; same as `status().ready` but cheap. */
   readonly ready: boolean
-  /** Whether a transfer is under way. If it succeeds, proposals made meanwhile are dropped. */
+  /**
+   * Whether a leadership transfer is in progress. If it succeeds, proposals made in the meantime
+   * are dropped.
+   */
   readonly isHandingOver: boolean
   readonly term: number
   readonly leaderId: string | null
   /**
-   * False if the disk of this node or those of most others have no room for messages. Reject sends
-   * then; commands go on.
+   * False if the disk of this node or those of most others have no space for messages. Sends must
+   * then be rejected; commands continue.
    */
   readonly diskRoom: boolean
   /**
    * Reports the free space, for callers that check it more often than the node does. `trimTo` is
-   * the position at which the log would have to start for the disk to have room, 0 if it has room.
-   * The leader learns it (`PeerStatus.trimTo`).
+   * the position to which the log would have to be trimmed to free enough space, or 0 if there is
+   * enough. The leader learns it (`PeerStatus.trimTo`).
    */
   spaceSeen(space: DiskSpace, trimTo: number): void
   /**
@@ -290,8 +292,8 @@ export interface RaftNode extends GroupAffairs {
    */
   timeMs(): number
   /**
-   * Returns the time of day by most voters' clocks, ms since 1970. For dates; it jumps in either
-   * direction when they do.
+   * Returns the time of day according to a majority of the voters' clocks, ms since 1970. Use it
+   * for dates; it jumps in either direction when they do.
    */
   wallMs(): number
   /**
@@ -320,9 +322,9 @@ export interface RaftNode extends GroupAffairs {
    */
   readonly snapshotFloor: number
   /**
-   * Makes a snapshot with everything applied before the call, and returns its encoded manifest. It
-   * is kept until the next one, or until nobody has read from it for a minute. Rejects with a
-   * sentence if this node cannot provide one.
+   * Creates a snapshot with everything applied before the call, and returns its encoded manifest.
+   * It is kept until the next one, or until it has not been read for a minute. Rejects with an
+   * explanation if this node cannot provide one.
    */
   snapshotForBackup(): Promise<Buffer>
   /**
@@ -331,8 +333,8 @@ export interface RaftNode extends GroupAffairs {
    */
   readForBackup(range: FileRange): Promise<Buffer | null>
   /**
-   * Describes the log up to a state that the caller has saved, and copies itself. Keeps nothing
-   * from being trimmed. Rejects with a sentence if the log cannot be described.
+   * Describes the log up to a state that the caller has saved and copies itself. Does not block
+   * trimming. Rejects with an explanation if the log cannot be described.
    */
   manifestOf(snapshotId: string, state: SavedState): Promise<Manifest>
   /**
@@ -343,7 +345,7 @@ export interface RaftNode extends GroupAffairs {
   stop(options?: StopOptions): Promise<void>
 }
 
-/** The call needs the leader, and this node is not or no longer. Try again at `leaderId`. */
+/** The call requires the leader, and this node is not the leader. Retry at `leaderId`. */
 export class NotLeaderError extends Error {
   override readonly name = 'NotLeaderError'
   readonly leaderId: string | null

@@ -1,6 +1,6 @@
 import type { LogFields, Logger } from '../platform/index.ts'
 
-/** Most log lines per window about events that clients can cause; the rest is counted. */
+/** Maximum log lines per window about events that clients can cause; the rest are only counted. */
 const LINES_PER_WINDOW = 10
 const WINDOW_MS = 10_000
 
@@ -18,7 +18,7 @@ export class BoundedLog {
   warn(nowMs: number, message: string, fields: LogFields): void {
     if (nowMs - this.#windowStartMs >= WINDOW_MS) {
       if (this.#suppressed > 0) {
-        this.#logger.warn('Similar log lines suppressed', { count: this.#suppressed })
+        this.#logger.warn('LMQ7035: Similar log lines suppressed', { count: this.#suppressed })
       }
       this.#windowStartMs = nowMs
       this.#lines = 0

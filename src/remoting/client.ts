@@ -58,8 +58,8 @@ export class RemotingClient {
   }
 
   /**
-   * Sends `command` to `host:port` and resolves to the answer, whatever its code; rejects with
-   * RemotingError.
+   * Sends `command` to `host:port` and resolves to the response, regardless of its code; rejects
+   * with RemotingError.
    */
   invoke(address: string, command: RemotingCommand, timeoutMs: number): Promise<RemotingCommand> {
     return new Promise((resolve, reject) => {
@@ -67,7 +67,7 @@ export class RemotingClient {
     })
   }
 
-  /** As `invoke`, without a promise. The time limit includes connecting. */
+  /** As `invoke`, without a promise. The timeout includes connecting. */
   call(
     address: string,
     command: RemotingCommand,
@@ -79,10 +79,7 @@ export class RemotingClient {
     else link.call(command, timeoutMs, receiver)
   }
 
-  /**
-   * Sends a request that gets no answer. Resolves when it is on its way; rejects if there is no
-   * connection.
-   */
+  /** Sends a one-way request. Resolves once it is sent; rejects if there is no connection. */
   oneway(address: string, command: RemotingCommand): Promise<void> {
     const link = this.#link(address)
     if (link instanceof RemotingError) return Promise.reject(link)
@@ -189,7 +186,7 @@ export class RemotingClient {
       if (link.closed || link.invocations.size > 0 || link.bufferedBytes > 0) continue
       if (idlest === null || link.activeTick < idlest.activeTick) idlest = link
     }
-    idlest?.close('closed to make room for another connection')
+    idlest?.close('evicted for another connection')
     return idlest !== null
   }
 

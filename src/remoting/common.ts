@@ -14,8 +14,7 @@ export class Common {
 
   readonly pool = new ChunkPool()
   /**
-   * Receive buffer of all connections, one after the other. Frames that are not handled at once are
-   * copied.
+   * Receive buffer shared by all connections. Frames that are not handled immediately are copied.
    */
   readonly received: Buffer = Buffer.allocUnsafeSlow(RECEIVED_BYTES)
   readonly wheel = new DeadlineWheel()

@@ -18,15 +18,15 @@ import { Invocations, PromiseReceiver } from './invocation.ts'
 import { OutputBuffer } from './output.ts'
 import type { OwnedConnection, RequestHead, Reservation, ResponseReceiver } from './types.ts'
 
-/** Shortest time limit of a request whose failure tells something about the connection, ms. */
+/** Shortest request timeout whose expiry indicates a dead connection, ms. */
 const SILENCE_MIN_MS = 1_000
 
 /**
  * A socket with its incoming and outgoing frames. Both sides send requests. The flag's lowest bit
- * distinguishes answers, because both sides count `opaque` from the same numbers.
+ * marks responses, because both sides count `opaque` from the same numbers.
  *
- * Reading is *held* while the peer does not read its answers, or too many requests are being
- * handled:
+ * Reading is *held* (backpressure) while the peer does not read its responses, or too many requests
+ * are being handled:
  *
  *   reading --(output over outputPauseBytes, handlingMax, or the server is quiet)--> held
  *   held --(output written, handlers done)--> reading
@@ -47,7 +47,7 @@ export class SocketConnection implements OwnedConnection {
   accountedInputBytes = 0
   /** Tick of the last traffic in either direction. */
   activeTick: number
-  /** Own requests that wait for answers. */
+  /** Outgoing requests that await responses. */
   readonly invocations: Invocations
 
   readonly #endpoint: Endpoint
@@ -127,8 +127,8 @@ export class SocketConnection implements OwnedConnection {
       this.writeChunks(parts)
       return
     }
-    const remark = `the answer has ${bytes} bytes, limit ${this.#endpoint.limits.frameBytesMax}`
-    this.#endpoint.noise.warn(this.#endpoint.clock.monotonicMs(), 'Answer too large', {
+    const remark = `the response has ${bytes} bytes, limit ${this.#endpoint.limits.frameBytesMax}`
+    this.#endpoint.noise.warn(this.#endpoint.clock.monotonicMs(), 'LMQ7036: Response too large', {
       remote: this.remoteAddress,
       bytes
     })
@@ -197,7 +197,7 @@ export class SocketConnection implements OwnedConnection {
 
   drop(reason: string): void {
     if (this.closed) return
-    this.#endpoint.noise.warn(this.#endpoint.clock.monotonicMs(), 'Connection dropped', {
+    this.#endpoint.noise.warn(this.#endpoint.clock.monotonicMs(), 'LMQ7037: Connection dropped', {
       remote: this.remoteAddress,
       reason
     })
@@ -301,7 +301,7 @@ export class SocketConnection implements OwnedConnection {
     }
     const { outputPauseBytes, outputMaxBytes } = this.#endpoint.limits
     if (this.#output.pendingBytes > outputPauseBytes && this.#connected) {
-      // With much output in one turn, flush before judging.
+      // With much output in one tick, flush before checking the limit.
       this.activeTick = this.#endpoint.wheel.now
       this.#socket.write(this.#output.take())
       this.#lookAtSocket()
@@ -360,8 +360,8 @@ export class SocketConnection implements OwnedConnection {
 
   /**
    * Closes the connection if nothing has arrived during a whole request (RocketMQ
-   * `clientCloseSocketIfTimeout`): its machine may be dead, while the address leads new connections
-   * to another one.
+   * `clientCloseSocketIfTimeout`): its machine may be dead, while new connections to the address
+   * reach another one.
    */
   #closeIfSilent(sinceTick: number, timeoutMs: number): void {
     if (timeoutMs < SILENCE_MIN_MS || this.#held || this.#receivedTick > sinceTick) return
@@ -388,7 +388,7 @@ export class SocketConnection implements OwnedConnection {
     if (!this.closed) this.#accountInput(this.#input.pendingBytes)
   }
 
-  /** Checks again whether to read on, after a change outside of this connection. */
+  /** Checks again whether to keep reading, after a change outside of this connection. */
   holdIfNeeded(): void {
     if (this.#mustHold()) this.#hold()
   }

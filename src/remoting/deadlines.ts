@@ -1,7 +1,7 @@
 /** Resolution of all deadlines, ms. They fire up to two ticks late, never early. */
 export const TICK_MS = 100
 const SLOTS = 512
-/** Longer delays, also Infinity, are cut to this (six years). */
+/** Longer delays, including Infinity, are capped at this (six years). */
 const DELAY_TICKS_MAX = 2 ** 31
 
 /** An item with a deadline, linked into the slot of the tick at which it is checked. */
@@ -21,8 +21,8 @@ class SlotHead extends Deadline {
 
 /**
  * A timer wheel for all pending requests: adding and removing take a few pointer writes. Time is
- * counted in ticks that were delivered, so a process that was suspended reads the answers waiting
- * in its sockets before it reports timeouts.
+ * counted in delivered ticks, so a process that was suspended reads the responses waiting in its
+ * sockets before it reports timeouts.
  */
 export class DeadlineWheel {
   /** Ticks since the start. */

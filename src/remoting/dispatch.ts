@@ -1,4 +1,4 @@
-/** Hands received frames to the handlers, and answers for those that fail. */
+/** Passes received frames to the handlers, and responds on behalf of those that fail. */
 import { reasonOf } from '../platform/index.ts'
 import {
   CommandFlag,
@@ -37,7 +37,7 @@ export function dispatch(
     }
   }
   const command = decodeCommand(frame)
-  // The handler may continue after this turn, and the shared receive buffer is reused.
+  // The handler may continue after this tick, and the shared receive buffer is reused.
   if (command.body?.buffer === endpoint.received.buffer) command.body = Buffer.from(command.body)
   if ((command.flag & CommandFlag.response) === 0) return requested(endpoint, connection, command)
   connection.answered(command)
@@ -72,7 +72,8 @@ function requested(
 }
 
 /**
- * Answers for a handler that threw: a ProtocolError is the client's mistake, any other error ours.
+ * Responds on behalf of a handler that threw. A ProtocolError is the client's fault; any other
+ * error is ours.
  */
 function failed(
   { noise, clock }: Endpoint,
@@ -82,7 +83,7 @@ function failed(
 ): void {
   const message = reasonOf(error)
   if (!(error instanceof ProtocolError)) {
-    noise.warn(clock.monotonicMs(), 'Request handler failed', {
+    noise.warn(clock.monotonicMs(), 'LMQ7038: Request handler failed', {
       code: request.code,
       remote: connection.remoteAddress,
       error: error instanceof Error ? (error.stack ?? message) : message

@@ -17,7 +17,7 @@ const SWEEP_TICKS = 10
 
 /**
  * Shared state of all connections of one server or client: handlers, limits, and the connections
- * with output in this turn.
+ * with output in this tick.
  */
 export class Endpoint {
   readonly clock: Clock
@@ -93,12 +93,15 @@ export class Endpoint {
       try {
         listener(connection, reason)
       } catch (error) {
-        this.logger.error('Close listener failed', { remote: connection.remoteAddress, error })
+        this.logger.error('LMQ7039: Close listener failed', {
+          remote: connection.remoteAddress,
+          error
+        })
       }
     }
   }
 
-  /** Registers a connection with output, to be flushed at the end of this turn. */
+  /** Registers a connection with output, to be flushed at the end of this tick. */
   willFlush(connection: OwnedConnection): void {
     if (this.#dirty.push(connection) === 1) this.clock.turnEnd(this.#flushAll)
   }

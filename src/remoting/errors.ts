@@ -5,7 +5,7 @@ export type RemotingErrorCode =
   | 'LMQ_CONNECT_FAILED'
   /** The connection ended while the request was pending. The peer may have executed it. */
   | 'LMQ_CONNECTION_CLOSED'
-  /** No answer in time. The peer may have executed the request. */
+  /** No response arrived in time. The peer may have executed the request. */
   | 'LMQ_REQUEST_TIMEOUT'
   /** The limit of pending requests or bytes is reached. The request was not sent. */
   | 'LMQ_TOO_MANY_REQUESTS'
@@ -24,10 +24,10 @@ const RETRYABLE: Record<RemotingErrorCode, boolean> = {
   LMQ_CLOSED: false
 }
 
-/** A request that got no answer. */
+/** A request that got no response. */
 export class RemotingError extends Error {
   readonly code: RemotingErrorCode
-  /** Whether a repetition, here or elsewhere, may succeed. */
+  /** Whether a retry, here or elsewhere, may succeed. */
   readonly retryable: boolean
   /** Whether the request was sent, so that the peer may have executed it. */
   readonly mayHaveRun: boolean

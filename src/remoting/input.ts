@@ -6,7 +6,7 @@ import { type Frame, FrameReader } from '../protocol/index.ts'
  */
 export class InputQueue {
   readonly #reader: FrameReader
-  /** Chunks behind the reader's. */
+  /** Chunks queued after the reader's. */
   #chunks: Buffer[] = []
   #chunksBytes = 0
   /** Whether the reader's chunk is borrowed memory. */
@@ -39,8 +39,8 @@ export class InputQueue {
   }
 
   /**
-   * Returns the next frame; null if there is none yet. Throws ProtocolError if the bytes are no
-   * frame.
+   * Returns the next frame, or null if there is none yet. Throws ProtocolError if the bytes are not
+   * a frame.
    */
   next(): Frame | null {
     for (;;) {

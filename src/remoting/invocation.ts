@@ -3,7 +3,7 @@ import { Deadline, type DeadlineWheel } from './deadlines.ts'
 import { RemotingError } from './errors.ts'
 import type { ResponseReceiver } from './types.ts'
 
-/** An own request that waits for its answer. */
+/** An outgoing request that awaits its response. */
 class Invocation extends Deadline {
   readonly opaque: number
   /** null when the request has ended. */
@@ -32,14 +32,14 @@ class Invocation extends Deadline {
   }
 }
 
-/** Own requests that wait on one connection, by opaque. */
+/** Pending outgoing requests of one connection, by opaque. */
 export class Invocations {
   readonly #wheel: DeadlineWheel
   readonly #remoteAddress: string
   readonly #unanswered: (sinceTick: number, timeoutMs: number) => void
   readonly #waiting = new Map<number, Invocation>()
 
-  /** `unanswered` is called after a request has expired. */
+  /** `onTimeout` is called after a request has timed out. */
   constructor(
     wheel: DeadlineWheel,
     remoteAddress: string,
@@ -64,7 +64,7 @@ export class Invocations {
     this.#wheel.add(invocation, timeoutMs)
   }
 
-  /** Returns false if nobody waits for the answer, or no longer. */
+  /** Returns false if no request is pending for the response. */
   answered(response: RemotingCommand): boolean {
     const invocation = this.#waiting.get(response.opaque)
     if (invocation === undefined) return false
@@ -73,12 +73,12 @@ export class Invocations {
   }
 
   expired(invocation: Invocation): void {
-    const message = `${this.#remoteAddress} did not answer within ${Math.ceil(invocation.timeoutMs)} ms`
+    const message = `${this.#remoteAddress} did not respond within ${Math.ceil(invocation.timeoutMs)} ms`
     this.#forget(invocation)?.failed(new RemotingError('LMQ_REQUEST_TIMEOUT', message))
     this.#unanswered(invocation.sinceTick, invocation.timeoutMs)
   }
 
-  /** Fails all requests, because the connection is gone. */
+  /** Fails all requests, because the connection has closed. */
   fail(error: RemotingError): void {
     for (const invocation of [...this.#waiting.values()]) this.#forget(invocation)?.failed(error)
   }
@@ -86,8 +86,9 @@ export class Invocations {
   /** Ends a request. Returns its receiver; null if it has ended before. */
   #forget(invocation: Invocation): ResponseReceiver | null {
     const { receiver } = invocation
-    // Discarded tables of the Map still point to the invocation, until a full collection. Through
-    // the receiver they would keep the answer's body, and cause such a collection for each 64 MiB.
+    // Discarded tables of the Map still point to the invocation until a full collection. Through
+    // the receiver they would retain the response's body, and cause such a collection for each 64
+    // MiB.
     invocation.receiver = null
     this.#waiting.delete(invocation.opaque)
     this.#wheel.remove(invocation)

@@ -7,7 +7,8 @@ export interface RemotingLimits {
   /** Largest frame with its length word, in both directions. */
   frameBytesMax: number
   /**
-   * Most connections. A server rejects further ones; a client closes the one that was idle longest.
+   * Maximum number of connections. A server rejects further ones; a client closes the one that was
+   * idle longest.
    */
   connectionsMax: number
   /** Time after which a connection without traffic is closed, ms. Accurate to a second. */
@@ -15,7 +16,8 @@ export interface RemotingLimits {
   /** Waiting output above which a connection is not read until all of it was written. */
   outputPauseBytes: number
   /**
-   * Waiting output above which a connection is dropped. Above half of it, own requests are rejected.
+   * Buffered output above which a connection is dropped. Above half of it, outgoing requests are
+   * rejected.
    */
   outputMaxBytes: number
   /**
@@ -29,7 +31,7 @@ export interface RemotingLimits {
   inputTotalMaxBytes: number
   /** Requests of a connection with pending handler promises, above which it is not read. */
   handlingMax: number
-  /** Most own requests of a connection that wait for an answer. */
+  /** Maximum pending outgoing requests per connection. */
   invocationsMax: number
 }
 

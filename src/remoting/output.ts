@@ -3,11 +3,11 @@ import { type Blocks, collectedBlocks } from '../platform/index.ts'
 /** Size of the chunks that output is gathered in. */
 export const OUTPUT_CHUNK_BYTES = 65_536
 /**
- * Size of the first chunk for a connection that was not busy in its last turn: with large ones, two
- * thousand producers answered in one turn would take 128 MB.
+ * Size of the first chunk for a connection that was not busy in its last tick: with large chunks,
+ * responding to two thousand producers in one tick would take 128 MB.
  */
 export const SMALL_CHUNK_BYTES = 4_096
-/** Chunks kept for the next turn: 16 MiB and 8 MiB. */
+/** Chunks kept for the next tick: 16 MiB and 8 MiB. */
 const LARGE_CHUNKS_MAX = 256
 const SMALL_CHUNKS_MAX = 2_048
 /** Views up to this size are copied, which costs less than another buffer in a socket write. */
@@ -35,11 +35,11 @@ export class ChunkPool {
 }
 
 /**
- * Output of one connection in this turn, in order: frames composed in place, and views of other
+ * Output of one connection in this tick, in order: frames composed in place, and views of other
  * buffers.
  *
- *   chunk  | handed to the socket before | this turn's open piece | free |
- *          0                        #pieceStart                 #fill   its length
+ *   chunk  | handed to the socket before | this tick's open slice | free |
+ *          0                        #sliceStart                 #fill   its length
  *
  * Bytes left of `#fill` are not overwritten until `released()` reports that the socket is empty.
  */
@@ -53,7 +53,7 @@ export class OutputBuffer {
   #chunk: Buffer | null = null
   #pieceStart = 0
   #fill = 0
-  /** Whether the last turn needed more than a small chunk. */
+  /** Whether the last tick needed more than a small chunk. */
   #isBusy = false
   #parts: Buffer[] = []
   /** Full chunks that the socket may still read from. */
@@ -153,7 +153,8 @@ export class OutputBuffer {
   }
 
   /**
-   * Forgets the last reservation too, else ten thousand idle connections would hold a chunk each.
+   * Also clears the last reservation; otherwise ten thousand idle connections would each retain a
+   * chunk.
    */
   #forgetChunk(): void {
     this.#chunk = null

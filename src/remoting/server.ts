@@ -47,8 +47,8 @@ export interface RemotingServerOptions {
 }
 
 /**
- * Server side of RocketMQ's RPC. Set the handlers, then `start()`. An unknown code is answered with
- * 3, a failing handler with 1 (`RemotingSysResponseCode`). An unreadable frame costs its
+ * Server side of RocketMQ's RPC. Set the handlers, then `start()`. An unknown code gets response
+ * code 3, a failing handler 1 (`RemotingSysResponseCode`). An unreadable frame closes its
  * connection.
  */
 export class RemotingServer {
@@ -71,7 +71,7 @@ export class RemotingServer {
     })
   }
 
-  /** The port in use, also if 0 was configured. Throws before `start()`. */
+  /** The port in use, even if 0 was configured. Throws before `start()`. */
   get port(): number {
     if (this.#listener === null) throw new Error('the server is not listening: call start() first')
     return this.#listener.port
@@ -137,7 +137,8 @@ export class RemotingServer {
     this.#secondRetry = null
     this.#secondListener = this.#listenAt(port, 0).catch(error => {
       const reason = reasonOf(error)
-      if (isFirst) logger.warn('Second port for clients unavailable, retrying', { port, reason })
+      if (isFirst)
+        logger.warn('LMQ7040: Second port for clients unavailable, retrying', { port, reason })
       return null
     })
     if ((await this.#secondListener) !== null || this.#stopping) return
@@ -148,9 +149,9 @@ export class RemotingServer {
   }
 
   /**
-   * Stops reading; requests already received can still be answered. Call it before `stop()`, so
-   * that no request is accepted whose answer would be lost: its client would repeat it elsewhere,
-   * and it would be executed twice.
+   * Stops reading; responses to requests already received can still be sent. Call it before
+   * `stop()`, so that no request is accepted whose response would be lost: its client would retry
+   * it elsewhere, and it would be executed twice.
    */
   quiesce(): void {
     this.#endpoint.quiet = true
@@ -189,14 +190,14 @@ export class RemotingServer {
   #accept(socket: Socket): void {
     const { limits, connections, noise, clock } = this.#endpoint
     if (socket.remoteAddress === '') {
-      // The connection was reset before it was accepted. Nobody waits for answers, and requests
-      // must have no effect.
+      // The connection was reset before it was accepted. No client awaits responses, and its
+      // requests must have no effect.
       socket.destroy()
       return
     }
     if (this.#stopping || connections.size >= limits.connectionsMax) {
       if (!this.#stopping) {
-        noise.warn(clock.monotonicMs(), 'Connection refused: too many connections', {
+        noise.warn(clock.monotonicMs(), 'LMQ7041: Connection rejected: too many connections', {
           remote: `${socket.remoteAddress}:${socket.remotePort}`,
           connectionsMax: limits.connectionsMax
         })

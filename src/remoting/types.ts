@@ -1,18 +1,18 @@
 import type { Blocks } from '../platform/index.ts'
 import type { Frame, RemotingCommand } from '../protocol/index.ts'
 
-/** Fields of a request that its answer needs. Every RemotingCommand has them. */
+/** Fields of a request that its response needs. Every RemotingCommand has them. */
 export interface RequestHead {
   readonly opaque: number
   readonly flag: number
-  /** Header encoding; the answer uses the same. */
+  /** Header encoding; the response uses the same. */
   readonly serializeType: number
 }
 
 /**
- * Answers a request. Returns null to answer later through `connection.respond`, or never. The body
- * is a view of the socket's buffer: copy what outlives the call. Exceptions and rejections are
- * answered with SYSTEM_ERROR (1) and the error's text.
+ * Handles a request. Returns null to respond later through `connection.respond`, or never. The body
+ * is a view of the socket's buffer: copy what outlives the call. Exceptions and rejections become
+ * SYSTEM_ERROR (1) with the error's text.
  */
 export type RequestHandler = (
   request: RemotingCommand,
@@ -20,10 +20,10 @@ export type RequestHandler = (
 ) => RemotingCommand | null | Promise<RemotingCommand | null>
 
 /**
- * Handles a frame on the hot path. Only its code has been read; the handler answers through
- * `reserve`/`commit`, `writeChunks` or `respond`. Returns false, without having answered, to let
- * the general handler decode it. Must return false for a response (CommandFlag), whose code may be
- * the same number.
+ * Handles a frame on the hot path. Only its code has been read; the handler responds through
+ * `reserve`/`commit`, `writeChunks` or `respond`. Returns false, without responding, to let the
+ * general handler decode it. Must return false for a response (CommandFlag), whose code may be the
+ * same number.
  */
 export type FrameHandler = (frame: Frame, connection: Connection) => boolean
 
@@ -33,14 +33,14 @@ export interface Reservation {
   offset: number
 }
 
-/** Notified once of the result of an own request. */
+/** Notified once of the result of an outgoing request. */
 export interface ResponseReceiver {
   answered(response: RemotingCommand): void
   failed(error: Error): void
 }
 
 /**
- * A TCP connection, whoever opened it. All output of one turn of the event loop is written at once.
+ * A TCP connection, incoming or outgoing. All output of one event loop tick is written together.
  */
 export interface Connection {
   /** Unique within its server or client, from 1. */
@@ -64,8 +64,8 @@ export interface Connection {
   /** Whether it was opened for a client of another broker. */
   readonly isRelayed: boolean
   /**
-   * Takes it for a connection of this client, which another program passes on.
-   * `isRelayed`: false if the client meant this server, as those of a proxy do.
+   * Treats the connection as that of this client, which another program forwards. `isRelayed` is
+   * false if the client addressed this server, as a proxy's clients do.
    */
   actFor(host: string, port: number, isRelayed?: boolean): void
   /**
@@ -74,7 +74,7 @@ export interface Connection {
    */
   respond(request: RequestHead, response: RemotingCommand): void
   /**
-   * Reserves space in this turn's output for a frame of up to `bytesMax`, composed in place.
+   * Reserves space in this tick's output for a frame of up to `bytesMax`, composed in place.
    * Nothing else may be written before `commit`.
    */
   reserve(bytesMax: number): Reservation
@@ -89,15 +89,15 @@ export interface Connection {
    */
   writeChunks(chunks: readonly Buffer[], blocks?: Blocks): void
   /**
-   * Sends a request and resolves to the answer. Rejects with RemotingError. The time limit is
+   * Sends a request and resolves to the response. Rejects with RemotingError. The timeout is
    * accurate to 100 ms.
    */
   invoke(command: RemotingCommand, timeoutMs: number): Promise<RemotingCommand>
   /** As `invoke`, without a promise. */
   call(command: RemotingCommand, timeoutMs: number, receiver: ResponseReceiver): void
   /**
-   * Sends a request without an answer. Discards it if the connection is closed or its output is
-   * over the limit.
+   * Sends a one-way request. Discards it if the connection is closed or its output is over the
+   * limit.
    */
   oneway(command: RemotingCommand): void
   /**
@@ -111,9 +111,9 @@ export interface OwnedConnection extends Connection {
   /** Bytes that its endpoint counts for this connection. */
   readonly accountedOutputBytes: number
   readonly accountedInputBytes: number
-  /** Takes the answer to an own request. */
+  /** Receives the response to an outgoing request. */
   answered(answer: RemotingCommand): void
-  /** Hands the output of this turn to the socket. */
+  /** Hands the output of this tick to the socket. */
   flush(): void
   /** Checks once a second whether it is idle or stalled. */
   sweep(): void
@@ -123,7 +123,7 @@ export interface OwnedConnection extends Connection {
   drop(reason: string): void
   /** Writes waiting output, then closes. */
   end(reason: string): void
-  /** Closes a connection that was ended and does not get rid of its output. */
+  /** Closes a connection that was ended but cannot flush its output. */
   abort(): void
 }
 

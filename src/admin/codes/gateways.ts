@@ -40,5 +40,58 @@ export const gatewaysCodes: LogCodes = {
       'The consumer group of an ended shared subscription could not be deleted on all brokers.',
     remedy:
       'New consumers may receive messages from before they subscribed. Check that all broker groups are reachable.'
+  },
+  LMQ6101: {
+    level: 'warn',
+    summary:
+      "A consumer's selector is stalled because the buffer is full of messages that no selector matches.",
+    remedy: 'Add a consumer for those messages, or widen the selector.'
+  },
+  LMQ6001: {
+    level: 'warn',
+    summary: 'The proxy could not register a gRPC client with the brokers.',
+    remedy: 'The next heartbeat retries. If this persists, check the name servers and brokers.'
+  },
+  LMQ6002: {
+    level: 'warn',
+    summary: 'The proxy could not end the lite subscriptions of a terminated client.',
+    remedy: 'No action is needed: they expire after three minutes.'
+  },
+  LMQ6003: {
+    level: 'warn',
+    summary:
+      'The proxy authorizes clients without authenticating them, so they can claim to be any user.',
+    remedy: 'Set `authenticationEnabled` to true.'
+  },
+  LMQ6004: {
+    level: 'warn',
+    summary: "The proxy's remoting port could not be opened; only gRPC clients are served.",
+    remedy: 'Free the port or change `remotingListenPort`, and restart the proxy.'
+  },
+  LMQ6005: {
+    level: 'warn',
+    summary: "The proxy could not acknowledge messages that the group's filter excludes.",
+    remedy: 'No action is needed unless it recurs: they are redelivered and filtered again.'
+  },
+  LMQ6006: {
+    level: 'warn',
+    summary: 'The proxy could not dead-letter a message, and delivers it to the consumer again.',
+    remedy: 'Read `reason`, and check the brokers if it recurs.'
+  },
+  LMQ6007: {
+    level: 'warn',
+    summary: 'The proxy could not release a message that its client never received.',
+    remedy: 'No action is needed: it is redelivered when its invisible time expires.'
+  },
+  LMQ6008: {
+    level: 'warn',
+    summary: 'The proxy could not release a message that a consumer no longer holds.',
+    remedy: 'No action is needed: it is redelivered when its invisible time expires.'
+  },
+  LMQ6009: {
+    level: 'warn',
+    summary: 'A gRPC call failed with a server error.',
+    remedy:
+      'Read `reason`. No action is needed during a leader change; otherwise check the brokers and name servers.'
   }
 }

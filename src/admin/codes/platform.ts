@@ -186,5 +186,42 @@ export const platformCodes: LogCodes = {
     summary: 'Changed TLS files cannot be used; the previous certificate stays in use.',
     remedy:
       'No action is needed while files are being replaced. Otherwise repair them before the next restart.'
+  },
+  LMQ7035: {
+    level: 'warn',
+    summary: 'Further warnings about connections were suppressed by the rate limit.',
+    remedy: 'See the preceding warnings for the cause.'
+  },
+  LMQ7036: {
+    level: 'warn',
+    summary: 'A response exceeded the frame size limit and was replaced by an error.',
+    remedy: 'Have the client request less at a time.'
+  },
+  LMQ7037: {
+    level: 'warn',
+    summary:
+      'A connection was closed because the peer sent a malformed frame or exceeded a buffer limit.',
+    remedy: 'Read `reason`, and check the peer at `remote`. Clients reconnect automatically.'
+  },
+  LMQ7038: {
+    level: 'warn',
+    summary: 'A request handler threw an unexpected error; the client received SYSTEM_ERROR.',
+    remedy: 'Read `error`. If it is not caused by the environment, report it with the stack trace.'
+  },
+  LMQ7039: {
+    level: 'error',
+    summary: 'The cleanup after a closed connection threw an error.',
+    remedy: 'This is a bug: report it with the stack trace.'
+  },
+  LMQ7040: {
+    level: 'warn',
+    summary: 'The second client port (VIP channel) is in use; the server retries every 5 s.',
+    remedy: 'Free the port if clients use `vipChannelEnabled`. Otherwise no action is needed.'
+  },
+  LMQ7041: {
+    level: 'warn',
+    summary: 'A connection was rejected because the server has reached its connection limit.',
+    remedy:
+      'Check clients for leaked connections, or raise the open files and memory limits from which the limit is derived.'
   }
 }

@@ -9,7 +9,7 @@ import { exchangeMessages } from './trial.ts'
 
 const POLL_MS = 100
 /**
- * Time limit for the first election, which needs all members, ms. Later ones take up to two
+ * Timeout for the first election, which needs all members, ms. Later ones take up to two
  * seconds.
  */
 const LEADER_TIMEOUT_MS = 60_000

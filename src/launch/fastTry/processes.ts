@@ -8,9 +8,9 @@ import { writeCopy } from './configCopy.ts'
 import type { Member } from './layout.ts'
 
 const POLL_MS = 50
-/** Time limit for a start, ms: a broker replays its log before it opens its port. */
+/** Timeout for a start, ms: a broker replays its log before it opens its port. */
 const START_TIMEOUT_MS = 60_000
-/** Time limit for a stop, ms; `shutdownGraceSeconds` of a leader is 35. */
+/** Timeout for a stop, ms; `shutdownGraceSeconds` of a leader is 35. */
 const STOP_TIMEOUT_MS = 50_000
 const CONNECT_TIMEOUT_MS = 1000
 

@@ -8,26 +8,27 @@ import type { TelemetryStream } from '../handlers.ts'
 import type { Draft, TelemetryCommand } from '../wire/index.ts'
 import type { ClientProfile, ConsumerProfile } from './clientProfile.ts'
 
-/** Messages that a client was sent for one attempt to receive. */
+/** The messages delivered to a client for one receive attempt. */
 interface Answer {
   readonly attemptId: string
   readonly receipts: readonly string[]
 }
 
 /**
- * A client of the proxy. Brokers see it as a client too: it is a member of its producer or consumer
- * groups under its own id, so that brokers ask it about transactions, and `mqadmin` lists it.
+ * A client of the proxy. Brokers also see it as a client: it is a member of its producer or
+ * consumer groups under its own id, so that brokers send it transaction checks, and `mqadmin` lists
+ * it.
  */
 export class ProxyClient {
   readonly id: string
   /** User who connected with the id; empty without access control. */
   readonly user: string
   readonly instance: ClientInstance
-  /** The last answer by topic and broker group, until the client asks there again. */
+  /** The last response by topic and broker group, until the client's next request there. */
   readonly answers = new Map<string, Answer>()
   /**
-   * Producer groups, named after its topics: about a transaction, the broker asks any sender to
-   * that topic.
+   * Producer groups, named after its topics: the broker sends a transaction check to any producer
+   * of that topic.
    */
   readonly #producerGroups: string[] = []
   #profile: ClientProfile
@@ -71,7 +72,7 @@ export class ProxyClient {
     return this.#profile.topics
   }
 
-  /** Takes over new settings of the same group. The brokers are told in the background. */
+  /** Applies new settings of the same group. The brokers are notified in the background. */
   change(profile: ClientProfile): void {
     this.#profile = profile
     const { topics } = profile
@@ -82,10 +83,13 @@ export class ProxyClient {
     Promise.all(topics.map(topic => routes.get(topic)))
       .then(() => this.instance.heartbeatAll())
       .catch(error =>
-        logger.warn('Registering a client with the brokers failed, the next heartbeat repeats it', {
-          clientId: this.id,
-          reason: reasonOf(error)
-        })
+        logger.warn(
+          'LMQ6001: Registering a client with the brokers failed, the next heartbeat retries',
+          {
+            clientId: this.id,
+            reason: reasonOf(error)
+          }
+        )
       )
   }
 

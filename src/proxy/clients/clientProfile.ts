@@ -13,7 +13,7 @@ import {
 /** Request timeout of clients with default settings, ms. */
 export const REQUEST_TIMEOUT_MS = 3_000
 
-/** Most topics of a client. Name servers and brokers are asked about each of them regularly. */
+/** Maximum number of topics per client. Name servers and brokers are polled for each of them. */
 const TOPICS_MAX = 2_000
 
 const CONSUMERS: ReadonlyMap<number, Pick<ConsumerProfile, 'isPush' | 'isLite'>> = new Map([
@@ -35,13 +35,13 @@ export interface ConsumerProfile {
   readonly isPush: boolean
   /** Reads lite topics of one parent. */
   readonly isLite: boolean
-  /** Time that the client waits for an answer beyond its polling time, ms. */
+  /** Time that the client waits for a response beyond its polling time, ms. */
   readonly requestTimeoutMs: number
 }
 
 /**
  * Derives the profile. `nowMs` (since 1970) is the version of the subscriptions. Throws a
- * CallRefusal for invalid settings.
+ * CallRejection for invalid settings.
  */
 export function profileOf(
   { publishing, subscription, clientType, requestTimeout }: Settings,
@@ -74,7 +74,7 @@ export function profileOf(
   }
 }
 
-/** Throws a CallRefusal for an empty expression. */
+/** Throws a CallRejection for an empty expression. */
 export function subscriptionOf(
   topic: string,
   filter: FilterExpression | undefined,

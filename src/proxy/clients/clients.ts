@@ -13,9 +13,9 @@ import { ProxyClient } from './client.ts'
 import { type ClientProfile, profileOf } from './clientProfile.ts'
 import { consumerSettings, producerSettings, type SettingsDraft } from './settings.ts'
 
-/** Most clients. Each has its own connection to every broker. */
+/** Maximum number of clients. Each has its own connection to every broker. */
 const CLIENTS_MAX = 10_000
-/** Silence after which a client is forgotten, ms. */
+/** Idle time after which a client is evicted, ms. */
 const SILENCE_MS = 120_000
 const SWEEP_MS = 5_000
 const ANSWER_AGAIN_MS = 1_000
@@ -81,14 +81,14 @@ export class Clients {
     return this.#clients.get(id)?.user ?? null
   }
 
-  /** Handles Telemetry. A client whose user loses a permission is forgotten. */
+  /** Handles Telemetry. A client whose user loses a permission is evicted. */
   talk(stream: TelemetryStream, call: Call): void {
     const { clock } = this.#options.platform
     let answers = 0
     const answer = (settings: SettingsDraft): void => {
       if (stream.isOver) return
       stream.write({ status: OK, settings })
-      // The Node.js client can miss an early answer, and then waits for ever.
+      // The Node.js client can miss an early response, and then waits forever.
       if (answers++ === 0) clock.after(ANSWER_AGAIN_MS, () => answer(settings))
     }
     const own = (): ProxyClient | undefined => {
@@ -180,7 +180,7 @@ export class Clients {
     return client
   }
 
-  /** Throws a CallRefusal if the user has as many clients as there is still room for. */
+  /** Throws a CallRejection if the user already has as many clients as there are free slots. */
   #checkRoom(user: string): void {
     const free = this.#clientsMax - this.#clients.size
     let own = 0
@@ -189,7 +189,7 @@ export class Clients {
       for (const client of this.#clients.values()) if (client.user === user) own += 1
     if (own < free) return
     const limit = `the limit of ${this.#clientsMax} clients`
-    const reason = own === 0 ? `${limit} is reached` : `${user} has used up its share of ${limit}`
+    const reason = own === 0 ? `${limit} is reached` : `${user} has used up its quota of ${limit}`
     throw new CallRefusal(Code.TOO_MANY_REQUESTS, reason)
   }
 

@@ -71,8 +71,8 @@ const DEFAULT_DELAYS_S = [
 ]
 
 /**
- * Returns the retry policy. `wantsFormula`: the Node.js client knows no list, and would turn a
- * failed ordered message into a dead letter.
+ * Returns the retry policy. `needsExponential` is for the Node.js client, which does not support a
+ * list of delays and would dead-letter a failed ordered message.
  */
 function backoffOf(
   { groupRetryPolicy }: SubscriptionGroupConfig,

@@ -26,7 +26,7 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 
 /** Observes its calls. */
 export interface CallOwner {
-  /** Called when the answer has ended. */
+  /** Called when the response has ended. */
   ended(call: GrpcCall): void
   /** Called when a connection holds more or less memory. */
   heldChanged(connection: Http2Connection, byBytes: number): void
@@ -41,7 +41,7 @@ export class GrpcCall implements Http2StreamListener {
   readonly #owner: CallOwner
   #reader: MessageReader | null = null
   #closeListeners: ((isComplete: boolean) => void)[] = []
-  /** Bytes of an unfinished message, or of an answer that the client has not read. */
+  /** Bytes of an unfinished message, or of a response that the client has not read. */
   #heldBytes = 0
 
   /** `nowMs`: since 1970. */
@@ -53,19 +53,19 @@ export class GrpcCall implements Http2StreamListener {
     stream.listener = this
   }
 
-  /** Whether the client has gone, or the answer has ended. */
+  /** Whether the client has disconnected, or the response has ended. */
   get isOver(): boolean {
     return this.#stream.isOver
   }
 
-  /** Calls back when the call is over; `isComplete` if the whole answer was sent. */
+  /** Calls back when the call is over; `isComplete` if the whole response was sent. */
   onceClosed(listener: (isComplete: boolean) => void): void {
     this.#closeListeners.push(listener)
   }
 
   /**
-   * Reads messages of at most `bytesMax` until the answer has ended. `ended` is called when the
-   * client has sent all.
+   * Reads messages of at most `bytesMax` until the response has ended. `ended` is called when the
+   * client has finished sending.
    */
   read(bytesMax: number, message: (bytes: Buffer) => void, ended: () => void): void {
     const failed = (status: GrpcStatus, text: string): void => this.end(status, text)
@@ -101,7 +101,7 @@ export class GrpcCall implements Http2StreamListener {
     else this.#stream.write(HEADERS, framed([message]))
   }
 
-  /** Sends the only messages. Does nothing if the call is over. */
+  /** Sends these messages as the complete response. Does nothing if the call is over. */
   answer(messages: readonly Uint8Array[]): void {
     if (this.isOver) return
     this.#stream.end(HEADERS, framed(messages), OK_TRAILERS)
@@ -109,7 +109,7 @@ export class GrpcCall implements Http2StreamListener {
     this.#owner.ended(this)
   }
 
-  /** Ends the answer. Does nothing if the call is over. */
+  /** Ends the response. Does nothing if the call is over. */
   end(status: GrpcStatus = GrpcStatus.OK, text = ''): void {
     if (this.isOver) return
     this.#stream.end(HEADERS, null, trailersOf(status, text))

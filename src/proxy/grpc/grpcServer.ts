@@ -11,12 +11,12 @@ import { type CallOwner, GrpcCall } from './grpcCall.ts'
 import { GrpcStatus } from './grpcStatus.ts'
 
 const UNSUPPORTED_MEDIA_TYPE = { ':status': 415 }
-/** Longest part of an unknown path that the answer repeats. */
+/** Longest part of an unknown path that the response echoes. */
 const PATH_CHARACTERS_MAX = 200
 /** Interval of checks for calls whose deadline has passed, ms. Clients end them by themselves. */
 const SWEEP_MS = 1_000
 
-/** Handles a call. It reads the request and ends the answer. */
+/** Handles a call. It reads the request and ends the response. */
 export type GrpcHandler = (call: GrpcCall) => void
 
 /** Serves gRPC over HTTP/2. */
@@ -32,8 +32,9 @@ export class GrpcServer implements CallOwner {
   #sweep: Timer | null = null
 
   /**
-   * `handlers`: by path, such as `/package.Service/Method`. `heldBytesMax`: bytes of unfinished
-   * requests and unread answers above which the connection with the most is closed.
+   * `handlers` are keyed by path, such as `/package.Service/Method`. `heldBytesMax` is the total
+   * size of unfinished requests and unread responses above which the connection with the most is
+   * closed.
    */
   constructor(clock: Clock, handlers: ReadonlyMap<string, GrpcHandler>, heldBytesMax: number) {
     this.#clock = clock
@@ -41,7 +42,7 @@ export class GrpcServer implements CallOwner {
     this.#heldBytesMax = heldBytesMax
   }
 
-  /** The port in use, also if 0 was configured. Throws before `start()`. */
+  /** The port in use, even if 0 was configured. Throws before `start()`. */
   get port(): number {
     if (this.#listener === null) throw new Error('the proxy is not listening: call start() first')
     return this.#listener.port

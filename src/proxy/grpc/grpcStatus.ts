@@ -1,4 +1,4 @@
-/** gRPC's own status codes. Business errors have a `Code` in the answer instead. */
+/** gRPC's own status codes. Business errors have a `Code` in the response instead. */
 export const GrpcStatus = {
   OK: 0,
   INVALID_ARGUMENT: 3,

@@ -40,7 +40,7 @@ export interface MessageListener {
 
 const unpacking = new Mutex()
 
-/** Cuts the bytes of a call into messages. */
+/** Splits the bytes of a call into messages. */
 export class MessageReader {
   readonly #encoding: string
   readonly #bytesMax: number
@@ -71,7 +71,7 @@ export class MessageReader {
     this.#read()
   }
 
-  /** The client has sent all. */
+  /** Called when the client has finished sending. */
   ended(): void {
     this.#hasEnded = true
     if (!this.#isUnpacking) this.#listener.ended()
@@ -112,7 +112,7 @@ export class MessageReader {
     }
     this.#isUnpacking = true
     this.#packedBytes = message.length
-    // One after the other: each may grow a thousandfold, and has no permission yet.
+    // One at a time: each may grow a thousandfold, and is not authorized yet.
     const done = unpacking.run(() => unpack(message, { maxOutputLength: this.#bytesMax }))
     done.then(
       unpacked => {

@@ -6,7 +6,7 @@ import { Code } from '../wire/index.ts'
 /** Longest name of a lite topic, bytes (maxLiteTopicSize). */
 export const LITE_TOPIC_BYTES_MAX = 64
 const LITE_TOPIC = /^[\w-]+$/
-/** Lite topics of a client, unless its group's `lite.sub.client.quota` says otherwise. */
+/** Maximum lite topics per client, unless its group's `lite.sub.client.quota` overrides it. */
 const QUOTA = 2_000
 
 /** Returns the parent of the lite topics that a group reads; null for an ordinary group. */
@@ -32,8 +32,8 @@ export function checkLiteTopic(name: string): void {
 }
 
 /**
- * Throws a CallRefusal if the consumer does not go with its group, in the words of
- * `ClientProcessor`.
+ * Throws a CallRejection, with the texts of `ClientProcessor`, if the consumer does not match its
+ * group.
  */
 export function checkLiteMode(
   { group, isLite, topics }: ConsumerProfile,

@@ -16,7 +16,7 @@ import { checkLiteTopic, checkParent, liteParentOf, liteQuotaOf } from './liteGr
 
 /** By their numbers (`LiteSubscriptionAction`). */
 const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const
-/** Clients keep to their quota by themselves; those that lag behind a change get some grace. */
+/** Clients enforce their quota themselves; those that lag behind a change get some slack. */
 const QUOTA_GRACE = 300
 
 type Request = Read<UnaryCalls['SyncLiteSubscription'][0]>
@@ -80,10 +80,13 @@ export class LiteSubscriptions {
       topic
     })
     await tellBrokers(backend, topic, LEADER_WITHIN_MS, change).catch(error =>
-      backend.logger.warn('Ending lite subscriptions failed, they end after three minutes', {
-        clientId: client.id,
-        reason: reasonOf(error)
-      })
+      backend.logger.warn(
+        'LMQ6002: Ending lite subscriptions failed, they expire after three minutes',
+        {
+          clientId: client.id,
+          reason: reasonOf(error)
+        }
+      )
     )
   }
 }

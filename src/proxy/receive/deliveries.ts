@@ -13,9 +13,9 @@ import { type Receipt, receiptText } from './receipts.ts'
 
 /** Time to wait for a new leader before the client gets an error, ms. */
 const PATIENCE_MS = 10_000
-/** Reserve for the answer before the client's deadline, ms. */
+/** Margin for the response before the client's deadline, ms. */
 const ANSWER_MS = 200
-/** Sends the message to the dead letters. */
+/** The delay level that dead-letters a message. */
 const DEAD_LEVEL = -1
 
 /** Group and topic of a delivery. */
@@ -25,7 +25,7 @@ export interface Owner {
 }
 
 /**
- * Requests to brokers about delivered messages. Each rejects with a CallRefusal or a ClientError.
+ * Requests to brokers about delivered messages. Each rejects with a CallRejection or a ClientError.
  */
 export class Deliveries {
   readonly #backend: ClientInstance
@@ -56,7 +56,7 @@ export class Deliveries {
     )
   }
 
-  /** Delivers the message again after `invisibleMs` from now. Resolves to the new receipt. */
+  /** Redelivers the message after `invisibleMs` from now. Resolves to the new receipt. */
   hide(
     owner: Owner,
     receipt: Receipt,
@@ -95,8 +95,8 @@ export class Deliveries {
   }
 
   /**
-   * Rejects with INVALID_RECEIPT_HANDLE if a client's receipt has the position of another topic's
-   * message, which the group could then read among its dead letters.
+   * Rejects with INVALID_RECEIPT_HANDLE if a client's receipt contains the position of another
+   * topic's message, which the group could then read in its dead-letter queue.
    */
   async checkPlace(
     { group, topic }: Owner,
@@ -117,15 +117,15 @@ export class Deliveries {
   }
 
   /**
-   * Moves a message to the dead letters. It is stored there first: a failure in between leaves two
-   * copies, never none.
+   * Dead-letters a message. It is stored in the dead-letter queue first, so a failure in between
+   * leaves two copies, never none.
    */
   async bury(owner: Owner, receipt: Receipt, messageId: string): Promise<void> {
     const { group, topic } = owner
     const { brokerName, commitLogOffset } = receipt
     if (commitLogOffset === null)
       throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty')
-    // Not repeated: a copy whose answer was lost would be stored twice.
+    // Not retried: a copy whose response was lost would be stored twice.
     await this.#ask(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
       await this.#backend.caller.ask(address, RequestCode.CONSUMER_SEND_MSG_BACK, {

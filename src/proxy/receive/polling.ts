@@ -14,13 +14,13 @@ const INVISIBLE_MAX_MS = 43_200_000
  * again soon if this process dies.
  */
 export const RENEWED_INVISIBLE_MS = 60_000
-/** Reserve for the answer before the client gives up, ms. */
+/** Margin for the response before the client times out, ms. */
 const ANSWER_MS = 100
 /** First client version that knows ILLEGAL_POLLING_TIME. */
 const KNOWS_POLLING_TIME = '5.0.3'
 
 /**
- * Returns the time that a call may wait for messages, ms. Throws a CallRefusal if its deadline is
+ * Returns the time that a call may wait for messages, ms. Throws a CallRejection if its deadline is
  * too near.
  */
 export function pollingMs(

@@ -30,9 +30,9 @@ import { invisibleMsOf, pollingMs } from './polling.ts'
 import { readReceipt, receiptText } from './receipts.ts'
 import { RELEASED_MS, type Renewals } from './renewals.ts'
 
-/** Time for which each of several broker groups is asked, ms. */
+/** How long each of several broker groups is polled, ms. */
 const TURN_MS = 500
-/** Pause before a broker group without a leader, or with a changing one, is asked again, ms. */
+/** Delay before a broker group without a leader, or with a changing one, is polled again, ms. */
 const PAUSE_MS = 100
 /**
  * Time after which a missing leader is reported as an error and not as "no new message", ms. Must
@@ -40,22 +40,22 @@ const PAUSE_MS = 100
  */
 const OUTAGE_MS = 5_000
 
-/** A checked ReceiveMessage request. */
+/** A validated ReceiveMessage request. */
 interface Asked {
   readonly owner: Owner
-  /** Broker groups to ask in turn. */
+  /** Broker groups to poll, round robin. */
   readonly brokerNames: readonly string[]
   readonly subscription: Subscription
   readonly messages: number
   readonly invisibleMs: number
   readonly isOrderly: boolean
-  /** Identifies the attempt, so that the same messages are returned if the answer was lost. */
+  /** Identifies the attempt, so that the same messages are returned if the response was lost. */
   readonly attemptId: string
-  /** Whether lite topics of the client are asked for. */
+  /** Whether the client's lite topics are requested. */
   readonly isLite: boolean
   /**
-   * Most keys in one answer. Push consumers work through an ordered answer one message after the
-   * other, retries included, so a failing key would hold up the others in it.
+   * Maximum number of keys in one response. Push consumers process an ordered response one message
+   * at a time, retries included, so a failing key would block the others in it.
    */
   readonly maxKeys: number
 }
@@ -67,7 +67,7 @@ interface Delivered {
 }
 
 /**
- * Handles ReceiveMessage: asks one broker group for messages of one topic, from all of its queues.
+ * Handles ReceiveMessage: polls one broker group for messages of one topic, from all of its queues.
  */
 export class Receiver {
   readonly #context: ProxyContext
@@ -110,8 +110,8 @@ export class Receiver {
     const place = `${asked.brokerNames[0]} ${topic}`
     const last = client?.answers.get(place)
     client?.answers.delete(place)
-    // Clients repeat an attempt whose answer was lost. They live, so renewals would hide its
-    // messages for hours. Brokers repeat ordered and lite messages by themselves.
+    // Clients retry an attempt whose response was lost. They are alive, so renewals would hide its
+    // messages for hours. Brokers return ordered and lite messages again on their own.
     if (last?.attemptId === asked.attemptId && !asked.isOrderly && !asked.isLite)
       this.#renewals.forget(call.clientId, last.receipts)
     const popped = await this.#poll(instance, asked, waitMs, call)
@@ -206,7 +206,11 @@ export class Receiver {
       Promise.all(
         strange.map(({ receipt }) => this.#deliveries.acknowledge(owner, readReceipt(receipt, 0)))
       ).catch(error =>
-        this.#failed('Acknowledging filtered messages failed, they are redelivered', owner, error)
+        this.#failed(
+          'LMQ6005: Acknowledging filtered messages failed, they are redelivered',
+          owner,
+          error
+        )
       )
     }
     const attempts = attemptsOf(settings)
@@ -218,7 +222,7 @@ export class Receiver {
           return false
         } catch (error) {
           this.#failed(
-            'Sending a message to the dead letter queue failed, delivering it again',
+            'LMQ6006: Sending a message to the dead letter queue failed, delivering it again',
             owner,
             error
           )
@@ -248,7 +252,7 @@ export class Receiver {
         .hide(owner, readReceipt(receipt, 0), RELEASED_MS)
         .catch(error =>
           this.#failed(
-            'Releasing an undelivered message failed, it reappears when its invisible time is over',
+            'LMQ6007: Releasing an undelivered message failed, it is redelivered when its invisible time expires',
             owner,
             error
           )
@@ -263,8 +267,8 @@ export class Receiver {
 }
 
 /**
- * Returns the named broker group, else any from which the topic can be read; all of them if
- * `wantsAll`.
+ * Returns the named broker group, or else any from which the topic can be read; all of them if
+ * `needsAll`.
  */
 async function readableBrokers(
   { routes, platform }: ClientInstance,

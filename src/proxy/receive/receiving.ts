@@ -14,7 +14,7 @@ import { Receiver } from './receiver.ts'
 import { Relays } from './relays.ts'
 import { LEASE_OPTIONS, Renewals } from './renewals.ts'
 
-/** Most messages of one AckMessage. Clients receive 32 at most. */
+/** Maximum number of messages in one AckMessage. Clients receive 32 at most. */
 const ENTRIES_MAX = 1_024
 
 /**
@@ -139,7 +139,7 @@ export class Receiving {
     }
   }
 
-  /** Returns the current receipt. Throws a CallRefusal if the given one is no longer valid. */
+  /** Returns the current receipt. Throws a CallRejection if the given one is no longer valid. */
   async #settle(owner: Owner, call: Call, original: string): Promise<Receipt> {
     const current = await this.#renewals.settle(call.clientId, original)
     try {

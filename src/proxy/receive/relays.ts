@@ -16,7 +16,7 @@ import type { ProxyClient } from '../clients/client.ts'
 import type { Metadata } from '../metadata.ts'
 import { Code, codeName, type Draft, type Read, type TelemetryCommand } from '../wire/index.ts'
 
-/** Time that a client has to answer, ms. */
+/** Timeout for a client's response, ms. */
 const ANSWER_MS = 5_000
 
 type Answer = Read<typeof TelemetryCommand>
@@ -34,7 +34,7 @@ const RESULTS = new Map<number, 'CR_SUCCESS' | 'CR_LATER' | 'CR_RETURN_NULL'>([
 
 /**
  * Relays operators' requests about a consumer from its brokers to its telemetry stream, and the
- * answer back.
+ * response back.
  */
 export class Relays {
   readonly #backend: ClientInstance
@@ -130,7 +130,7 @@ export class Relays {
     return response(ResponseCode.SUCCESS, null, null, body)
   }
 
-  /** Resolves to null if the client has no stream or does not answer. */
+  /** Resolves to null if the client has no stream or does not respond. */
   #ask(
     client: ProxyClient,
     commandOf: (nonce: string) => Draft<typeof TelemetryCommand>

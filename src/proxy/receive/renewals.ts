@@ -13,17 +13,17 @@ const LENGTHS_MS = [1, 3, 5, 10, 30, 60].map(minutes => minutes * MINUTE_MS)
 const LEFT_MS = 10_000
 /** Time after which a message is no longer renewed, so that another consumer gets it, ms. */
 const WORK_MS_MAX = 3 * 60 * MINUTE_MS
-/** Silence after which a client with its stream at another proxy counts as gone, ms. */
+/** Idle time after which a client whose stream is on another proxy is considered dead, ms. */
 const SILENCE_MS = 120_000
 /** Time after which released messages are delivered again, ms. */
 export const RELEASED_MS = 1_000
 /**
- * Most messages that one client, and all together, may hold. A client above the limit receives
+ * Maximum number of messages held by one client, and in total. A client above the limit receives
  * nothing until it has acknowledged some.
  */
 const HELD_BY_ONE_MAX = 10_000
 const HELD_MAX = 200_000
-/** Most concurrent renewals, and releases, so that they do not fill the connections. */
+/** Maximum concurrent renewals, and releases, so that they do not saturate the connections. */
 const REQUESTS_MAX = 64
 
 export const LEASE_OPTIONS = {
@@ -55,8 +55,8 @@ export interface RenewalsOptions {
   /** Hides a message for `invisibleMs` from now. */
   readonly hide: (owner: Owner, receipt: Receipt, invisibleMs: number) => Promise<unknown>
   /**
-   * Whether the client lives; null if its stream is at another proxy, so that only its calls can
-   * tell.
+   * Whether the client is alive; null if its stream is on another proxy, so that only its calls
+   * show it.
    */
   readonly isAlive: (clientId: string) => boolean | null
 }
@@ -138,8 +138,8 @@ export class Renewals {
   }
 
   /**
-   * Releases messages that a client did not get, by default all that it holds, because it is gone.
-   * Skips those with a pending acknowledgement.
+   * Releases messages that a client did not receive or, by default, all that it holds because it
+   * has disconnected. Skips those with a pending acknowledgement.
    */
   forget(clientId: string, receipts?: readonly string[]): void {
     const all = this.#consumers.get(clientId)?.held
@@ -170,11 +170,14 @@ export class Renewals {
       const { group, topic } = lease.delivery
       await lease.renewing
       await hide({ group, topic }, { ...receipt, handle: lease.handle }, RELEASED_MS).catch(error =>
-        logger.warn('Releasing a message failed, it reappears when its invisible time is over', {
-          group,
-          topic,
-          reason: reasonOf(error)
-        })
+        logger.warn(
+          'LMQ6008: Releasing a message failed, it is redelivered when its invisible time expires',
+          {
+            group,
+            topic,
+            reason: reasonOf(error)
+          }
+        )
       )
     }
     this.#releasers--

@@ -6,7 +6,7 @@ import type { Connection, RemotingClient } from '../../remoting/index.ts'
 /** Time for which the leaders are cached, ms. */
 const LIFE_MS = 1_000
 
-/** Requests that any broker answers alike: heartbeats go to all of them. */
+/** Requests that any broker can serve, because heartbeats go to all of them. */
 const FOR_ANY: ReadonlySet<number> = new Set([
   RequestCode.GET_CONSUMER_LIST_BY_GROUP,
   RequestCode.CHECK_CLIENT_CONFIG,
@@ -68,7 +68,7 @@ export class Brokers {
     return address
   }
 
-  /** Opens a connection for the caller alone, who closes it. */
+  /** Opens a dedicated connection, which the caller must close. */
   open(address: string): Connection {
     return this.#client.open(address)
   }

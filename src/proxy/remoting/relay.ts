@@ -16,9 +16,9 @@ import type { Connection } from '../../remoting/index.ts'
 import { demandsOf, type ProxySettings } from '../settings.ts'
 import type { Brokers } from './brokers.ts'
 
-/** Longest time that a client may let a broker wait for messages, with some reserve, ms. */
+/** Longest time that a client may long-poll a broker, plus a margin, ms. */
 const ANSWER_TIMEOUT_MS = 120_000
-/** Time limit for requests from brokers to clients, ms. */
+/** Timeout for requests from brokers to clients, ms. */
 const CLIENT_TIMEOUT_MS = 10_000
 
 interface Upstream {
@@ -39,7 +39,7 @@ export class BrokerRelay {
   /** By broker name. */
   readonly #upstreams = new Map<string, Upstream>()
   /**
-   * All open connections, including those to former leaders, where answers may still be pending.
+   * All open connections, including those to former leaders, where responses may still be pending.
    */
   readonly #opened = new Set<Connection>()
   /** The latest complete heartbeat. A new leader must get it before other requests. */
@@ -56,7 +56,7 @@ export class BrokerRelay {
     this.#brokers = brokers
   }
 
-  /** Resolves to null if there is no answer, or only one that would mislead the client. */
+  /** Resolves to null if there is no response, or only one that would mislead the client. */
   async toBroker(given: RemotingCommand): Promise<RemotingCommand | null> {
     const demands = this.#demands
     const request =
@@ -70,7 +70,7 @@ export class BrokerRelay {
       if (request.code === RequestCode.UNREGISTER_CLIENT) return await this.#toAll(request)
       return await this.#send(await this.#brokers.nameFor(request), request)
     } catch (error) {
-      // A Java client takes any error for "no offset" and starts from its default position.
+      // A Java client treats any error as "no offset" and starts from its default position.
       if (request.code === RequestCode.QUERY_CONSUMER_OFFSET) return null
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, reasonOf(error))
     }
@@ -87,7 +87,7 @@ export class BrokerRelay {
     for (const connection of this.#opened) connection.close(reason)
   }
 
-  /** Sends the request to every broker group and returns the first answer. */
+  /** Sends the request to every broker group and returns the first response. */
   async #toAll(request: RemotingCommand): Promise<RemotingCommand | null> {
     const answers = (await this.#brokers.names()).map(name => this.#send(name, request))
     const settled = await Promise.allSettled(answers)
@@ -123,7 +123,7 @@ export class BrokerRelay {
   }
 
   /**
-   * Tells the broker the client's address, for white lists and policies. Rejects if the broker
+   * Sends the client's address to the broker, for whitelists and policies. Rejects if the broker
    * would ignore the proxy's demands.
    */
   async #introduce(connection: Connection): Promise<void> {

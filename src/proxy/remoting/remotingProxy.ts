@@ -22,17 +22,17 @@ import { Brokers } from './brokers.ts'
 import { BrokerRelay } from './relay.ts'
 
 /**
- * Share of the affordable connections. Each client needs another connection to the brokers, and
- * gRPC has the other half.
+ * Fraction of the connection limit. Each client needs another connection to the brokers, and gRPC
+ * has the other half.
  */
 const CONNECTIONS_SHARE = 1 / 4
 
-/** Requests that every client needs. Their answers contain broker addresses. */
+/** Requests that every client needs. Their responses contain broker addresses. */
 const ROUTE_CODES: ReadonlySet<number> = new Set([
   RequestCode.GET_ROUTEINFO_BY_TOPIC,
   RequestCode.GET_BROKER_CLUSTER_INFO
 ])
-/** Topics whose routes clients ask for by themselves: for new topics, traces and replies. */
+/** Topics whose routes clients request on their own: for new topics, traces and replies. */
 const COMMON_TOPIC = /^(TBW102|RMQ_SYS_TRACE_TOPIC|.+_REPLY_TOPIC)$/
 const NAME_SERVER_TIMEOUT_MS = 3_000
 
@@ -83,7 +83,7 @@ export class RemotingProxy {
     this.#client.handleDefault((request, connection) => relayOf(connection).toClient(request))
   }
 
-  /** The port in use, also if 0 was configured. Throws before `start()`. */
+  /** The port in use, even if 0 was configured. Throws before `start()`. */
   get port(): number {
     return this.#server.port
   }
@@ -106,10 +106,14 @@ export class RemotingProxy {
     return { ...command, body: this.#leadingHere(command.body, connection) }
   }
 
-  /** Resolves to why the client may not ask the name servers this; null if it may. */
+  /**
+   * Resolves to the reason why the client may not send this request to the name servers, or null if
+   * it may.
+   */
   async #refusal(request: RemotingCommand, connection: Connection): Promise<string | null> {
     const { code, extFields: fields } = request
-    // Without an account the proxy cannot check anybody, and the brokers check all the rest.
+    // Without an account the proxy cannot check any client, and the brokers check all other
+    // requests.
     if (!this.#isGuarded && ROUTE_CODES.has(code)) return null
     const claimant = {
       accessKey: fields?.[AccessField.ACCESS_KEY] ?? '',
@@ -124,7 +128,7 @@ export class RemotingProxy {
       return await this.#check.refusalOfRequest(claimant, code, { topic })
     } catch (error) {
       if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
-      // RocketMQ's brokers do not know the question.
+      // RocketMQ's brokers do not support the query.
       if (!this.#isGuarded && error.responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         return null
       return 'the brokers reject the proxy: set innerClientAuthenticationCredentials in its file'
@@ -132,8 +136,8 @@ export class RemotingProxy {
   }
 
   /**
-   * Replaces the broker addresses in an answer and keeps all else byte for byte: old clients need
-   * numbers as keys, others text.
+   * Replaces the broker addresses in a response and keeps everything else byte for byte: old
+   * clients need numbers as keys, others text.
    */
   #leadingHere(body: Buffer | null, connection: Connection): Buffer | null {
     if (body === null) return null

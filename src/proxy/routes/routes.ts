@@ -12,10 +12,10 @@ import { type EndpointsOf, endpointsAt, queuesOf } from './queues.ts'
 
 /** Queue id that stands for all queues of a broker. */
 const ALL_QUEUES = -1
-/** Pause between questions for a route without a leader, ms. */
+/** Delay between queries for a route without a leader, ms. */
 const LEADERLESS_PAUSE_MS = 100
 
-/** Answers which proxies clients should use to send and receive. */
+/** Reports which proxies clients should use to send and receive. */
 export class Routes {
   readonly #context: ProxyContext
 
@@ -29,7 +29,7 @@ export class Routes {
   })
 
   /**
-   * Does not divide queues among the group's members: each gets all of them, and POP gives each
+   * Does not divide queues among the group's members: each gets all of them, and POP delivers each
    * message to one member.
    */
   readonly QueryAssignment: UnaryHandler<'QueryAssignment'> = async (request, call) => {

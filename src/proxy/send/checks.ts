@@ -31,7 +31,7 @@ function isAbove(value: number, limit: number): boolean {
 
 /**
  * Checks a message in RocketMQ's order (`SendMessageActivity`). `nowMs` is ms since 1970. Throws a
- * CallRefusal.
+ * CallRejection.
  */
 export function checkMessage(message: Message, nowMs: number, limits: MessageLimits): void {
   const { body, userProperties, systemProperties: system } = message
@@ -96,7 +96,7 @@ export function checkMessage(message: Message, nowMs: number, limits: MessageLim
   checkDigest(message)
 }
 
-/** Throws a CallRefusal if the body is empty. */
+/** Throws a CallRejection if the body is empty. */
 export function checkHasBody({ body }: Message): void {
   if (body.length === 0)
     throw new CallRefusal(Code.MESSAGE_BODY_EMPTY, 'message body cannot be empty')
@@ -147,7 +147,7 @@ export function typeOfSent({ systemProperties: system }: Message): MessageType {
   })
 }
 
-/** Throws a CallRefusal if the topic does not accept this type. */
+/** Throws a CallRejection if the topic does not accept this type. */
 export function checkType(topic: string, takes: TopicType, type: TopicType): void {
   if (takes === 'MIXED' || takes === type || topic.startsWith('%')) return
   throw new CallRefusal(

@@ -19,7 +19,7 @@ import { transactionId } from './transactionId.ts'
 
 type Entry = NonNullable<Draft<typeof SendMessageResponse>['entries']>[number]
 
-/** Most messages of one call. Clients send one. */
+/** Maximum number of messages in one call. Clients send one. */
 const MESSAGES_MAX = 1_024
 const SEND_TIMEOUT_MS = 3_000
 const RETRIES = 2

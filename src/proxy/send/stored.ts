@@ -15,7 +15,7 @@ import { Code, Encoding, type Message, MessageType } from '../wire/index.ts'
 /** Largest decompressed body, bytes. */
 const UNPACKED_BYTES_MAX = 64 * 1024 * 1024
 
-/** Clients say GZIP, and the one for C++ means zlib's format. */
+/** Clients declare GZIP, but the C++ client sends zlib format. */
 const unpack = promisify(unzip)
 
 /** Converts a checked message for the brokers. `remoteAddress` is the client's. */

@@ -34,7 +34,7 @@ export function transactionId(
   })
 }
 
-/** Throws a CallRefusal for an invalid id. */
+/** Throws a CallRejection for an invalid id. */
 export function decodeTransactionId(id: string): HalfPlace {
   const text = Buffer.from(id, 'base64url').toString()
   const [, halfQueueOffset, commitLogOffset, brokerName] = /^v1 (\d+) (\d+) (.+)$/.exec(text) ?? []

@@ -11,11 +11,12 @@ import { TransactionResolution, TransactionSource } from '../wire/index.ts'
 import { decodeTransactionId, encodeTransactionId } from './transactionId.ts'
 
 /**
- * Time for which the end of a transaction is repeated without a leader, ms. Later the broker asks.
+ * How long ending a transaction is retried without a leader, ms. After that the broker's
+ * transaction check takes over.
  */
 const END_WITHIN_MS = 2_500
 
-/** Ends transactions, and passes on the brokers' questions about unfinished ones. */
+/** Ends transactions, and forwards the brokers' checks of unfinished ones. */
 export class ProxyTransactions {
   readonly #context: ProxyContext
 
@@ -23,7 +24,7 @@ export class ProxyTransactions {
     this.#context = context
   }
 
-  /** Answered when the end is stored or rejected, unlike in RocketMQ. */
+  /** Responds once the outcome is stored or rejected, unlike RocketMQ. */
   readonly EndTransaction: UnaryHandler<'EndTransaction'> = async request => {
     const { resolution, source, messageId } = request
     const topic = topicOf(request.topic)
@@ -31,7 +32,7 @@ export class ProxyTransactions {
       request.transactionId
     )
     const decision = DECISIONS.get(resolution)
-    // The client does not know yet: the broker asks again.
+    // The client does not know the outcome yet; the broker checks again.
     if (decision === undefined) return { status: OK }
     const { backend } = this.#context
     let mayBeDone = false
@@ -53,8 +54,7 @@ export class ProxyTransactions {
         })
       } catch (error) {
         const isRefused = error instanceof ClientError && error.code === 'REFUSED'
-        // A transaction ends once. If an answer was lost, the repeated request finds nothing to
-        // end.
+        // A transaction ends once. If a response was lost, the retry finds nothing to end.
         if (!(isRefused && mayBeDone)) {
           mayBeDone ||= !isRefused
           throw error
@@ -64,7 +64,7 @@ export class ProxyTransactions {
     return { status: OK }
   }
 
-  /** Lets brokers ask this client about transactions. */
+  /** Lets brokers send transaction checks to this client. */
   opened(client: ProxyClient): void {
     if (client.group !== null) return
     client.instance.caller.remoting.onRequest(RequestCode.CHECK_TRANSACTION_STATE, command => {
@@ -73,7 +73,7 @@ export class ProxyTransactions {
     })
   }
 
-  /** The client answers by ending the transaction, or not at all. */
+  /** The client responds by ending the transaction, or not at all. */
   #ask(client: ProxyClient, { extFields, body }: RemotingCommand): void {
     const { bname, tranStateTableOffset, commitLogOffset } = extFields ?? {}
     // The body is a view of the socket's buffer, so copy it.

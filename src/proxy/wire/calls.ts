@@ -11,7 +11,7 @@ import {
 } from './definitions.ts'
 import { message } from './message.ts'
 
-/** Requests and answers of `apache.rocketmq.v2.MessagingService` (service.proto). */
+/** Requests and responses of `apache.rocketmq.v2.MessagingService` (service.proto). */
 
 export const QueryRouteRequest = message('QueryRouteRequest', {
   topic: [1, Resource],

@@ -20,7 +20,7 @@ export const Language = { NODE_JS: 8 } as const
 export const TransactionResolution = { COMMIT: 1, ROLLBACK: 2 } as const
 export const TransactionSource = { CLIENT: 1, SERVER_CHECK: 2 } as const
 
-/** Status codes of answers. Business errors are never gRPC errors. */
+/** Status codes of responses. Business errors are never gRPC errors. */
 export const Code = {
   OK: 20000,
   MULTIPLE_RESULTS: 30000,

@@ -9,7 +9,8 @@ protobuf.util.Long = null as never
 protobuf.configure()
 
 /**
- * Most fields of a message, with those of all inner ones: each takes memory, however short it is.
+ * Maximum number of fields in a message, including nested ones: each takes memory, however short it
+ * is.
  */
 const FIELDS_MAX = 500_000
 
@@ -85,7 +86,7 @@ export function message<const T extends FieldTable>(name: string, table: T): Mes
   }
   root.add(type)
   type.setup()
-  // Fields that were not sent have their defaults from the prototype; protobufjs says null for
+  // Fields that were not sent get their defaults from the prototype; protobufjs uses null for
   // messages, and the type's default for optional ones.
   const defaults = type.ctor.prototype as unknown as Record<string, unknown>
   for (const [field, [, kind, rule]] of Object.entries(table)) {

@@ -6,11 +6,11 @@ import { releaseWaitingReads } from './reads.ts'
 import { type FollowerRole, type LeaderRole, type RaftState, REMOVED_ADVICE } from './state.ts'
 import type { Configuration } from './types.ts'
 
-/** The commit index: where it moves, and what follows from that. */
+/** Advancing the commit index, and its consequences. */
 
 function commitTo(s: RaftState, index: number): void {
   if (index < s.commitIndex) panic(`commit would fall from ${s.commitIndex} to ${index}`)
-  if (index > s.log.soundIndex) panic(`commit ${index} is beyond the sound log ${s.log.soundIndex}`)
+  if (index > s.log.soundIndex) panic(`commit ${index} is beyond the valid log ${s.log.soundIndex}`)
   s.commitIndex = index
   s.emit({ kind: 'committed', index })
   learnClusterId(s)
@@ -28,9 +28,9 @@ function configurationCommitted(s: RaftState): void {
 }
 
 /**
- * Saves the cluster id once a configuration with this node is committed (R-D7). Earlier ones may be
- * of another group, from whose log this one was made. A node that missed the founding saves the
- * members with it, because that entry may be trimmed later.
+ * Persists the cluster id once a configuration that contains this node is committed (R-D7). Earlier
+ * ones may belong to another group, from whose log this one was created. A node that missed the
+ * bootstrap also persists the members, because that entry may be trimmed later.
  */
 function learnClusterId(s: RaftState): void {
   const clusterId = s.ownClusterId
@@ -41,9 +41,9 @@ function learnClusterId(s: RaftState): void {
 }
 
 /**
- * Notices that a committed configuration removes this node. A node that catches up also reads
- * configurations older than its membership, so only one that follows a configuration with this node
- * counts.
+ * Detects that a committed configuration removes this node. A node that catches up also reads
+ * configurations from before it joined, so only one that follows a configuration containing this
+ * node counts.
  */
 function noteOwnPart(s: RaftState, before: Configuration | null, now: Configuration): void {
   const listed = s.isListedIn(now)
@@ -54,16 +54,16 @@ function noteOwnPart(s: RaftState, before: Configuration | null, now: Configurat
   // A later configuration has added it again.
   if (s.removed || s.memberRole !== 'none') return
   s.removed = true
-  s.report('error', `configuration ${now.version} removes this node: ${REMOVED_ADVICE}`)
+  s.report('error', `LMQ1001: configuration ${now.version} removes this node: ${REMOVED_ADVICE}`)
 }
 
 /**
- * R-C1: commits what a majority has, if it is of the current term. The leader counts itself by its
- * own durable log.
+ * R-C1: commits the highest index replicated on a majority, if its entry is from the current term.
+ * The leader counts only its own durable log.
  */
 export function advanceLeaderCommit(s: RaftState, role: LeaderRole): void {
-  // R-M7: without the configuration on its own disk, the leader could forget by which voters an
-  // entry was committed.
+  // R-M7: unless the configuration is durable on its own disk, the leader could lose track of which
+  // voters committed an entry.
   if (s.log.countedIndex < s.configurationIndex) return
   const index = Math.min(
     quorumValue(s, role, s.log.countedIndex, p => p.matchIndex),
@@ -80,8 +80,8 @@ export function advanceLeaderCommit(s: RaftState, role: LeaderRole): void {
 }
 
 /**
- * R-C3: commits no further than this leader's appends have proven the log to match, and never
- * beyond a fault.
+ * R-C3: commits only as far as this leader's appends have proven the log to match, and never beyond
+ * a damaged entry.
  */
 export function advanceFollowerCommit(s: RaftState, role: FollowerRole): void {
   const index = Math.min(role.provedCommit, s.log.soundIndex)
@@ -90,9 +90,9 @@ export function advanceFollowerCommit(s: RaftState, role: FollowerRole): void {
 }
 
 /**
- * R-D6: ends recovery when the durable log reaches a commit index that the current leader told to
+ * R-D6: ends recovery when the durable log reaches a commit index that the current leader sent to
  * this process and that lies in the leader's own term. Everything acknowledged before the power
- * loss lies below it.
+ * loss is below it.
  */
 export function checkRecovered(s: RaftState): void {
   if (!s.recovering) return
@@ -108,10 +108,10 @@ export function checkRecovered(s: RaftState): void {
   }
   s.recovering = false
   s.lostConfigurations = []
-  s.report('info', `recovered: the log is whole up to commit ${s.commitIndex} of term ${s.term}`)
+  s.report('info', `recovered: the log is complete up to commit ${s.commitIndex} of term ${s.term}`)
 }
 
-/** R-E9: a leader takes proposals once its own entry is applied. */
+/** R-E9: a leader accepts proposals once the first entry of its term is applied. */
 export function becomeReadyWhenApplied(s: RaftState, role: LeaderRole): void {
   if (role.ready || s.commitIndex < role.ownFirstIndex || s.appliedIndex < role.ownFirstIndex)
     return

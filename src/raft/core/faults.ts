@@ -1,17 +1,20 @@
-/** A damaged entry of the log. It is never cut as long as it may have been acknowledged. */
+/** A damaged log entry. It is never truncated if it may have been acknowledged. */
 export interface Fault {
   readonly index: number
   /** Where it begins; an estimate if `term` is null. */
   readonly position: number
   /** null if unknown. */
   readonly sizeBytes: number | null
-  /** null if its header is lost. Never so for the last entry of a log. */
+  /** null if its header is lost, which is never the case for the last entry of a log. */
   readonly term: number | null
-  /** Identifies the entry at a peer. null if unknown; the entry after it tells it once repaired. */
+  /**
+   * Identifies the entry on a peer. null if unknown; the next entry supplies it once that is
+   * repaired.
+   */
   readonly headerCrc: number | null
 }
 
-/** The damaged entries of a log, by rising index. */
+/** The damaged entries of a log, in ascending index order. */
 export class Faults {
   readonly #faults: Fault[] = []
 
@@ -64,7 +67,7 @@ export class Faults {
     return true
   }
 
-  /** Removes `fromIndex` and everything behind it. */
+  /** Removes `fromIndex` and everything after it. */
   cutFrom(fromIndex: number): void {
     this.#faults.length = this.#slot(fromIndex)
   }

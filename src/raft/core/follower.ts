@@ -10,15 +10,17 @@ import {
 } from './types.ts'
 
 const GIVEN_UP_ADVICE =
-  'The group went on without what is committed here, as raftForceRecover makes it: keep this directory, it has what the others lack, and start this node with an empty one'
+  'The group continued without entries that are committed here, as happens after raftForceRecover: keep this directory, which contains what the others lack, and start this node with an empty one'
 const NOBODY: readonly NodeId[] = []
 
-/** Whether a node ended with this reason because its group lacks what is committed here. */
+/**
+ * Whether a node stopped with this reason because its group lacks entries that are committed here.
+ */
 export function isGivenUp(reason: string): boolean {
   return reason.endsWith(GIVEN_UP_ADVICE)
 }
 
-/** Appends at a follower (R-L1 to R-L5, R-C3) and the replies to them. */
+/** Handles appends on a follower (R-L1 to R-L5, R-C3) and replies to them. */
 
 export function receiveAppend(
   s: RaftState,
@@ -32,7 +34,10 @@ export function receiveAppend(
     return
   }
   if (!isWellFormed(m, entries)) {
-    s.report('error', `${from} sent an append whose entries do not follow ${m.prevIndex}: dropped`)
+    s.report(
+      'error',
+      `LMQ1002: ${from} sent an append whose entries do not follow ${m.prevIndex}: dropped`
+    )
     return
   }
   const role = followLeader(s, from, m.term)
@@ -64,8 +69,9 @@ export function receiveAppend(
 }
 
 /**
- * Whether the append was meant for this process. The commit index in it then covers everything that
- * earlier processes of this node acknowledged (R-R1). A late append to one of those does not.
+ * Whether the append was addressed to this incarnation. Its commit index then covers everything
+ * that earlier incarnations of this node acknowledged (R-R1). A late append to one of those does
+ * not.
  */
 function isForThisProcess(
   { options }: RaftState,
@@ -111,8 +117,8 @@ export function followLeader(s: RaftState, from: NodeId, term: number): Follower
 }
 
 /**
- * Takes part again: a leader serves this node although it was told that it had been removed. It was
- * added again, or that leader does not know of the removal yet.
+ * Rejoins the group, because a leader replicates to this node although it was notified of its
+ * removal. Either it was added again, or that leader does not know of the removal yet.
  */
 function letIn(s: RaftState, from: NodeId): void {
   if (s.memberRole === 'none') return
@@ -121,7 +127,7 @@ function letIn(s: RaftState, from: NodeId): void {
   s.emit({ kind: 'configurationChanged' })
 }
 
-/** R-L1. Returns null if the node ended (R-L4). */
+/** Log matching check (R-L1). Returns null if the node stopped (R-L4). */
 function check(s: RaftState, role: FollowerRole, m: AppendMessage): AppendResult | null {
   const { log } = s
   // Trimmed entries are committed, hence equal on every leader.
@@ -155,8 +161,9 @@ export function isNameless(s: RaftState, index: number): boolean {
 }
 
 /**
- * Takes the new entries among those that follow a matching `prevIndex`: skips known ones, repairs
- * faults in place, and cuts only at the first conflict (R-L2). Returns null if the node ended.
+ * Accepts the new entries among those that follow a matching `prevIndex`: skips known ones, repairs
+ * damaged ones in place, and truncates only at the first conflict (R-L2). Returns null if the node
+ * stopped.
  */
 export function takeEntries(
   s: RaftState,
@@ -167,7 +174,7 @@ export function takeEntries(
 ): AppendResult | null {
   const { log } = s
   const from = Math.max(0, log.firstIndex - 1 - prevIndex)
-  // `prevIndex` itself may have been passed over without proof.
+  // `prevIndex` itself may have been skipped without verification.
   let proved = isNameless(s, prevIndex) ? 0 : prevIndex + Math.min(from, count)
   let at = from
   let conflict: EntrySummary | null = null
@@ -184,7 +191,7 @@ export function takeEntries(
   if (conflict !== null) {
     const result = cutConflict(s, role, conflict)
     if (result !== AppendResult.ok) return result
-    // The cut removed more than these entries bring back.
+    // The truncation removed more than these entries replace.
     if (log.lastIndex < prevIndex) return AppendResult.conflict
     at = log.lastIndex - prevIndex
   }
@@ -196,8 +203,8 @@ export function takeEntries(
 }
 
 /**
- * Returns null if the local entry has lost its header and may be the same one; a later repair will
- * tell.
+ * Returns null if the local entry has lost its header and may be the same one; a later repair
+ * decides.
  */
 function isSame(s: RaftState, entry: EntrySummary): boolean | null {
   const { log } = s
@@ -209,8 +216,8 @@ function isSame(s: RaftState, entry: EntrySummary): boolean | null {
 }
 
 /**
- * Whether the entry can be the one that lost its header: terms never fall along a log, and the term
- * of the next known entry here is known.
+ * Whether the entry can be the one that lost its header: terms never decrease along a log, and the
+ * term of the next known local entry is an upper bound.
  */
 function fits({ log }: RaftState, { index, term }: EntrySummary): boolean {
   let known = index + 1
@@ -218,7 +225,7 @@ function fits({ log }: RaftState, { index, term }: EntrySummary): boolean {
   return known > log.lastIndex || term <= log.terms.termAt(known)
 }
 
-/** Overwrites a fault only with an entry that is certain to have stood there. */
+/** Overwrites a damaged entry only with an entry that is certain to be the original. */
 function healFaults(s: RaftState, entries: readonly EntrySummary[], from: number): void {
   const certain = certainIndex(s)
   for (let at = from; at < entries.length; at++) {
@@ -235,10 +242,10 @@ export function healInPlace(s: RaftState, entry: EntrySummary): void {
 }
 
 /**
- * Cuts from `entry` on. Entries directly before it that have lost their headers are cut too,
- * because nobody can tell whether they are the leader's. One of them may have been acknowledged, so
- * the node then recovers. Returns `busy` if it is not known yet where the log would end, and null
- * if the node ended.
+ * Truncates the log from `entry` on. Entries directly before it that have lost their headers are
+ * also truncated, because it is unknown whether they are the leader's. One of them may have been
+ * acknowledged, so the node then enters recovery. Returns `busy` if the new end of the log is not
+ * known yet, and null if the node stopped.
  */
 function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): AppendResult | null {
   const { log } = s
@@ -257,7 +264,10 @@ function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): App
     role.passedIndex = 0
     return AppendResult.busy
   }
-  s.report('info', `entries ${fromIndex} to ${log.lastIndex} are not the leader's: cut`)
+  s.report(
+    'info',
+    `entries ${fromIndex} to ${log.lastIndex} conflict with the log of the leader: truncated`
+  )
   const forgets = fromIndex < entry.index
   if (forgets) forget(s, fromIndex)
   role.passedIndex = Math.min(role.passedIndex, fromIndex - 1)
@@ -267,8 +277,8 @@ function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): App
 }
 
 /**
- * Marks the node as recovering (R-D6): what is cut may have been acknowledged, also to voters of
- * the configurations that are cut with it.
+ * Marks the node as recovering (R-D6): the truncated entries may have been acknowledged, including
+ * to voters of the configurations that are truncated with them.
  */
 function forget(s: RaftState, fromIndex: number): void {
   const lost = s.log.configurations.filter(({ index }) => index >= fromIndex)
@@ -279,7 +289,7 @@ function forget(s: RaftState, fromIndex: number): void {
   s.recovering = true
   s.report(
     'warn',
-    `entries from ${fromIndex} on are damaged beyond recognition where they part from the leader's log: this node neither votes nor campaigns until it has that log`
+    `LMQ1003: entries from ${fromIndex} on have lost their headers where they diverge from the leader's log: this node neither votes nor campaigns until it has caught up`
   )
 }
 
@@ -293,7 +303,7 @@ function append(s: RaftState, entries: readonly EntrySummary[], from: number): b
     if (place !== entry.positionBytes) {
       fatal(
         s,
-        `entry ${entry.index} of term ${entry.term} stands at ${entry.positionBytes} in the leader's log and would stand at ${place} here, behind term ${log.lastTerm}`,
+        `entry ${entry.index} of term ${entry.term} is at position ${entry.positionBytes} in the leader's log and would be at ${place} here, after term ${log.lastTerm}`,
         false
       )
       return false
@@ -312,8 +322,8 @@ function append(s: RaftState, entries: readonly EntrySummary[], from: number): b
 }
 
 /**
- * Replies at once if no write is pending, else when the write ends, but at least once per
- * heartbeat.
+ * Replies immediately if no write is pending, otherwise when the write completes, but at least once
+ * per heartbeat.
  */
 function answerAppend(s: RaftState, role: FollowerRole, m: AppendMessage): void {
   const durable = s.log.countedIndex >= Math.min(s.provedIndex, s.log.soundIndex)
@@ -328,7 +338,7 @@ function replyTo(s: RaftState, role: FollowerRole, result: AppendResult, m: Appe
   s.reply(m.leaderId, answer(s, result, m.prevIndex, m.streamSeq, role.lastReadSeq, m.prevTerm))
 }
 
-/** A write or a repair ended: sends one reply for everything that it completed. */
+/** Sends one reply for everything that a finished write or repair completed. */
 export function followerStorageDone(s: RaftState, role: FollowerRole): void {
   advanceFollowerCommit(s, role)
   if (!role.replyOwed || role.leaderId === null) return
@@ -359,8 +369,8 @@ function answer(
     nodeId: s.selfId,
     result,
     match: Math.min(proved, log.countedIndex),
-    // A fault lowers neither: repairs fetch it, and the stream neither waits nor goes back for it
-    // (R-L2).
+    // A damaged entry lowers neither: repair fetches it, and replication neither waits nor backs up
+    // for it (R-L2).
     received: proved,
     settled: Math.min(Math.max(proved, passed), log.durableIndex),
     hintIndex,

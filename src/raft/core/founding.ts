@@ -3,11 +3,13 @@ import { becomeFollower } from './roles.ts'
 import { type PeerLink, type RaftState, REMOVED_ADVICE } from './state.ts'
 import { type HelloFacts, type Member, type NodeId, RefuseCode } from './types.ts'
 
-/** Membership at the door: the first start of a group, and whose Hello is rejected (R-D7, R-M6). */
+/**
+ * Membership checks in the handshake: bootstrapping a group, and which Hello is rejected (R-D7,
+ * R-M6).
+ */
 
 /**
- * Takes the facts of a Hello or HelloReply. Returns false if it is rejected; an effect gives the
- * reason.
+ * Processes a Hello or HelloReply. Returns false if it is rejected; an effect contains the reason.
  */
 export function helloSeen(s: RaftState, peer: NodeId, hello: HelloFacts): boolean {
   const code = judge(s, peer, hello)
@@ -61,8 +63,8 @@ function judge(s: RaftState, peer: NodeId, hello: HelloFacts): RefuseCode {
   // The sender knows a later configuration, so this node may be behind. A leader never is.
   if (hello.configurationVersion > version && s.role.kind !== 'leader') return RefuseCode.none
   const { nodeUid: uid, memberRole, raftAddress, brokerAddress } = hello
-  // Until its first configuration is committed, a node may believe that it founded a group that
-  // never came about.
+  // Until its first configuration is committed, a node may believe that it bootstrapped a group
+  // that never formed.
   const wasMember = memberRole !== 'none' && hello.clusterId !== ''
   const wasVoter = wasMember && memberRole === 'voter'
   noteApplicant(s, peer, { uid, wasVoter, raftAddress, brokerAddress })
@@ -82,17 +84,17 @@ function remarkFor(s: RaftState, code: RefuseCode, hello: HelloFacts): string {
   const { nodeId, clusterId } = hello
   if (code === RefuseCode.clusterId)
     return `${nodeId} belongs to group ${clusterId}, ${s.selfId} to group ${s.clusterId}`
-  if (code === RefuseCode.unknownMember) return `${nodeId} is no member of the group`
-  if (code === RefuseCode.self) return `${nodeId} is not who was expected here`
+  if (code === RefuseCode.unknownMember) return `${nodeId} is not a member of the group`
+  if (code === RefuseCode.self) return `${nodeId} is not the node that was expected here`
   if (code === RefuseCode.removed)
     return `${nodeId} was removed from the group, by configuration ${s.committedConfiguration?.configuration.version}`
   if (s.isLinked(nodeId)) return `another node runs as ${nodeId} and is connected: stop one of them`
   return hello.empty
-    ? `${nodeId} comes with an empty disk, the group knows it with other data`
-    : `${nodeId} comes with other data than the group knows of it; put its own data directory back, or empty it`
+    ? `${nodeId} has an empty disk, but the group knows it with other data`
+    : `${nodeId} has different data than the group knows for it; restore its own data directory, or empty it`
 }
 
-/** A peer rejected this node: it must wait to be added, or was removed. */
+/** Handles a peer's rejection of this node, which must wait to be added or was removed. */
 export function helloRefused(s: RaftState, peer: NodeId, code: number, remark: string): void {
   if (code === RefuseCode.removed) {
     putOut(s, peer, remark)
@@ -100,37 +102,40 @@ export function helloRefused(s: RaftState, peer: NodeId, code: number, remark: s
   }
   const unknown = code === RefuseCode.unknownMember || code === RefuseCode.otherUid
   if (!unknown || s.isVoter) {
-    const sentence = `${peer} rejects this node: ${remark}`
-    // Repeated with each attempt to connect, twice a second.
+    const sentence = `LMQ1004: ${peer} rejects this node: ${remark}`
+    // It recurs with each connection attempt, twice a second.
     if (sentence !== s.saidRefusal) s.report('error', sentence)
     s.saidRefusal = sentence
     return
   }
-  // A node that only joins has asked to be added.
+  // A join-only node has already requested to be added.
   if (s.saidWaiting || s.options.joinsOnly === true) return
   s.saidWaiting = true
   const advice =
     code === RefuseCode.otherUid
-      ? 'the leader takes it back by itself as soon as the disk that the group knows has been silent for a moment'
+      ? 'the leader adds it again automatically as soon as its previous disk has been inactive for a moment'
       : `it waits until it is added: mqadmin raftAddMember -c <clusterName> -i ${s.selfId}`
   s.report(
     'warn',
-    `the group exists and this node is no member of it (${peer}: ${remark}): ${advice}`
+    `LMQ1005: the group exists and this node is not a member of it (${peer}: ${remark}): ${advice}`
   )
 }
 
 function putOut(s: RaftState, peer: NodeId, remark: string): void {
   if (s.removed || s.role.kind === 'stopped') return
   s.removed = true
-  s.report('error', `${peer} says: ${remark}. This node ends its part: ${REMOVED_ADVICE}`)
+  s.report(
+    'error',
+    `LMQ1006: ${peer} reports: ${remark}. This node leaves the group: ${REMOVED_ADVICE}`
+  )
   becomeFollower(s, s.term, null)
   s.waitFullTimeout()
   s.emit({ kind: 'configurationChanged' })
 }
 
 /**
- * R-D7: founds the group at the first start, once every other member has said that it is empty too.
- * From then on this node is a voter among these founders.
+ * R-D7: bootstraps the group at the first start, once every other member has reported that it is
+ * empty too. From then on this node is a voter among these bootstrap members.
  */
 export function tryFound(s: RaftState): void {
   if (s.configuration !== null || s.log.lastIndex > 0 || s.clusterId !== '' || !s.started) return
@@ -157,19 +162,22 @@ export function tryFound(s: RaftState): void {
   s.founders = founders
   s.configurationChanged()
   s.saveHardState()
-  s.report('info', `first start: the group is founded by ${founders.map(f => f.id).join(', ')}`)
+  s.report(
+    'info',
+    `first start: the group is bootstrapped with ${founders.map(f => f.id).join(', ')}`
+  )
   s.waitFullTimeout()
 }
 
 /**
- * The leader's process is known to be gone, so its silence need not be awaited (R-E4). This holds
- * for this leader, term and process until the next append. A majority must know it: a single broken
- * connection changes nothing.
+ * The leader's process is known to be dead, so there is no need to wait for the election timeout
+ * (R-E4). This applies to this leader, term and incarnation until the next append. A majority must
+ * know it: a single broken connection changes nothing.
  */
 export function leaderIsGone(s: RaftState, peer: NodeId): void {
   const role = s.role
   if (role.kind !== 'follower' || role.leaderId !== peer || role.leaderGone) return
   role.leaderGone = true
-  s.report('warn', `the process of the leader ${peer} of term ${s.term} is gone`)
+  s.report('warn', `LMQ1007: the process of the leader ${peer} of term ${s.term} has exited`)
   s.waitTicks(Math.max(1, s.random.between(0, s.ticks.goneJitter) + s.campaignDelayTicks))
 }

@@ -4,7 +4,7 @@ import { progressOf } from './quorum.ts'
 import type { LeaderRole, RaftState } from './state.ts'
 import { type AppendMessage, AppendResult, Listing, type NodeId } from './types.ts'
 
-/** Sending at the leader: entries, probes and heartbeats. */
+/** The leader's sending of entries, probes and heartbeats. */
 
 const PROBE_BYTES = 64 * 1024
 
@@ -81,8 +81,8 @@ export function pump(s: RaftState, role: LeaderRole, p: Progress): void {
 }
 
 /**
- * R-M8: whether an uncommitted entry makes this follower a slave. If it alone had that entry, it
- * would neither campaign nor give its vote, which the others may need.
+ * R-M8: whether an uncommitted entry demotes this follower to a slave. If only it had that entry,
+ * it would neither campaign nor vote, and the others may need its vote.
  */
 function isLosingVote(s: RaftState, p: Progress): boolean {
   if (p.voter || s.configurationIndex <= s.commitIndex) return false
@@ -145,8 +145,7 @@ export function entriesRead(
   const p = progressOf(s, s.role, peer)
   if (p === undefined || p.readRequestId !== requestId) return
   p.readRequestId = 0
-  // The read failed: the next heartbeat asks again. Damage is reported by an event of its
-  // own.
+  // The read failed, and the next heartbeat retries. Damage is reported by a separate event.
   if (sizesBytes.length === 0 || p.state !== 'replicate' || p.nextIndex !== firstIndex) return
   const last = Math.min(firstIndex + sizesBytes.length - 1, s.log.lastIndex)
   let bytes = 0
@@ -160,7 +159,10 @@ export function pumpAll(s: RaftState, role: LeaderRole): void {
   for (const p of role.progress.values()) pump(s, role, p)
 }
 
-/** Tells followers of a new commit index: idle ones at once, busy ones with their next append. */
+/**
+ * Notifies followers of a new commit index: idle ones immediately, busy ones with their next
+ * append.
+ */
 export function tellCommit(s: RaftState, role: LeaderRole): void {
   for (const p of role.progress.values()) tellCommitTo(s, role, p)
 }
@@ -171,7 +173,7 @@ export function tellCommitTo(s: RaftState, role: LeaderRole, p: Progress): void 
 }
 
 /**
- * Sends heartbeats. Any frame counts as one; it also asks followers in trouble again and repeats
+ * Sends heartbeats. Any frame counts as one. A heartbeat also polls paused followers and repeats
  * lost probes.
  */
 export function heartbeats(s: RaftState, role: LeaderRole, count: number): void {

@@ -2,7 +2,7 @@ import type { Fault, Faults } from './faults.ts'
 import type { Place, Places } from './places.ts'
 import type { TermMap } from './termMap.ts'
 
-/** The facts of a cut, for a log that carries it out when the index has moved on. */
+/** Describes a truncation, for a disk log that performs it after the index has already changed. */
 export interface Cut {
   readonly fromIndex: number
   /** The last entry that stays. */
@@ -14,9 +14,9 @@ export interface Cut {
 }
 
 /**
- * Terms, places and damage of a log's entries. Kept once for each log: the core changes it with
- * every step, and the log on the disk reads it. A log without a running core changes it itself, so
- * each change may be made twice.
+ * Terms, positions and damage of a log's entries. There is one per log: the core updates it with
+ * every step, and the disk log reads it. A log without a running core updates it itself, so each
+ * change must be idempotent.
  */
 export class LogIndex {
   readonly terms: TermMap
@@ -88,7 +88,7 @@ export class LogIndex {
     return true
   }
 
-  /** A damaged entry is whole again. Returns false if it was not damaged. */
+  /** Marks a damaged entry as repaired. Returns false if it was not damaged. */
   heal({ index, term, position, sizeBytes, headerCrc }: Place, prevCrc: number): boolean {
     if (!this.faults.heal(index, prevCrc)) return false
     this.terms.correct(index, term)

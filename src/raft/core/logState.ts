@@ -7,7 +7,10 @@ import type { Configuration, Effect, EntrySummary, Limits, LogFacts } from './ty
 
 interface PendingWrite {
   readonly seq: number
-  /** Durable when this write is done. Lowered by later cuts; 0 for writes that add nothing. */
+  /**
+   * The last index that is durable once this write completes. Lowered by later truncations; 0 for
+   * writes that add nothing.
+   */
   lastIndex: number
 }
 
@@ -18,7 +21,7 @@ export interface ConfigurationAt {
 
 /**
  * The core's view of its own log: its index, the configurations in it, and what is durable.
- * Invariants: durableIndex <= lastIndex; writes end in the order in which they were issued.
+ * Invariants: durableIndex <= lastIndex; writes complete in the order in which they were issued.
  */
 export class LogState {
   readonly index: LogIndex
@@ -30,7 +33,7 @@ export class LogState {
   #durableIndex: number
   #writeSeq = 0
   readonly #pending: PendingWrite[] = []
-  /** Damaged entries that are being written again. They end in any order. */
+  /** Damaged entries that are being rewritten. They complete in any order. */
   readonly #rewrites = new Map<number, EntrySummary>()
 
   constructor(facts: LogFacts, segmentBytes: number, limits: Limits) {
@@ -66,15 +69,15 @@ export class LogState {
     return first === null ? this.lastIndex : first.index - 1
   }
 
-  /** The last entry that this node may count itself for: durable, and before the first fault. */
+  /** The last entry that this node counts toward a quorum: durable, and before the first fault. */
   get countedIndex(): number {
     return Math.min(this.#durableIndex, this.soundIndex)
   }
 
   /**
-   * The fault that decides whether the first one is whole anywhere: the first itself, or if it has
-   * lost its header, the next one with a known CRC. Repairing that one identifies those before it,
-   * one after the other.
+   * The fault that decides whether the first one is intact on any node: the first itself or, if it
+   * has lost its header, the next one with a known CRC. Repairing that one identifies those before
+   * it, one after another.
    */
   get decidingFault(): Fault | null {
     const faults = this.faults.values()
@@ -87,12 +90,12 @@ export class LogState {
     return faults[at] ?? null
   }
 
-  /** Returns where an entry of this size will be placed. */
+  /** Returns the position at which an entry of this size will be written. */
   placeFor(sizeBytes: number): number {
     return entryPosition(this.index.endPosition, sizeBytes, this.#segmentBytes)
   }
 
-  /** `headerCrc` is 0 for an own entry, which is not sealed yet. */
+  /** `headerCrc` is 0 for the leader's own entry, which is not sealed yet. */
   add(
     term: number,
     positionBytes: number,
@@ -127,7 +130,7 @@ export class LogState {
     return ++this.#writeSeq
   }
 
-  /** A damaged entry was written again. Returns whether that made a difference. */
+  /** Records that a damaged entry was rewritten. Returns whether that changed anything. */
   rewritten(index: number): boolean {
     const entry = this.#rewrites.get(index)
     if (entry === undefined) return false
@@ -137,8 +140,8 @@ export class LogState {
   }
 
   /**
-   * Cuts `fromIndex` and everything after it. Pending writes shrink accordingly, so that their
-   * completion never counts for later entries of the same indexes (R-L5, ABA).
+   * Truncates `fromIndex` and everything after it. Pending writes shrink accordingly, so that their
+   * completion never counts for later entries with the same indexes (R-L5, ABA).
    */
   cutFrom(fromIndex: number, forgets: boolean): Extract<Effect, { kind: 'cut' }> {
     const cut = this.index.cutFrom(fromIndex)
@@ -151,7 +154,10 @@ export class LogState {
     return { kind: 'cut', writeSeq: this.#writeSeq, forgets, ...cut }
   }
 
-  /** All appends and cuts up to `seq` are durable. Returns whether that made a difference. */
+  /**
+   * Records that all appends and truncations up to `seq` are durable. Returns whether that changed
+   * anything.
+   */
   writeDone(seq: number): boolean {
     let moved = false
     while (this.#pending.length > 0 && (this.#pending[0] as PendingWrite).seq <= seq) {
@@ -177,13 +183,13 @@ export class LogState {
     return null
   }
 
-  /** Forgets configurations older than the committed one: they can never be in force again. */
+  /** Removes configurations older than the committed one, which can never take effect again. */
   forgetConfigurationsBefore(committedIndex: number): void {
     while ((this.configurations[1]?.index ?? committedIndex + 1) <= committedIndex)
       this.configurations.shift()
   }
 
-  /** Keeps the configurations: the newest is in force wherever the log starts. */
+  /** Keeps the configurations: the newest is in effect wherever the log starts. */
   trimTo(firstIndex: number): void {
     this.index.trimTo(firstIndex)
     for (const index of this.#rewrites.keys()) if (index < firstIndex) this.#rewrites.delete(index)

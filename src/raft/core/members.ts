@@ -2,14 +2,14 @@ import { Progress } from './progress.ts'
 import type { Applicant, LeaderRole, RaftState } from './state.ts'
 import type { HelloFacts, Member, NodeId } from './types.ts'
 
-/**
- * The leader's bookkeeping of members, of nodes that ask to be added, and of an operator's pending
- * change.
- */
+/** The leader's bookkeeping of members, join requests and an operator's pending change. */
 
 const APPLICANTS_MAX = 64
 
-/** Remembers a non-member that said Hello: the leader may add it, on its own or on request. */
+/**
+ * Records the join request of a non-member that sent a Hello. The leader may add it, automatically
+ * or on request.
+ */
 export function noteApplicant(s: RaftState, id: NodeId, facts: Omit<Applicant, 'ticksAgo'>): void {
   s.applicants.delete(id)
   s.applicants.set(id, { ...facts, ticksAgo: 0 })
@@ -29,7 +29,7 @@ export function ageApplicants(s: RaftState, count: number): void {
 }
 
 /**
- * Whether a connection that began with this Hello may stay open under the present configuration.
+ * Whether a connection that began with this Hello may stay open under the current configuration.
  */
 export function keepsConnection(s: RaftState, hello: ConnectionFacts): boolean {
   const { configuration } = s
@@ -67,7 +67,7 @@ export function newProgress(s: RaftState, member: Member): Progress {
   return p
 }
 
-/** Answers the operator once the change is committed. */
+/** Responds to the operator once the change is committed. */
 export function changeCommitted(s: RaftState, role: LeaderRole): void {
   const { change } = role
   if (change === null || s.commitIndex < change.index) return
@@ -77,7 +77,7 @@ export function changeCommitted(s: RaftState, role: LeaderRole): void {
   s.emit({ kind: 'membershipEnded', requestId, refusal: null, text, leaderId })
 }
 
-/** Answers the operator when leadership ends before the change is committed. */
+/** Responds to the operator when leadership ends before the change is committed. */
 export function changeLost(s: RaftState, role: LeaderRole): void {
   if (role.change === null) return
   const { requestId } = role.change
@@ -86,7 +86,7 @@ export function changeLost(s: RaftState, role: LeaderRole): void {
     kind: 'membershipEnded',
     requestId,
     refusal: 'lost',
-    text: 'leadership ended before the change was committed, it may still happen: look at mqadmin raftStatus before you try again',
+    text: 'leadership ended before the change was committed, so it may still take effect: check mqadmin raftStatus before you retry',
     leaderId: null
   })
 }

@@ -4,13 +4,14 @@ import { isCaughtUp, isFit, startTransfer } from './transfer.ts'
 import type { Member, MembershipChange, MembershipRefusal, NodeId } from './types.ts'
 
 /**
- * Membership changes: one voter at a time (R-M1), by a leader that has committed an entry of its
- * own term (R-M2). The leader itself promotes learners and takes wiped nodes back (R-M4, R-M6).
+ * Membership changes: one voter at a time (R-M1), by a leader that has committed an entry in its
+ * own term (R-M2). The leader promotes learners and readmits wiped nodes automatically (R-M4,
+ * R-M6).
  */
 
 /** Voters, learners and replaced disks together. */
 const MEMBERS_MAX = 16
-/** R-M4: heartbeats in a row. */
+/** R-M4: consecutive heartbeats for which a learner must be caught up. */
 const CAUGHT_UP_BEATS = 10
 
 interface Refused {
@@ -29,7 +30,7 @@ export function changeMembership(s: RaftState, requestId: number, change: Member
   const answer =
     role.kind === 'leader'
       ? (notNow(s, role) ?? judge(s, role, change))
-      : { refusal: 'notLeader' as const, text: 'this node does not lead' }
+      : { refusal: 'notLeader' as const, text: 'this node is not the leader' }
   if (role.kind !== 'leader' || 'refusal' in answer || answer.members === null) {
     const refusal = 'refusal' in answer ? answer.refusal : null
     const { leaderId } = s
@@ -51,15 +52,15 @@ function notNow(s: RaftState, role: LeaderRole): Refused | null {
   if (s.configurationIndex > s.commitIndex)
     return {
       refusal: 'pending',
-      text: `configuration ${s.configuration?.version} is not committed yet, one change goes at a time: try again in a moment`
+      text: `configuration ${s.configuration?.version} is not committed yet, and only one change is allowed at a time: try again in a moment`
     }
   if (role.transfer !== null)
     return {
       refusal: 'transferring',
-      text: `leadership is going to ${role.transfer.target}: try again in a moment`
+      text: `leadership is being transferred to ${role.transfer.target}: try again in a moment`
     }
   if (s.diskLevel === 'full')
-    return { refusal: 'diskFull', text: `the disk of ${s.selfId} is full: make room first` }
+    return { refusal: 'diskFull', text: `the disk of ${s.selfId} is full: free up space first` }
   return null
 }
 
@@ -111,10 +112,10 @@ function judgeAdd(
   if ((s.configuration?.members.length ?? 0) >= MEMBERS_MAX)
     return { refusal: 'tooMany', text: `a group has at most ${MEMBERS_MAX} members` }
   const priority = change.priority ?? 0
-  const future = priority < 0 ? 'stays one' : 'becomes a voter by itself when it has caught up'
+  const future = priority < 0 ? 'stays one' : 'becomes a voter automatically when it has caught up'
   return {
     members: withLearner(s, id, applicant, change.raftAddress, priority),
-    text: `${id} is a learner now, and ${future}; mqadmin raftStatus shows how far it is`
+    text: `${id} is a learner now, and ${future}; mqadmin raftStatus shows its progress`
   }
 }
 
@@ -151,7 +152,7 @@ function judgeRemove(s: RaftState, role: LeaderRole, id: NodeId): Refused | Acce
   if (known.length === 0)
     return {
       refusal: 'unknownMember',
-      text: `${id} is no member; members are ${s.configuration?.members.map(m => m.id).join(', ')}`
+      text: `${id} is not a member; members are ${s.configuration?.members.map(m => m.id).join(', ')}`
     }
   const isVoter = known.some(member => member.role === 'voter')
   if (isVoter && s.voters.length === 1)
@@ -160,16 +161,16 @@ function judgeRemove(s: RaftState, role: LeaderRole, id: NodeId): Refused | Acce
   if (id === s.selfId)
     return {
       refusal: 'isLeader',
-      text: `${id} leads and is handing over now: the next leader may remove it, try again in a moment`
+      text: `${id} is the leader and is transferring leadership now: the next leader may remove it, try again in a moment`
     }
   if (isVoter && !mayDrop(s, role, id))
     return {
       refusal: 'majorityLost',
-      text: `without ${id} there are ${s.voters.length - 1} voters, and too few of them answer for a majority: bring them back first`
+      text: `without ${id} there are ${s.voters.length - 1} voters, and too few of them respond to form a majority: bring them back first`
     }
   return {
     members: (s.configuration?.members ?? []).filter(member => member.id !== id),
-    text: `${id} was removed; it serves nobody any more and may be stopped, its directory is of no use`
+    text: `${id} was removed; it no longer serves clients and may be stopped, and its directory is no longer needed`
   }
 }
 
@@ -180,7 +181,7 @@ function mayDrop(s: RaftState, role: LeaderRole, id: NodeId): boolean {
   return active >= (left.length >> 1) + 1
 }
 
-/** A priority below 0 takes a voter's vote, on the same conditions as its removal. */
+/** A priority below 0 demotes a voter, under the same conditions as its removal. */
 function judgeUpdate(
   s: RaftState,
   role: LeaderRole,
@@ -188,7 +189,7 @@ function judgeUpdate(
 ): Refused | Accepted {
   const { id } = change
   if (membersOf(s, id).length === 0)
-    return { refusal: 'unknownMember', text: `${id} is no member of the group` }
+    return { refusal: 'unknownMember', text: `${id} is not a member of the group` }
   const demotes = (change.priority ?? 0) < 0 && s.voters.some(voter => voter.id === id)
   if (demotes) {
     const removal = judgeRemove(s, role, id)
@@ -209,7 +210,7 @@ function judgeUpdate(
     : { members: null, text: `${id} has that address and priority already` }
 }
 
-/** Makes the changes that a leader decides on its own, once per heartbeat. */
+/** Makes the leader's automatic membership changes, once per heartbeat. */
 export function membershipTick(s: RaftState, role: LeaderRole, count: number): void {
   role.membershipTicks += count
   if (role.membershipTicks < s.ticks.heartbeat) return
@@ -243,7 +244,7 @@ function settleLearner(
   const old = s.voters.find(voter => voter.id === learner.id)
   if (old !== undefined) {
     if (!mayDrop(s, role, old.id)) return false
-    s.report('info', `${old.id} has caught up on its new disk: the old one is no voter any more`)
+    s.report('info', `${old.id} has caught up on its new disk: the old one is no longer a voter`)
     appendConfiguration(
       s,
       role,
@@ -264,8 +265,8 @@ function settleLearner(
 }
 
 /**
- * Takes back a wiped node: a member's id with another disk, which has promised nothing as a voter,
- * while the known disk is silent (R-M6).
+ * Readmits a wiped node: a member's id with a new disk, which has promised nothing as a voter,
+ * while the known disk is inactive (R-M6).
  */
 function takeBack(s: RaftState, role: LeaderRole, id: NodeId, applicant: Applicant): boolean {
   if (applicant.wasVoter || applicant.ticksAgo >= s.ticks.election) return false
@@ -277,7 +278,7 @@ function takeBack(s: RaftState, role: LeaderRole, id: NodeId, applicant: Applica
     if (p === undefined || p.linked || p.sinceContactTicks < s.ticks.election) return false
   }
   if (s.configuration?.members.some(member => member.uid === applicant.uid)) return false
-  s.report('warn', `${id} came back with an empty disk: it is brought up to date as a learner`)
+  s.report('warn', `LMQ1008: ${id} came back with an empty disk: it catches up as a learner`)
   const { priority, raftAddress } = first
   appendConfiguration(s, role, withLearner(s, id, applicant, raftAddress, priority))
   return true

@@ -33,13 +33,13 @@ export interface Member {
 }
 
 /**
- * Body of a configuration entry (kind 3). The first one of a group names the founders and the
- * cluster id (R-D7). An id occurs twice only while a wiped node comes back: its old uid as a voter,
- * its new one as a learner (R-M6).
+ * Body of a configuration entry (kind 3). A group's first one contains the bootstrap members and
+ * the cluster id (R-D7). An id occurs twice only while a wiped node rejoins: its old uid as a
+ * voter, its new one as a learner (R-M6).
  */
 export interface Configuration {
   readonly version: number
-  /** Hex; '' if none has been drawn yet. */
+  /** Hex; '' if none has been generated yet. */
   readonly clusterId: string
   readonly members: readonly Member[]
 }
@@ -104,8 +104,8 @@ export const AppendResult = {
 export type AppendResult = (typeof AppendResult)[keyof typeof AppendResult]
 
 /**
- * Whether name servers list a node, which is how clients find it. `unknown`: it has not heard of
- * any yet, or has an older version.
+ * Whether name servers list a node, which is how clients find it. `unknown` means that it has no
+ * response from any yet, or runs an older version.
  */
 export const Listing = { unknown: 0, listed: 1, unlisted: 2 } as const
 export type Listing = (typeof Listing)[keyof typeof Listing]
@@ -132,15 +132,15 @@ export interface AppendReplyMessage {
   readonly applied: number
   readonly freePermille: number
   /**
-   * Position at which the sender's log would have to start for its disk to have room; 0 if it has
-   * room.
+   * Position to which the sender's log would have to be trimmed to free enough disk space; 0 if it
+   * has enough.
    */
   readonly trimTo: number
   readonly diskOk: boolean
   readonly listing: Listing
-  /** Whether the sender cannot serve all of the history yet (R-H8). */
+  /** Whether the sender cannot serve all of tiered storage yet (R-H8). */
   readonly indexing: boolean
-  /** `streamSeq` of the newest append that this answers. */
+  /** `streamSeq` of the newest append that this reply covers. */
   readonly streamSeq: number
   readonly incarnation: number
   readonly nodeUid: Uid
@@ -155,7 +155,9 @@ export interface VoteMessage {
   readonly lastIndex: number
   readonly lastTerm: number
   readonly pre: boolean
-  /** Set in a leadership transfer: the voter grants the vote although it hears a leader (R-E4). */
+  /**
+   * Set in a leadership transfer: the voter grants its vote even if it has an active leader (R-E4).
+   */
   readonly force: boolean
 }
 
@@ -180,7 +182,7 @@ export interface VoteReplyMessage {
   readonly granted: boolean
   readonly pre: boolean
   readonly reason: VoteReason
-  /** The leader that the voter is or hears; '' if none. */
+  /** The voter's active leader, which may be itself; '' if none. */
   readonly leaderId: NodeId
   readonly voterUid: Uid
   /** In a granted vote: the candidate may lack entries that the voter has acknowledged (R-F1). */
@@ -202,8 +204,8 @@ export interface TimeoutNowMessage {
 }
 
 /**
- * Asks for the entry whose header has this CRC. `headerCrc` is -1 if unknown; then only the leader
- * can answer.
+ * Requests the entry whose header has this CRC. `headerCrc` is -1 if unknown; then only the leader
+ * can supply it.
  */
 export interface RepairMessage {
   readonly type: 'repair'
@@ -217,7 +219,7 @@ export const RepairAnswer = { have: 0, none: 1, leaders: 2 } as const
 export type RepairAnswer = (typeof RepairAnswer)[keyof typeof RepairAnswer]
 
 /**
- * The entry follows if the answer is `have` or `leaders`; the driver passes its summary with the
+ * The entry follows if `answer` is `have` or `leaders`; the driver passes its summary with the
  * event.
  */
 export interface RepairReplyMessage {
@@ -254,8 +256,8 @@ export interface SnapshotOfferMessage extends SnapshotFacts {
 }
 
 /**
- * `ok`: the sender has everything up to the offered entry and continues by appends. Else it gave
- * up, and `remark` gives the reason.
+ * With `ok`, the sender has everything up to the offered entry and continues with appends.
+ * Otherwise it abandoned the snapshot, and `remark` states why.
  */
 export interface SnapshotDoneMessage {
   readonly type: 'snapshotDone'
@@ -275,7 +277,7 @@ export type Message =
   | SnapshotOfferMessage
   | SnapshotDoneMessage
 
-/** The facts in a Hello or HelloReply that matter to the core. */
+/** The fields of a Hello or HelloReply that matter to the core. */
 export interface HelloFacts {
   readonly nodeId: NodeId
   readonly nodeUid: Uid
@@ -289,7 +291,7 @@ export interface HelloFacts {
   /** No entry and no cluster id (R-D7). */
   readonly empty: boolean
   readonly recovering: boolean
-  /** Version of the configuration in force at the sender; 0 if it has none. */
+  /** Version of the sender's current configuration; 0 if it has none. */
   readonly configurationVersion: number
   /** Role by the sender's own configuration. Only a voter has made promises to the group (R-M6). */
   readonly memberRole: MemberRole | 'none'

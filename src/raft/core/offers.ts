@@ -4,18 +4,18 @@ import type { RaftState } from './state.ts'
 import type { NodeId, SnapshotFacts } from './types.ts'
 
 /**
- * Snapshots at the leader, for followers whose next entry is trimmed here: prepared, offered, and
- * offered again (R-S).
+ * The leader's side of snapshots, for followers whose next entry was trimmed here: preparing,
+ * offering and retrying (R-S).
  */
 
 /**
- * The follower's next entry is trimmed here: asks for a snapshot. Heartbeats go on, so that it does
- * not campaign.
+ * Requests a snapshot, because the follower's next entry was trimmed here. Heartbeats continue, so
+ * that it does not campaign.
  */
 export function becomeSnapshot(s: RaftState, p: Progress, neededIndex: number): void {
   s.report(
     'warn',
-    `${p.id} needs entries from ${neededIndex} on, the log starts at ${s.log.firstIndex}: it gets a snapshot`
+    `LMQ1009: ${p.id} needs entries from ${neededIndex} on, but the log starts at ${s.log.firstIndex}: sending a snapshot`
   )
   p.becomeSnapshot(s.log.firstIndex)
   s.emit({ kind: 'offerSnapshot', peer: p.id })
@@ -31,20 +31,23 @@ export function snapshotReady(s: RaftState, peer: NodeId, snapshot: SnapshotFact
 export function snapshotFailed(s: RaftState, peer: NodeId, reason: string): void {
   const p = inNeed(s, peer)
   if (p === null) return
-  s.report('warn', `no snapshot for ${peer} yet: ${reason}`)
+  s.report('warn', `LMQ1010: no snapshot for ${peer} yet: ${reason}`)
   p.snapshot = null
   p.offerTicks = s.ticks.offerRetry
 }
 
 /**
- * The follower lost its state database, and the entries to rebuild it from are trimmed there. Its
- * log is whole, so it keeps taking entries, acknowledging and voting meanwhile.
+ * Handles a follower that lost its state database and has trimmed the entries needed to rebuild it.
+ * Its log is intact, so it keeps accepting entries, acknowledging and voting in the meantime.
  */
 export function noteLackOfState(s: RaftState, p: Progress, lacksState: boolean): void {
   if (p.lacksState === lacksState) return
   p.lacksState = lacksState
   if (!lacksState || p.state === 'snapshot') return
-  s.report('warn', `${p.id} has lost the state that its log begins with: it gets a snapshot`)
+  s.report(
+    'warn',
+    `LMQ1011: ${p.id} has lost the state that its log begins with: sending a snapshot`
+  )
   p.snapshot = null
   p.offerTicks = 0
   s.emit({ kind: 'offerSnapshot', peer: p.id })
@@ -69,11 +72,11 @@ function sendOffer(s: RaftState, p: Progress): void {
   })
 }
 
-/** Repeats offers that got lost, and asks again for snapshots that could not be made. */
+/** Repeats lost offers, and retries snapshots that could not be created. */
 export function snapshotTick(s: RaftState, p: Progress, count: number): void {
   if (p.state === 'replicate' && !p.lacksState && p.lastMatch < s.log.firstIndex - 1) {
-    // It cannot get a damaged entry back from anyone, because all others have trimmed it. Before
-    // the damage it may have been whole.
+    // No node can repair its damaged entry, because all others have trimmed it. Its log may have
+    // been complete before the damage.
     p.stuckTicks += count
     if (p.stuckTicks >= s.ticks.offer) becomeSnapshot(s, p, p.lastMatch + 1)
     return

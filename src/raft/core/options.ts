@@ -13,7 +13,7 @@ export interface HardStateFacts {
 }
 
 export interface LogFacts {
-  /** Shared with the log on the disk. The core changes it from now on. */
+  /** Shared with the disk log. The core updates it from now on. */
   readonly index: LogIndex
   /** All configuration entries in the log, oldest first. */
   readonly configurations: readonly {
@@ -21,35 +21,35 @@ export interface LogFacts {
     readonly configuration: Configuration
   }[]
   /**
-   * Configurations whose entries this disk took in and lost, as by a power loss. It may have
-   * acknowledged entries that their voters committed (R-D6).
+   * Configurations whose entries this disk accepted and then lost, for example in a power loss. The
+   * node may have acknowledged entries that their voters committed (R-D6).
    */
   readonly lostConfigurations: readonly Configuration[]
 }
 
 export interface Timings {
   readonly tickMs: number
-  /** Since the last frame to a follower. */
+  /** Measured from the last frame sent to a follower. */
   readonly heartbeatMs: number
   readonly electionTimeoutMs: number
   readonly electionJitterMs: number
   /** Extra wait of nodes that are not the preferred leader. */
   readonly priorityDelayMs: number
-  /** Greatest extra wait because of apply lag, reached at `applyLagLimitBytes`. */
+  /** Maximum extra wait because of apply lag, reached at `applyLagLimitBytes`. */
   readonly applyLagDelayMs: number
   readonly voteRoundMs: number
   readonly voteRetryMinMs: number
   readonly voteRetryMaxMs: number
-  /** Greatest random wait before a campaign if the leader is known to be gone. */
+  /** Maximum random wait before a campaign if the leader is known to be dead. */
   readonly goneJitterMs: number
   readonly transferTimeoutMs: number
   readonly preferredCheckMs: number
   /** How long the preferred leader must have been healthy before it takes over. */
   readonly preferredFitMs: number
   readonly repairIntervalMs: number
-  /** An unanswered offer is repeated after this time. */
+  /** An offer without a response is repeated after this time. */
   readonly offerIntervalMs: number
-  /** Wait after a snapshot that could not be made or was rejected. */
+  /** Backoff after a snapshot could not be created or was rejected. */
   readonly offerRetryMs: number
 }
 
@@ -78,7 +78,7 @@ export interface Limits {
 export interface RaftCoreOptions {
   readonly selfId: NodeId
   readonly selfUid: Uid
-  /** Number of this start, already saved. */
+  /** Sequence number of this start, already persisted. */
   readonly incarnation: number
   /** All members by `dLegerPeers`, this node included. Binding for the first start only (R-D7). */
   readonly peers: readonly {
@@ -86,7 +86,7 @@ export interface RaftCoreOptions {
     readonly raftAddress: string
     readonly brokerAddress: string
   }[]
-  /** Whether this node never founds a group, but waits to be added to one. Default false. */
+  /** Whether this node never bootstraps a group, but waits to be added to one. Default false. */
   readonly joinsOnly?: boolean
   readonly preferredLeaderId: NodeId | null
   readonly segmentBytes: number
@@ -106,7 +106,7 @@ export interface RaftCoreOptions {
   readonly appliedIndex: number
   /** Recovery of the log found that acknowledged entries may be lost (R-D6). */
   readonly recovering: boolean
-  /** Voters that R-D6w does not wait for, by an operator's word. */
+  /** Voters that R-D6w does not wait for, as declared by an operator. */
   readonly forceRecoverWithout?: readonly NodeId[]
   readonly timings?: Partial<Timings>
   readonly limits?: Partial<Limits>

@@ -3,8 +3,8 @@ export const BLANK_BYTES = 8
 
 /**
  * Returns the position of an entry of `sizeBytes` after `previousEndBytes`: directly there, or at
- * the start of the next segment if it does not fit or would leave less room than a blank record
- * needs. Leader and followers compute it alike.
+ * the start of the next segment if it does not fit or would leave too little space for a blank
+ * record. Leader and followers compute the same result.
  */
 export function entryPosition(
   previousEndBytes: number,

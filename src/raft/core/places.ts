@@ -31,7 +31,7 @@ export class Places {
   #bytesLimit = 0
   #entriesLimit = 0
 
-  /** `base` is an entry that is never cut, or the log's start. None is in memory yet. */
+  /** `base` is an entry that is never truncated, or the log's start. No entry is in memory yet. */
   constructor(base: Omit<Place, 'term'>) {
     this.#first = base.index
     this.#last = base.index
@@ -87,7 +87,7 @@ export class Places {
     return this.#numbers[this.#at(index) + 1] as number
   }
 
-  /** Returns the first byte after the entry. */
+  /** Returns the position of the first byte after the entry. */
   endAt(index: number): number {
     return this.positionAt(index) + this.sizeAt(index)
   }
@@ -100,7 +100,7 @@ export class Places {
     this.#numbers[this.#at(index) + 2] = headerCrc
   }
 
-  /** Replaces what was assumed of a damaged entry. */
+  /** Replaces the estimates for a damaged entry. */
   correct(index: number, position: number, sizeBytes: number, headerCrc: number): void {
     if (index < this.#first || index > this.#last) return
     const at = this.#at(index)
@@ -121,7 +121,7 @@ export class Places {
     return positions.reverse()
   }
 
-  /** Forgets entries before `index`, unless they are recent. */
+  /** Evicts entries before `index`, unless they are recent. */
   forgetBefore(index: number): void {
     const first = Math.min(index, this.#recentFrom)
     if (first <= this.#first) return

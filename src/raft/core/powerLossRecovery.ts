@@ -3,17 +3,17 @@ import type { RaftState, Survey } from './state.ts'
 import type { Configuration, Member, NodeId, Uid, VoteReplyMessage } from './types.ts'
 
 /**
- * Elections after a power loss of a majority (R-D6w). Once every voter has answered, none hears a
- * leader, and the whole nodes are no majority, nodes that are recovering or damaged vote too, for
- * the node with the greatest log.
+ * Elections after a power loss on a majority (R-D6w). Once every voter has responded, none has an
+ * active leader, and the intact nodes are not a majority, recovering and damaged nodes also vote,
+ * for the node with the most up-to-date log.
  */
 
 /**
- * Election timeouts during which all voters answer and none hears a leader. Applies to a node that
- * is recovering but not damaged.
+ * Number of election timeouts during which all voters respond and none has an active leader.
+ * Applies to a node that is recovering but not damaged.
  */
 const PATIENCE_TIMEOUTS = 5
-/** More elections than a lost voter can have been ahead. */
+/** More terms than a lost voter can have been ahead. */
 const FORCED_TERMS = 1_000_000
 
 export interface LastEntry {
@@ -27,9 +27,9 @@ export function isAtLeast(a: LastEntry, b: LastEntry): boolean {
 }
 
 /**
- * Returns the last entry that this node's log counts for. That is the last one before the first
- * fault, but only once all others have said that they do not have the damaged entry. Until then the
- * log counts as if it were whole, so that nobody gives up what a repair may still bring back.
+ * Returns the last entry that this node's log counts as having. That is the last one before the
+ * first fault, but only once all others have reported that they do not have the damaged entry.
+ * Until then the log counts as intact, so that no node discards what a repair may still restore.
  */
 export function intactLast(s: RaftState): LastEntry {
   if (!s.damaged || !everyoneAnsweredNone(s))
@@ -45,7 +45,7 @@ function everyoneAnsweredNone(s: RaftState): boolean {
 
 /**
  * Returns the other voters of every configuration under which this node may have acknowledged
- * entries that it then lost, without those that an operator declared gone.
+ * entries that it then lost, except those that an operator declared permanently lost.
  */
 export function othersToAnswer(s: RaftState): Member[] {
   const others = new Map<Uid, Member>()
@@ -66,8 +66,9 @@ function configurationsToAsk(s: RaftState): (readonly Member[])[] {
 }
 
 /**
- * Whether the whole nodes are no majority in some configuration. Also true if they are one and
- * elect nobody for a while: their configurations may need this node's vote without its knowledge.
+ * Whether the intact nodes are not a majority in some configuration. Also true if they are one but
+ * elect no leader for a while: their configurations may need this node's vote without its
+ * knowledge.
  */
 function isMajorityLost(s: RaftState, whole: ReadonlySet<Uid>): boolean {
   if (!s.damaged && s.leaderlessTicks >= PATIENCE_TIMEOUTS * s.ticks.election) return true
@@ -115,7 +116,7 @@ function reportWaitForLearner(s: RaftState): void {
   )
 }
 
-/** Whether all answered lately and none of them hears a leader. */
+/** Whether all voters responded recently and none has an active leader. */
 function allAnswered(s: RaftState): boolean {
   return othersToAnswer(s).every(({ uid }) => {
     const answer = s.survey.get(uid)
@@ -123,7 +124,7 @@ function allAnswered(s: RaftState): boolean {
   })
 }
 
-/** Whether it has a configuration, or lost one, and so knows whom to ask. */
+/** Whether this node has a configuration, or lost one, and so knows which voters to poll. */
 export function knowsVoters(s: RaftState): boolean {
   return s.configuration !== null || s.lostConfigurations.length > 0
 }
@@ -150,7 +151,7 @@ function holdsOwnDemotion(s: RaftState, uid: Uid, answer: Survey): boolean {
   return shared >= demotion.index && term > 0 && term === answer.configurationTerm
 }
 
-/** Returns the last entry of the greatest log if R-D6w applies now, else null. */
+/** Returns the last entry of the most up-to-date log if R-D6w applies now, otherwise null. */
 export function greatestLog(s: RaftState): LastEntry | null {
   if (s.whole || s.heardLeaderId !== null || !knowsVoters(s)) return null
   if (!allAnswered(s)) return null
@@ -167,8 +168,8 @@ export function greatestLog(s: RaftState): LastEntry | null {
 }
 
 /**
- * Returns the last entry to campaign with if this node's log is the greatest and nothing that is
- * known to be committed would be cut, else null.
+ * Returns the last entry to campaign with if this node's log is the most up-to-date and nothing
+ * known to be committed would be truncated, otherwise null.
  */
 export function recoveryCampaign(s: RaftState): LastEntry | null {
   const greatest = greatestLog(s)
@@ -180,14 +181,14 @@ export function recoveryCampaign(s: RaftState): LastEntry | null {
   return mayCut ? own : null
 }
 
-/** Excludes voters that an operator declared gone for good (`raftForceRecover`). */
+/** Excludes voters that an operator declared permanently lost (`raftForceRecover`). */
 export function forceRecover(s: RaftState, without: readonly NodeId[]): void {
   s.goneForGood = without
   s.report(
     'error',
-    `by an operator's word ${without.join(', ')} need not answer: this node may vote and lead without them, acknowledged messages that only they have would be missing`
+    `LMQ1012: an operator declared ${without.join(', ')} lost: this node may vote and lead without them, and acknowledged messages that only they have would be missing`
   )
-  // A disk restored from a backup may have forgotten a vote, and those who remember it are not
-  // asked. So the next term must be one that none of them can have led.
+  // A disk restored from a backup may have lost a vote, and the nodes that know of it are not
+  // polled. So the next term must be one that none of them can have led.
   becomeFollower(s, s.term + FORCED_TERMS, null)
 }

@@ -15,8 +15,8 @@ interface Frame {
 
 /**
  * The leader's view of one follower.
- * - `probe`: the follower's log is unknown; at most one append without entries is unanswered.
- * - `replicate`: entries flow, `nextIndex` runs ahead.
+ * - `probe`: the follower's log is unknown; at most one probing append is in flight.
+ * - `replicate`: entries are pipelined, and `nextIndex` runs ahead.
  * - `snapshot`: it needs trimmed entries; it is offered a snapshot and gets heartbeats meanwhile.
  *
  * Invariant: matchIndex < nextIndex.
@@ -26,11 +26,11 @@ export class Progress {
   readonly uid: string
   voter: boolean
   linked: boolean = false
-  /** Incarnation of the peer's process at the present connection (R-R1). */
+  /** Incarnation of the peer's process at the current connection (R-R1). */
   incarnation = 0
   state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   matchIndex = 0
-  /** `match` of its last reply. Falls when an entry is found damaged; `matchIndex` does not. */
+  /** `match` of its last reply. Decreases when an entry is found damaged; `matchIndex` does not. */
   lastMatch = 0
   nextIndex: number
   streamSeq = 0
@@ -53,7 +53,7 @@ export class Progress {
   offerTicks = 0
   /** Its state ends before its log starts. */
   lacksState: boolean = false
-  /** Ticks for which it has taken appends without reaching the start of the log. */
+  /** Ticks for which it has accepted appends without its match reaching the start of the log. */
   stuckTicks = 0
   result: AppendResult = AppendResult.ok
   applied = 0
@@ -62,7 +62,10 @@ export class Progress {
   diskOk: boolean = true
   listing: Listing = Listing.unknown
   indexing: boolean = false
-  /** For a learner: heartbeats in a row at which it was healthy and had caught up (R-M4). */
+  /**
+   * For a learner, the number of consecutive heartbeats at which it was healthy and caught up
+   * (R-M4).
+   */
   caughtUpBeats = 0
 
   constructor(member: Member, nextIndex: number) {
@@ -137,7 +140,10 @@ export class Progress {
     if (freed > 0) this.#frames.splice(0, freed)
   }
 
-  /** The follower has everything up to `index`, durable and whole. Returns whether that is new. */
+  /**
+   * Records that the follower has everything up to `index`, durable and intact. Returns whether
+   * that is new.
+   */
   acknowledged(index: number): boolean {
     this.settled(index)
     if (index <= this.matchIndex) return false

@@ -13,9 +13,7 @@ import {
   type ProposalRefusal
 } from './types.ts'
 
-/**
- * Share of free disk space, in permille, below which a node takes commands only (over 90 % used).
- */
+/** Free disk space, in permille, below which a node accepts only commands (over 90 % used). */
 export const ROOM_PERMILLE = 100
 
 export function propose(s: RaftState, entryKind: 1 | 2, sizeBytes: number, token: number): void {
@@ -54,7 +52,7 @@ function majorityHasRoom(s: RaftState, role: LeaderRole): boolean {
   return countVoters(role, p => p.freePermille >= ROOM_PERMILLE) >= s.majority
 }
 
-/** Hands the entry to the disk and the followers at the same moment. */
+/** Sends the entry to the disk and the followers in parallel. */
 function appendOwn(
   s: RaftState,
   role: LeaderRole,
@@ -85,8 +83,8 @@ function appendOwn(
 }
 
 /**
- * Appends the next configuration, which is in force at once (R-M3). It differs by one voter at most
- * (R-M1).
+ * Appends the next configuration, which takes effect immediately (R-M3). It differs by at most one
+ * voter (R-M1).
  */
 export function appendConfiguration(
   s: RaftState,
@@ -113,7 +111,8 @@ export function appendConfiguration(
 }
 
 /**
- * R-C2: every term begins with an entry of its own. The first leader's names the founders (R-D7).
+ * R-C2: every term begins with an entry of its own. The first leader's entry lists the bootstrap
+ * members (R-D7).
  */
 export function appendFirstOfTerm(s: RaftState, role: LeaderRole): void {
   role.ownFirstIndex = s.log.lastIndex + 1

@@ -60,7 +60,7 @@ import {
   receiveVoteReply
 } from './votes.ts'
 
-/** One node's part in the group: events in, effects out, nothing else. */
+/** One node's consensus state machine: events in, effects out, no I/O. */
 export class Raft implements RaftCore {
   readonly #s: RaftState
   readonly #self: RaftCoreOptions['peers'][number]
@@ -190,7 +190,7 @@ export class Raft implements RaftCore {
     }
   }
 
-  /** Tells the driver once nothing is left to repair and the node is not recovering (R-D6). */
+  /** Notifies the driver once nothing is left to repair and the node is not recovering (R-D6). */
   #tellWhole(): void {
     const s = this.#s
     if (s.whole === s.knownWhole) return
@@ -220,7 +220,7 @@ export class Raft implements RaftCore {
     this.#campaignAtOnce()
   }
 
-  /** A sole voter has nobody to wait for. */
+  /** A sole voter need not wait for anyone. */
   #campaignAtOnce(): void {
     const s = this.#s
     if (s.role.kind !== 'follower' || s.voters.length !== 1 || !s.isVoter) return
@@ -256,14 +256,14 @@ export class Raft implements RaftCore {
     }
   }
 
-  /** R-E10: steps down without a majority. Returns false then. */
+  /** R-E10 (CheckQuorum): steps down and returns false if no majority is active. */
   #checkQuorum(role: LeaderRole): boolean {
     const s = this.#s
     const active = countVoters(role, p => p.sinceContactTicks < s.ticks.election)
     if (active >= s.majority) return true
     s.report(
       'warn',
-      `${active} of ${s.voters.length} voters heard within the election timeout: stepping down`
+      `LMQ1013: only ${active} of ${s.voters.length} voters responded within the election timeout: stepping down`
     )
     becomeFollower(s, s.term, null)
     return false
@@ -302,7 +302,7 @@ export class Raft implements RaftCore {
     }
   }
 
-  /** More of the log may be counted. */
+  /** Handles progress of the disk: more of the log counts toward a quorum. */
   #diskWentOn(): void {
     const s = this.#s
     if (s.role.kind === 'leader') advanceLeaderCommit(s, s.role)

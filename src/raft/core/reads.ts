@@ -3,7 +3,7 @@ import { quorumValue } from './quorum.ts'
 import type { LeaderRole, RaftState } from './state.ts'
 
 /**
- * Read index: a read gets the commit index of its moment once a majority has confirmed this leader
+ * ReadIndex: a read gets the current commit index once a majority has confirmed this leader
  * (counted by `readSeq`).
  */
 
@@ -17,8 +17,8 @@ export function readIndex(s: RaftState, id: number): void {
     s.emit({ kind: 'readFailed', id, reason: 'busy', leaderId: s.selfId })
     return
   }
-  // Until an entry of this term is committed, the commit index may be older than what the last
-  // leader answered.
+  // Until an entry of this term is committed, the commit index may be older than what the previous
+  // leader served.
   if (s.commitIndex < role.ownFirstIndex) {
     role.waitingReads.push(id)
     return

@@ -14,7 +14,7 @@ import {
 
 /** Repair of damaged entries: fetched from peers and written back in place. */
 
-/** Entries asked for in one round. */
+/** Entries requested in one round. */
 const REPAIRS_A_ROUND = 8
 
 export function repairTick(s: RaftState, count: number): void {
@@ -45,13 +45,13 @@ function openFaults({ log }: RaftState): Fault[] {
 }
 
 /**
- * Asks for the next fault as soon as one is repaired, so that a damaged block does not cost a round
- * per entry.
+ * Requests the next damaged entry as soon as one is repaired, so that a damaged block does not cost
+ * a round per entry.
  */
 export function repairGoesOn(s: RaftState): void {
   const open = openFaults(s)
-  // The first may have been rejected until the repaired one was back; the last has not been asked
-  // for yet.
+  // The first may have been rejected until the repaired one was back; the last has not been
+  // requested yet.
   for (const fault of new Set([open[0], open.at(-1)])) if (fault !== undefined) ask(s, fault)
 }
 
@@ -62,7 +62,7 @@ function ask(s: RaftState, { index, term, headerCrc }: Fault): void {
   }
 }
 
-/** Any node answers, whatever its role: all that counts is that it has exactly this entry whole. */
+/** Any node responds, whatever its role, provided that it has exactly this entry intact. */
 export function receiveRepair(s: RaftState, from: NodeId, m: RepairMessage): void {
   const { log } = s
   const { index } = m
@@ -114,14 +114,15 @@ export function receiveRepairReply(
 }
 
 /**
- * A read found damage in an entry that was whole at the start. A campaign that counts on that entry
- * ends (R-E8), because as leader this node would cut what the votes were given for.
+ * Records damage that a read found in an entry that was intact at startup. A campaign that relies
+ * on that entry is aborted (R-E8), because as leader this node would truncate what the votes were
+ * granted for.
  */
 export function noteDamage(s: RaftState, faults: readonly Fault[]): void {
   for (const fault of faults) {
     if (!s.log.index.addFault(fault)) continue
-    s.report('error', `entry ${fault.index} is damaged on this disk`)
-    // Somebody is waiting for it.
+    s.report('error', `LMQ1014: entry ${fault.index} is damaged on this disk`)
+    // A reader is waiting for it.
     if (s.log.faults.size <= REPAIRS_A_ROUND) ask(s, fault)
   }
   const { role } = s

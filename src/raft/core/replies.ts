@@ -8,7 +8,7 @@ import type { LeaderRole, RaftState } from './state.ts'
 import { tryTimeoutNow } from './transfer.ts'
 import { type AppendReplyMessage, AppendResult, type NodeId } from './types.ts'
 
-/** Replies to appends, at the leader. */
+/** The leader's handling of append replies. */
 
 export function receiveAppendReply(s: RaftState, from: NodeId, m: AppendReplyMessage): void {
   if (m.nodeId !== from) return
@@ -19,7 +19,7 @@ export function receiveAppendReply(s: RaftState, from: NodeId, m: AppendReplyMes
   if (m.term < s.term || s.role.kind !== 'leader') return
   const role = s.role
   const p = role.progress.get(m.nodeUid)
-  // R-R1: an acknowledgement from before a crash, or from a lost disk, counts for nothing.
+  // R-R1: an acknowledgement from before a crash, or from a lost disk, is ignored.
   if (p === undefined || p.id !== from || !p.linked || p.incarnation !== m.incarnation) return
   p.sinceContactTicks = 0
   p.applied = m.applied
@@ -37,7 +37,7 @@ export function receiveAppendReply(s: RaftState, from: NodeId, m: AppendReplyMes
   if (m.match > s.log.lastIndex) {
     s.report(
       'error',
-      `${from} claims to match up to ${m.match}, this log ends at ${s.log.lastIndex}`
+      `LMQ1015: ${from} claims to match up to ${m.match}, this log ends at ${s.log.lastIndex}`
     )
     return
   }
@@ -62,8 +62,8 @@ function accepted(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMes
   const moved = p.acknowledged(m.match)
   p.settled(m.settled)
   p.lastMatch = m.match
-  // A follower with a damaged entry takes later ones, but still cannot get the damaged one back
-  // from here.
+  // A follower with a damaged entry accepts later ones, but still cannot get the damaged one from
+  // here.
   if (p.state === 'snapshot' && p.lastMatch < s.log.firstIndex - 1) return
   if (p.state !== 'replicate')
     p.becomeReplicate(Math.max(p.matchIndex, Math.min(m.received, s.log.lastIndex)) + 1)
@@ -74,8 +74,8 @@ function accepted(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMes
 }
 
 /**
- * R-L3: continues the search in the own log from the follower's hint, never below what is known to
- * match.
+ * R-L3: continues the search in the leader's log from the follower's hint, never below what is
+ * known to match.
  */
 function conflict(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMessage): void {
   p.result = AppendResult.ok
@@ -100,12 +100,12 @@ const TROUBLE_NAMES: Record<AppendResult, string> = {
 }
 
 /**
- * R-R2: pauses the follower and asks it again with each heartbeat. Entries that it rejected are sent
- * again later.
+ * R-R2: pauses the follower and polls it with each heartbeat. Entries that it rejected are resent
+ * later.
  */
 function trouble(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMessage): void {
   if (p.result !== m.result)
-    s.report('warn', `${p.id} takes no entries now: ${TROUBLE_NAMES[m.result]}`)
+    s.report('warn', `LMQ1016: ${p.id} is not accepting entries: ${TROUBLE_NAMES[m.result]}`)
   const moved = p.acknowledged(m.match)
   // A corrupt entry does not move the stream back (R-L2). Otherwise start again from what is known
   // to match.

@@ -15,17 +15,17 @@ function leaveRole(s: RaftState, nextTerm: number): void {
   changeLost(s, role)
   if (role.transfer === null) return
   const ok = role.transfer.sent && nextTerm > s.term
-  const reason = ok ? 'leadership went on' : 'leadership ended before the transfer'
+  const reason = ok ? 'leadership was transferred' : 'leadership ended before the transfer'
   s.emit({ kind: 'transferEnded', target: role.transfer.target, ok, reason })
 }
 
 /**
- * Becomes a follower in `term` (>= the own one, R-E5), of `leaderId` if known. A follower's
- * election timer goes on.
+ * Becomes a follower in `term` (>= the current one, R-E5), of `leaderId` if known. A follower's
+ * election timer keeps running.
  */
 export function becomeFollower(s: RaftState, term: number, leaderId: NodeId | null): void {
   if (term < s.term) panic(`term would fall from ${s.term} to ${term}`)
-  if (s.role.kind === 'stopped') panic('stopped for good')
+  if (s.role.kind === 'stopped') panic('already stopped')
   leaveRole(s, term)
   const previous = s.role.kind
   if (term > s.term) {
@@ -37,7 +37,7 @@ export function becomeFollower(s: RaftState, term: number, leaderId: NodeId | nu
   s.role = followerRole(leaderId)
   s.role.leaderIncarnation = leaderId === null ? 0 : (s.links.get(leaderId)?.incarnation ?? 0)
   if (previous === 'leader') {
-    // A leader hears nobody, so its successor gets a full timeout.
+    // A leader receives no heartbeats, so its successor gets a full timeout.
     s.sinceLeaderTicks = s.ticks.election
     s.waitFullTimeout()
   } else if (previous !== 'follower') {
@@ -46,7 +46,7 @@ export function becomeFollower(s: RaftState, term: number, leaderId: NodeId | nu
   s.roleEffect()
 }
 
-/** Asks for pre-votes, which changes nothing that others can see (R-E3). */
+/** Requests pre-votes, which changes nothing that others can see (R-E3). */
 export function becomePreCandidate(s: RaftState, lastIndex: number, lastTerm: number): void {
   if (s.role.kind !== 'follower') panic(`a ${s.role.kind} does not ask for pre-votes`)
   const votes = new Map<NodeId, boolean>([[s.selfId, true]])
@@ -63,7 +63,9 @@ export function becomePreCandidate(s: RaftState, lastIndex: number, lastTerm: nu
   s.roleEffect()
 }
 
-/** Campaigns. The own vote counts once it is saved; the others are asked meanwhile. */
+/**
+ * Campaigns. The node's own vote counts once it is persisted; the others are requested in parallel.
+ */
 export function becomeCandidate(
   s: RaftState,
   lastIndex: number,
@@ -122,28 +124,28 @@ export function becomeLeader(s: RaftState): void {
   s.goneForGood = []
   s.roleEffect()
   appendFirstOfTerm(s, role)
-  // Non-members may have been let in while this node could have been behind.
+  // Non-members may have been admitted while this node could have been behind.
   s.emit({ kind: 'configurationChanged' })
 }
 
 /**
- * Cuts the log at the first fault. Only the winner of an election by R-D6w is still damaged here,
- * and no voter has that entry whole.
+ * Truncates the log at the first fault. Only the winner of an election under R-D6w is still damaged
+ * here, and no voter has that entry intact.
  */
 function cutAtFirstFault(s: RaftState): void {
   const fault = s.log.faults.first
   if (fault === null) return
   if (fault.index <= s.committedFloor)
-    panic(`would cut at ${fault.index}, committed is ${s.committedFloor}`)
+    panic(`would truncate at ${fault.index}, committed is ${s.committedFloor}`)
   s.report(
     'error',
-    `entries ${fault.index} to ${s.log.lastIndex} are damaged here and whole nowhere, they are cut: acknowledged messages may be missing`
+    `LMQ1017: entries ${fault.index} to ${s.log.lastIndex} are damaged here and intact on no node, so they are truncated: acknowledged messages may be missing`
   )
   s.emit(s.log.cutFrom(fault.index, false))
   s.configurationChanged()
 }
 
-/** Ends this node's part: the process closes, or its state cannot be trusted any more. */
+/** Stops this node, because the process is shutting down or its state can no longer be trusted. */
 export function becomeStopped(s: RaftState): void {
   if (s.role.kind === 'stopped') return
   leaveRole(s, s.term)

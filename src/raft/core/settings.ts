@@ -3,8 +3,8 @@ import type { Limits, Timings } from './types.ts'
 const MIB = 1024 * 1024
 
 /**
- * Silence after which followers replace their leader, ms. The section Timing of docs/internals/raft-design.md
- * lists what depends on it.
+ * Time without a heartbeat after which followers replace their leader, ms. The section Timing of
+ * docs/internals/raft-design.md lists what depends on it.
  */
 export const ELECTION_TIMEOUT_MS = 1000
 
@@ -44,7 +44,10 @@ export const DEFAULT_LIMITS: Limits = {
 export interface TickTimings {
   readonly heartbeat: number
   readonly election: number
-  /** Silence after which a voter no longer counts its leader as heard: 0.8 T (R-E4). */
+  /**
+   * Time without a heartbeat after which a voter no longer considers its leader active: 0.8 T
+   * (R-E4).
+   */
   readonly silence: number
   readonly jitter: number
   readonly priorityDelay: number
@@ -59,7 +62,7 @@ export interface TickTimings {
   readonly repair: number
   readonly offer: number
   readonly offerRetry: number
-  /** Silence after which an applicant is forgotten. */
+  /** Time after which a join request expires. */
   readonly applicant: number
 }
 

@@ -6,8 +6,9 @@ import type { LeaderRole, RaftState } from './state.ts'
 import type { NodeId, SnapshotDoneMessage, SnapshotFacts, SnapshotOfferMessage } from './types.ts'
 
 /**
- * Snapshots at a follower whose next entry is trimmed at the leader (R-S). It copies the snapshot
- * beside its log and then switches to it. Until then it votes and acknowledges by its old log.
+ * The follower's side of snapshots, when its next entry was trimmed on the leader (R-S). It copies
+ * the snapshot next to its log and then switches to it. Until then it votes and acknowledges based
+ * on its old log.
  */
 
 export function receiveSnapshotDone(s: RaftState, from: NodeId, m: SnapshotDoneMessage): void {
@@ -19,7 +20,7 @@ export function receiveSnapshotDone(s: RaftState, from: NodeId, m: SnapshotDoneM
     pump(s, s.role as LeaderRole, p)
     return
   }
-  if (!m.ok) s.report('warn', `${from} does not take snapshot ${m.snapshotId}: ${m.remark}`)
+  if (!m.ok) s.report('warn', `LMQ1018: ${from} rejected snapshot ${m.snapshotId}: ${m.remark}`)
   p.snapshot = null
   p.offerTicks = s.ticks.offerRetry
 }
@@ -35,9 +36,9 @@ export function receiveSnapshotOffer(s: RaftState, from: NodeId, m: SnapshotOffe
 }
 
 /**
- * Whether the snapshot brings anything new. A late offer must never take acknowledged entries away
- * (R-S). A node that lacks its state takes it from a snapshot of any entry, and keeps what its log
- * has after that one.
+ * Whether the snapshot contains anything new. A late offer must never remove acknowledged entries
+ * (R-S). A node that lacks its state takes it from a snapshot of any entry, and keeps its log
+ * entries after that one.
  */
 function isNeeded(s: RaftState, { index, indexTerm }: SnapshotFacts): boolean {
   if (s.lacksState && index >= s.log.firstIndex - 1) return true
@@ -45,7 +46,7 @@ function isNeeded(s: RaftState, { index, indexTerm }: SnapshotFacts): boolean {
   return index > s.log.soundIndex || s.log.terms.termAt(index) !== indexTerm
 }
 
-/** The copy is complete. The log went on meanwhile, so check again whether it is needed. */
+/** The copy is complete. The log advanced in the meantime, so check again whether it is needed. */
 export function snapshotCopied(s: RaftState, snapshot: SnapshotFacts): void {
   if (!isNeeded(s, snapshot)) {
     s.report('info', `snapshot ${snapshot.snapshotId} is not needed any more`)

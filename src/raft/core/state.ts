@@ -23,9 +23,9 @@ export interface FollowerRole {
   readonly kind: 'follower'
   /** Leader of this term; null if unknown. */
   leaderId: NodeId | null
-  /** Incarnation of the leader's process when it was last heard; 0 if unknown. */
+  /** Incarnation of the leader's process at its last message; 0 if unknown. */
   leaderIncarnation: number
-  /** The leader's process is known to be gone. Reset by the next append. */
+  /** Whether the leader's process is known to be dead. Reset by the next append. */
   leaderGone: boolean
   /**
    * Last damaged entry that replication skipped and has not verified yet.
@@ -34,15 +34,15 @@ export interface FollowerRole {
   /** The leader's commit index, as far as the log was proven to match. */
   provedCommit: number
   /**
-   * The leader's commit index as told to this process. Covers everything acknowledged before the
-   * start (R-D6).
+   * The leader's commit index as sent to this incarnation. Covers everything acknowledged before
+   * the start (R-D6).
    */
   leaderCommit: number
   /** Whether no name server lists the leader. */
   leaderUnlisted: boolean
   lastStreamSeq: number
   lastReadSeq: number
-  /** Entries were taken and their write has not been acknowledged yet. */
+  /** Entries were accepted and their write has not been acknowledged yet. */
   replyOwed: boolean
   sinceReplyTicks: number
 }
@@ -52,10 +52,11 @@ export interface CampaignRole {
   readonly votes: Map<NodeId, boolean>
   readonly force: boolean
   /**
-   * Number of the hard state with the own vote, which counts once that is saved. 0 for a pre-vote.
+   * Sequence number of the hard state with this node's own vote, which counts once that is
+   * persisted. 0 for a pre-vote.
    */
   readonly ownVoteSeq: number
-  /** Last entry that the campaign claims; under R-D6w the last sound one. */
+  /** Last entry that the campaign claims; under R-D6w the last valid one. */
   readonly lastIndex: number
   readonly lastTerm: number
   roundTicks: number
@@ -81,7 +82,9 @@ export interface LeaderRole {
   readonly progress: Map<Uid, Progress>
   /** Index of the no-op or first configuration of this term (R-C2). */
   ownFirstIndex: number
-  /** Elected by R-D6w, so the log may lack acknowledged entries. The no-op says so (R-F1). */
+  /**
+   * Elected under R-D6w, so the log may lack acknowledged entries. The no-op records that (R-F1).
+   */
   readonly isFork: boolean
   /** End of the committed part of this term's entries, in bytes. */
   committedEndBytes: number
@@ -91,7 +94,7 @@ export interface LeaderRole {
   /** Reads that wait for the first commit of this term. */
   readonly waitingReads: number[]
   transfer: Transfer | null
-  /** Peer that last was to take over because of this node's disk or indexes. */
+  /** The last transfer target chosen because of this node's disk or indexes. */
   troubleTarget: NodeId | null
   /** Ticks for which a damaged, uncommitted entry has blocked everything. */
   stuckTicks: number
@@ -102,7 +105,7 @@ export interface LeaderRole {
   preferredWaitTicks: number
   /** An operator's change that is not committed yet. */
   change: { readonly requestId: number; readonly index: number; readonly text: string } | null
-  /** Ticks since learners and applicants were last checked. */
+  /** Ticks since learners and join requests were last checked. */
   membershipTicks: number
 }
 
@@ -119,7 +122,7 @@ export interface Survey {
   configurationTerm: number
 }
 
-/** Facts from a peer's Hellos, whoever leads. */
+/** State learned from a peer's Hellos, regardless of which node is leader. */
 export interface PeerLink {
   uid: string
   incarnation: number
@@ -129,7 +132,7 @@ export interface PeerLink {
   hello: HelloFacts | null
 }
 
-/** A non-member that asks to be added. */
+/** A non-member's request to be added. */
 export interface Applicant {
   readonly uid: Uid
   /** Whether it was a voter of this group by its own configuration. */
@@ -157,7 +160,7 @@ export function followerRole(leaderId: NodeId | null): FollowerRole {
 }
 
 export const REMOVED_ADVICE =
-  'it serves nobody and takes no part; stop it, or bring it back with mqadmin raftAddMember'
+  'it serves no clients and does not replicate; stop it, or add it again with mqadmin raftAddMember'
 
 /** Returns the voter with the highest priority above 0; ties go to the smaller id. */
 function preferredOf(voters: readonly Member[]): NodeId | null {
@@ -177,7 +180,7 @@ function preferredOf(voters: readonly Member[]): NodeId | null {
 type SaveHardState = Extract<Effect, { kind: 'saveHardState' }>
 
 /**
- * The core's whole memory, and what all rules share: emitting effects, saving the hard state,
+ * The core's entire state, and what all rules share: emitting effects, persisting the hard state,
  * counting a majority.
  */
 export class RaftState {
@@ -191,7 +194,7 @@ export class RaftState {
   readonly effects: Effect[] = []
   #saveOfThisStep: SaveHardState | null = null
 
-  /** Invariant: never falls; saved before anything that depends on it is sent. */
+  /** Invariant: never decreases, and is persisted before anything that depends on it is sent. */
   term: number
   vote: NodeId | null
   founders: readonly Member[] | null
@@ -210,17 +213,17 @@ export class RaftState {
   /** Members that the first start was last reported to wait for. */
   waitedFor = ''
   configuration: Configuration | null = null
-  /** Index of the configuration in force; 0 for the founders, which have no entry. */
+  /** Index of the current configuration; 0 for the bootstrap members, which have no entry. */
   configurationIndex = 0
   /** Index of the newest committed configuration that the driver knows of. */
   toldConfigurationIndex = 0
   voters: readonly Member[] = []
   /**
-   * By the members' priorities; without any, by this node's own configuration file. null if nobody
-   * is preferred.
+   * Determined by the members' priorities or, without any, by this node's configuration file. null
+   * if no node is preferred.
    */
   preferredLeaderId: NodeId | null = null
-  /** A peer or a committed configuration has told this node that it is no longer a member. */
+  /** Whether a peer or a committed configuration has shown that this node is no longer a member. */
   removed: boolean = false
   /** Whether it was logged that this node waits to be added. */
   saidWaiting: boolean = false
@@ -231,17 +234,17 @@ export class RaftState {
    * While recovering: configurations under which lost entries may have been acknowledged (R-D6).
    */
   lostConfigurations: readonly Configuration[]
-  /** Voters that an operator declared gone for good (R-D6w). */
+  /** Voters that an operator declared permanently lost (R-D6w). */
   goneForGood: readonly NodeId[]
   readonly links = new Map<NodeId, PeerLink>()
 
-  /** Ticks since a leader was last heard, whatever this node did since. */
+  /** Ticks since the last message from a leader, regardless of role changes. */
   sinceLeaderTicks: number
   electionTicks = 0
   /** Value of `electionTicks` at which the next campaign starts. */
   patienceTicks = 0
 
-  /** Invariant: never falls, and never moves beyond `log.soundIndex` (R-C4). */
+  /** Invariant: never decreases, and never exceeds `log.validIndex` (R-C4). */
   commitIndex: number
   readonly knownCommit: number
   appliedIndex: number
@@ -253,12 +256,12 @@ export class RaftState {
   readonly lacksState: boolean
 
   recovering: boolean
-  /** Value of `whole` that the driver was last told. */
+  /** Value of `intact` last reported to the driver. */
   knownWhole: boolean
   readonly survey = new Map<Uid, Survey>()
   /**
-   * Ticks for which all voters have answered this node and none hears a leader, while this node is
-   * not whole.
+   * Ticks for which all voters have responded and none has an active leader, while this node is not
+   * intact.
    */
   leaderlessTicks = 0
   repairTicks = 0
@@ -328,7 +331,7 @@ export class RaftState {
     else this.#held.set(`${message.type} ${to}`, { to, message })
   }
 
-  /** Requests a save of the present hard state, at most one per step. Returns its number. */
+  /** Requests a save of the current hard state, at most one per step. Returns its number. */
   saveHardState(): number {
     const content = {
       term: this.term,
@@ -377,7 +380,7 @@ export class RaftState {
   }
 
   /**
-   * Highest index known to be committed, damaged or not. R-D6w never gives up anything below it.
+   * Highest index known to be committed, damaged or not. R-D6w never discards anything below it.
    */
   get committedFloor(): number {
     return Math.max(this.commitIndex, Math.min(this.knownCommit, this.log.lastIndex))
@@ -391,7 +394,7 @@ export class RaftState {
     return !this.recovering && !this.damaged
   }
 
-  /** Must be called after the log's configurations or the founders changed (R-M3). */
+  /** Must be called after the log's configurations or the bootstrap members changed (R-M3). */
   configurationChanged(): void {
     const last = this.log.configurations[this.log.configurations.length - 1]
     this.configurationIndex = last?.index ?? 0
@@ -420,24 +423,24 @@ export class RaftState {
     return this.isListedIn(configuration) ? configuration!.clusterId : null
   }
 
-  /** Whether it has saved founders but has no entry yet. */
+  /** Whether it has persisted the bootstrap members but has no entry yet. */
   get onlyFounded(): boolean {
     return this.log.configurations.length === 0 && this.clusterId === ''
   }
 
   /**
-   * Whether the peer's group began with another first entry than this node's. If a disk was lost
-   * during the first start, the others founded again without it. Their group is the one that
-   * exists, and its members are let in (R-D7).
+   * Whether the peer's group began with a different first entry than this node's. If a disk was
+   * lost during the first start, the others bootstrapped again without it. Their group is the one
+   * that exists, and its members are admitted (R-D7).
    */
   beganOtherwise(clusterId: string): boolean {
     return this.clusterId === '' && clusterId !== '' && clusterId !== this.configuration?.clusterId
   }
 
   /**
-   * Members of all configurations that are or may still come into force. A leader that is removed
-   * only by an entry about to be cut must still be heard, and a member stays one until its removal
-   * is committed.
+   * Members of all configurations that are or may still come into effect. Messages from a leader
+   * that is removed only by an entry about to be truncated must still be accepted, and a member
+   * stays one until its removal is committed.
    */
   get possibleMembers(): readonly Member[] {
     const known = this.log.configurations.map(({ configuration }) => configuration)
@@ -474,7 +477,7 @@ export class RaftState {
     return this.isVoterWith(this.selfId, this.options.selfUid)
   }
 
-  /** Whether (id, uid) is a voter of the own configuration. Nobody else counts (R-E4). */
+  /** Whether (id, uid) is a voter in this node's configuration. No other node counts (R-E4). */
   isVoterWith(id: NodeId, uid: string): boolean {
     for (const voter of this.voters) if (voter.id === id && voter.uid === uid) return true
     return false
@@ -489,7 +492,9 @@ export class RaftState {
     return this.role.kind === 'follower' ? this.role.leaderId : null
   }
 
-  /** The present leader: this node, or one that is neither silent nor known to be gone (R-E4). */
+  /**
+   * The active leader: this node, or one that has neither timed out nor is known to be dead (R-E4).
+   */
   get heardLeaderId(): NodeId | null {
     if (this.role.kind === 'leader') return this.selfId
     if (this.role.kind !== 'follower' || this.role.leaderGone) return null

@@ -7,9 +7,9 @@ export interface TermStart {
 }
 
 /**
- * The term of every entry, as the sorted first indexes of the terms: a few elements for millions of
- * entries. Invariant: both arrays rise strictly; the first element covers the index before the
- * log's start.
+ * The term of every entry, stored as the sorted first indexes of the terms: a few elements for
+ * millions of entries. Invariant: both arrays increase strictly; the first element covers the index
+ * before the log's start.
  */
 export class TermMap {
   readonly #terms: number[] = []
@@ -53,8 +53,8 @@ export class TermMap {
 
   /** Appends entries of `term` up to `lastIndex`. */
   append(lastIndex: number, term: number): void {
-    if (term < this.lastTerm) panic(`term ${term} behind an entry of term ${this.lastTerm}`)
-    if (lastIndex <= this.#lastIndex) panic(`append up to ${lastIndex} behind ${this.#lastIndex}`)
+    if (term < this.lastTerm) panic(`term ${term} after an entry of term ${this.lastTerm}`)
+    if (lastIndex <= this.#lastIndex) panic(`append up to ${lastIndex} after ${this.#lastIndex}`)
     if (term > this.lastTerm) {
       this.#terms.push(term)
       this.#firstIndexes.push(this.#lastIndex + 1)
@@ -89,7 +89,7 @@ export class TermMap {
   /** Removes `fromIndex` and everything after it. */
   cutFrom(fromIndex: number): void {
     if (fromIndex <= this.#startIndex)
-      panic(`cut at ${fromIndex}, the log starts behind ${this.#startIndex}`)
+      panic(`truncation at ${fromIndex}, the log starts after ${this.#startIndex}`)
     if (fromIndex > this.#lastIndex) return
     const keep = this.#slot(fromIndex - 1) + 1
     this.#terms.length = keep
@@ -97,7 +97,7 @@ export class TermMap {
     this.#lastIndex = fromIndex - 1
   }
 
-  /** Forgets everything before `startIndex`, whose own term is kept. */
+  /** Removes everything before `startIndex`, whose own term is kept. */
   trimTo(startIndex: number): void {
     if (startIndex <= this.#startIndex) return
     if (startIndex > this.#lastIndex)

@@ -5,25 +5,30 @@ import { becomeFollower } from './roles.ts'
 import type { LeaderRole, RaftState } from './state.ts'
 import { AppendResult, Listing, type NodeId } from './types.ts'
 
-/** Leadership transfers: on request, to the preferred leader, or away from a node in trouble. */
+/** Leadership transfers: on request, to the preferred leader, or away from a degraded node. */
 
-/** Share of a transfer's time for which it waits for the commit. This disk may never finish. */
+/** Fraction of the transfer timeout spent waiting for the commit. This disk may never finish. */
 const COMMIT_SHARE = 1 / 4
 
 export function startTransfer(s: RaftState, target: NodeId | null): void {
   const role = s.role
   if (role.kind !== 'leader') {
-    transferEnded(s, target, false, 'this node does not lead')
+    transferEnded(s, target, false, 'this node is not the leader')
     return
   }
   if (role.transfer !== null) {
-    transferEnded(s, target, false, `leadership is already going to ${role.transfer.target}`)
+    transferEnded(
+      s,
+      target,
+      false,
+      `leadership is already being transferred to ${role.transfer.target}`
+    )
     return
   }
   const chosen = target ?? bestPeer(s, role)?.id ?? null
   const p = chosen === null ? undefined : voterProgress(s, role, chosen)
   if (chosen === null || p === undefined || !p.voter || !p.linked) {
-    transferEnded(s, target, false, 'no connected voter to hand over to')
+    transferEnded(s, target, false, 'no connected voter to transfer leadership to')
     return
   }
   if (target !== null && isHarderToFind(s, p)) {
@@ -44,8 +49,9 @@ function transferEnded(s: RaftState, target: NodeId | null, ok: boolean, reason:
 }
 
 /**
- * Sends TimeoutNow once the target has the whole log. Before that its campaign would fail. Waits a
- * while for the commit too: only a leader answers the sends of its last entries.
+ * Sends TimeoutNow once the target has the whole log; before that its campaign would fail. Also
+ * waits a while for the commit, because only a leader can acknowledge the sends in its last
+ * entries.
  */
 export function tryTimeoutNow(s: RaftState, role: LeaderRole): void {
   const { transfer } = role
@@ -63,9 +69,9 @@ export function tryTimeoutNow(s: RaftState, role: LeaderRole): void {
 }
 
 /**
- * R-E11: if an uncommitted entry of this leader is damaged, possibly nobody else has it. Then
+ * R-E11: if an uncommitted entry of this leader is damaged, possibly no other node has it. Then
  * nothing after it is ever committed, and no transfer succeeds. After two timeouts without a repair
- * the leader steps down, so that others elect one without that entry.
+ * the leader steps down, so that the others elect a leader without that entry.
  */
 export function leaveStuckLog(s: RaftState, role: LeaderRole, count: number): boolean {
   // Committed faults before it, trimmed everywhere else, do not prevent a transfer.
@@ -78,7 +84,7 @@ export function leaveStuckLog(s: RaftState, role: LeaderRole, count: number): bo
   if (role.stuckTicks < 2 * s.ticks.election) return false
   s.report(
     'error',
-    `entry ${fault.index} is damaged here, not committed, and nobody sent it: stepping down`
+    `LMQ1019: entry ${fault.index} is damaged here and not committed, and no peer repaired it: stepping down`
   )
   becomeFollower(s, s.term, null)
   return true
@@ -93,7 +99,7 @@ export function transferTick(s: RaftState, role: LeaderRole, count: number): voi
     }
     const { target } = role.transfer
     role.transfer = null
-    // Each attempt holds up sends.
+    // Each attempt delays sends.
     if (target === s.preferredLeaderId || s.indexing) {
       role.preferredWaitTicks = role.preferredBackoffTicks
       role.preferredBackoffTicks *= 2
@@ -110,7 +116,7 @@ export function transferTick(s: RaftState, role: LeaderRole, count: number): voi
   else checkBetter(s, role, elapsed)
 }
 
-/** Whether so many ticks may begin a transfer to a better leader. */
+/** Whether this many ticks may start a transfer to a better leader. */
 export function isBetterDue(s: RaftState, role: LeaderRole, count: number): boolean {
   const elapsed = role.preferredCheckTicks + count
   if (role.transfer !== null || elapsed < s.ticks.preferredCheck || inTrouble(s)) return false
@@ -160,8 +166,8 @@ function ableFollowers(s: RaftState, role: LeaderRole): Progress[] {
 }
 
 /**
- * Transfers leadership away from a node with a slow or full disk or a damaged log, to a follower
- * that has caught up and has no such trouble (R-D9).
+ * Transfers leadership away from a node with a slow or full disk or a damaged log, to a healthy
+ * follower that has caught up (R-D9).
  */
 export function leaveTrouble(s: RaftState, role: LeaderRole): void {
   if (role.transfer !== null || !inTrouble(s)) return
@@ -170,18 +176,21 @@ export function leaveTrouble(s: RaftState, role: LeaderRole): void {
   const p = nextTarget(role, found.length > 0 ? found : able)
   if (p === undefined) return
   role.troubleTarget = p.id
-  s.report('warn', `this node's storage is in trouble: handing leadership to ${p.id}`)
+  s.report('warn', `LMQ1020: this node's storage is degraded: transferring leadership to ${p.id}`)
   begin(s, role, p.id)
 }
 
-/** Takes turns: the last target may be recovering or damaged, which is not known here. */
+/**
+ * Chooses round robin, because the last target may be recovering or damaged, which is not known
+ * here.
+ */
 function nextTarget(role: LeaderRole, fit: readonly Progress[]): Progress | undefined {
   return fit[(fit.findIndex(({ id }) => id === role.troubleTarget) + 1) % fit.length]
 }
 
 /**
- * Transfers leadership to a better leader once there has been one for a while. Name servers that
- * come back hear of the members one after the other: nobody moves for that.
+ * Transfers leadership once a better leader has been available for a while. Restarted name servers
+ * learn of the members one after another, and that must not trigger a transfer.
  */
 function checkBetter(s: RaftState, role: LeaderRole, elapsedTicks: number): void {
   const better = role.ready ? betterLeader(s, role) : null
@@ -195,19 +204,23 @@ function checkBetter(s: RaftState, role: LeaderRole, elapsedTicks: number): void
   if (s.listing === Listing.unlisted && better.listing === Listing.listed)
     s.report(
       'warn',
-      `no name server lists this node, so clients do not find it: handing leadership to ${better.id}`
+      `LMQ1021: no name server lists this node, so clients cannot find it: transferring leadership to ${better.id}`
     )
   else if (s.indexing && !better.indexing) {
     role.troubleTarget = better.id
-    s.report('info', `this node is still indexing the history: handing leadership to ${better.id}`)
-  } else s.report('info', `handing leadership to the preferred leader ${better.id}`)
+    s.report(
+      'info',
+      `this node is still indexing tiered storage: transferring leadership to ${better.id}`
+    )
+  } else s.report('info', `transferring leadership to the preferred leader ${better.id}`)
   begin(s, role, better.id)
 }
 
 /**
- * Returns the follower that should lead instead of this node: one that clients find if they do not
- * find this node (R-E12), else one with the indexes that this node lacks (R-H8), else the preferred
- * leader. null if there is none. No reason undoes an earlier one, so leadership comes to rest.
+ * Returns the follower that should lead instead of this node: one that clients can find if they
+ * cannot find this node (R-E12), else one with the indexes that this node lacks (R-H8), else the
+ * preferred leader. Returns null if there is none. No criterion undoes an earlier one, so
+ * leadership converges.
  */
 function betterLeader(s: RaftState, role: LeaderRole): Progress | null {
   const able = ableFollowers(s, role)

@@ -1,7 +1,7 @@
 /**
- * Events that the consensus core takes, and effects that it asks for. messages.ts has the messages
- * between nodes, options.ts the state that it starts from. docs/internals/raft-design.md explains the rules
- * named R-….
+ * Events that the consensus core consumes, and effects that it requests. messages.ts defines the
+ * messages between nodes, options.ts the initial state. docs/internals/raft-design.md explains the
+ * rules named R-….
  */
 
 import type { Fault } from './faults.ts'
@@ -44,8 +44,8 @@ export type Event =
       readonly entries: readonly EntrySummary[]
     }
   /**
-   * A sealed batch waits. `sizeBytes` includes the header. Answered within the step by `appendOwn`
-   * or `proposalRefused`.
+   * A sealed batch is waiting. `sizeBytes` includes the header. Results in `appendOwn` or
+   * `proposalRefused` within the same step.
    */
   | {
       readonly kind: 'propose'
@@ -53,33 +53,33 @@ export type Event =
       readonly sizeBytes: number
       readonly token: number
     }
-  /** All appends and cuts up to `writeSeq` are durable under the flush mode. */
+  /** All appends and truncations up to `writeSeq` are durable under the flush mode. */
   | { readonly kind: 'storageDone'; readonly writeSeq: number }
-  /** The damaged entry that `rewrite` named is whole again and durable. */
+  /** The damaged entry that `rewrite` named is repaired and durable. */
   | { readonly kind: 'repaired'; readonly index: number }
   /** All hard states up to `seq` are durable. */
   | { readonly kind: 'hardStateSaved'; readonly seq: number }
-  /** A write or fsync failed for good (R-D8; a full disk does not count). The node ends. */
+  /** A write or fsync failed permanently (R-D8; a full disk does not count). The node stops. */
   | { readonly kind: 'storageFailed'; readonly reason: string }
-  /** A write or fsync has taken 1 s, or has ended after that (R-D9). */
+  /** A write or fsync has been running for 1 s, or has completed after that (R-D9). */
   | { readonly kind: 'storageSlow'; readonly slow: boolean }
   /**
-   * `room`: everything is taken. `refuse`: commands only. `full`: the reserve is used up, nothing
-   * is taken.
+   * `room`: everything is accepted. `refuse`: only commands. `full`: the reserve is used up, and
+   * nothing is accepted.
    */
   | {
       readonly kind: 'diskPressure'
       readonly level: 'room' | 'refuse' | 'full'
       readonly freePermille: number
       /**
-       * Position at which this node's log would have to start for its disk to have room; absent if
-       * it has room.
+       * Position to which this node's log would have to be trimmed to free enough disk space;
+       * absent if it has enough.
        */
       readonly trimTo?: number
     }
-  /** Name servers list this node, or do so no more. */
+  /** Name servers have started or stopped listing this node. */
   | { readonly kind: 'listing'; readonly listing: Listing }
-  /** This node cannot serve all of the history yet, or can again (R-H8). */
+  /** This node cannot serve all of tiered storage yet, or can again (R-H8). */
   | { readonly kind: 'indexing'; readonly indexing: boolean }
   /**
    * The outgoing connection is established and the peer accepted our Hello. Also after each
@@ -88,7 +88,7 @@ export type Event =
   | { readonly kind: 'linkUp'; readonly peer: NodeId; readonly hello: HelloFacts }
   | { readonly kind: 'linkDown'; readonly peer: NodeId }
   /**
-   * A peer connected and said Hello. Unless the effects contain `refuseHello`, answer with
+   * A peer connected and sent a Hello. Unless the effects contain `refuseHello`, respond with
    * `hello()` and serve it.
    */
   | { readonly kind: 'hello'; readonly peer: NodeId; readonly hello: HelloFacts }
@@ -99,11 +99,11 @@ export type Event =
       readonly code: number
       readonly remark: string
     }
-  /** The peer's process is gone: two reconnects, 20 ms apart, were rejected. */
+  /** The peer's process is dead: two reconnects, 20 ms apart, were refused. */
   | { readonly kind: 'peerGone'; readonly peer: NodeId }
   /**
-   * The verified entries that `readEntries` asked for: `firstIndex … firstIndex + sizesBytes.length
-   * - 1`. Empty if they could not be read.
+   * The verified entries that `readEntries` requested, starting at `firstIndex`, one per element of
+   * `sizesBytes`. Empty if they could not be read.
    */
   | {
       readonly kind: 'entriesRead'
@@ -118,37 +118,41 @@ export type Event =
    */
   | { readonly kind: 'applied'; readonly index: number; readonly lagBytes: number }
   /**
-   * One event for all reads of an event-loop turn. Answered by `readReady` or `readFailed` with the
+   * One event for all reads of an event loop tick. Results in `readReady` or `readFailed` with the
    * same id, possibly later.
    */
   | { readonly kind: 'readIndex'; readonly id: number }
-  /** `target` is null for the best peer. Answered by `transferEnded`. */
+  /** `target` is null for the best peer. Results in `transferEnded`. */
   | { readonly kind: 'transfer'; readonly target: NodeId | null }
-  /** Answered by `membershipEnded` with the same id: at once if rejected, else when committed. */
+  /**
+   * Results in `membershipEnded` with the same id: immediately if rejected, otherwise when
+   * committed.
+   */
   | {
       readonly kind: 'changeMembership'
       readonly requestId: number
       readonly change: MembershipChange
     }
   /**
-   * An operator declares these voters gone for good: R-D6w does not wait for them. Holds until a
-   * leader is heard.
+   * An operator declares these voters permanently lost, so R-D6w does not wait for them. Applies
+   * until there is a leader.
    */
   | { readonly kind: 'forceRecover'; readonly without: readonly NodeId[] }
   /** A read found these entries damaged. */
   | { readonly kind: 'damaged'; readonly faults: readonly Fault[] }
   /**
-   * Answers `offerSnapshot`: this snapshot may be offered. The driver keeps its files for a while.
+   * Result of `offerSnapshot`: this snapshot may be offered. The driver keeps its files for a
+   * while.
    */
   | { readonly kind: 'snapshotReady'; readonly peer: NodeId; readonly snapshot: SnapshotFacts }
-  /** Answers `offerSnapshot`: not possible now. The core asks again later. */
+  /** Result of `offerSnapshot`: not possible now. The core retries later. */
   | { readonly kind: 'snapshotFailed'; readonly peer: NodeId; readonly reason: string }
   /**
-   * Answers `installSnapshot`: the copy is complete, verified and on the disk. It does not count
+   * Result of `installSnapshot`: the copy is complete, verified and on disk. It is not in effect
    * yet.
    */
   | { readonly kind: 'snapshotCopied'; readonly snapshot: SnapshotFacts }
-  /** Answers `installSnapshot`: the copy cannot be completed. */
+  /** Result of `installSnapshot`: the copy cannot be completed. */
   | { readonly kind: 'snapshotAbandoned'; readonly snapshotId: string; readonly reason: string }
   /**
    * The log now starts at `firstIndex`. Only committed and applied entries are trimmed, in whole
@@ -158,13 +162,13 @@ export type Event =
   | { readonly kind: 'stop' }
 
 /**
- * Changes that an operator may request. The leader itself promotes learners and takes wiped nodes
- * back (R-M4, R-M6).
+ * Changes that an operator may request. The leader promotes learners and readmits wiped nodes
+ * automatically (R-M4, R-M6).
  */
 export type MembershipChange =
   /**
-   * A node that asks to join becomes a learner, and a voter once it has caught up. null: the
-   * address that it names itself, priority 0.
+   * A node that requests to join becomes a learner, and a voter once it has caught up. null selects
+   * the address that it advertises, and priority 0.
    */
   | {
       readonly op: 'add'
@@ -184,9 +188,9 @@ export type MembershipChange =
 /**
  * - notLeader, notReady, transferring, diskFull: nothing was done; try again later.
  * - pending: the previous change is not committed yet (R-M1).
- * - notAsked: no node of that id has asked to join lately.
- * - isMember, unknownMember, tooMany, lastVoter: as the names say.
- * - isLeader: it hands over now, and the next leader may remove it (R-M5).
+ * - notAsked: no node with that id has requested to join recently.
+ * - isMember, unknownMember, tooMany, lastVoter: self-explanatory.
+ * - isLeader: it transfers leadership now, and the next leader may remove it (R-M5).
  * - majorityLost: the voters that respond would not be a majority of the remaining ones.
  * - lost: leadership ended before the change was committed; it may still be.
  */
@@ -206,7 +210,8 @@ export type MembershipRefusal =
   | 'lost'
 
 /**
- * This node's part in its group. `waiting`: it belongs to none yet. `removed`: it no longer does.
+ * This node's membership in its group. `waiting`: it belongs to none yet. `removed`: it no longer
+ * does.
  */
 export type Membership = 'voter' | 'learner' | 'waiting' | 'removed'
 
@@ -221,12 +226,12 @@ export type ProposalRefusal =
   | 'tooLarge'
 
 /**
- * Each effect may be carried out at once, in the given order: the core itself holds back what must
- * wait for a disk. The driver need not remember any of them, except the queue of writes.
+ * Each effect may be executed immediately, in order: the core itself holds back whatever must wait
+ * for a disk. The driver need not track any of them, except the write queue.
  */
 export type Effect =
   /**
-   * Overtakes all data writes, in a file of its own (R-D1). Answered by `hardStateSaved` after its
+   * Bypasses all data writes, in a separate file (R-D1). Results in `hardStateSaved` after its
    * fdatasync.
    */
   | {
@@ -262,20 +267,20 @@ export type Effect =
       readonly lastIndex: number
     }
   /**
-   * Remove `fromIndex` and everything after it from disk and memory, in the queue of writes (R-L5).
-   * With `forgets`, some of it may have been acknowledged: first the hard state must say that the
-   * node recovers (R-D6).
+   * Remove `fromIndex` and everything after it from disk and memory, through the write queue
+   * (R-L5). With `forgets`, some of it may have been acknowledged, so the hard state must first
+   * record that the node is recovering (R-D6).
    */
   | ({ readonly kind: 'cut'; readonly writeSeq: number; readonly forgets: boolean } & Cut)
   /**
-   * Write entry `index` of those that came with this event over the damaged one, in place. Answered
-   * by `repaired`, whatever else is being written.
+   * Overwrite the damaged entry `index` in place with the one that came with this event. Results in
+   * `repaired`, independently of other writes.
    */
   | { readonly kind: 'rewrite'; readonly writeSeq: number; readonly index: number }
   /**
    * Requests (append, vote, timeoutNow, repair) use our connection, replies the peer's. Without a
-   * connection they are dropped. `mayWait` marks an append that only carries a commit index: it may
-   * be delayed for a moment, and dropped if another append follows.
+   * connection they are dropped. `mayWait` marks an append that contains only a commit index: it
+   * may be delayed briefly, and dropped if another append follows.
    */
   | {
       readonly kind: 'send'
@@ -295,11 +300,11 @@ export type Effect =
       readonly lastIndex: number
       readonly maxBytes: number
     }
-  /** Apply everything up to `index`: it is committed and whole here. */
+  /** Apply everything up to `index`: it is committed and intact here. */
   | { readonly kind: 'committed'; readonly index: number }
   /**
    * `ready`: this leader has committed and applied an entry of its own (R-E9). When leadership
-   * ends, the fate of all pending proposals is unknown.
+   * ends, the outcome of all pending proposals is unknown.
    */
   | {
       readonly kind: 'roleChanged'
@@ -314,7 +319,7 @@ export type Effect =
       readonly reason: ProposalRefusal
       readonly leaderId: NodeId | null
     }
-  /** The read may be answered once `index` is applied. */
+  /** The read may be served once `index` is applied. */
   | { readonly kind: 'readReady'; readonly id: number; readonly index: number }
   | {
       readonly kind: 'readFailed'
@@ -328,10 +333,7 @@ export type Effect =
       readonly ok: boolean
       readonly reason: string
     }
-  /**
-   * `refusal` is null if the change was made. `text` says in a sentence what happened or what to
-   * do.
-   */
+  /** `refusal` is null if the change was made. `text` explains what happened or what to do. */
   | {
       readonly kind: 'membershipEnded'
       readonly requestId: number
@@ -339,9 +341,9 @@ export type Effect =
       readonly text: string
       readonly leaderId: NodeId | null
     }
-  /** The configuration in force changed or was committed, or this node's part in it changed. */
+  /** The current configuration changed or was committed, or this node's membership changed. */
   | { readonly kind: 'configurationChanged' }
-  /** Answer that Hello with the code, and close the connection. */
+  /** Reject that Hello with the code, and close the connection. */
   | {
       readonly kind: 'refuseHello'
       readonly peer: NodeId
@@ -349,7 +351,7 @@ export type Effect =
       readonly remark: string
     }
   /**
-   * Read the own entry and send the reply: `have` if its header has this CRC, else `leaders` if
+   * Read the local entry and send the reply: `have` if its header has this CRC, else `leaders` if
    * `asLeader`, else `none`.
    */
   | {
@@ -362,13 +364,13 @@ export type Effect =
       readonly prevTerm: number
     }
   /**
-   * This peer needs trimmed entries: prepare a snapshot or take a ready one. Answered by
-   * `snapshotReady` or `snapshotFailed`.
+   * This peer needs trimmed entries: prepare a snapshot or reuse one. Results in `snapshotReady` or
+   * `snapshotFailed`.
    */
   | { readonly kind: 'offerSnapshot'; readonly peer: NodeId }
   /**
-   * Fetch the snapshot of the manifest that came with this event, or resume that. The old log stays
-   * in force meanwhile (R-S).
+   * Fetch or resume the snapshot whose manifest came with this event. The old log stays in effect
+   * meanwhile (R-S).
    */
   | {
       readonly kind: 'installSnapshot'
@@ -378,9 +380,9 @@ export type Effect =
   /** The copy is no longer needed: remove it. */
   | { readonly kind: 'dropSnapshot'; readonly snapshotId: string }
   /**
-   * The copy takes the place of the log: close the log, save a hard state that names the copy, and
-   * open everything again. Entries of the old log after the snapshot's last one stay if the old log
-   * has that one. The core has ended.
+   * The copy replaces the log: close the log, persist a hard state that names the copy, and reopen
+   * everything. Entries of the old log after the snapshot's last entry are kept if the old log
+   * contains that entry. The core has stopped.
    */
   | { readonly kind: 'switchLog'; readonly snapshot: SnapshotFacts }
   /** The node is neither recovering nor damaged any more: save the machine's boot id (R-D6). */
@@ -388,8 +390,8 @@ export type Effect =
   /** A line for the operator's log. */
   | { readonly kind: 'report'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
   /**
-   * The node has ended and takes no more events. `storage`: clear the boot id before closing
-   * (R-D8).
+   * The node has stopped and accepts no more events. With `storage`, clear the boot id before
+   * closing (R-D8).
    */
   | { readonly kind: 'fatal'; readonly reason: string; readonly storage: boolean }
 
@@ -411,32 +413,31 @@ export interface PeerStatus {
   readonly result: AppendResult
 }
 
-/** The core, made by `new Raft(options)`. Its first event is `start`. */
+/** The core, created by `new Raft(options)`. Its first event is `start`. */
 export interface RaftCore {
   /**
-   * Handles one event. The same state and event give the same effects. Never throws because of what
-   * a peer sent, only if the driver breaks this contract. The list is valid until the next call;
-   * carry it out in order before that.
+   * Handles one event deterministically. Never throws because of a peer's input, only if the driver
+   * breaks this contract. The list is valid until the next call; execute it in order before that.
    */
   step(event: Event): readonly Effect[]
-  /** Returns this node's facts for Hello and HelloReply. */
+  /** Returns this node's fields for Hello and HelloReply. */
   hello(): HelloFacts
   /**
-   * Returns false if a connection with this Hello must be closed. Ask for every connection, in both
-   * directions, after `configurationChanged`.
+   * Returns false if a connection with this Hello must be closed. Call it for every connection, in
+   * both directions, after `configurationChanged`.
    */
   keepsConnection(hello: HelloFacts): boolean
   readonly term: number
   readonly role: RoleName
   readonly leaderId: NodeId | null
-  /** A leader whose own entry is committed and applied takes proposals (R-E9). */
+  /** A leader whose own entry is committed and applied accepts proposals (R-E9). */
   readonly ready: boolean
-  /** Whether this leader rejects proposals because a transfer is under way. */
+  /** Whether this leader rejects proposals because a transfer is in progress. */
   readonly isHandingOver: boolean
   /** Whether a `tick` of this count may begin a transfer to a better leader. */
   mayHandOverIn(ticks: number): boolean
   readonly commitIndex: number
-  /** Committed entries that this follower lacks, as far as its leader has told; else 0. */
+  /** Number of committed entries that this follower lacks, according to its leader; otherwise 0. */
   readonly behind: number
   readonly listing: Listing
   /** Whether this node follows a leader that no name server lists. */
@@ -454,21 +455,19 @@ export interface RaftCore {
    */
   readonly lacksState: boolean
   /**
-   * The configuration in force: the newest in the log, committed or not (R-M3). null if this node
+   * The current configuration: the newest in the log, committed or not (R-M3). null if this node
    * belongs to no group yet.
    */
   readonly configuration: Configuration | null
   /**
-   * Returns the configuration that was in force when `index` was the last entry, and the index of
-   * its own entry (0 for the founders); null if unknown.
+   * Returns the configuration that was in effect when `index` was the last entry, and the index of
+   * its own entry (0 for the bootstrap members); null if unknown.
    */
   configurationAt(index: number): { index: number; configuration: Configuration } | null
   /** The newest configuration that is known to be committed; null if none is. */
   readonly committedConfiguration: Configuration | null
   readonly membership: Membership
-  /**
-   * Members to connect to: those of all configurations that may still come into force, newest last.
-   */
+  /** Members to connect to: those of all configurations that may still take effect, newest last. */
   readonly possibleMembers: readonly Member[]
   /** One for each other member while this node leads, else empty. */
   peerStatuses(): PeerStatus[]

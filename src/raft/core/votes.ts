@@ -25,12 +25,12 @@ function mayLead(s: RaftState): boolean {
   return s.isVoter && !s.removed && !s.lacksState && !s.storageSlow && s.diskLevel !== 'full'
 }
 
-/** Starts a campaign: the wait for a leader is over. */
+/** Starts a campaign after the election timeout. */
 export function campaign(s: RaftState): void {
   if (!mayLead(s)) {
-    // The old leader is silent: clients are no longer sent there.
+    // The old leader has timed out, so clients are no longer redirected to it.
     if (s.leaderId !== null) becomeFollower(s, s.term, null)
-    // R-D6w: the group may need this node's vote (R-E7), and to give it, the node must know the
+    // R-D6w: the group may need this node's vote (R-E7), and to grant it, the node must know the
     // others' state.
     if (!s.whole && knowsVoters(s) && !s.removed) askSurvey(s)
     else s.waitFullTimeout()
@@ -47,7 +47,7 @@ export function campaign(s: RaftState): void {
   }
   s.report(
     'error',
-    `no majority is whole after a power loss or damage; this log (last ${last.index} of term ${last.term}) is the greatest: campaigning, acknowledged messages may be missing`
+    `LMQ1022: no majority is intact after a power loss or damage; this log (last ${last.index} of term ${last.term}) is the most up-to-date: campaigning, acknowledged messages may be missing`
   )
   askPreVotes(s, last.index, last.term)
 }
@@ -58,7 +58,7 @@ function askPreVotes(s: RaftState, lastIndex: number, lastTerm: number): void {
   tally(s)
 }
 
-/** Asks which voters are whole and which hear a leader (R-D6w). */
+/** Polls the voters to learn which are intact and which have an active leader (R-D6w). */
 function askSurvey(s: RaftState): void {
   const last = intactLast(s)
   for (const { id, uid } of othersToAnswer(s)) {
@@ -98,14 +98,14 @@ function askVote(s: RaftState, role: CampaignRole, to: NodeId): void {
   s.send(to, voteMessage(s, term, role.lastIndex, role.lastTerm, pre, role.force))
 }
 
-/** Asks a voter for its vote that became reachable during a campaign. */
+/** Requests the vote of a voter that became reachable during a campaign. */
 export function askNewLink(s: RaftState, peer: NodeId): void {
   const role = s.role
   if (role.kind !== 'preCandidate' && role.kind !== 'candidate') return
   if (!role.votes.has(peer) && s.voters.some(voter => voter.id === peer)) askVote(s, role, peer)
 }
 
-/** Counts the own vote once it is saved: only a saved vote may make a leader. */
+/** Counts this node's own vote once it is persisted: only a persisted vote may elect a leader. */
 export function ownVoteSaved(s: RaftState): void {
   const role = s.role
   if (role.kind !== 'candidate' || s.savedSeq < role.ownVoteSeq || role.votes.has(s.selfId)) return
@@ -125,7 +125,7 @@ function tally(s: RaftState): void {
 
 export function campaignTick(s: RaftState, role: CampaignRole, count: number): void {
   role.roundTicks += count
-  // R-E6: the next round waits for a newly drawn time.
+  // R-E6: the next round waits for a new randomized timeout.
   if (role.roundTicks >= s.ticks.voteRound) becomeFollower(s, s.term, null)
 }
 
@@ -152,7 +152,7 @@ function judge(s: RaftState, m: VoteMessage): VoteReason {
   if (s.configuration === null && m.lastIndex === 0) return VoteReason.notFounded
   if (!mayBeVoter(s, m)) return VoteReason.unknownCandidate
   if (m.pre ? m.term <= s.term : m.term < s.term) return VoteReason.olderTerm
-  // R-E3, R-E4: an active leader is not replaced unless it hands over itself.
+  // R-E3, R-E4: an active leader is not replaced unless it transfers leadership itself.
   if (!m.force && s.heardLeaderId !== null) return VoteReason.hearsLeader
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother
@@ -180,7 +180,7 @@ function judgeLog(s: RaftState, m: VoteMessage): VoteReason {
     if (!m.pre)
       s.report(
         'error',
-        `no majority is whole after a power loss or damage; voting for ${m.candidateId}, whose log (last ${m.lastIndex} of term ${m.lastTerm}) is the greatest: acknowledged messages may be missing`
+        `LMQ1023: no majority is intact after a power loss or damage; voting for ${m.candidateId}, whose log (last ${m.lastIndex} of term ${m.lastTerm}) is the most up-to-date: acknowledged messages may be missing`
       )
     return VoteReason.none
   }
@@ -201,8 +201,8 @@ function answerVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReason
     reason,
     leaderId: s.heardLeaderId ?? '',
     voterUid: s.options.selfUid,
-    // A node that was never founded has nothing and may not vote. Were it counted as whole, others
-    // would wait for it forever (R-D6w).
+    // A node that was never bootstrapped has nothing and may not vote. If it counted as intact,
+    // others would wait for it forever (R-D6w).
     recovering: s.recovering || (granted && !m.pre ? givesUp : s.configuration === null),
     damaged: s.damaged,
     intactIndex: intact.index,
@@ -217,7 +217,7 @@ function answerVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReason
 
 export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage): void {
   if (m.voterId !== from) return
-  // Only the disk at the present connection counts: an earlier one promised nothing for its
+  // Only the disk on the current connection counts: an earlier one promised nothing for its
   // successor (R-D7).
   if (!s.isLinked(from) || s.links.get(from)?.uid !== m.voterUid) return
   if (m.pre && !s.whole) noteSurvey(s, m)
@@ -237,12 +237,16 @@ export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage
 }
 
 /**
- * Campaigns at once, without pre-votes and although voters hear a leader: that leader hands over.
+ * Campaigns immediately, without pre-votes and even though voters have an active leader, because
+ * that leader is transferring leadership.
  */
 export function receiveTimeoutNow(s: RaftState, from: NodeId, m: TimeoutNowMessage): void {
   if (m.term !== s.term || s.role.kind !== 'follower' || s.role.leaderId !== from) return
   if (!mayLead(s) || !s.whole) {
-    s.report('warn', `${from} offers leadership of the group; this node may not campaign now`)
+    s.report(
+      'warn',
+      `LMQ1024: ${from} is transferring leadership here, but this node may not campaign now`
+    )
     return
   }
   startVote(s, s.log.lastIndex, s.log.lastTerm, true)

@@ -5,11 +5,11 @@ import { joinPath } from './names.ts'
 import { ignoreUnreadable } from './unreadable.ts'
 
 /**
- * The highest index that this node may have acknowledged or counted itself for, in a file of its
- * own. It is written after the entries and before anybody is told of them.
+ * The highest index that this node may have acknowledged or counted toward a quorum, in a separate
+ * file. It is written after the entries and before they are acknowledged.
  *
- * A log that ends before the mark has lost something. After a log that does not, there is at most a
- * torn write that nobody was told of. The index units cannot prove that for the last entries,
+ * A log that ends before the mark has lost entries. Otherwise the log is followed by at most a torn
+ * write that was never acknowledged. The index units cannot prove that for the last entries,
  * because they are written some milliseconds later. The mark is not synced: a killed process leaves
  * the page cache intact. After a power loss it may be too low but never too high, because it is
  * lowered durably.
@@ -59,7 +59,7 @@ export class AcknowledgedMark {
     this.index = index
   }
 
-  /** Lowers the mark, durably, before entries after `index` are cut. */
+  /** Lowers the mark, durably, before entries after `index` are truncated. */
   async lower(index: number): Promise<void> {
     if (this.index === null || index < this.index) await this.set(index)
   }

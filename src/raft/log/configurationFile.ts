@@ -12,12 +12,12 @@ export interface StoredConfiguration {
 }
 
 /**
- * Stores the committed configuration entry and all later ones in a file of their own. A start needs
- * them wherever they stand in the log, even if they are trimmed (R-M3). A node that lost the end of
+ * Stores the committed configuration entry and all later ones in a separate file. Startup needs
+ * them wherever they are in the log, even if they were trimmed (R-M3). A node that lost the end of
  * its log needs the voters that committed it (R-D6). The file is synced before the entry itself is
  * written.
  *
- * The payload (SlotFile) has for each entry: u64 index, u64 term, u32 length, body.
+ * The payload (SlotFile) contains for each entry: u64 index, u64 term, u32 length, body.
  */
 const SLOTS: SlotFormat = { names: ['membership'], slotBytes: 64 * 1024, magic: 0x4c444d47 }
 const ITEM_HEADER_BYTES = 20
@@ -54,7 +54,7 @@ function sizeOf(items: readonly StoredConfiguration[]): number {
 }
 
 export class ConfigurationFile {
-  /** By rising index. */
+  /** In ascending index order. */
   items: StoredConfiguration[]
   /**
    * Unless `items`, the entries must be searched for in the log: the file did not exist, or is
@@ -88,15 +88,15 @@ export class ConfigurationFile {
     this.#dirty = true
   }
 
-  /** Only the newest committed entry can come into force again. */
+  /** Only the newest committed entry can take effect again. */
   #forgetBefore(committedIndex: number): void {
     const last = this.items.findLastIndex(({ index }) => index <= committedIndex)
     if (last > 0) this.items.splice(0, last)
   }
 
   /**
-   * The first entries arrive: creates the file, because a file that was never written proves that
-   * no entry ever was.
+   * Creates the file before the first entries are written, because a file that was never written
+   * proves that no entry ever was.
    */
   entriesCome(): void {
     if (this.#file.isEmpty) this.#dirty = true
@@ -116,7 +116,7 @@ export class ConfigurationFile {
     return this.#dirty
   }
 
-  /** Resolves when it is on the disk. One call at a time. */
+  /** Resolves when it is on disk. One call at a time. */
   async save(): Promise<void> {
     this.#dirty = false
     try {

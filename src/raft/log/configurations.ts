@@ -39,9 +39,10 @@ export async function restoreConfigurations(
     const entries = await searchLog(log)
     if (entries.length === 0 && log.firstIndex > 1 && file.found === 'damage')
       throw new UnusableLogError(
-        'the membership file is damaged in both slots, and the log does not name the members. Move the whole directory away; the group takes the node back with an empty disk'
+        'the membership file is damaged in both slots, and the log does not name the members. Move the whole directory away; the group readmits the node with an empty disk'
       )
-    if (file.found === 'damage') logger.warn('Membership file damaged; rebuilt from the log')
+    if (file.found === 'damage')
+      logger.warn('LMQ1025: Membership file damaged; rebuilt from the log')
     // A file that was never written proves that no entry ever was (R-D6).
     if (file.found === 'damage' || entries.length > 0) {
       file.replace(entries)

@@ -16,7 +16,7 @@ export function mustContinue(entry: Entry, end: LogEnd, segmentBytes: number): v
   const expected = positionAfter(end.endPosition, bytes.length, segmentBytes)
   if (position !== expected || bytes.length > entryBytesMax(segmentBytes)) {
     throw new Error(
-      `entry ${index} of ${bytes.length} bytes stands at ${position}, it belongs to ${expected}`
+      `entry ${index} of ${bytes.length} bytes is at position ${position}, expected ${expected}`
     )
   }
   if (entryPrevCrc(bytes) !== end.lastHeaderCrc || term < end.lastTerm) {

@@ -24,7 +24,7 @@ import {
 } from './manifest.ts'
 import { fileName, joinPath } from './names.ts'
 
-/** Directory below the log's that holds the copy until it is in place. */
+/** Subdirectory of the log directory that holds the copy until it is installed. */
 export const COPY_NAME = 'copy'
 export const STATE_NAME = 'state'
 const MANIFEST_NAME = 'manifest'
@@ -33,7 +33,7 @@ const VERIFIED_NAME = 'verified'
 const READ_BYTES = 1024 * 1024
 const UNITS_A_WRITE = 4096
 
-/** The next missing piece: the file, the first byte, and its length at most. */
+/** The next missing chunk: its file, its first byte, and its maximum length. */
 export interface MissingPart {
   readonly file: string
   readonly offset: number
@@ -116,7 +116,7 @@ export class LogCopy {
     return copy
   }
 
-  /** Keeps what fits the manifest and removes the rest. */
+  /** Keeps the files that match the manifest and removes the rest. */
   async #takeStock(): Promise<void> {
     const { segments } = this.manifest
     const data = joinPath(this.directory, 'data')
@@ -125,7 +125,7 @@ export class LogCopy {
       const segment = wanted.get(name)
       if (segment === undefined) await this.#disk.remove(joinPath(data, name))
       else this.#sizes.set(name, Math.min(bytes, segment.bytes))
-      // Remains of a longer part: after the end there must be zeros or nothing.
+      // Remains of a longer copy: after the end there must be zeros or nothing.
       if (segment !== undefined && bytes > segment.bytes) await this.#truncate(segment)
     }
     const known = new Map(segments.map(segment => [segment.firstPosition, segment]))
@@ -157,8 +157,8 @@ export class LogCopy {
   }
 
   /**
-   * Returns the next missing piece: segments in order, then the state. null if everything is here
-   * and verified. Verifies complete files on the way.
+   * Returns the next missing chunk: segments in order, then the state. Returns null if everything
+   * is present and verified. Verifies complete files along the way.
    */
   async nextMissing(pieceBytes: number): Promise<MissingPart | null> {
     for (const segment of this.manifest.segments) {
@@ -181,7 +181,7 @@ export class LogCopy {
     return { file, offset, bytes: Math.min(pieceBytes, wholeBytes - offset) }
   }
 
-  /** Writes the missing piece or the beginning of it. */
+  /** Writes the missing chunk, or a prefix of it. */
   async write(part: MissingPart, bytes: Buffer): Promise<void> {
     const file = await this.#file(part.file)
     await file.write([bytes], part.offset)
@@ -254,7 +254,7 @@ export class LogCopy {
     for (; index <= segment.lastIndex; index++) {
       const header = await view(ENTRY_HEADER_BYTES)
       const position = segment.firstPosition + at
-      if (!headerIsSound(header)) return `no entry ${index} stands at ${position}`
+      if (!headerIsSound(header)) return `entry ${index} is not at ${position}`
       const sizeBytes = entrySize(header)
       if (sizeBytes > ENTRY_BYTES_MAX) return `entry ${index} is too large`
       const fits =
@@ -279,7 +279,7 @@ export class LogCopy {
       await this.#index.writeRaw(unitsFirst, units.subarray(0, (index - unitsFirst) * UNIT_BYTES))
     return prevCrc === segment.lastHeaderCrc
       ? null
-      : `entry ${index - 1} is another one than offered`
+      : `entry ${index - 1} differs from the offered one`
   }
 
   async #verifyState(): Promise<void> {
@@ -296,7 +296,7 @@ export class LogCopy {
     if (crc !== this.manifest.stateCrc) {
       await file.truncate(0)
       this.#sizes.set(STATE_NAME, 0)
-      throw new CopyDamagedError('the derived state has another CRC than offered')
+      throw new CopyDamagedError('the derived state has a different CRC than offered')
     }
     await this.#disk.syncDirectory(this.directory)
     this.#stateVerified = true
@@ -330,7 +330,7 @@ async function readVerified(disk: Disk, directory: string): Promise<Map<number, 
     const pairs = JSON.parse((await disk.readFile(path)).toString('utf8')) as [number, number][]
     return new Map(pairs)
   } catch {
-    return new Map() // damaged: everything is read back once more
+    return new Map() // The file is damaged, so everything is verified again.
   }
 }
 

@@ -16,11 +16,11 @@ import { type CutOperation, StorageQueue } from './storageQueue.ts'
 import type { Fault, HardStatePatch, LogOptions, LogStatistics, WriteDone } from './types.ts'
 import { WatermarkSaver } from './watermark.ts'
 
-/** The log on its disk. `openLog` makes it from what recovery found. */
+/** The on-disk log. `openLog` creates it from the result of recovery. */
 export class DiskLog extends ReadableLog implements RaftLog {
   committedPosition: number
   syncedIndex: number
-  /** Invariant: released <= commitIndex <= lastIndex. Neither falls. */
+  /** Invariant: released <= commitIndex <= lastIndex. Neither decreases. */
   commitIndex: number
   readonly #options: LogOptions
   readonly #writer: SegmentWriter
@@ -135,9 +135,9 @@ export class DiskLog extends ReadableLog implements RaftLog {
   cut(fromIndex: number, writeSeq: number, forgets = false, cut: Cut | null = null): void {
     this.mustWork()
     if (fromIndex <= this.commitIndex || fromIndex > this.lastIndex) {
-      // R-L4: committed entries are never cut.
+      // R-L4: committed entries are never truncated.
       throw new Error(
-        `the log cannot be cut from ${fromIndex}: it is committed up to ${this.commitIndex} and ends with ${this.lastIndex}`
+        `the log cannot be truncated from ${fromIndex}: it is committed up to ${this.commitIndex} and ends with ${this.lastIndex}`
       )
     }
     const { lastTerm, lastHeaderCrc, end, positions } = cut ?? this.index.cutFrom(fromIndex)
@@ -147,7 +147,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.reader.forget(positions[0])
     this.waits.changed()
     this.cuts += 1
-    // `lastTimeMs` stays, because time never falls.
+    // `lastTimeMs` stays, because time never goes backwards.
     this.lastIndex = lastIndex
     this.lastTerm = lastTerm
     this.lastHeaderCrc = lastHeaderCrc
@@ -159,9 +159,9 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   /**
-   * Highest index that may be stored as committed. The hard state overtakes the data (R-D1), and
-   * entries that a cut is about to replace are still on the disk: after a restart a higher index
-   * would make them count as committed.
+   * Highest index that may be stored as committed. The hard state can be written ahead of the data
+   * (R-D1), while entries that a truncation is about to replace are still on disk: after a restart
+   * a higher index would make them count as committed.
    */
   get #commitOnDisk(): number {
     return Math.min(this.commitIndex, this.writtenIndex)
@@ -249,11 +249,11 @@ export class DiskLog extends ReadableLog implements RaftLog {
     try {
       if (orderly && this.#failure === null) await this.#saveOrderly()
     } catch (error) {
-      // R-D8: what was not written may be gone from the page cache.
-      this.#options.logger.error('Unclean stop: the disk failed', {
+      // R-D8: unwritten data may have been dropped from the page cache.
+      this.#options.logger.error('LMQ1026: Unclean stop: the disk failed', {
         error: (error as Error).message
       })
-      await this.files.hardState.update({ bootId: '' }).catch(() => {}) // it may be the same disk
+      await this.files.hardState.update({ bootId: '' }).catch(() => {}) // It may be on the same failed disk.
     } finally {
       await closeFiles(this.files)
     }
@@ -262,9 +262,12 @@ export class DiskLog extends ReadableLog implements RaftLog {
   async #saveOrderly(): Promise<void> {
     await this.#queue.syncNow()
     await this.units.flush().catch(error => {
-      this.#options.logger.warn('Could not write the index; the next start will rebuild it', {
-        error: String(error)
-      })
+      this.#options.logger.warn(
+        'LMQ1027: Could not write the index; the next start will rebuild it',
+        {
+          error: String(error)
+        }
+      )
     })
     await this.units.sync()
     const everything = this.syncedIndex === this.lastIndex
@@ -277,7 +280,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   #written(done: WriteDone): void {
-    // A cut may have shortened the write after it was issued.
+    // A truncation may have shortened the write after it was issued.
     if (done.lastIndex > this.writtenIndex) {
       this.writtenIndex = done.lastIndex
       this.#watermark.moved(this.syncedIndex, this.#commitOnDisk)
@@ -296,7 +299,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   async #beforeCut(operation: CutOperation): Promise<void> {
-    // A repair that began before the cut must not restore its entry afterwards.
+    // A repair that began before the truncation must not restore its entry afterwards.
     await this.#repairer.settle()
     await this.#watermark.beforeCut(operation.fromIndex, operation.forgets)
     await this.units.zeroFrom(operation.fromIndex)
@@ -314,7 +317,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   #evict(): void {
-    // `writtenIndex` may still count units of cut entries, whose replacements are not indexed yet.
+    // `writtenIndex` may still count units of truncated entries whose replacements are not indexed
+    // yet.
     this.tail.evict(Math.min(this.#released, this.units.writtenIndex, this.#indexed))
   }
 
@@ -324,7 +328,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   damaged(fault: Fault): void {
-    this.#options.logger.error('Found a damaged entry', { ...fault })
+    this.#options.logger.error('LMQ1028: Found a damaged entry', { ...fault })
     this.#listener?.damaged(fault)
     this.index.addFault(fault)
   }
@@ -344,11 +348,11 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#failure = error
     this.#watermark.stop()
     this.#queue.stop()
-    this.#options.logger.error('Disk failed: the log accepts no more writes', {
+    this.#options.logger.error('LMQ1029: Disk failed: the log accepts no more writes', {
       operation,
       error: error.message
     })
-    this.files.hardState.update({ bootId: '' }).catch(() => {}) // it may be the same disk
+    this.files.hardState.update({ bootId: '' }).catch(() => {}) // It may be on the same failed disk.
     this.#listener?.failed(operation, error)
   }
 

@@ -1,7 +1,10 @@
 import { crc32 } from 'node:zlib'
 import { BLANK_BYTES, type Place } from '../core/index.ts'
 
-/** The core owns the rule of positions, because leader, followers and files must agree on it. */
+/**
+ * The core defines how positions are computed, because leader, followers and files must agree on
+ * it.
+ */
 export { entryPosition as positionAfter } from '../core/index.ts'
 
 /**
@@ -26,7 +29,7 @@ export { entryPosition as positionAfter } from '../core/index.ts'
  * anything.
  */
 export const ENTRY_HEADER_BYTES = 64
-/** Largest entry that a log takes, header included. */
+/** Maximum size of an entry, header included. */
 export const ENTRY_BYTES_MAX = 16 * 1024 * 1024
 export const ENTRY_MAGIC = 0x4c444d51
 const ENTRY_VERSION = 1

@@ -9,7 +9,7 @@ export type LogErrorCode =
   | 'LMQ_LOG_CLOSED'
   | 'LMQ_LOG_UNUSABLE'
 
-/** The log cannot do what was asked. */
+/** The log cannot perform the requested operation. */
 export class LogError extends Error {
   readonly code: LogErrorCode
   constructor(code: LogErrorCode, message: string, options?: ErrorOptions) {
@@ -52,7 +52,7 @@ export class LogFailedError extends LogError {
   }
 }
 
-/** The directory cannot be opened as a log. The message says why and what to do. */
+/** The directory cannot be opened as a log. The message explains why and what to do. */
 export class UnusableLogError extends LogError {
   constructor(message: string, options?: ErrorOptions) {
     super('LMQ_LOG_UNUSABLE', message, options)

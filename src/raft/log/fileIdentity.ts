@@ -1,7 +1,7 @@
 /**
  * Whether a file is a copy or a restored backup, by comparing its identity (`Disk.identity`) with
- * the saved one. Such a file has the node's knowledge of some earlier time and lacks later promises
- * (R-D7).
+ * the saved one. Such a file reflects an earlier state of the node and lacks its later votes and
+ * acknowledgements (R-D7).
  */
 export function isOtherFile(noted: string, found: string): boolean {
   if (noted === '' || found === '') return false

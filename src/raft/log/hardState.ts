@@ -7,9 +7,9 @@ import { SlotFile, type SlotFormat } from './slotFile.ts'
 import type { Founder, HardState } from './types.ts'
 
 /**
- * The hard state lies in two files (SlotFile). With a single one, damage to the newest slot would
- * bring the previous state back, and the node could vote twice. The payload has numbers as u64 and
- * strings as u16 length + UTF-8, in the order of `encode`.
+ * The hard state is stored in two files (SlotFile). With a single one, damage to the newest slot
+ * would restore the previous state, and the node could vote twice. The payload encodes numbers as
+ * u64 and strings as u16 length + UTF-8, in the order of `encode`.
  */
 export const HARD_STATE_NAME = 'hardstate'
 const SLOTS: SlotFormat = {
@@ -98,7 +98,7 @@ function decode(payload: Buffer): StoredState {
   const version = r.number()
   if (version < 1 || version > PAYLOAD_VERSION) {
     throw new UnusableLogError(
-      `the log was written by a newer version (layout ${version}, this one knows 1 to ${PAYLOAD_VERSION}): start that one`
+      `the log was written by a newer version (layout ${version}, this one supports 1 to ${PAYLOAD_VERSION}): start the newer version`
     )
   }
   const segmentBytes = r.number()
@@ -142,7 +142,7 @@ interface Waiter {
   reject(error: Error): void
 }
 
-/** Saves the hard state. Saves that wait are merged into one write (R-D1). */
+/** Persists the hard state. Pending saves are merged into one write (R-D1). */
 export class HardStateFile {
   /** The state that the next save writes; null before the first. */
   state: StoredState | null
@@ -188,7 +188,7 @@ export class HardStateFile {
     return this.#file.damagedSlots
   }
 
-  /** Changes the state; resolves once it is on the disk. */
+  /** Changes the state; resolves once it is on disk. */
   update(patch: Partial<StoredState>): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure)
     this.state = { ...(this.state as StoredState), ...patch }

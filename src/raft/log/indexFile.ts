@@ -83,9 +83,9 @@ export interface IndexFileOptions {
 }
 
 export class IndexFile {
-  /** Called with an error that ends the log (R-D8). */
+  /** Called with an error that is fatal for the log (R-D8). */
   onFailure: (error: Error) => void = () => {}
-  /** Called when `writtenIndex` has risen. */
+  /** Called when `writtenIndex` has increased. */
   onWritten: () => void = () => {}
   /** Highest index whose unit is written. */
   writtenIndex: number
@@ -108,7 +108,7 @@ export class IndexFile {
     this.writtenIndex = writtenIndex
   }
 
-  /** Takes the next unit. Units are written together after a short delay. */
+  /** Adds the next unit. Units are written in a batch after a short delay. */
   add(index: number, unit: Unit): void {
     if (this.#pendingCount === 0) this.#pendingFirst = index
     else if (index !== this.#pendingFirst + this.#pendingCount) {
@@ -175,7 +175,7 @@ export class IndexFile {
     }
   }
 
-  /** Writes all pending units. Rejects with the disk's error, also if the disk is full. */
+  /** Writes all pending units. Rejects with the disk's error, even if the disk is full. */
   async flush(): Promise<void> {
     while (this.#writing !== null) await this.#writing
     this.#cancelTimer()

@@ -46,9 +46,9 @@ export interface SegmentReport {
 }
 
 export interface LogInspection {
-  /** The node's hard state on the disk; null if there is none. */
+  /** The node's hard state on disk; null if there is none. */
   readonly hardState: StoredState | null
-  /** State that a start finds before it reads the whole log. */
+  /** The state that startup finds, before the whole log is read. */
   readonly recovery: Recovery
   readonly segments: readonly SegmentReport[]
   readonly firstIndex: number

@@ -13,18 +13,18 @@ interface Piece {
 export interface Leftovers {
   /** Whether anything was written there. */
   readonly found: boolean
-  /** Places in the segment that the log ends in. */
+  /** Ranges within the segment in which the log ends. */
   readonly pieces: readonly Piece[]
 }
 
-/** Looks for remains of writes after the end of the log. */
+/** Scans for remains of writes after the end of the log. */
 export async function findLeftovers(
   segments: Segments,
   end: number,
   powerLoss: boolean
 ): Promise<Leftovers> {
-  // A killed process leaves its writes in order, with one at a time pending: no need to look
-  // further.
+  // A killed process leaves its writes in order, with at most one pending, so a short scan
+  // suffices.
   const lengthMax = powerLoss ? Number.MAX_SAFE_INTEGER : SEARCH_BYTES
   let found = false
   let last = segments.list.length - 1
@@ -37,7 +37,7 @@ export async function findLeftovers(
 
 /**
  * Overwrites the remains after the end with zeros, last ones first, and removes later segments.
- * Otherwise they could be taken for entries once others stand before them (R-L5).
+ * Otherwise they could be mistaken for entries once others are written before them (R-L5).
  */
 export async function wipe(segments: Segments, end: number, { pieces }: Leftovers): Promise<void> {
   while (segments.list.length > 1 && segments.last().firstPosition >= end)
@@ -54,8 +54,8 @@ export async function wipe(segments: Segments, end: number, { pieces }: Leftover
 }
 
 /**
- * Returns the places after `from`, where the log has ended, that hold anything but zeros in the
- * clearance, or headers that name these positions.
+ * Returns the ranges after the log's end `from` that contain anything but zeros in the clearance,
+ * or headers that name their own positions.
  */
 async function piecesBehind(
   segments: Segments,

@@ -30,14 +30,14 @@ export interface LogFiles {
   readonly acknowledged: AcknowledgedMark
 }
 
-/** The result of recovery, from which the log is made. */
+/** The result of recovery, from which the log is created. */
 export interface LogParts extends LogFiles {
   readonly recovery: Recovery
   readonly index: LogIndex
   readonly lastTimeMs: number
 }
 
-/** Closes every file, whatever becomes of the others. */
+/** Closes every file, even if closing another one fails. */
 export async function closeFiles(files: LogFiles): Promise<void> {
   const { segments, units, hardState, configurations, acknowledged } = files
   const others = [units, hardState, configurations, acknowledged]

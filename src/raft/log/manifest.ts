@@ -6,7 +6,7 @@ import type { LogStart } from './types.ts'
 
 /**
  * Describes a snapshot (R-S): the segments of the log from its start to entry `index`, as they are
- * on the disk, and one file with the derived state. On the wire it follows the offer; on the disk
+ * on disk, and one file with the derived state. On the wire it follows the offer; on disk
  * it lies beside the copy.
  *
  *    0  u32  crc   over the rest
@@ -21,13 +21,19 @@ export interface Manifest extends SnapshotFacts {
   readonly endPosition: number
   /** Consecutive segments from `start.position` on. */
   readonly segments: readonly CopiedSegment[]
-  /** In a history: the segments from the point before up to `start`, which the bucket has too. */
+  /**
+   * In tiered storage: the segments from the previous restore point up to `start`, which are also
+   * in the bucket.
+   */
   readonly earlier?: readonly CopiedSegment[]
   readonly stateBytes: number
   readonly stateCrc: number
-  /** Last entry in the derived state, if that is older than the log: restores and histories. */
+  /**
+   * Last entry in the derived state, if that is older than the log, as in restores and tiered
+   * storage.
+   */
   readonly stateIndex?: number
-  /** Index of the configuration in force at `index`; 0 for the founders. */
+  /** Index of the configuration in effect at `index`; 0 for the bootstrap members. */
   readonly configurationIndex: number
   readonly configuration: Configuration
 }
@@ -118,8 +124,8 @@ export function manifestBytes(manifest: Manifest): number {
 }
 
 /**
- * Describes the log up to entry `index` for a manifest. Rejects with a sentence if this log cannot
- * provide it.
+ * Describes the log up to entry `index` for a manifest. Rejects with an explanation if this log
+ * cannot provide it.
  */
 export async function logPart(
   log: RaftLog,
@@ -127,7 +133,7 @@ export async function logPart(
   segmentBytes: number
 ): Promise<Pick<Manifest, 'start' | 'segments' | 'endPosition' | 'headerCrc' | 'indexTerm'>> {
   const { start } = log.hardState
-  if (index <= start.index) throw new Error(`its log holds nothing up to entry ${index}`)
+  if (index <= start.index) throw new Error(`its log contains nothing up to entry ${index}`)
   for (const fault of log.faults.keys())
     if (fault <= index) throw new Error(`its own entry ${fault} is damaged`)
   const infos = log.segments().filter(info => info.firstIndex > 0 && info.firstIndex <= index)

@@ -29,10 +29,10 @@ const CHUNK_BYTES = 1024 * 1024
 export const UNITS_PER_INDEX_FILE = 1_048_576
 
 /**
- * Opens or creates the log in `options.directory`: judges and repairs what it finds
- * (docs/internals/raft-design.md, Recovery of a log), makes everything durable (R-D2), and saves the hard
- * state with the next incarnation. Rejects with UnusableLogError if this node must not take part,
- * else with the disk's error.
+ * Opens or creates the log in `options.directory`: verifies and repairs what it finds
+ * (docs/internals/raft-design.md, Recovery of a log), makes everything durable (R-D2), and saves
+ * the hard state with the next incarnation. Rejects with UnusableLogError if this node must not
+ * participate, otherwise with the disk's error.
  */
 export async function openLog(options: LogOptions): Promise<RaftLog> {
   if (!(options.segmentBytes >= SEGMENT_BYTES_MIN)) {
@@ -54,7 +54,7 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
   await options.disk.makeDirectory(indexDirectory)
   await options.disk.syncDirectory(options.directory)
   if (hardState.damagedSlots > 0) {
-    options.logger.warn('Hard state damaged; using its copy', {
+    options.logger.warn('LMQ1030: Hard state damaged; using its copy', {
       directory: options.directory,
       damagedSlots: hardState.damagedSlots
     })
@@ -91,12 +91,12 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
   const fileIdentity = await options.disk.identity(joinPath(options.directory, HARD_STATE_NAME))
   const found = hardState.state ?? freshState(options)
   const isCopy = isOtherFile(found.fileIdentity, fileIdentity)
-  // A copy or backup is of unknown age, and its files may be of different moments. It starts as
-  // after a power loss (R-D7).
+  // A copy or backup is of unknown age, and its files may be from different points in time. It
+  // starts as after a power loss (R-D7).
   const state = isCopy ? { ...found, clean: false, bootId: '' } : found
   if (state.segmentBytes !== options.segmentBytes) {
     throw new UnusableLogError(
-      `the log in ${options.directory} has segments of ${state.segmentBytes} bytes, configured are ${options.segmentBytes}: the size cannot be changed`
+      `the log in ${options.directory} has segments of ${state.segmentBytes} bytes, but ${options.segmentBytes} are configured: the size cannot be changed`
     )
   }
   await loadSegments(segments, state, fresh)
@@ -161,7 +161,7 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
     install: '',
     fileIdentity
   })
-  // Only now, because the hard state holds the conclusion that was drawn from it.
+  // Only now, because the hard state has recorded the conclusion drawn from the mark.
   await acknowledged.set(lastIndex)
   if (state.install !== '') await removeCopy(options.disk, options.directory)
   const recovery: Recovery = {
@@ -220,7 +220,7 @@ async function loadSegments(segments: Segments, state: StoredState, fresh: boole
     if (position === null) continue
     if (position % segmentBytes !== 0 || file.bytes > segmentBytes) {
       throw new UnusableLogError(
-        `${path} of ${file.bytes} bytes is no segment of a log with segments of ${segmentBytes} bytes`
+        `${path} of ${file.bytes} bytes is not a segment of a log with segments of ${segmentBytes} bytes`
       )
     }
     if (position < state.start.position) await disk.remove(path)
@@ -239,7 +239,7 @@ async function loadSegments(segments: Segments, state: StoredState, fresh: boole
     if (header !== null) segment.firstIndex = entryIndex(header)
     if (fresh && header !== null) {
       throw new UnusableLogError(
-        `${segment.path} holds entries, but the hard state beside it is gone: term and vote are lost, so this node must not vote. Move the whole directory away and let the node join as a new one`
+        `${segment.path} contains entries, but the hard state next to it is missing: term and vote are lost, so this node must not vote. Move the whole directory away and let the node join as a new one`
       )
     }
   }
@@ -286,7 +286,7 @@ async function goThrough(scanner: Scanner, segments: Segments, scanFrom: Segment
 }
 
 /**
- * R-D2: after a failed fsync, pages may count as clean without being on the disk. Writing them
+ * R-D2: after a failed fsync, pages may count as clean without being on disk. Writing them
  * again makes them dirty.
  */
 async function rewrite(segments: Segments, from: number, end: number): Promise<void> {
@@ -360,7 +360,7 @@ function whyRecovering(
     return `the log ends at entry ${lastIndex}, and ${state.watermark} was on the disk`
   }
   if (acknowledged === null) {
-    return 'the file that says how far the log was acknowledged is damaged or gone'
+    return 'the file that records how far the log was acknowledged is damaged or missing'
   }
   if (lastIndex < acknowledged) {
     return `the log ends at entry ${lastIndex}, and ${acknowledged} may have been acknowledged`
@@ -370,7 +370,7 @@ function whyRecovering(
   if (mayHaveLost && state.weakestMode === 'async') {
     return 'the machine went down while entries were acknowledged from the page cache'
   }
-  if (mayHaveLost && leftovers) return 'the machine went down, and a torn record was cut'
+  if (mayHaveLost && leftovers) return 'the machine went down, and a torn record was truncated'
   return null
 }
 
@@ -386,13 +386,16 @@ function report(options: LogOptions, recovery: Recovery, lastIndex: number): voi
   }
   if (recovery.faults.length > 0) {
     const first = recovery.faults[0]
-    options.logger.error('The log has damaged entries; fetching them from peers', {
+    options.logger.error('LMQ1031: The log has damaged entries; fetching them from peers', {
       ...fields,
       first
     })
   }
   if (recovery.recovering !== null) {
-    options.logger.warn(`Recovering, neither votes nor campaigns: ${recovery.recovering}`, fields)
+    options.logger.warn(
+      `LMQ1032: Recovering, neither votes nor campaigns: ${recovery.recovering}`,
+      fields
+    )
   } else {
     options.logger.info(recovery.fresh ? 'Created a new log' : 'Opened the log', fields)
   }

@@ -13,18 +13,18 @@ import type { PrepareOptions } from './types.ts'
 
 const CHUNK_BYTES = 1024 * 1024
 const PAUSE_AFTER_SHORTAGE_MS = 5000
-/** The log is busy if it grows faster than this share of `bytesPerSecond`. */
+/** The log is busy if it grows faster than this fraction of `bytesPerSecond`. */
 const BUSY_SHARE = 1 / 16
 const BUSY_PAUSE_MS = 250
-/** With `warm`, a log that grows faster than this share gets its zeros just in time. */
+/** With `warm`, a log that grows faster than this fraction is preallocated just in time. */
 const WARM_GROWTH_SHARE = 1 / 128
 /**
- * Share of the free space that zeros ahead, or the spare, may take. On a small disk messages need
- * it more.
+ * Fraction of the free space that preallocation or the spare may use. On a small disk, messages
+ * take priority.
  */
 const FREE_SHARE = 1 / 16
 const SPACE_PERIOD_MS = 5000
-/** Factor beyond the estimated need. */
+/** Safety factor on the estimated need. */
 const WARM_RESERVE = 1.2
 /** Bytes of zeros written per byte that the log grows by, at most. */
 const WARM_LEAD_MAX = 4
@@ -62,7 +62,7 @@ export class Preparer {
   readonly #zeros: Buffer
   /** With `warm`, up to the end of the segment. */
   readonly #aheadBytes: number
-  /** Limit for zeros ahead, and for the spare, by the present free space; whole blocks. */
+  /** Limit for zeros ahead, and for the spare, by the current free space; whole blocks. */
   #bytesMax = Number.POSITIVE_INFINITY
   #spaceDueMs = 0
   #spareReady = false
@@ -117,7 +117,7 @@ export class Preparer {
       })
   }
 
-  /** Takes the file of a trimmed segment: keeps it as the next spare, or deletes it. */
+  /** Takes over the file of a trimmed segment: recycles it as the next spare, or deletes it. */
   async takeOver(path: string): Promise<void> {
     await this.#lookAtSpace()
     if (this.#wantsTrimmed() && this.#segments.segmentBytes <= this.#bytesMax)
@@ -182,8 +182,8 @@ export class Preparer {
   }
 
   /**
-   * Returns for the last segment: the end of the log, where zeros start to be missing, and the room
-   * in between.
+   * Returns, for the last segment, the end of the log, the end of the preallocated zeros, and the
+   * distance between them.
    */
   #ahead(): { last: ReturnType<Segments['last']>; end: number; from: number; room: number } {
     const last = this.#segments.last()
@@ -208,7 +208,7 @@ export class Preparer {
     }
   }
 
-  /** Returns bytes per second. */
+  /** Returns the preallocation rate in bytes per second. */
   #pace(): number {
     const { warm, bytesPerSecond } = this.#options
     const isGrowing = this.#growth > bytesPerSecond * WARM_GROWTH_SHARE
@@ -218,8 +218,8 @@ export class Preparer {
   }
 
   /**
-   * Returns the bytes of zeros per byte of the log, so that all are written when its last segment
-   * is full: a steady stream disturbs least.
+   * Returns the bytes of zeros to write per byte of the log, so that all are written by the time
+   * its last segment is full. A steady rate interferes least.
    */
   #lead(): number {
     const { segmentBytes } = this.#segments
@@ -335,7 +335,7 @@ export class Preparer {
    * show it.
    */
   async #failed(error: Error): Promise<void> {
-    this.#logger.warn('Could not write zeros ahead of the log', { error: error.message })
+    this.#logger.warn('LMQ1033: Could not preallocate log space', { error: error.message })
     const path = await this.#giveUpSpare().catch(() => null)
     if (path !== null) await this.#segments.disk.remove(path).catch(() => {})
     if (isShortage(error)) await this.#pause(PAUSE_AFTER_SHORTAGE_MS)

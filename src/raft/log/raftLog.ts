@@ -13,18 +13,24 @@ import type {
   WriteDone
 } from './types.ts'
 
-/** Events of the log. Never called from inside `append` or `cut`. */
+/** Events of the log. Never called from inside `append` or `truncate`. */
 export interface LogListener {
   /**
-   * The entries may be acknowledged and counted: they are on the disk with SYNC_FLUSH, in the page
-   * cache with ASYNC_FLUSH. A cut is reported with its writeSeq and the index before it.
+   * The entries may be acknowledged and counted: they are on disk with SYNC_FLUSH, in the page
+   * cache with ASYNC_FLUSH. A truncation is reported with its writeSeq and the index before it.
    */
   written(done: WriteDone): void
-  /** The log is on the disk up to `index`, whatever the flush mode (R-D5). May fall after a cut. */
+  /**
+   * The log is on disk up to `index`, regardless of the flush mode (R-D5). May decrease after a
+   * truncation.
+   */
   synced(index: number): void
-  /** R-D8: the log takes nothing more and must be closed. Called once. */
+  /** R-D8: the log accepts no more writes and must be closed. Called once. */
   failed(operation: 'write' | 'sync' | 'hardState' | 'cut', error: Error): void
-  /** A write found no space and is repeated until there is some; then called with false. */
+  /**
+   * A write failed for lack of space and is retried until there is some; then this is called with
+   * false.
+   */
   diskFull(full: boolean): void
   /** A read found a damaged entry. */
   damaged(fault: Fault): void
@@ -34,20 +40,20 @@ export interface LogListener {
   trimmed?(firstIndex: number): void
 }
 
-/** The log on its disk, with one writer. */
+/** The on-disk log, with a single writer. */
 export interface RaftLog {
   readonly recovery: Recovery
   readonly hardState: HardState
   /** Configuration entries found at the start. Later ones are not added. */
   readonly known: KnownConfigurations
-  /** A core that runs on this log changes it, else the log itself. */
+  /** Updated by the core that runs on this log or, without one, by the log itself. */
   readonly index: LogIndex
   /** Damaged entries found at the start or by reads since. */
   readonly faults: Faults
 
   /**
-   * An empty log has index 0, term 0, position `start.position` and CRC 0. `append` and `cut`
-   * change these at once. `index` may be ahead, until the core's last step is carried out.
+   * An empty log has index 0, term 0, position `start.position` and CRC 0. `append` and `truncate`
+   * change these immediately. `index` may be ahead until the core's last step has been executed.
    */
   readonly lastIndex: number
   readonly lastTerm: number
@@ -71,7 +77,7 @@ export interface RaftLog {
   listen(listener: LogListener): void
 
   /**
-   * Resolves once the hard state is on the disk. Waiting saves are merged into one write. Rejects
+   * Resolves once the hard state is on disk. Waiting saves are merged into one write. Rejects
    * after a failure (R-D8).
    */
   saveHardState(patch: HardStatePatch): Promise<void>
@@ -82,28 +88,28 @@ export interface RaftLog {
   markWhole(): Promise<void>
 
   /**
-   * Appends entries, which must continue the log; throws if index, position or chain do not. They
-   * are in the tail cache at once, and are written together with whatever waits once the previous
-   * write has returned.
+   * Appends entries, which must continue the log; throws if index, position or CRC chain do not.
+   * They enter the tail cache immediately, and are written in one batch with all queued entries
+   * once the previous write has returned.
    */
   append(entries: readonly Entry[], writeSeq: number): void
   /**
-   * Removes the entries from `fromIndex` on: from memory at once, from the disk in the order of the
-   * queue (R-L5). With `forgets` some may have been acknowledged: the hard state first says that
-   * the node recovers (R-D6), and their configurations are kept. `cut` has the facts if the index
-   * was cut before. Throws for committed or released entries.
+   * Removes the entries from `fromIndex` on: from memory immediately, from disk in queue order
+   * (R-L5). With `forgets` some may have been acknowledged: the hard state first records that the
+   * node is recovering (R-D6), and their configurations are kept. `truncation` is passed if the
+   * index was already truncated. Throws for committed or released entries.
    */
   cut(fromIndex: number, writeSeq: number, forgets?: boolean, cut?: Cut): void
   /** Bytes of appended entries whose write has not returned. */
   readonly queuedBytes: number
 
-  /** Raises the commit index, which is saved from time to time and bounds `cut`. */
+  /** Raises the commit index, which is saved periodically and bounds `truncate`. */
   commitTo(index: number): void
   /** Entries up to `index` were applied and may leave the tail cache. */
   release(index: number): void
 
   /**
-   * Returns an entry from the tail cache, or null. Its bytes are valid until the present call
+   * Returns an entry from the tail cache, or null. Its bytes are valid until the current call
    * returns, unless their block is held.
    */
   entryAt(index: number): Entry | null

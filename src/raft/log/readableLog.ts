@@ -22,7 +22,7 @@ import type {
 } from './types.ts'
 import { verifyRange } from './verify.ts'
 
-/** The half of a log that reads: from memory, or from the disk. RaftLog describes the members. */
+/** The read side of a log, from memory or disk. RaftLog documents the members. */
 export abstract class ReadableLog {
   readonly recovery: Recovery
   readonly index: LogIndex
@@ -39,7 +39,7 @@ export abstract class ReadableLog {
   lastTimeMs: number
   endPosition: number
   writtenIndex: number
-  /** Number of cuts so far, for the reader. */
+  /** Number of truncations so far, for the reader. */
   cuts = 0
   protected isClosed = false
   protected readonly files: LogFiles

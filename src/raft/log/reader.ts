@@ -27,7 +27,8 @@ import type { Fault, SizeOf } from './types.ts'
 /** Bytes per read from the disk; all complete entries in it are used. */
 const READ_BYTES = 1024 * 1024
 /**
- * Bytes per scattered read: costs no more than less, and the entries after it are seldom needed.
+ * Bytes per random read. A smaller read costs the same, and the following entries are seldom
+ * needed.
  */
 const SCATTERED_READ_BYTES = 16 * 1024
 /** A read this close after the previous one counts as its continuation. */
@@ -55,7 +56,7 @@ interface Loading {
   readonly block: Promise<Block>
 }
 
-/** The log as the reader needs it. */
+/** The parts of the log that the reader needs. */
 export interface LogReaderHost {
   readonly segmentFiles: Segments
   readonly units: IndexFile
@@ -65,7 +66,7 @@ export interface LogReaderHost {
   readonly startPosition: number
   readonly endPosition: number
   readonly lastIndex: number
-  /** Counts cuts: what was read across one proves nothing. */
+  /** Counts truncations. A read that spans one proves nothing. */
   readonly cuts: number
   damaged(fault: Fault): void
   /** Throws if the log is closed. */
@@ -132,9 +133,7 @@ export class EntryReader {
     return sliceOf(entry, position, sizeOf(sliceOf(entry, position, headBytes)))
   }
 
-  /**
-   * `scattered`: neighbours are not read along, unless the entry closely follows an earlier read.
-   */
+  /** With `scattered` there is no read-ahead, unless the entry closely follows an earlier read. */
   async #entryAt(position: number, scattered: boolean, hold: boolean): Promise<Entry> {
     const known = this.#entryInMemory(position)
     if (known !== null) return this.#lend(known, hold)
@@ -142,7 +141,7 @@ export class EntryReader {
     const place = await this.placeAt(position)
     const coming = this.#comingWith(place)
     if (coming !== null) {
-      // That read may fail because of another entry, and the log may be cut meanwhile.
+      // That read may fail because of another entry, and the log may be truncated in the meantime.
       await coming.catch(() => {})
       return await this.#entryAt(position, scattered, hold)
     }
@@ -159,7 +158,10 @@ export class EntryReader {
     return this.#host.tail.entryAtPosition(position) ?? this.#cachedAt(position)
   }
 
-  /** Holds the entry's memory if the caller promises to release it, else keeps it for good. */
+  /**
+   * Holds the entry's memory if the caller promises to release it; otherwise excludes it from
+   * reuse.
+   */
   #lend(entry: Entry, hold: boolean): Entry {
     const { blocks } = this.#host.tail
     if (hold) blocks.hold(entry.bytes)
@@ -225,7 +227,7 @@ export class EntryReader {
     }
     return new LogError(
       'LMQ_LOG_NOT_THERE',
-      `no entry lies at position ${position}: the log goes from ${startPosition} to ${endPosition}`
+      `there is no entry at position ${position}: the log spans ${startPosition} to ${endPosition}`
     )
   }
 
@@ -262,8 +264,8 @@ export class EntryReader {
   }
 
   /**
-   * Finds an entry whose unit is damaged by its header, starting at the nearest earlier entry with
-   * a known position. Corrects the units on the way.
+   * Locates an entry whose index unit is damaged by walking the headers from the nearest earlier
+   * entry with a known position. Repairs the units along the way.
    */
   async #mend(index: number): Promise<Place> {
     const { segmentFiles: segments, faults } = this.#host
@@ -325,7 +327,7 @@ export class EntryReader {
     }
   }
 
-  /** Returns memory for the read; null if the entry's segment is gone. */
+  /** Returns memory for the read, or null if the entry's segment was deleted. */
   #memoryFor({ position, sizeBytes }: Place, bytesMax: number, reused: boolean): Buffer | null {
     const { segmentFiles: segments, tail } = this.#host
     const segment = segments.at(position)
@@ -379,9 +381,9 @@ export class EntryReader {
   }
 
   /**
-   * Whether a cut has replaced this entry. The disk shows the old entries until the queue reaches
-   * the cut, and they continue the previous ones as well as the new ones do. The tail cache knows
-   * the new ones.
+   * Whether a truncation has replaced this entry. The disk still contains the old entries until the
+   * queue reaches the truncation, and they continue the previous ones just as the new ones do. The
+   * tail cache has the new ones.
    */
   #isReplaced(index: number, headerCrc: number): boolean {
     const recent = this.#host.tail.entry(index)

@@ -6,8 +6,8 @@ const REST_FACTOR = 4
 const REST_MS_MAX = 500
 
 /**
- * Deletes files one after the other, each in steps from its end with pauses between: about 4 s for
- * 1 GiB. Deleted at once, a file held up every write to the disk for up to 0.4 s, and for 1.7 s
+ * Deletes files one at a time, each in steps from its end with pauses in between: about 4 s for 1
+ * GiB. Deleting a file in one step stalled every write to the disk for up to 0.4 s, and for 1.7 s
  * with three nodes doing so together (ext4 with `discard` on a thin disk).
  */
 export class Remover {
@@ -29,13 +29,13 @@ export class Remover {
     return this.#waiting > 0
   }
 
-  /** Deletes a file, possibly only at the next start: nothing may look for it any more. */
+  /** Deletes a file, possibly only at the next start, so nothing may access it any more. */
   remove(path: string): void {
     this.#waiting += 1
     this.#last = this.#last
       .then(() => this.#shrink(path))
       .catch((error: Error) => {
-        this.#logger.warn('Could not delete a file', { path, error: error.message })
+        this.#logger.warn('LMQ1034: Could not delete a file', { path, error: error.message })
       })
       .finally(() => {
         this.#waiting -= 1

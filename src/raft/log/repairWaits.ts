@@ -24,8 +24,8 @@ export class RepairWaits {
   }
 
   /**
-   * Returns the result of `read`, and repeats it if it met a damaged entry that is then repaired
-   * within `patienceMs`.
+   * Returns the result of `read`, and retries it if it hit a damaged entry that is then repaired
+   * within `timeoutMs`.
    */
   async patiently<T>(read: () => Promise<T>, patienceMs: number): Promise<T> {
     const endMs = this.#clock.monotonicMs() + patienceMs
@@ -40,7 +40,7 @@ export class RepairWaits {
   }
 
   /**
-   * Resolves to true if the read should be repeated; false after the time limit, if too many wait,
+   * Resolves to true if the read should be repeated; false after the timeout, if too many wait,
    * or if the log is closed.
    */
   #until(index: number, endMs: number): Promise<boolean> {
@@ -59,7 +59,7 @@ export class RepairWaits {
     })
   }
 
-  /** Wakes readers whose entry is no longer damaged, after a repair, cut or trim. */
+  /** Wakes readers whose entry is no longer damaged, after a repair, truncation or trim. */
   changed(): void {
     for (const waiter of this.#waiters) {
       if (!this.#faults.has(waiter.index)) this.#end(waiter, true)

@@ -15,7 +15,7 @@ import type { Segment, Segments } from './segments.ts'
 import { isShortage, RETRY_SHORTAGE_MS } from './shortage.ts'
 import type { Fault } from './types.ts'
 
-/** The log as the repairer changes it. */
+/** The parts of the log that the repairer changes. */
 export interface RepairHost {
   readonly segmentFiles: Segments
   readonly units: IndexFile
@@ -24,7 +24,7 @@ export interface RepairHost {
   headerCrcAt(index: number): Promise<number | null>
   mustWork(): void
   fail(operation: 'write', error: Error): void
-  /** The entry is whole again. */
+  /** Called when the entry is repaired. */
   repaired(place: Place, prevCrc: number): void
 }
 
@@ -42,7 +42,7 @@ export class Repairer {
   }
 
   write(index: number, bytes: Buffer): Promise<void> {
-    // The entry was trimmed while the bytes were on their way.
+    // The entry was trimmed while the bytes were in flight.
     if (index < this.#host.firstIndex) return Promise.resolve()
     if (!this.#host.faults.has(index))
       return Promise.reject(new RepairError(index, 'it is not damaged'))
@@ -58,7 +58,7 @@ export class Repairer {
   async #repair(index: number, bytes: Buffer): Promise<void> {
     this.#host.mustWork()
     const fault = this.#host.faults.get(index)
-    if (fault === null) return // cut or trimmed while this one waited
+    if (fault === null) return // It was truncated or trimmed while this repair was queued.
     try {
       await this.#mustBe(fault, bytes)
     } catch (error) {
@@ -74,13 +74,15 @@ export class Repairer {
         if (!isShortage(error)) throw error
       }
       if (!isTold)
-        this.#logger.error('A repair waits for disk space or a file descriptor', { index })
+        this.#logger.error('LMQ1035: A repair is waiting for disk space or a file descriptor', {
+          index
+        })
       isTold = true
       await new Promise<void>(resolve => this.#clock.after(RETRY_SHORTAGE_MS, resolve))
     }
   }
 
-  /** Writes the entry in its place, and its index unit. */
+  /** Writes the entry at its position, and its index unit. */
   async #put(fault: Fault, bytes: Buffer): Promise<void> {
     const { index } = fault
     const position = entryPosition(bytes)
@@ -108,7 +110,8 @@ export class Repairer {
   }
 
   /**
-   * Whether the fault was cut or trimmed meanwhile, so that checks against the log prove nothing.
+   * Whether the entry was truncated or trimmed in the meantime, so that checks against the log
+   * prove nothing.
    */
   #isGone(fault: Fault): boolean {
     const { faults, firstIndex } = this.#host
@@ -118,7 +121,7 @@ export class Repairer {
   /** Throws unless `bytes` are the damaged entry. */
   async #mustBe({ index, headerCrc }: Fault, bytes: Buffer): Promise<void> {
     if (!entryIsSound(bytes) || entryIndex(bytes) !== index)
-      throw new RepairError(index, 'they are not a sound entry of that index')
+      throw new RepairError(index, 'they are not a valid entry of that index')
     if (this.#host.segmentFiles.at(entryPosition(bytes)) === null)
       throw new RepairError(index, `they belong to ${entryPosition(bytes)}, outside of this log`)
     if (headerCrc !== null) {

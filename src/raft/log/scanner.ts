@@ -58,9 +58,9 @@ interface Record {
 }
 
 /**
- * Scans the log from its start to its end: by index units where the log is trusted (`walk`), else
- * by the entries themselves (`scan`). Judges bad records by the table in docs/internals/raft-design.md,
- * Recovery of a log.
+ * Scans the log from its start to its end: by index units where the log is trusted (`walk`),
+ * otherwise by the entries themselves (`scan`). Classifies bad records by the table in
+ * docs/internals/raft-design.md, Recovery of a log.
  */
 export class Scanner {
   readonly bytes: LogBytes
@@ -100,7 +100,7 @@ export class Scanner {
     this.#prevTerm = options.start.term
   }
 
-  /** Returns the index of the log, with the places of all entries after `keepFrom`. */
+  /** Returns the index of the log, with the locations of all entries after `keepFrom`. */
   index(): LogIndex {
     return new LogIndex(this.#terms, this.#places ?? new Places(this.#last), this.faults)
   }
@@ -253,7 +253,7 @@ export class Scanner {
       unit !== null && unit.position === meta.position && unit.headerCrc === meta.headerCrc
     if (!known || unit.bodyCrc !== record.bodyCrc) {
       const found = { ...meta, bodyCrc: record.bodyCrc }
-      // After a power loss, a unit proves that its entry was on the disk. After a kill, the entry
+      // After a power loss, a unit proves that its entry was on disk. After a kill, the entry
       // may be in the page cache only.
       if (meta.index > this.#o.watermark) this.#units.rewriteLate(meta.index, found)
       else await this.#units.rewrite(meta.index, found)
@@ -278,7 +278,7 @@ export class Scanner {
         term: null,
         headerCrc: isLast ? prevCrc : null
       })
-      // The first one gets all the room, so that positions stay in order.
+      // The first one is assigned the whole gap, so that positions stay in order.
       const room = first ? next.position - position : 0
       first = false
       this.#accept({
@@ -296,7 +296,7 @@ export class Scanner {
   }
 
   #accept(accepted: Found): void {
-    // A damaged entry takes the time of the previous one, because time never falls.
+    // A damaged entry takes the time of the previous one, because time never goes backwards.
     const meta = accepted.timeMs > 0 ? accepted : { ...accepted, timeMs: this.#last.timeMs }
     const { segments, watermark, keepFrom } = this.#o
     if (meta.position % segments.segmentBytes === 0) {
@@ -345,7 +345,7 @@ export class Scanner {
     return true
   }
 
-  /** Whether a bad record here may have been acknowledged, so that it must not be cut. */
+  /** Whether a bad record here may have been acknowledged, so that it must not be truncated. */
   async #mayBeAcknowledged(record: Record, unit: Unit | null): Promise<boolean> {
     if (this.nextIndex <= this.#o.watermark) return true
     const hasUnit = unit !== null || (await this.#units.lastIndex(this.nextIndex)) > this.nextIndex

@@ -15,7 +15,7 @@ interface Group {
   bytes: number
 }
 
-/** Writes entries at the end of the segments, and zeros over cut ones. One call at a time. */
+/** Writes entries at the end of the segments, and zeros over truncated ones. One call at a time. */
 export class SegmentWriter {
   readonly writes: Latency
   readonly syncs: Latency
@@ -29,7 +29,7 @@ export class SegmentWriter {
   /** Whether a segment was begun since the last `takeRolled`. */
   #rolled = false
 
-  /** `end` is the end of the last entry on the disk. */
+  /** `end` is the end of the last entry on disk. */
   constructor(segments: Segments, clock: Clock, flushMode: FlushMode, end: number) {
     this.#segments = segments
     this.#flushMode = flushMode
@@ -47,7 +47,7 @@ export class SegmentWriter {
   }
 
   /**
-   * Resolves when the entries are on the disk with SYNC_FLUSH, in the page cache with ASYNC_FLUSH.
+   * Resolves when the entries are on disk with SYNC_FLUSH, in the page cache with ASYNC_FLUSH.
    */
   async append(entries: readonly Entry[]): Promise<void> {
     const segments = this.#segments
@@ -134,7 +134,7 @@ export class SegmentWriter {
     }
   }
 
-  /** Continues at `end`, once a cut is on the disk. */
+  /** Continues at `end` once a truncation is on disk. */
   endsAt(end: number): void {
     this.#diskEnd = end
     this.#touchedEnd = end

@@ -16,10 +16,10 @@ const OPEN_FILES_MAX = 64
 const ZEROS = Buffer.alloc(2 * APPEND_BLOCK_BYTES)
 
 /**
- * One file of the log. After the log's end it holds nothing, zeros, or the remains of a trimmed
- * segment: entries that name positions which no longer exist, so they are never taken for new ones.
- * Directly after the end there is a clearance of zeros. Anything else found there is the rest of a
- * write.
+ * One file of the log. After the log's end it contains nothing, zeros, or the remains of a trimmed
+ * segment: entries whose positions no longer exist, so they are never mistaken for new ones.
+ * Directly after the end there is a clearance of zeros. Anything else found there is the remainder
+ * of a write.
  */
 export class Segment {
   readonly firstPosition: number
@@ -36,7 +36,7 @@ export class Segment {
   dirty = false
   file: Promise<DiskFile> | null = null
   users = 0
-  /** Trimmed or cut: must not be opened again, because that would create it. */
+  /** Trimmed or truncated away. It must not be opened again, because that would recreate it. */
   retired = false
   /** Called when the last user has released it. */
   onIdle: (() => void) | null = null
@@ -100,7 +100,7 @@ export class Segments {
 
   /** Returns the open file. Call `release` afterwards, so that unused ones can be closed. */
   async acquire(segment: Segment): Promise<DiskFile> {
-    if (segment.retired) throw new Error(`${segment.path} is no part of the log any more`)
+    if (segment.retired) throw new Error(`${segment.path} is no longer part of the log`)
     segment.users += 1
     if (segment.file === null) {
       this.#open += 1
@@ -126,7 +126,7 @@ export class Segments {
     for (const segment of this.list) {
       if (this.#open <= OPEN_FILES_MAX) return
       if (segment.users === 0 && !segment.dirty && segment !== this.last()) {
-        this.closeFile(segment).catch(() => {}) // only read from since its last fdatasync
+        this.closeFile(segment).catch(() => {}) // It was only read since its last fdatasync.
       }
     }
   }
@@ -214,7 +214,7 @@ export class Segments {
     return fits ? file.appendDurably(buffers, inSegment) : file.writeDurably(buffers, inSegment)
   }
 
-  /** Deletes the last segment once nobody uses its file. */
+  /** Deletes the last segment once its file is no longer in use. */
   async retireLast(): Promise<void> {
     const segment = this.last()
     if (segment.zeroing !== null) await segment.zeroing

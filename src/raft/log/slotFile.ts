@@ -83,7 +83,7 @@ export class SlotFile {
     }
   }
 
-  /** Resolves once `payload` is on the disk. One call at a time. */
+  /** Resolves once `payload` is on disk. One call at a time. */
   async save(payload: Buffer): Promise<void> {
     const { slotBytes, magic } = this.#format
     const slot = Buffer.alloc(slotBytes)

@@ -22,13 +22,13 @@ export interface CutOperation {
   readonly lastTerm: number
   /** End of the entry before `fromIndex`. */
   readonly end: number
-  /** Positions of the cut entries, in order. */
+  /** Positions of the truncated entries, in order. */
   readonly positions: readonly number[]
-  /** The hard state must first say that the node recovers (R-D6). */
+  /** The hard state must first record that the node is recovering (R-D6). */
   readonly forgets: boolean
 }
 
-/** Entries that a write or sync will prove to be durable. A cut lowers it. */
+/** Entries that a write or sync will prove to be durable. A truncation lowers it. */
 interface Claim {
   writeSeq: number
   lastIndex: number
@@ -52,17 +52,17 @@ export interface QueueEvents {
   failed(operation: 'write' | 'sync' | 'cut', error: Error): void
   /** A write has returned. */
   progressed(): void
-  /** Writes what must be on the disk before the entries; null if there is nothing. */
+  /** Writes what must be on disk before the entries; null if there is nothing. */
   beforeWrite(): Promise<void> | null
   /** Updates watermark and index units before entries are overwritten with zeros (R-L5). */
   beforeCut(operation: CutOperation): Promise<void>
 }
 
 /**
- * Orders everything that is written to the segments: one write at a time, made of all that waits,
- * with cuts in between (R-L5). With SYNC_FLUSH a write returns once it is on the disk, which takes
- * one call to the thread pool instead of two. With ASYNC_FLUSH one fdatasync at a time runs beside
- * the writes (R-D4) and covers those that had returned when it began.
+ * Orders everything that is written to the segments: one write at a time, batching all queued
+ * entries, with truncations in between (R-L5). With SYNC_FLUSH a write returns once it is on disk,
+ * which takes one thread pool call instead of two. With ASYNC_FLUSH one fdatasync at a time runs
+ * concurrently with the writes (R-D4) and covers those that had returned when it began.
  */
 export class StorageQueue {
   queuedBytes = 0
@@ -161,9 +161,9 @@ export class StorageQueue {
     this.#current = []
   }
 
-  /** Returns null if a later cut removed every entry of this write. */
+  /** Returns null if a later truncation removed every entry of this write. */
   async #writeCurrent(): Promise<Claim | null> {
-    // Leave out what was cut while the write waited to be repeated.
+    // Omit entries that were truncated while the write waited to be retried.
     for (const later of this.#queue) {
       if (later.kind !== 'cut') continue
       for (const operation of this.#current) this.#keepBelow(operation, later.fromIndex)
@@ -258,12 +258,12 @@ export class StorageQueue {
       await this.#o.writer.zeroFrom(operation.end, operation.positions)
     })
     if (wasCut === null) return
-    // Entries before the cut may still await their sync.
+    // Entries before the truncation may still be unsynced.
     await this.#o.writer.sync()
     this.#unsynced = null
     this.#o.writer.endsAt(operation.end)
     this.#queue.shift()
-    // Later cuts in the queue have already removed more.
+    // Later truncations in the queue have already removed more.
     let lowest = operation
     for (const later of this.#queue) {
       if (later.kind === 'cut' && later.fromIndex < lowest.fromIndex) lowest = later

@@ -29,16 +29,16 @@ export interface SwitchOptions {
   readonly configurationBody: Buffer
 }
 
-/** The part of the closed log after the snapshot's last entry; it may have been acknowledged. */
+/** The part of the closed log after the snapshot's last entry, which may have been acknowledged. */
 export interface OldTail {
   readonly lastIndex: number
   readonly endPosition: number
 }
 
 /**
- * Makes the copy count. The log must be closed in order; afterwards it may only be opened again.
- * With `mayLose`, entries after the snapshot's last one are lost that may have been acknowledged,
- * so the node recovers first (R-D6).
+ * Makes the copy authoritative. The log must have been closed cleanly; afterwards it may only be
+ * reopened. With `mayLose`, entries after the snapshot's last one are lost that may have been
+ * acknowledged, so the node recovers first (R-D6).
  */
 export async function switchToCopy(
   options: SwitchOptions,
@@ -69,8 +69,8 @@ export async function switchToCopy(
 }
 
 /**
- * Adds the snapshot's configuration to the known ones, because the old log still counts until the
- * hard state names the copy.
+ * Adds the snapshot's configuration to the known ones, because the old log stays in effect until
+ * the hard state names the copy.
  */
 async function takeConfiguration(options: SwitchOptions, manifest: Manifest): Promise<void> {
   const file = await ConfigurationFile.open(options.disk, options.directory)
@@ -140,7 +140,7 @@ function indexIn({ disk, clock, unitsPerIndexFile }: SwitchOptions, directory: s
   )
 }
 
-/** Moves the copy's files into the log's place. May be repeated from any point. */
+/** Moves the copy's files over the log's. Idempotent, even after an interruption. */
 export async function putInPlace(disk: Disk, directory: string): Promise<void> {
   const copy = joinPath(directory, COPY_NAME)
   for (const name of ['data', 'index']) {
@@ -153,7 +153,7 @@ export async function putInPlace(disk: Disk, directory: string): Promise<void> {
   }
 }
 
-/** Removes a copy that does not count, unless it can be resumed. */
+/** Removes a copy that is not in effect, unless it can be resumed. */
 export async function removeLeftCopy(disk: Disk, directory: string, commit: number): Promise<void> {
   const path = joinPath(directory, COPY_NAME)
   if (!(await disk.exists(path))) return
@@ -188,13 +188,13 @@ export async function pendingInstall(
     install = file.state?.install ?? ''
     await file.close()
   } catch {
-    return null // openLog says what is wrong with it
+    return null // `openLog` reports what is wrong with it.
   }
   if (install === '') return null
   const manifest = await readCopiedManifest(disk, directory)
   if (manifest?.snapshotId !== install) {
     throw new Error(
-      `${directory} was about to change over to snapshot ${install}, and the copy is not readable any more: move the directory away and let the node join as a new one`
+      `${directory} was about to switch to snapshot ${install}, and the copy is not readable any more: move the directory away and let the node join as a new one`
     )
   }
   const { index, stateIndex, start } = manifest

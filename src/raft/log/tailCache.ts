@@ -95,8 +95,8 @@ export class TailCache {
   }
 
   /**
-   * Drops `fromIndex` and everything after it. Does not release the memory, which may still be on
-   * its way to the disk.
+   * Drops `fromIndex` and everything after it. Does not release the memory, which a disk write may
+   * still be using.
    */
   cut(fromIndex: number): void {
     while (this.entries > 0 && this.#last >= fromIndex)
@@ -115,8 +115,8 @@ export class TailCache {
   }
 
   /**
-   * Drops everything before `index`, whatever the limit. Does not release the memory, as with
-   * `cut`.
+   * Drops everything before `index`, regardless of the limit. Like `truncate`, it does not release
+   * the memory.
    */
   trim(index: number): void {
     while (this.entries > 0 && this.first < index) this.#shift()

@@ -1,4 +1,4 @@
-/** Ignores an unreadable sector: it is damage like any other and does not end the node. */
+/** Ignores an unreadable sector: it is damage like any other and does not stop the node. */
 export function ignoreUnreadable(error: unknown): void {
   if ((error as NodeJS.ErrnoException).code !== 'EIO') throw error
 }

@@ -11,7 +11,7 @@ export interface VerifyHost {
   readonly faults: Faults
   readonly firstIndex: number
   readonly writtenIndex: number
-  /** Counts cuts: what was read across one proves nothing. */
+  /** Counts truncations. A read that spans one proves nothing. */
   readonly cuts: number
 }
 

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../platform/index.ts'
 import type { HardStateFile, StoredState } from './hardState.ts'
 
-/** Saves from time to time how far the log is synced and committed, if that has changed (R-D3). */
+/** Periodically saves how far the log is synced and committed, if that has changed (R-D3). */
 export class WatermarkSaver {
   readonly #clock: Clock
   readonly #hardState: HardStateFile
@@ -28,11 +28,11 @@ export class WatermarkSaver {
   }
 
   /**
-   * Lowers the saved watermark before entries from `fromIndex` on are cut. With `forgets` one of
-   * them may have been acknowledged, so the node recovers (R-D6).
+   * Lowers the saved watermark before entries from `fromIndex` on are truncated. With `forgets` one
+   * of them may have been acknowledged, so the node enters recovery (R-D6).
    */
   async beforeCut(fromIndex: number, forgets: boolean): Promise<void> {
-    // The timer may fire before the cut is complete.
+    // The timer may fire before the truncation is complete.
     this.#syncedIndex = Math.min(this.#syncedIndex, fromIndex - 1)
     const { watermark } = this.#hardState.state as StoredState
     if (watermark < fromIndex && !forgets) return
@@ -48,7 +48,7 @@ export class WatermarkSaver {
     const watermark = Math.max(saved.watermark, this.#syncedIndex)
     const commit = Math.max(saved.commit, this.#commitIndex)
     if (watermark === saved.watermark && commit === saved.commit) return
-    this.#hardState.update({ watermark, commit }).catch(() => {}) // told by onFailure
+    this.#hardState.update({ watermark, commit }).catch(() => {}) // `onFailure` reports it.
   }
 
   stop(): void {

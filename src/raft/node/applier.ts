@@ -1,26 +1,26 @@
 import type { Clock } from '../../platform/index.ts'
 import { DamagedEntryError, type Entry, isShortage, type RaftLog } from '../log/index.ts'
 
-/** Applied in one call, and read from the disk at once. */
+/** Bytes applied in one call, and read from disk in one read. */
 const BATCH_BYTES = 4 * 1024 * 1024
-/** Applied before the event loop runs again. */
+/** Bytes applied before yielding to the event loop. */
 const TURN_BYTES = 32 * 1024 * 1024
-/** Pause before asking again whether a busy state machine can go on. */
+/** Delay before polling a busy state machine again. */
 const WAIT_MS = 20
 
 export interface ApplierHost {
   apply(entries: readonly Entry[]): void
   /** Entries up to `index` were applied; `lagBytes` of committed entries still wait. */
   applied(index: number, lagBytes: number): void
-  /** Whether the state machine cannot take more for now. */
+  /** Whether the state machine is applying backpressure. */
   mustWait(): boolean
-  /** Reading committed entries failed for good. */
+  /** Reading committed entries failed permanently. */
   failed(error: Error): void
 }
 
 /**
- * Hands committed entries to the state machine, each once and in order: directly from memory, or
- * after a start in batches from the disk. Never beyond the commit index.
+ * Passes committed entries to the state machine, exactly once and in order: directly from memory
+ * or, after startup, in batches from disk. Never goes beyond the commit index.
  */
 export class Applier {
   readonly #log: RaftLog
@@ -102,7 +102,7 @@ export class Applier {
 
   #readOn(): void {
     this.#busy = true
-    // Entries committed now never change. Later ones may be cut and replaced during the read.
+    // Entries committed now never change. Later ones may be truncated and replaced during the read.
     const limit = this.#targetIndex
     this.#log.readEntries(this.#appliedIndex + 1, BATCH_BYTES).then(
       entries => {

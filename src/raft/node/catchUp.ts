@@ -9,9 +9,9 @@ import {
 
 /** Rate limit per follower. */
 const BYTES_PER_SECOND = 100 * 1024 * 1024
-/** Share of that rate while commits are slow, so that live traffic goes first. */
+/** Fraction of that rate used while commits are slow, so that live traffic has priority. */
 const SLOW_SHARE = 0.5
-/** Delay before a read is repeated that failed for lack of descriptors or memory. */
+/** Delay before retrying a read that failed for lack of descriptors or memory. */
 const SHORTAGE_PAUSE_MS = 250
 
 export interface ReadRequest {
@@ -41,7 +41,7 @@ export class CatchUp {
   readonly #pieces = new Map<string, Entry[]>()
   /** Earliest time of each peer's next read. */
   readonly #nextMs = new Map<string, number>()
-  /** Counts periods of leadership; reads of an earlier one are void. */
+  /** Counts periods of leadership; reads from an earlier one are discarded. */
   #reign = 0
   #stopped = false
 
@@ -75,12 +75,12 @@ export class CatchUp {
     return piece[index - piece[0]!.index] ?? null
   }
 
-  /** Forgets a peer that is gone. */
+  /** Drops the batch of a disconnected peer. */
   forget(peer: string): void {
     this.#pieces.delete(peer)
   }
 
-  /** Forgets everything when leadership ends, because the log may be cut from then on. */
+  /** Drops all batches when leadership ends, because the log may be truncated from then on. */
   forgetAll(): void {
     this.#reign += 1
     this.#pieces.clear()
@@ -104,7 +104,7 @@ export class CatchUp {
       },
       (error: Error) => {
         if (this.#stopped || this.#reign !== reign) return
-        // The core hears of damage from the log and of trimming from the node.
+        // The log reports damage to the core, and the node reports trimming.
         if (error instanceof DamagedEntryError || error instanceof TrimmedError) {
           this.#host.entriesRead(request, [])
         } else if (isShortage(error)) {

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../platform/index.ts'
 import type { AppendMessage } from '../core/index.ts'
 
-/** While entries follow each other, the next one comes sooner than this. */
+/** Under continuous load, the next entry arrives sooner than this. */
 const WAIT_MS = 2
 const HURRY_MS = 1_000
 
@@ -11,8 +11,8 @@ interface News {
 }
 
 /**
- * Delays commit notices to followers that get nothing else at the moment, because the next append
- * says the same. With sends one at a time, this saves leader and followers a fifth of their CPU per
+ * Delays commit notices to otherwise idle followers, because the next append contains the same
+ * commit index. With one send at a time, this saves leader and followers a fifth of their CPU per
  * send: a frame, its reply and two wake-ups.
  */
 export class CommitNotices {
@@ -37,12 +37,12 @@ export class CommitNotices {
     return true
   }
 
-  /** Sends all notices at once for a while. */
+  /** Sends all notices without delay for a while. */
   hurry(): void {
     this.#hurryUntilMs = this.#clock.monotonicMs() + HURRY_MS
   }
 
-  /** Drops the notice: an append has told the peer. */
+  /** Drops the notice, because an append has superseded it. */
   told(to: string): void {
     this.#waiting.delete(to)
   }

@@ -53,7 +53,7 @@ export class CommitWatch {
     }
   }
 
-  /** Forgets pending entries. */
+  /** Clears the pending entries. */
   reset(): void {
     this.#indexes.length = 0
     this.#timesMs.length = 0

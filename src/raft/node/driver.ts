@@ -32,8 +32,8 @@ const DISK_REFUSE_RATIO = 0.9
 const NO_ENTRIES: readonly Entry[] = []
 
 /**
- * Runs the core: everything that happens becomes an event in one queue. The effects of each are
- * carried out in order before the next, and messages are sent when the queue is empty.
+ * Runs the core. Everything that happens becomes an event in one queue. The effects of each event
+ * are executed in order before the next, and messages are sent when the queue is empty.
  */
 export class Driver {
   readonly core: RaftCore
@@ -181,7 +181,7 @@ export class Driver {
     this.#ticker.start()
   }
 
-  /** Connects to the present peers. */
+  /** Connects to the current peers. */
   meetPeers(): void {
     this.#effects.meetPeers()
     this.run()
@@ -196,7 +196,7 @@ export class Driver {
     return this.#effects.elections
   }
 
-  /** Whether a majority of the disks has room for messages, as of the last tick. */
+  /** Whether a majority of the disks has space for messages, as of the last tick. */
   get diskRoom(): boolean {
     return this.watch.room
   }
@@ -206,14 +206,14 @@ export class Driver {
     this.run()
   }
 
-  /** Appends the proposals that wait. Call it before a transfer may begin, which drops them. */
+  /** Appends the pending proposals. Call it before a transfer may begin, which would drop them. */
   flushProposals(): void {
     if (!this.core.ready) return
     this.proposer.flush()
     this.run()
   }
 
-  /** Takes no more events, and stops timers and reads. */
+  /** Stops accepting events, and stops timers and reads. */
   halt(): void {
     this.#ended = true
     this.#ticker.stop()
@@ -227,7 +227,7 @@ export class Driver {
   end(reason: string): void {
     if (this.#ended) return
     this.halt()
-    this.#logger.error(`Raft node stopped: ${reason}`)
+    this.#logger.error(`LMQ1038: Raft node stopped: ${reason}`)
     this.host.fatal(reason)
   }
 
@@ -256,7 +256,7 @@ export class Driver {
         this.#queueEntries.length = 0
       } while (!this.#ended && this.#offer())
     } catch (error) {
-      this.#logger.error('Invariant broken', { stack: (error as Error).stack })
+      this.#logger.error('LMQ1039: Invariant broken', { stack: (error as Error).stack })
       this.end((error as Error).message)
     } finally {
       this.#running = false
@@ -278,7 +278,7 @@ export class Driver {
       this.host.apply(entries)
     } catch (error) {
       const { message, stack } = error as Error
-      this.#logger.error('Applying committed entries failed', { stack })
+      this.#logger.error('LMQ1040: Applying committed entries failed', { stack })
       this.end(`applying entry ${entries[0]?.index} and later failed: ${message}`)
     }
   }
@@ -304,7 +304,7 @@ export class Driver {
     return this.#judgeOrigin(reply) ?? this.handshakes.judgeReply(peerId, reply)
   }
 
-  /** Another group may have a member of the same id, which is no copy of this group's. */
+  /** Another group may have a member with the same id, which is not a copy of this group's. */
   #judgeOrigin(hello: Hello): HandshakeRefusal | null {
     return this.handshakes.judgeGroup(hello) ?? this.transport.judgeProcess(hello)
   }

@@ -5,7 +5,7 @@ import type { ProposalSource, RaftOptions, RaftTimings, SavedState } from '../ty
 /** Log lines for role changes. */
 export const ROLE_LINES = {
   follower: 'Became follower',
-  preCandidate: 'No leader heard, started a pre-vote',
+  preCandidate: 'Election timeout, started a pre-vote',
   candidate: 'Started an election',
   leader: 'Became leader',
   stopped: 'Raft node stopped'
@@ -26,7 +26,7 @@ export interface DriverHost {
   configurationChanged(): void
   /** The leader's address became known after the role change. */
   peerAddressChanged(peerId: string): void
-  /** The core has ended: replace the log by the copy, and open everything again. */
+  /** The core has stopped: replace the log with the copy, and reopen everything. */
   switchLog(snapshot: SnapshotFacts): void
   mustWait(): boolean
   isIndexing(): boolean

@@ -42,7 +42,7 @@ export interface EffectParts {
   end(reason: string): void
 }
 
-/** Carries out the core's effects. */
+/** Executes the core's effects. */
 export class Effects {
   /** Number of elections in which this node was a candidate. */
   elections = 0
@@ -50,11 +50,11 @@ export class Effects {
   #term = 0
   /** Log lines since the term changed or a leader was known. */
   readonly #told = new Set<string>()
-  /** The core's answer to the Hello that it is judging. */
+  /** The core's rejection of the Hello that it is checking, if any. */
   refusal: HandshakeRefusal | null = null
   readonly #parts: EffectParts
   readonly #logger: Logger
-  /** Numbers of the appends and cuts on their way to the disk, rising. */
+  /** Sequence numbers of the appends and truncations in flight to the disk, ascending. */
   readonly #writes: number[] = []
 
   constructor(parts: EffectParts) {
@@ -145,7 +145,7 @@ export class Effects {
         return
       case 'whole':
         this.#parts.log.markWhole().catch((error: Error) => {
-          this.#logger.warn('Could not save the boot id', { cause: error.message })
+          this.#logger.warn('LMQ1041: Could not save the boot id', { cause: error.message })
         })
         return
       case 'offerSnapshot':
@@ -202,7 +202,8 @@ export class Effects {
 
   #rewrite(index: number, received: readonly Entry[]): void {
     const [entry] = sliceOf(received, index, index)
-    if (entry === undefined) throw new Error(`entry ${index} is to be rewritten and did not come`)
+    if (entry === undefined)
+      throw new Error(`entry ${index} is to be rewritten but was not received`)
     this.#parts.options.platform.blocks.keep(entry.bytes)
     this.#parts.log.writeRepair(index, entry.bytes).catch((error: Error) =>
       this.#parts.deliver({
@@ -219,7 +220,7 @@ export class Effects {
     const line = ready ? 'Leader is ready' : hasLost ? 'Lost leadership' : ROLE_LINES[name]
     if (term !== this.#term || leaderId !== null) this.#told.clear()
     this.#term = term
-    // A member that is cut off starts two pre-votes a second.
+    // A partitioned member starts two pre-votes a second.
     const level = this.#told.has(line) ? 'debug' : 'info'
     this.#told.add(line)
     this.#logger[level](`${line}, term ${term}`, { leaderId, group: this.#parts.options.group })
@@ -239,7 +240,7 @@ export class Effects {
     return mayPropose(core, this.#writes.length, proposer, commits)
   }
 
-  /** The log has finished all appends and cuts up to `writeSeq`. */
+  /** The log has completed all appends and truncations up to `writeSeq`. */
   written(writeSeq: number): void {
     while (this.#writes.length > 0 && this.#writes[0]! <= writeSeq) this.#writes.shift()
     if (this.mayPropose()) this.#parts.proposer.resume()

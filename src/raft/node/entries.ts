@@ -1,4 +1,4 @@
-/** Payload of an Append or a RepairReply: entries as they are on the disk. */
+/** Payload of an Append or a RepairReply: entries as they are on disk. */
 import type { EntrySummary, Message } from '../core/index.ts'
 import {
   decodeEntry,
@@ -41,10 +41,10 @@ export function receiveEntries(
     }
     const bytes = payload.subarray(at, at + size)
     const expected = firstIndex + entries.length
-    if (!entryIsSound(bytes)) throw new WireError(`entry ${expected} came damaged`)
+    if (!entryIsSound(bytes)) throw new WireError(`entry ${expected} arrived damaged`)
     const entry = decodeEntry(bytes)
     if (entry.index !== expected) {
-      throw new WireError(`entry ${entry.index} came where ${expected} belongs`)
+      throw new WireError(`entry ${entry.index} arrived, expected ${expected}`)
     }
     if (before !== null && entryPrevCrc(bytes) !== entryHeaderCrc(before.bytes)) {
       throw new WireError(`entry ${entry.index} does not continue the one before`)
@@ -55,7 +55,7 @@ export function receiveEntries(
     at += size
   }
   if (entries.length !== count) {
-    throw new WireError(`${entries.length} entries came where ${count} were announced`)
+    throw new WireError(`${entries.length} entries arrived, expected ${count}`)
   }
   return { entries, summaries }
 }

@@ -1,14 +1,14 @@
 import type { Clock } from '../../platform/index.ts'
 import type { ClockReading, GroupClock } from './groupClock.ts'
 
-/** Time without any running member counts up to this much, whatever the wall clocks say. */
+/** Downtime of all members counts up to this much, regardless of the wall clocks. */
 const DOWNTIME_MS_MAX = 120_000
 
 /**
  * The time that a leader writes into its entries. It measures durations: it continues from the last
- * entry, whoever wrote that, with the leader's monotonic clock, and no wall clock affects it. It
- * equals the time of day only when the log begins, and falls behind while all machines sleep. Use
- * `wallMs` for dates.
+ * entry, whichever leader wrote that, with the leader's monotonic clock, and no wall clock affects
+ * it. It equals the time of day only when the log begins, and falls behind while all machines are
+ * suspended. Use `wallMs` for dates.
  */
 export class EntryClock {
   readonly #clock: Clock
@@ -49,7 +49,10 @@ export class EntryClock {
     return Math.floor(this.#lastMs)
   }
 
-  /** Returns the time of day by most voters' clocks. It jumps in either direction when they do. */
+  /**
+   * Returns the time of day according to a majority of the voters' clocks. It jumps in either
+   * direction when they do.
+   */
   wallMs(): number {
     return this.#group.now(this.#logMs)
   }

@@ -15,16 +15,17 @@ export interface ClockReading {
 }
 
 /**
- * The time of day by most voters: the median of their wall clocks. One wrong clock harms nobody,
- * whoever leads, and a jump of most clocks (sleep, NTP) counts at once, in either direction.
+ * The group's time of day: the median of the voters' wall clocks. One wrong clock does no harm,
+ * even on the leader, and a jump of a majority of the clocks (sleep, NTP) takes effect immediately,
+ * in either direction.
  *
- * A voter that is not heard votes for "no change", and so does one extra vote if the number is
- * even: of two clocks that disagree, the one that did not jump wins. Until most voters were heard
+ * A voter without a reading votes for "no change", and so does one extra vote if the number is
+ * even: of two clocks that disagree, the one that did not jump wins. Until a majority has responded
  * for the first time, "no change" is the log's time, or in an empty log the earlier clock.
  */
 export class GroupClock {
   readonly #clock: Clock
-  /** One for each other voter; null if it was not heard lately. */
+  /** One for each other voter; null if it has not responded recently. */
   readonly #readings: () => readonly (ClockReading | null)[]
   /** Bounds for the distance of the own wall clock from the monotonic one. */
   #leastMs = Number.NEGATIVE_INFINITY
@@ -49,7 +50,7 @@ export class GroupClock {
     return Math.floor(nowMs + distanceMs)
   }
 
-  /** Returns how far a clock is ahead of `now`, ms; null until most voters were heard. */
+  /** Returns how far a clock is ahead of `now`, ms; null until a majority has responded. */
   aheadMs({ leastMs, mostMs }: ClockReading, logMs: number): number | null {
     const distanceMs = this.now(logMs) - this.#clock.monotonicMs()
     if (!this.#isSettled) return null

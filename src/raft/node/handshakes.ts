@@ -11,11 +11,11 @@ import {
 } from '../wire/index.ts'
 
 const PROCESS_ID_BYTES = 8
-/** Time for which a node with another log is remembered, ms. It tries again twice a second. */
+/** How long a node with another log is remembered, ms. It retries twice a second. */
 const STRANGER_MS = 5_000
 const STRANGERS_MAX = 16
 
-/** Composes this node's Hello, and judges those of others. */
+/** Composes this node's Hello, and validates those of others. */
 export class Handshakes {
   /** Size of this node's disk; 0 if unknown. */
   diskBytes = 0
@@ -55,7 +55,7 @@ export class Handshakes {
     this.#settings = text.length > STRING_CHARS_MAX ? '' : text
   }
 
-  /** Returns the address for a member's clients, as it told; null before that. */
+  /** Returns a member's advertised client address, or null before its Hello. */
   addressOf(id: string): string | null {
     return this.#brokerAddresses.get(id) ?? null
   }
@@ -65,7 +65,7 @@ export class Handshakes {
     return this.#capabilities.get(id) ?? null
   }
 
-  /** Returns the size of a member's disk in bytes; 0 if it has not told. */
+  /** Returns the size of a member's disk in bytes; 0 if it has not reported one. */
   diskBytesOf(id: string): number {
     return this.#disks.get(id) ?? 0
   }
@@ -100,8 +100,8 @@ export class Handshakes {
   judgeHello(hello: Hello): HandshakeRefusal | null {
     const refusal =
       this.#ask({ kind: 'hello', peer: hello.nodeId, hello: factsOf(hello) }) ??
-      // Checked after the core, which counts it among the founders: the others can found the group
-      // without its help.
+      // Checked after the core, which counts it among the bootstrap members, so that the others can
+      // bootstrap the group without it.
       this.#judgeSegments(hello)
     if (refusal === null) this.#remember(hello)
     else if (refusal.code === RefuseCode.clusterId && this.strangers.length < STRANGERS_MAX)
@@ -119,11 +119,11 @@ export class Handshakes {
   /** Rejects members of other groups and other protocols. Comes before all other checks. */
   judgeGroup(hello: Hello): HandshakeRefusal | null {
     if (hello.protocol !== WIRE_PROTOCOL) {
-      const remark = `${hello.nodeId} speaks protocol ${hello.protocol}, known is ${WIRE_PROTOCOL}`
+      const remark = `${hello.nodeId} speaks protocol ${hello.protocol}, expected ${WIRE_PROTOCOL}`
       return { code: WireRefuseCode.protocol, remark }
     }
     if (hello.group === this.#options.group) return null
-    const remark = `${hello.nodeId} is of group ${hello.group}, not of ${this.#options.group}`
+    const remark = `${hello.nodeId} belongs to group ${hello.group}, not to ${this.#options.group}`
     return { code: WireRefuseCode.group, remark }
   }
 
@@ -138,7 +138,7 @@ export class Handshakes {
     return { code: WireRefuseCode.setting, remark }
   }
 
-  /** Logs settings that differ, which does no harm until the leader changes. */
+  /** Logs settings that differ. A difference is harmless until the leader changes. */
   #compareSettings({ nodeId, settings }: Hello): void {
     if (settings === '' || this.#saidOf.get(nodeId) === settings) return
     this.#saidOf.set(nodeId, settings)
@@ -150,7 +150,7 @@ export class Handshakes {
       const value = line.slice(at + 1)
       if (own[name] === undefined || own[name] === value) continue
       logger.error(
-        `${name} is "${value}" at ${nodeId} and "${own[name]}" at ${selfId}: all members need the same, for each of them may lead`
+        `LMQ1042: ${name} is "${value}" at ${nodeId} and "${own[name]}" at ${selfId}: all members need the same value, because any of them may become leader`
       )
     }
   }

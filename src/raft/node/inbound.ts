@@ -20,21 +20,21 @@ import { type RemoteProcess, remoteProcessOf } from './remoteProcess.ts'
 import type { Nonces, SharedSecret } from './sharedSecret.ts'
 import { Traffic } from './traffic.ts'
 
-/** Time for which a port in use is tried again. */
+/** How long a port that is in use is retried. */
 const LISTEN_PATIENCE_MS = 3000
-/** Time limit for the first frame. */
+/** Timeout for the first frame. */
 const HANDSHAKE_MS = 5000
 /** A connection without a ping for this long is dead; they come every second. */
 const SILENCE_MS = 6000
 /**
- * Connections that have not said Hello yet. Beyond this the oldest is closed, so that strangers
- * keep no peer out.
+ * Maximum connections that have not sent a Hello yet. Beyond it the oldest is closed, so that
+ * unauthenticated clients cannot lock peers out.
  */
 const UNGREETED_MAX = 64
 /** Replies that the socket has not sent yet: a few repaired entries of the largest size. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024
 const REFUSAL_LOG_PERIOD_MS = 30_000
-/** Strangers can provoke any number of different sentences. */
+/** Unknown peers can provoke any number of different messages. */
 const REFUSALS_KEPT_MAX = 64
 
 export interface InboundEvents {
@@ -59,7 +59,7 @@ export class Inbound {
   readonly #sockets = new Set<Socket>()
   readonly #ungreeted = new Set<Socket>()
   #listener: Listener | null = null
-  /** When each rejection was last logged: several nodes may be rejected in turn. */
+  /** When each rejection was last logged; several nodes may be rejected alternately. */
   readonly #refusalsMs = new Map<string, number>()
   receivedBytes = 0
   sentBytes = 0
@@ -153,7 +153,9 @@ export class Inbound {
     let heard = true
     /** Rejected or broken: further bytes are ignored. */
     let deaf = false
-    let watch: Timer = clock.after(HANDSHAKE_MS, () => socket.destroy(new Error('no Hello came')))
+    let watch: Timer = clock.after(HANDSHAKE_MS, () =>
+      socket.destroy(new Error('no Hello was received'))
+    )
     const received = (bytes: number): void => {
       if (deaf) return
       this.receivedBytes += bytes
@@ -176,7 +178,7 @@ export class Inbound {
             reader.frameBytesMax = FRAME_BYTES_MAX
             watch.cancel()
             watch = clock.every(SILENCE_MS, () => {
-              if (!heard) socket.destroy(new Error('nothing came, not even a ping'))
+              if (!heard) socket.destroy(new Error('nothing was received, not even a ping'))
               heard = false
             })
           } else if (frame.type === FrameType.ping) {
@@ -192,8 +194,8 @@ export class Inbound {
       } catch (error) {
         if (!(error instanceof WireError)) throw error
         deaf = true
-        const peer = session?.peerId ?? 'a stranger'
-        this.#logger.warn(`Dropped a connection of ${peer}`, {
+        const peer = session?.peerId ?? 'an unknown peer'
+        this.#logger.warn(`LMQ1043: Dropped a connection of ${peer}`, {
           reason: error.message,
           address: socket.remoteAddress
         })
@@ -204,9 +206,9 @@ export class Inbound {
     socket.onData({ room: () => reader.room(), received })
     socket.onClose(error => {
       watch.cancel()
-      // TLS has failed, or nobody spoke.
+      // TLS failed, or nothing was received.
       if (traffic.receivedBytes === 0 && error !== null)
-        this.#logRefusal(`Refused a connection: ${error.message}`, address)
+        this.#logRefusal(`LMQ1044: Rejected a connection: ${error.message}`, address)
       this.#sockets.delete(socket)
       this.#ungreeted.delete(socket)
       if (session === null || this.#sessions.get(session.peerId) !== session) return
@@ -216,8 +218,8 @@ export class Inbound {
   }
 
   /**
-   * Asks for a proof if the group has a secret and the peer may know it. Returns null if the Hello
-   * needs none. A stranger learns nothing but this.
+   * Challenges the peer if the group has a secret and the peer may know it. Returns null if the
+   * Hello needs no proof. An unauthenticated peer learns nothing else.
    */
   #challenge(socket: Socket, hello: Hello): Nonces | null {
     const secret = this.#secret
@@ -263,7 +265,7 @@ export class Inbound {
     socket.write([encodeFrameHead(FrameType.helloReply, reply, 0)])
     if (refusal !== null) {
       this.#logRefusal(
-        `Refused ${hello.nodeId.slice(0, 64)}: ${refusal.remark}`,
+        `LMQ1045: Rejected ${hello.nodeId.slice(0, 64)}: ${refusal.remark}`,
         socket.remoteAddress
       )
       socket.end()
@@ -285,7 +287,7 @@ export class Inbound {
     return session
   }
 
-  /** Logs each sentence at most twice a minute, because a rejected node tries twice a second. */
+  /** Logs each message at most twice a minute, because a rejected node retries twice a second. */
   #logRefusal(sentence: string, address: string): void {
     const nowMs = this.#platform.clock.monotonicMs()
     const loggedMs = this.#refusalsMs.get(sentence)
@@ -305,7 +307,7 @@ function helloOf(frame: Frame): Hello {
 
 export interface Heard {
   readonly traffic: Traffic
-  /** Wall-clock time of its last answered ping, or of its Hello. */
+  /** Wall-clock time of its last ping, or of its Hello. */
   readonly pingedMs: number
   readonly process: RemoteProcess
 }

@@ -7,22 +7,22 @@ export function whyLeaderless(members: readonly MemberStatus[]): string | null {
   if (voters.length === 0) return null
   const missing = voters.filter(({ connected }) => !connected)
   const needed = (voters.length >> 1) + 1
-  if (voters.length - missing.length >= needed) return 'an election is under way'
+  if (voters.length - missing.length >= needed) return 'an election is in progress'
   const reasons = missing.map(({ id, uid, problem }) =>
     members.some(other => other.id === id && other.uid !== uid && other.connected)
-      ? `${id} has a new disk, which has no vote before a leader gives it one`
+      ? `${id} has a new disk, which cannot vote until a leader promotes it`
       : `${id} is not connected${problem === null ? '' : ` (${problem})`}`
   )
   return `${needed} of ${voters.length} voters are needed: ${reasons.join('; ')}`
 }
 
-/** Returns the rejections that keep a group from its first start; null if there are none. */
+/** Returns the rejections that prevent a group from bootstrapping, or null if there are none. */
 export function whyNotBegun(peers: readonly PeerStatus[]): string | null {
   const refused = peers.filter(({ problem }) => problem !== null)
   return refused.map(({ id, problem }) => `${id} is not connected (${problem})`).join('; ') || null
 }
 
-/** Returns what keeps a node from its full part in the group; null if nothing does. */
+/** Returns what prevents a node from participating fully in the group, or null if nothing does. */
 export function troubleOf({ damaged, recovering, lacksState }: RaftCore): string | null {
   if (lacksState) return 'without its state, waits for a snapshot'
   if (damaged) return 'damaged'

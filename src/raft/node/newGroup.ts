@@ -1,8 +1,8 @@
 /**
- * Makes a group of one from a single stopped node, when most disks of its group are lost for good.
- * Everything in its log counts as committed, and a configuration with this node alone becomes the
- * last entry, under a new uid and cluster id. Members of the old group are strangers from then on;
- * new ones join with empty disks (R-D7).
+ * Creates a group of one from a single stopped node, when most disks of its group are permanently
+ * lost. Everything in its log counts as committed, and a configuration with only this node becomes
+ * the last entry, under a new uid and cluster id. Members of the old group are rejected from then
+ * on; new ones join with empty disks (R-D7).
  */
 import type { Clock, Disk, Logger, Random } from '../../platform/index.ts'
 import { HardStateFile } from '../log/hardState.ts'
@@ -21,8 +21,8 @@ import { Writes } from './writes.ts'
 
 const ID_BYTES = 16
 /**
- * Terms that are left out. Name servers believe the greater term, and members of the old group that
- * come back may elect leaders of their own.
+ * Number of terms skipped. Name servers trust the higher term, and members of the old group that
+ * come back may elect their own leaders.
  */
 const TERMS_AHEAD = 1_000
 
@@ -39,7 +39,7 @@ export interface NewGroupOptions {
   readonly raftAddress: string
   /** Address for clients, for members that have not been connected to this one. Default: none. */
   readonly brokerAddress?: string
-  /** The first entry to give up, with all later ones; null keeps everything. */
+  /** The first entry to discard, with all later ones; null keeps everything. */
   readonly cutFrom: number | null
   /** Whether the log has all that was acknowledged. Default: false, so it forks (R-F1). */
   readonly isComplete?: boolean
@@ -65,7 +65,7 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
     await before.close()
     throw new UnusableLogError(`${directory} has no hard state: the node never ran`)
   }
-  // Entries that are given up must not count as committed, or the log would reject the cut.
+  // Discarded entries must not count as committed, or the log would reject the truncation.
   if (cutFrom !== null) {
     const commit = Math.min(state.commit, cutFrom - 1)
     await before.update({ commit, watermark: Math.min(state.watermark, cutFrom - 1) })
@@ -92,7 +92,7 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
     if (cutFrom !== null && cutFrom <= log.lastIndex) await writes.cut(cutFrom)
     if (log.faults.size > 0) {
       throw new UnusableLogError(
-        `entry ${log.faults.first?.index} of the log is damaged: give it up with all behind it`
+        `entry ${log.faults.first?.index} of the log is damaged: discard it and all later entries`
       )
     }
     const term = Math.max(log.hardState.term, log.lastTerm) + TERMS_AHEAD

@@ -1,6 +1,6 @@
 /**
- * Fills an empty directory with a log of entries made elsewhere. `makeNewGroup` then gives it an
- * owner.
+ * Fills an empty directory with a log of entries created elsewhere. `makeNewGroup` then assigns it
+ * an owner.
  */
 import {
   ENTRY_HEADER_BYTES,
@@ -36,7 +36,7 @@ export type NewLogOptions = Pick<
 >
 
 /**
- * Resolves when all entries are on the disk. Rejects with the error of a proposal or of the disk.
+ * Resolves when all entries are on disk. Rejects with the error of a proposal or of the disk.
  */
 export async function writeNewLog(
   options: NewLogOptions,

@@ -14,16 +14,16 @@ import { Node } from './raftNode.ts'
 
 const CLUSTER_ID_BYTES = 16
 const SEED_LIMIT = 2 ** 32
-/** Share of the log's tail cache; the rest is for its overhead per entry. */
+/** Fraction of the log's tail cache for entry bytes; the rest is for its overhead per entry. */
 const CACHE_SHARE_OF_BYTES = 0.75
 
 const WARM = { warm: true, bytesPerSecond: 512 * 1024 * 1024 }
 const TRANSPORT_TIMINGS = { reconnectMinMs: 20, reconnectMaxMs: 500, connectTimeoutMs: 1000 }
 
 /**
- * Opens and recovers the log below `options.directory`, and returns a node that has not listened,
+ * Opens and recovers the log under `options.directory`, and returns a node that has not listened,
  * connected or voted yet. Rejects with RaftStartError if the options, the directory or the state
- * machine's `appliedIndex` do not fit; the message says what to do.
+ * machine's `appliedIndex` are inconsistent; the message explains what to do.
  */
 export async function openRaft(
   options: RaftOptions,
@@ -146,27 +146,29 @@ function checkApplied({ appliedIndex }: RaftOptions, log: RaftLog): void {
     throw new RaftStartError(
       'appliedBeyondLog',
       `the state was applied up to entry ${appliedIndex}, the log ends with ${log.lastIndex}: ` +
-        'the log lost its tail, so the state has to be built anew from the log'
+        'the log lost its tail, so the state has to be rebuilt from the log'
     )
   }
 }
 
-/** The log is whole, so the node votes and acknowledges. A leader will send the missing state. */
+/** The log is intact, so the node votes and acknowledges. A leader will send the missing state. */
 function checkState({ appliedIndex, selfId, logger }: RaftOptions, core: Raft): void {
   if (!core.lacksState) return
-  const text = `the state was applied up to entry ${appliedIndex}, the log begins with ${core.firstIndex}: what is between is gone here`
+  const text = `the state was applied up to entry ${appliedIndex}, the log begins with ${core.firstIndex}: the entries in between are missing here`
   if (!core.possibleMembers.some(({ id }) => id !== selfId)) {
     throw new RaftStartError(
       'stateBehindLog',
-      `${text}, and there is no other member that has it. Put a backup of the whole directory back`
+      `${text}, and there is no other member that has it. Restore a backup of the whole directory`
     )
   }
-  logger.error(`${text}. It serves nobody until it has got a snapshot from a leader`)
+  logger.error(
+    `LMQ1046: ${text}. It serves no clients until it has received a snapshot from a leader`
+  )
 }
 
 /**
- * R-D7: rejects a directory of another member, after disks were exchanged or copied. Neither node
- * may continue with the other's promises.
+ * R-D7: rejects the directory of another member, after disks were swapped or copied. Neither node
+ * may continue with the other's votes and acknowledgements.
  */
 function checkOwner({ selfId, directory, peers, part }: RaftOptions, core: Raft): void {
   const members = core.configuration?.members ?? []
@@ -179,7 +181,7 @@ function checkOwner({ selfId, directory, peers, part }: RaftOptions, core: Raft)
   if (part === 'master' && others.length > 0 && port !== String(peers[0]?.port)) {
     throw new RaftStartError(
       'otherNode',
-      `${directory} is the directory of a member of a group with ${others.map(({ id }) => id).join(', ')}, who reach it at port ${port}, and this broker is set up to be alone: set enableDLegerCommitLog, dLegerGroup, dLegerPeers and dLegerSelfId, or name another storePathRootDir. To go on without the others see mqadmin raftRestore`
+      `${directory} is the directory of a member of a group with ${others.map(({ id }) => id).join(', ')}, who reach it at port ${port}, and this broker is configured as standalone: set enableDLegerCommitLog, dLegerGroup, dLegerPeers and dLegerSelfId, or name another storePathRootDir. To continue without the others see mqadmin raftRestore`
     )
   }
   const { nodeUid } = core.hello()
@@ -190,6 +192,6 @@ function checkOwner({ selfId, directory, peers, part }: RaftOptions, core: Raft)
     throw new RaftStartError('ofSlave', `${directory} is the directory of the slave ${owner.id}`)
   throw new RaftStartError(
     'otherNode',
-    `${directory} is the directory of ${owner.id}, and this node is ${selfId} by its dLegerSelfId: put its own directory back, or start it with an empty one`
+    `${directory} is the directory of ${owner.id}, and this node is ${selfId} by its dLegerSelfId: restore its own directory, or start it with an empty one`
   )
 }

@@ -16,7 +16,7 @@ export class Outgoing {
   readonly #manifestOf: (snapshotId: string) => Buffer | null
   readonly #news: CommitNotices
 
-  /** `term` returns the present term, or -1 if nothing may be sent any more. */
+  /** `term` returns the current term, or -1 if nothing may be sent any more. */
   constructor(
     clock: Clock,
     log: RaftLog,
@@ -72,8 +72,8 @@ export class Outgoing {
   }
 
   /**
-   * Reads entries that have left the memory since the core's decision, and sends them then. Appends
-   * are idempotent and name the process that they are meant for (R-D6), so a late one does no harm.
+   * Reads entries that were evicted from memory since the core's decision, and then sends them.
+   * Appends are idempotent and name their target incarnation (R-D6), so a late one is harmless.
    */
   #sendLater(to: string, message: AppendMessage): void {
     this.#log.readEntries(message.prevIndex + 1, message.payloadBytes).then(
@@ -83,7 +83,7 @@ export class Outgoing {
         this.#transport.send(to, message, entries)
         this.#transport.flush()
       },
-      () => {} // damage is reported by the log; the follower's silence makes the core ask again
+      () => {} // The log reports damage, and the missing reply makes the core retry.
     )
   }
 }

@@ -3,9 +3,10 @@ import type { CommitWatch } from './commitWatch.ts'
 import type { Proposer } from './proposer.ts'
 
 /**
- * Own appends on their way to the disk. The disk gets one write at a time, made of all that waits,
- * so more appends cost no more writes, and followers need not wait for the leader's disk. Measured
- * with 1, 2, 4, 16: 43 832, 46 703, 57 999, 49 363 messages of 1 KiB per second.
+ * Maximum appends of the leader in flight to its disk. The disk gets one write at a time, batching
+ * everything queued, so more appends cost no more writes, and followers need not wait for the
+ * leader's disk. Measured with 1, 2, 4, 16: 43 832, 46 703, 57 999, 49 363 messages of 1 KiB per
+ * second.
  */
 const WRITES_IN_FLIGHT = 4
 

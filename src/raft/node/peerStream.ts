@@ -33,11 +33,11 @@ import { Traffic } from './traffic.ts'
  * not read.
  */
 const BUFFERED_BYTES_MAX = 48 * 1024 * 1024
-/** Delay between the two rejected connections that prove that the process is gone (R-E4). */
+/** Delay between the two refused connections that prove that the process is dead (R-E4). */
 const PROOF_RETRY_MS = 20
-/** Longer than the limit for TCP, in which a busy member cannot read its files and sign. */
+/** Longer than the TCP timeout, which is too short for a busy member to read its files and sign. */
 const TLS_HANDSHAKE_MS = 5000
-/** The connection is closed after this many unanswered periods. */
+/** The connection is closed after `PINGS_MISSED_MAX` periods without a pong. */
 const PING_PERIOD_MS = 1000
 const PINGS_MISSED_MAX = 3
 /** A peer that stops closes one or two connections without a reason. */
@@ -45,7 +45,7 @@ const CUTS_MIN = 4
 /** Minimum time before the same rejection is logged again. */
 const REFUSAL_LOG_PERIOD_MS = 30_000
 
-/** Payload after a header: entries, or pieces of a snapshot. */
+/** Payload after a header: entries, or chunks of a snapshot. */
 export interface Bytes {
   readonly bytes: Buffer
 }
@@ -62,7 +62,7 @@ export interface PeerAddresses {
 }
 
 export interface PeerStreamEvents {
-  /** Returns this node's present Hello. */
+  /** Returns this node's current Hello. */
   hello(): Hello
   /**
    * The connection is established and messages may be sent. A returned rejection closes it, if this
@@ -72,7 +72,7 @@ export interface PeerStreamEvents {
   /** An established connection was lost. */
   streamDown(peerId: string): void
   /**
-   * The peer's process is gone: its port rejected two connections in a row. Reported once until the
+   * The peer's process is dead: its port refused two connections in a row. Reported once until the
    * next connection.
    */
   peerGone(peerId: string): void
@@ -90,7 +90,7 @@ interface Opening {
   deadline: Timer | null
   /** This side's random number; '' without a secret. */
   readonly nonce: string
-  /** The peer's one, when it has asked for a proof; else ''. */
+  /** The peer's random number once it has sent a challenge; otherwise ''. */
   challenge: string
 }
 
@@ -101,8 +101,8 @@ type State =
   | { kind: 'up'; socket: Socket; pings: Timer }
 
 /**
- * This node's ordered stream to one peer. It connects, says Hello, reconnects with backoff, and
- * finds out quickly if the peer's process is gone.
+ * This node's ordered stream to one peer. It connects, sends a Hello, reconnects with backoff, and
+ * detects quickly if the peer's process is dead.
  */
 export class PeerStream {
   readonly #id: string
@@ -121,18 +121,16 @@ export class PeerStream {
   readonly #secret: SharedSecret | null
   #state: State = { kind: 'stopped' }
   #backoffMs = 0
-  /**
-   * The node that answered is not the expected member; it is tried again like an unreachable one.
-   */
+  /** The node that responded is not the expected member; it is retried like an unreachable one. */
   #isStranger = false
-  /** Whether one side has said why it does not want this connection. */
+  /** Whether one side has rejected this connection with a reason. */
   #isRefused = false
   #refusedInARow = 0
-  /** Connections in a row that the peer closed instead of answering the Hello. */
+  /** Consecutive connections that the peer closed without replying to the Hello. */
   #cutInARow = 0
   #proofGiven = false
   #pingsUnanswered = 0
-  /** Monotonic time of the first unanswered ping. */
+  /** Monotonic time of the first pending ping. */
   #pingedMs = 0
   #clockReading: ClockReading | null = null
   #pending: Buffer[] = []
@@ -141,7 +139,7 @@ export class PeerStream {
   #lastRefusal = ''
   #lastRefusalMs = 0
   #lastError = ''
-  /** Why one side does not want this connection; null if it does, or the peer cannot be reached. */
+  /** Why one side rejects this connection; null if neither does, or the peer is unreachable. */
   #problem: string | null = null
   readonly traffic = new Traffic()
 
@@ -172,7 +170,7 @@ export class PeerStream {
     return this.up ? this.#process : null
   }
 
-  /** null while not connected, or if the peer does not tell its time. */
+  /** null while not connected, or if the peer does not report its time. */
   get clockReading(): ClockReading | null {
     return this.up && this.#pingsUnanswered <= 1 ? this.#clockReading : null
   }
@@ -217,7 +215,7 @@ export class PeerStream {
 
   keepOnly(keeps: (hello: Hello) => boolean): void {
     if (this.#state.kind !== 'up' || this.#reply === null || keeps(this.#reply)) return
-    this.#state.socket.destroy(new Error('it is no member of the group any more'))
+    this.#state.socket.destroy(new Error('it is no longer a member of the group'))
   }
 
   /** Buffered until `flush`; discarded if the stream is not connected. */
@@ -286,7 +284,7 @@ export class PeerStream {
       if (this.#state !== opening) return
       this.#refusedInARow = 0
       opening.deadline = this.#platform.clock.after(this.#timings.connectTimeoutMs, () =>
-        socket.destroy(new Error('no answer to the Hello'))
+        socket.destroy(new Error('no reply to the Hello'))
       )
       this.#sayHello(opening)
     })
@@ -326,7 +324,8 @@ export class PeerStream {
   }
 
   /**
-   * Answers the peer's question for a proof, if it has proved itself. Returns whether it was one.
+   * Responds to the peer's challenge if the peer has proved itself. Returns whether the reply was a
+   * challenge.
    */
   #isChallenge(opening: Opening, reply: HelloReply): boolean {
     const isOne = reply.refuseCode === WireRefuseCode.secret && reply.nonce !== ''
@@ -335,7 +334,7 @@ export class PeerStream {
       opening.challenge = reply.nonce
       this.#sayHello(opening)
     } else {
-      this.#logRefusal(`${this.#id} has another raftSecret than this node`)
+      this.#logRefusal(`${this.#id} has a different raftSecret than this node`)
       opening.socket.destroy()
     }
     return true
@@ -368,7 +367,7 @@ export class PeerStream {
     const refusal = this.#events.streamUp(this.#id, reply)
     this.#isStranger = refusal !== null
     if (refusal !== null) {
-      this.#logRefusal(`Another node than ${this.#id} answered at its address: ${refusal.remark}`)
+      this.#logRefusal(`A node other than ${this.#id} responded at its address: ${refusal.remark}`)
       socket.destroy()
       return
     }
@@ -388,7 +387,7 @@ export class PeerStream {
   #ping(socket: Socket): void {
     this.traffic.secondPassed()
     if (this.#pingsUnanswered >= PINGS_MISSED_MAX) {
-      socket.destroy(new Error(`${PINGS_MISSED_MAX} pings went unanswered`))
+      socket.destroy(new Error(`${PINGS_MISSED_MAX} pings timed out`))
       return
     }
     if (this.#pingsUnanswered === 0) this.#pingedMs = this.#platform.clock.monotonicMs()
@@ -417,10 +416,10 @@ export class PeerStream {
     this.#isRefused = false
     const refused = (error as NodeJS.ErrnoException | null)?.code === 'ECONNREFUSED'
     this.#refusedInARow = refused ? this.#refusedInARow + 1 : 0
-    // Reconnect at once after a loss, and again soon after the first rejection: two rejections are the
-    // proof.
+    // Reconnect immediately after a loss, and again soon after the first refused connection: two
+    // are the proof.
     let delayMs = 0
-    // A rejection proves nothing at an address that never accepted a connection.
+    // A refused connection proves nothing at an address that never accepted one.
     const mayProve = this.#addresses.length === 1 || this.#stoodAt === this.#address
     if (refused && mayProve && this.#refusedInARow === 1 && !this.#proofGiven)
       delayMs = PROOF_RETRY_MS
@@ -453,11 +452,12 @@ export class PeerStream {
     if (isTlsError(error)) this.#warn(`No TLS connection to ${this.#id}: ${cause}`)
     else if (this.#cutInARow >= CUTS_MIN)
       this.#warn(
-        `${this.#id} closes connections instead of answering, and its log says why: it may not trust this node's certificate`
+        `${this.#id} closes connections without replying, and its log has the reason: it may not trust this node's certificate`
       )
     else {
       if (this.#cutInARow === 0) this.#problem = null
-      if (state.kind === 'up') this.#logger.warn(`Lost connection to ${this.#id}`, { cause })
+      if (state.kind === 'up')
+        this.#logger.warn(`LMQ1047: Lost connection to ${this.#id}`, { cause })
       else if (cause !== this.#lastError && error !== null)
         this.#logger.info(`Cannot reach ${this.#id}`, { cause })
     }
@@ -469,7 +469,7 @@ export class PeerStream {
     this.#warn(sentence)
   }
 
-  /** Logs a problem that does not pass by itself, at most twice a minute. */
+  /** Logs a persistent problem, at most twice a minute. */
   #warn(sentence: string): void {
     const nowMs = this.#platform.clock.monotonicMs()
     this.#problem = sentence
@@ -478,7 +478,7 @@ export class PeerStream {
       return
     this.#lastRefusal = sentence
     this.#lastRefusalMs = nowMs
-    this.#logger.warn(sentence)
+    this.#logger.warn(`LMQ1048: ${sentence}`)
   }
 }
 

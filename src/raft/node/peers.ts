@@ -8,9 +8,9 @@ import type { Transport } from './transport.ts'
 
 /**
  * Returns the peers to connect to: the members of the configuration, at their addresses there and,
- * if different, at those of the configuration file, so that a group that was moved as a whole finds
- * itself again. Without a configuration, those of the file. Also the sender of a snapshot, which
- * may have become a member while this node was away.
+ * if different, at those in the configuration file, so that a group that was moved as a whole can
+ * reconnect. Without a configuration, returns the peers in the file. Includes the sender of a
+ * snapshot, which may have become a member while this node was down.
  */
 function peersOf(
   core: RaftCore,
@@ -35,7 +35,7 @@ function peersOf(
     .filter(({ addresses }) => addresses.length > 0)
 }
 
-/** Connects to the present members. Returns those whose connection was closed by that. */
+/** Connects to the current members. Returns the peers whose connection was closed as a result. */
 export function meetPeers(
   core: RaftCore,
   options: RaftOptions,
@@ -47,7 +47,7 @@ export function meetPeers(
   return lost
 }
 
-/** Makes the clock of this node and of the voters that `transport` connects it to. */
+/** Creates the group clock from this node and the voters that `transport` connects it to. */
 export function groupClock(
   core: RaftCore,
   { platform, peers, selfId }: RaftOptions,
@@ -82,7 +82,7 @@ export function reportContradictions(
   const listed = peers.map(peer => peer.id).sort(byName)
   if (ids.join() !== listed.join()) {
     logger.warn(
-      'dLegerPeers names other members than the group has: those of the group hold, the file may be brought up to date',
+      'LMQ1049: dLegerPeers lists different members than the group has: the members of the group apply, and the file can be updated',
       { members: ids.join(' '), dLegerPeers: listed.join(' ') }
     )
   }
@@ -90,7 +90,7 @@ export function reportContradictions(
     const member = members.findLast(known => known.id === id)
     if (member === undefined || member.raftAddress === `${host}:${port}`) continue
     logger.warn(
-      `dLegerPeers has another address for ${id} than the group: it is tried second, mqadmin raftUpdateMember changes the group's`,
+      `LMQ1050: dLegerPeers has a different address for ${id} than the group: it is tried second, and mqadmin raftUpdateMember changes the group's`,
       { group: member.raftAddress, dLegerPeers: `${host}:${port}` }
     )
   }

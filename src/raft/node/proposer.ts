@@ -13,7 +13,7 @@ import type { Proposal, ProposalSource } from '../types.ts'
 import { encodeConfiguration } from '../wire/index.ts'
 import type { EntryClock } from './entryClock.ts'
 
-/** Taken from the source at once; the rest waits for the write. */
+/** Bytes taken from the source in one round; the rest waits for the write. */
 const PULL_BYTES = 4 * 1024 * 1024
 
 /** Position of an own entry, as the core decided. */
@@ -35,8 +35,8 @@ export interface Offer {
 }
 
 /**
- * Makes entries of the leader's proposals. They are taken at the end of the event loop's turn if
- * few writes are pending, else when one returns: load makes batches larger.
+ * Turns the leader's proposals into entries. They are taken at the end of the event loop tick if
+ * few writes are pending, otherwise when one returns, so batches grow with load.
  */
 export class Proposer {
   readonly #source: ProposalSource
@@ -79,8 +79,8 @@ export class Proposer {
   }
 
   /**
-   * Notes that a proposal waits. If `idle`, few writes are pending, and it is offered at the end of
-   * this turn.
+   * Records that a proposal is waiting. If `idle`, few writes are pending, and it is offered at the
+   * end of this tick.
    */
   wake(idle: boolean): void {
     this.#woken = true
@@ -95,7 +95,10 @@ export class Proposer {
     this.#pullNow()
   }
 
-  /** Offers what waits: a write returned, space was freed, or this node may propose now. */
+  /**
+   * Offers pending proposals, after a write returned, space was freed, or this node became ready to
+   * propose.
+   */
   resume(): void {
     if (!this.#woken && this.#held === null) return
     this.#due = true
@@ -127,7 +130,7 @@ export class Proposer {
     }
     const sizeBytes = proposal.bytes.length
     if (sizeBytes > this.#sizeMax) {
-      throw new Error(`a proposal of ${sizeBytes} bytes, the log takes ${this.#sizeMax}`)
+      throw new Error(`a proposal of ${sizeBytes} bytes, the log accepts at most ${this.#sizeMax}`)
     }
     this.#held = proposal
     this.#pulledBytes += sizeBytes
@@ -142,9 +145,9 @@ export class Proposer {
   refused(token: number, reason: ProposalRefusal): void {
     const proposal = this.#held
     if (proposal === null || token !== this.#tokenOffered) return
-    // New messages are rejected by the store as soon as `diskRoom` turns false. Those accepted
-    // before use the disk's reserve like commands: they have their queue offsets, and commands
-    // would wait behind them.
+    // The store rejects new messages as soon as `hasDiskSpace` turns false. Those accepted earlier
+    // use the disk's reserve like commands: they already have their queue offsets, and commands
+    // would be blocked behind them.
     if (reason === 'diskFull' && !this.#fromReserve) this.#fromReserve = true
     else this.#due = false
   }
@@ -160,8 +163,8 @@ export class Proposer {
   }
 
   /**
-   * Makes the entry for which the core chose a position: the offered proposal, or one of the core's
-   * own.
+   * Creates the entry for which the core chose a position: the offered proposal, or one of the
+   * core's own.
    */
   append(place: OwnPlace, writeSeq: number): Entry {
     const timeMs = this.#entryClock.next()

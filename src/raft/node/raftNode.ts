@@ -32,10 +32,10 @@ import { troubleOf, whyLeaderless, whyNotBegun } from './leaderless.ts'
 import { replicationOf, termPlacesOf } from './replication.ts'
 import { memberStatuses, peerStatuses } from './statuses.ts'
 
-/** Time that an orderly stop waits for pending entries to be committed (R-T). */
+/** How long a clean shutdown waits for pending entries to be committed (R-T). */
 const DRAIN_MS = 500
 /**
- * Time limit for closing after a failure, because a failing disk may hang. `onFatal` is called
+ * Timeout for closing after a failure, because a failing disk may hang. `onFatal` is called
  * afterwards in any case.
  */
 const FATAL_CLOSE_MS = 2_000
@@ -49,7 +49,7 @@ const STOPPING: ChangeAnswer = {
 type Phase = 'opened' | 'running' | 'stopping' | 'stopped'
 
 /**
- * The public interface of a node: the driver, and everything that the broker asks of it besides
+ * The public interface of a node: the driver, and everything that the broker needs from it besides
  * proposing and applying.
  */
 export class Node implements RaftNode {
@@ -117,7 +117,7 @@ export class Node implements RaftNode {
     } catch (error) {
       if (this.#options.part !== 'master' || this.#voters() > 1) throw error
       this.#options.logger.warn(
-        `No slave can join this master: ${(error as Error).message}. Free the port, or choose another haListenPort`
+        `LMQ1051: No slave can join this master: ${(error as Error).message}. Free the port, or choose another haListenPort`
       )
     }
   }
@@ -249,7 +249,7 @@ export class Node implements RaftNode {
 
   async handOver(targetId: string | null): Promise<{ ok: boolean; reason: string }> {
     if (this.#phase !== 'running' || this.#driver.core.role !== 'leader')
-      return { ok: false, reason: 'this node does not lead' }
+      return { ok: false, reason: 'this node is not the leader' }
     return this.#handOverTo(targetId, this.#timings.transferTimeoutMs)
   }
 
@@ -263,7 +263,7 @@ export class Node implements RaftNode {
     return new Promise(resolve => {
       this.#changes.set(requestId, resolve)
       const { id, op } = change
-      this.#options.logger.info(`An operator asks to ${op} ${id}`, { ...change })
+      this.#options.logger.info(`An operator requests to ${op} ${id}`, { ...change })
       this.#driver.flushProposals()
       this.#driver.deliver({
         kind: 'changeMembership',
@@ -285,26 +285,29 @@ export class Node implements RaftNode {
     const refused = (refusal: string, text: string): ChangeAnswer => ({ refusal, text, leaderId })
     if (this.#phase !== 'running') return STOPPING
     if (unknown !== undefined)
-      return refused('unknownMember', `${unknown} is no voter; voters are ${ids.join(', ')}`)
+      return refused('unknownMember', `${unknown} is not a voter; voters are ${ids.join(', ')}`)
     if (withoutIds.length === 0 || withoutIds.includes(this.#options.selfId))
-      return refused('unknownMember', 'name the voters that are gone for good, and not this node')
+      return refused(
+        'unknownMember',
+        'specify the voters that are permanently lost, not including this node'
+      )
     if (leaderId !== null)
       return refused('notNeeded', `${leaderId} leads the group: there is nothing to force`)
     if (!core.recovering && !core.damaged)
       return refused(
         'notNeeded',
-        'this node is whole and votes anyway: send it to those that mqadmin raftStatus shows as recovering or damaged'
+        'this node is intact and votes anyway: send it to those that mqadmin raftStatus shows as recovering or damaged'
       )
     const left = voters.filter(({ id }) => !withoutIds.includes(id)).length
     if (left < (voters.length >> 1) + 1)
       return refused(
         'majorityLost',
-        `${left} of ${voters.length} voters are left, which is no majority: no word can replace it, see "Disaster" in docs/operating/raft.md`
+        `${left} of ${voters.length} voters are left, which is not a majority: that cannot be forced, see "Disaster" in docs/operating/raft.md`
       )
     this.#driver.deliver({ kind: 'forceRecover', without: withoutIds })
     return {
       refusal: null,
-      text: `this node does not wait for ${withoutIds.join(', ')} any more until a leader is elected: ACKNOWLEDGED MESSAGES THAT ONLY THEY HAVE WILL BE MISSING. Say it to every remaining node that recovers`,
+      text: `this node does not wait for ${withoutIds.join(', ')} any more until a leader is elected: ACKNOWLEDGED MESSAGES THAT ONLY THEY HAVE WILL BE MISSING. Send this command to every remaining node that is recovering`,
       leaderId
     }
   }
@@ -365,7 +368,7 @@ export class Node implements RaftNode {
 
   /**
    * R-T: waits until pending entries are committed, then transfers leadership to the best follower.
-   * Gives up after `graceMs`.
+   * Times out after `graceMs`.
    */
   async #handOver(graceMs: number): Promise<void> {
     const { core } = this.#driver
@@ -400,7 +403,7 @@ export class Node implements RaftNode {
 
   /**
    * Resolves once `condition` holds, which is checked with every commit and role change, or after
-   * the time limit.
+   * the timeout.
    */
   #until(condition: () => boolean, timeoutMs: number): Promise<void> {
     if (condition()) return Promise.resolve()
@@ -438,13 +441,13 @@ export class Node implements RaftNode {
   }
 
   /**
-   * R-S: closes the log in order, then makes the hard state name the copy, which replaces the log.
+   * R-S: closes the log cleanly, then makes the hard state name the copy, which replaces the log.
    */
   #switchLog({ snapshotId }: SnapshotFacts): void {
     const { snapshots, log } = this.#driver
     const manifest = snapshots.copied
     if (manifest?.snapshotId !== snapshotId) {
-      this.#fatal(`the copy of snapshot ${snapshotId} is gone`)
+      this.#fatal(`the copy of snapshot ${snapshotId} is missing`)
       return
     }
     this.#switchTo(manifest, log).then(
@@ -459,11 +462,11 @@ export class Node implements RaftNode {
     logger.info(`Switching to snapshot ${snapshotId}`, { index, position: endPosition })
     const hasMore = log.lastIndex > index
     const ownCrc = hasMore ? await log.headerCrcAt(index) : null
-    // The entry has lost its header: nobody knows whether later ones are the group's.
+    // The entry has lost its header, so it is unknown whether later ones are the group's.
     const mayLose = hasMore && ownCrc === null
     if (this.commitIndex > index && ownCrc !== headerCrc)
-      throw new Error(`it does not hold the entry ${index} that is committed here`)
-    await this.#close(`a snapshot up to entry ${index} takes the place of the log`, true)
+      throw new Error(`it does not contain the entry ${index} that is committed here`)
+    await this.#close(`a snapshot up to entry ${index} replaces the log`, true)
     const tail =
       hasMore && ownCrc === headerCrc
         ? { lastIndex: log.lastIndex, endPosition: log.endPosition }
@@ -483,8 +486,8 @@ export class Node implements RaftNode {
   }
 
   /**
-   * Closes the listener last, because peers take a rejected connection as proof that the process is
-   * gone.
+   * Closes the listener last, because peers treat a refused connection as proof that the process is
+   * dead.
    */
   #close(reason: string, orderly: boolean): Promise<void> {
     this.#closing ??= this.#closeOnce(reason, orderly)

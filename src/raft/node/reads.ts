@@ -1,7 +1,7 @@
 import type { Clock } from '../../platform/index.ts'
 import { NotLeaderError } from '../types.ts'
 
-/** Callers of one turn share a confirmation. Further callers are rejected. */
+/** Callers within one tick share a confirmation. Callers beyond this limit are rejected. */
 const WAITING_MAX = 10_000
 
 interface Waiter {
@@ -16,7 +16,10 @@ interface Round {
   waiters: Waiter[]
 }
 
-/** Read index: all reads of a turn share one round, and are answered once its index is applied. */
+/**
+ * ReadIndex: all reads of an event loop tick share one round, and resolve once its index is
+ * applied.
+ */
 export class Reads {
   readonly #clock: Clock
   readonly #ask: (id: number) => void

@@ -2,7 +2,8 @@ import type { Socket } from '../../platform/index.ts'
 import { type HandshakeRefusal, type Hello, WireRefuseCode } from '../wire/index.ts'
 
 /**
- * Pings come every second. A process that missed two may be gone, and the new one its next start.
+ * Pings are sent every second. A process that missed two may be dead, and the new one may be its
+ * restart.
  */
 const SILENT_MS = 2500
 /**
@@ -16,7 +17,7 @@ export interface RemoteProcess {
   readonly socket: Socket | null
   /** uid of its disk. */
   readonly nodeUid: string
-  /** '' if its build does not tell. */
+  /** '' if its version does not report one. */
   readonly processId: string
   /** Time at which it opened its node, by this process' monotonic clock. */
   readonly startedMs: number

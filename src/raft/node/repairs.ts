@@ -5,7 +5,7 @@ import { type Entry, entryHeaderCrc, type RaftLog } from '../log/index.ts'
 export interface RepairQuestion {
   to: string
   index: number
-  /** -1 if the asker does not know it. */
+  /** -1 if the requester does not know it. */
   headerCrc: number
   asLeader: boolean
   term: number
@@ -13,8 +13,9 @@ export interface RepairQuestion {
 }
 
 /**
- * Answers a peer with a damaged entry by sending the own one, if it is whole. The leader's entry
- * only counts while it leads: after the read, another leader's entry may have replaced it.
+ * Responds to a peer with a damaged entry by sending the local one, if it is intact. The leader's
+ * entry only counts while it is leader: after the read, another leader's entry may have replaced
+ * it.
  */
 export async function answerRepair(
   log: Pick<RaftLog, 'readEntries'>,

@@ -12,7 +12,7 @@ export class SentBytes {
     this.#blocks = blocks
   }
 
-  /** Notes buffers that were handed to the socket; each has one hold. */
+  /** Records buffers that were handed to the socket; each has one hold. */
   given(views: readonly Buffer[]): void {
     for (const view of views) {
       this.#givenBytes += view.length
@@ -22,8 +22,8 @@ export class SentBytes {
   }
 
   /**
-   * Releases what was sent: `bytes` of everything handed to the socket, by others too, still wait
-   * in it.
+   * Releases the buffers that were sent. `bytes` is how much is still buffered in the socket,
+   * including other writes.
    */
   waiting(bytes: number): void {
     const takenBytes = this.#givenBytes - bytes
@@ -37,7 +37,10 @@ export class SentBytes {
     this.#ends.splice(0, count)
   }
 
-  /** Keeps the memory for good: the socket is gone, and nobody knows what it still used. */
+  /**
+   * Abandons the memory without releasing it, because the closed socket may still have been using
+   * it.
+   */
   forget(): void {
     this.#views = []
     this.#ends = []

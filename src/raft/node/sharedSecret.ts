@@ -4,10 +4,10 @@ import type { Hello, HelloReply } from '../wire/index.ts'
 
 const NONCE_BYTES = 16
 
-/** `raftSecret`, and whether members without it are let in. */
+/** `raftSecret`, and whether members without it are admitted. */
 export interface SecretOptions {
   readonly text: string
-  /** `raftSecretRequired`; false while a running group gets its secret. */
+  /** `raftSecretRequired`; false while the secret is rolled out to a running group. */
   readonly isRequired: boolean
 }
 
@@ -18,9 +18,9 @@ export interface Nonces {
 }
 
 /**
- * Proofs that a member knows the group's secret. Both sides choose a random number for each
- * connection and return an HMAC over both numbers and their own identity, so that the secret is
- * never sent, and no proof serves twice.
+ * Proofs that a member knows the group's secret. Both sides choose a nonce for each connection and
+ * return an HMAC over both nonces and their own identity, so that the secret is never sent and no
+ * proof can be replayed.
  */
 export class SharedSecret {
   readonly isRequired: boolean

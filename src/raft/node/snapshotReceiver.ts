@@ -16,17 +16,20 @@ import type { FileRange, FileRangeReply } from '../wire/index.ts'
 
 /** Size of a request, and the part of a copy that is in memory. */
 const PIECE_BYTES = 1024 * 1024
-/** A piece is requested again after this time: the connection was lost, or the source is slow. */
+/**
+ * A chunk is requested again after this time, because the connection was lost or the source is
+ * slow.
+ */
 const PIECE_PATIENCE_MS = 3000
 const PROGRESS_MS = 10_000
-/** Times that a wrong file is fetched again. */
+/** Maximum attempts to fetch a file that fails verification. */
 const DAMAGES_MAX = 3
-/** Space left free on the disk beside the copy. */
+/** Space left free on disk beside the copy. */
 const RESERVE_BYTES = 256 * 1024 * 1024
-const GIVEN_UP = Symbol('given up')
+const GIVEN_UP = Symbol('abandoned')
 
 export interface ReceiverHost {
-  /** Requests a piece from the source. The request may get lost. */
+  /** Requests a chunk from the source. The request may be lost. */
   ask(source: string, range: FileRange): void
   copied(snapshot: SnapshotFacts): void
   abandoned(snapshotId: string, reason: string): void
@@ -45,8 +48,8 @@ interface Awaited {
 }
 
 /**
- * Fetches a snapshot piece by piece into a copy beside the log. One at a time; a newer offer
- * resumes what is there.
+ * Fetches a snapshot chunk by chunk into a copy next to the log. One at a time; a newer offer
+ * resumes from the existing copy.
  */
 export class SnapshotReceiver {
   readonly #clock: Clock
@@ -57,7 +60,7 @@ export class SnapshotReceiver {
   readonly #host: ReceiverHost
   #current: Fetch | null = null
   #awaited: Awaited | null = null
-  /** Fetches run one after the other, because two must not write into one directory. */
+  /** Fetches run one after another, because two must not write into one directory. */
   #run: Promise<void> = Promise.resolve()
   #stopped = false
 
@@ -75,7 +78,7 @@ export class SnapshotReceiver {
     this.#host = host
   }
 
-  /** Begins to fetch a snapshot that the core wants; `payload` came with the offer. */
+  /** Starts to fetch a snapshot that the core needs; `payload` came with the offer. */
   begin(source: string, facts: SnapshotFacts, payload: Buffer): void {
     if (this.#stopped) return
     const { snapshotId } = facts
@@ -89,7 +92,7 @@ export class SnapshotReceiver {
       return
     }
     if (manifest.segmentBytes !== this.#segmentBytes) {
-      const text = `its segments have ${manifest.segmentBytes} bytes, configured are ${this.#segmentBytes}`
+      const text = `its segments have ${manifest.segmentBytes} bytes, but ${this.#segmentBytes} are configured`
       this.#host.abandoned(snapshotId, text)
       return
     }
@@ -137,7 +140,7 @@ export class SnapshotReceiver {
       return
     }
     this.#current = null
-    this.#logger.warn(`Copying snapshot ${snapshotId} failed: ${reason}`)
+    this.#logger.warn(`LMQ1052: Copying snapshot ${snapshotId} failed: ${reason}`)
     this.#host.abandoned(snapshotId, reason)
   }
 
@@ -159,8 +162,8 @@ export class SnapshotReceiver {
       return `${missingBytes} bytes are missing, the disk has ${freeBytes} left`
     this.#logger.info(
       copy.doneBytes === 0
-        ? `Copies snapshot ${snapshotId} from ${current.source}`
-        : `Goes on with a copy, as snapshot ${snapshotId} from ${current.source}`,
+        ? `Started copying snapshot ${snapshotId} from ${current.source}`
+        : `Resumed a copy as snapshot ${snapshotId} from ${current.source}`,
       { firstIndex: start.index + 1, index, bytes: copy.totalBytes, haveBytes: copy.doneBytes }
     )
     const beganMs = this.#clock.monotonicMs()
@@ -174,7 +177,7 @@ export class SnapshotReceiver {
       } catch (error) {
         if (!(error instanceof CopyDamagedError)) throw error
         damages += 1
-        this.#logger.warn('A snapshot part differs from the offer; fetching it again', {
+        this.#logger.warn('LMQ1053: A snapshot part differs from the offer; fetching it again', {
           snapshotId,
           cause: error.message
         })
@@ -188,7 +191,7 @@ export class SnapshotReceiver {
       }
       const bytes = await this.#pull(current, part)
       if (this.#current !== current || this.#stopped) break
-      if (bytes === GIVEN_UP) return `${current.source} does not keep it any more`
+      if (bytes === GIVEN_UP) return `${current.source} no longer keeps it`
       await copy.write(part, bytes)
       const nowMs = this.#clock.monotonicMs()
       if (nowMs - toldMs < PROGRESS_MS) continue
@@ -216,7 +219,7 @@ export class SnapshotReceiver {
     })
   }
 
-  /** Takes a piece; drops it if nobody waits for it. */
+  /** Accepts a chunk, or drops it if it is not awaited. */
   reply(source: string, reply: FileRangeReply, payload: Buffer): void {
     const awaited = this.#awaited
     const current = this.#current
@@ -230,7 +233,7 @@ export class SnapshotReceiver {
     }
     const isWhole = payload.length > 0 && payload.length <= part.bytes
     if (!isWhole || crc32(payload) !== reply.crc) {
-      this.#logger.warn('Received a damaged piece of a snapshot; requesting it again', {
+      this.#logger.warn('LMQ1054: Received a damaged chunk of a snapshot; requesting it again', {
         snapshotId: reply.snapshotId,
         file: reply.name,
         offset: reply.offset
@@ -260,7 +263,7 @@ export class SnapshotReceiver {
     this.#run = this.#run
       .then(() => removeCopy(this.#disk, this.#directory))
       .catch((error: Error) => {
-        this.#logger.warn('Could not remove an unneeded snapshot copy', {
+        this.#logger.warn('LMQ1055: Could not remove an unneeded snapshot copy', {
           cause: error.message
         })
       })

@@ -19,11 +19,10 @@ import {
 import type { SavedState, SnapshotProgress } from '../types.ts'
 import type { FileRange } from '../wire/index.ts'
 
-/** Directory below the log's with derived states on offer. */
+/** Subdirectory of the log directory with the derived states being offered. */
 const OFFERS_NAME = 'offers'
 /**
- * An unused offer is withdrawn after this time, so that a dead follower does not keep the log from
- * being trimmed.
+ * An unused offer is cancelled after this time, so that a dead follower does not block trimming.
  */
 const IDLE_MS = 60_000
 const SWEEP_MS = 5000
@@ -34,15 +33,14 @@ const SWEEP_MS = 5000
 const FRESH_MS = 600_000
 /** Number of offers to members that are kept, newest first. Backups have one more. */
 const OFFERS_MAX = 2
-/** Share of the configured rate while commits are slow. */
+/** Fraction of the configured rate used while commits are slow. */
 const SLOW_SHARE = 0.25
 const RANGE_BYTES_MAX = 1024 * 1024
 /**
- * Waiting requests. A follower requests one piece at a time, and again if it thinks that one got
- * lost.
+ * Maximum pending requests. A follower requests one chunk at a time, and again if it seems lost.
  */
 const WAITING_MAX = 4
-/** Stands for a member's id where the snapshot leaves the group. No member can have this name. */
+/** Used instead of a member id when the snapshot is for a backup. No member can have this name. */
 const BACKUP = 'a backup'
 
 export interface SenderHost {
@@ -52,7 +50,7 @@ export interface SenderHost {
   saveState(path: string): Promise<SavedState>
   ready(peer: string, snapshot: SnapshotFacts): void
   failed(peer: string, reason: string): void
-  /** Sends a piece to a follower; null if the snapshot is no longer kept. */
+  /** Sends a chunk to a follower; null if the snapshot is no longer kept. */
   reply(peer: string, range: FileRange, crc: number, bytes: Buffer | null): void
   commitsAreSlow(): boolean
 }
@@ -73,7 +71,8 @@ interface Offer {
 }
 
 /**
- * Makes snapshots of this node, keeps their parts for a while, and sends pieces at a limited rate.
+ * Creates snapshots of this node, keeps their files for a while, and sends chunks at a limited
+ * rate.
  */
 export class SnapshotSender {
   readonly #clock: Clock
@@ -88,7 +87,10 @@ export class SnapshotSender {
   readonly #offers: Offer[] = []
   readonly #waitingPeers = new Set<string>()
   readonly #waitingRanges = new Map<string, number>()
-  /** The last offer was never used: the next one prevents no trimming until somebody uses it. */
+  /**
+   * Whether the last offer was never used. The next one then does not block trimming until it is
+   * used.
+   */
   #lastWasIdle = false
   #making = false
   /** Backups whose state is being saved. */
@@ -117,7 +119,7 @@ export class SnapshotSender {
     this.#host = host
   }
 
-  /** Prepares a snapshot for this peer, or takes a recent one. */
+  /** Prepares a snapshot for this peer, or reuses a recent one. */
   request(peer: string): void {
     const offer = this.#offers.findLast(known => this.#isGood(known, peer))
     if (offer !== undefined) {
@@ -134,7 +136,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Makes a snapshot of everything applied before the call, in place of the last one for a backup.
+   * Creates a snapshot of everything applied before the call, replacing the previous backup
+   * snapshot.
    */
   async forBackup(): Promise<Buffer> {
     this.#backups += 1
@@ -150,8 +153,9 @@ export class SnapshotSender {
   }
 
   /**
-   * A state from before a trim may refer to messages that the log no longer has. A follower gets
-   * their copies with later entries; a backup has none. A trim may be under way at the first try.
+   * A state from before a trim may refer to messages that the log no longer contains. A follower
+   * gets their relocated copies with later entries; a backup does not. A trim may be in progress
+   * during the first attempt.
    */
   async #makeWhole(): Promise<Offer> {
     for (let tries = 0; tries < 2; tries++) {
@@ -163,7 +167,7 @@ export class SnapshotSender {
     throw new Error('its log was trimmed meanwhile')
   }
 
-  /** Resolves to a piece for a backup; null if the snapshot is no longer kept. */
+  /** Resolves to a chunk for a backup, or null if the snapshot is no longer kept. */
   async readForBackup(range: FileRange): Promise<Buffer | null> {
     const bytes = await this.#atRate(BACKUP, range)
     if (bytes === 'refused') throw new Error('too many requests at a time, or the node is stopping')
@@ -269,7 +273,7 @@ export class SnapshotSender {
     )
   }
 
-  /** Answers a follower's request as soon as the rate allows. */
+  /** Responds to a follower's request as soon as the rate limit allows. */
   pull(peer: string, range: FileRange): void {
     void this.#atRate(peer, range).then(bytes => {
       if (bytes === 'refused') return
@@ -278,8 +282,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Reads a piece as soon as the rate allows. Resolves to null if it is no longer kept, to
-   * `refused` if too many requests wait or this node stops.
+   * Reads a chunk as soon as the rate limit allows. Resolves to null if it is no longer kept, and
+   * to `refused` if too many requests are pending or this node is stopping.
    */
   async #atRate(peer: string, range: FileRange): Promise<Buffer | null | 'refused'> {
     const waiting = this.#waitingRanges.get(peer) ?? 0
@@ -307,15 +311,15 @@ export class SnapshotSender {
     try {
       if (offer !== undefined) bytes = await this.#read(offer, peer, range, length)
     } catch (error) {
-      this.#logger.warn('Could not read a piece of a snapshot', {
+      this.#logger.warn('LMQ1056: Could not read a chunk of a snapshot', {
         snapshotId: range.snapshotId,
         file: range.name,
         cause: (error as Error).message
       })
     }
     if (this.#stopped) return 'refused'
-    // It may have started again with another disk and need trimmed segments, so its earlier
-    // progress says nothing.
+    // It may have restarted with another disk and need trimmed segments, so its earlier progress is
+    // meaningless.
     if (bytes === null) offer?.pullers.delete(peer)
     return bytes
   }
@@ -366,7 +370,7 @@ export class SnapshotSender {
       const { snapshotId } = offer.manifest
       this.#lastWasIdle = offer.pullers.size === 0
       if (this.#lastWasIdle)
-        this.#logger.warn('Removed a snapshot that nobody used', { snapshotId })
+        this.#logger.warn('LMQ1057: Removed an unused snapshot', { snapshotId })
       this.#drop(offer)
     }
   }
@@ -379,7 +383,7 @@ export class SnapshotSender {
       this.#timer = null
     }
     this.#disk.remove(offer.statePath).catch((error: Error) => {
-      this.#logger.warn('Could not remove the state of an old snapshot', {
+      this.#logger.warn('LMQ1058: Could not remove the state of an old snapshot', {
         path: offer.statePath,
         cause: error.message
       })

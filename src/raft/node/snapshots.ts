@@ -24,7 +24,7 @@ export interface SnapshotsHost {
   readonly saveState: ((path: string) => Promise<SavedState>) | null
 }
 
-/** Sends and receives snapshots as the core asks for them (R-S). */
+/** Sends and receives snapshots as the core requests (R-S). */
 export class Snapshots {
   readonly #core: RaftCore
   readonly #sender: SnapshotSender
@@ -53,7 +53,7 @@ export class Snapshots {
         configurationAt: index => core.configurationAt(index),
         saveState: path =>
           host.saveState === null
-            ? Promise.reject(new Error('there is no derived state to give away'))
+            ? Promise.reject(new Error('there is no derived state to send'))
             : host.saveState(path),
         ready: (peer, { snapshotId, index, indexTerm, headerCrc }) => {
           const snapshot: SnapshotFacts = { snapshotId, index, indexTerm, headerCrc }
@@ -124,7 +124,7 @@ export class Snapshots {
     return true
   }
 
-  /** Keeps an offer's manifest until the core has judged the offer. */
+  /** Keeps an offer's manifest until the core has evaluated the offer. */
   offered(snapshotId: string, payload: Buffer): void {
     if (this.#offered.snapshotId !== snapshotId)
       this.#offered = { snapshotId, payload: Buffer.from(payload) }
@@ -134,7 +134,7 @@ export class Snapshots {
     return this.#sender.manifestOf(snapshotId)
   }
 
-  /** Manifest of the copy that the core wants to switch to. */
+  /** Manifest of the copy that the core is switching to. */
   get copied(): Manifest | null {
     return this.#receiver.manifest
   }

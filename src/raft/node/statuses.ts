@@ -25,7 +25,7 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
     }))
 }
 
-/** Returns all members of the configuration in force. */
+/** Returns all members of the current configuration. */
 export function memberStatuses(driver: Driver, options: RaftOptions): MemberStatus[] {
   const { core, transport, handshakes, watch, entryClock } = driver
   const { selfId, brokerAddress } = options

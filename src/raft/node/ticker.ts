@@ -1,11 +1,13 @@
 import type { Clock, Timer } from '../../platform/index.ts'
 
-/** Ticks per callback: a stall of this process is no silence of the leader. */
+/**
+ * Maximum ticks per callback, so that a stall of this process is not mistaken for a leader timeout.
+ */
 const TICKS_MAX = 2
 
 /**
- * Turns time into ticks and forgives this process' own stalls: they count as two ticks at most, and
- * after a late callback the sockets are read first.
+ * Converts time into ticks and discounts this process's own stalls: they count as two ticks at
+ * most, and after a late callback the sockets are read first.
  */
 export class Ticker {
   readonly #clock: Clock

@@ -24,7 +24,7 @@ export interface TransportOptions {
 export interface LastSecond {
   readonly sentBytes: number
   readonly receivedBytes: number
-  /** Wall-clock time of the peer's last answered ping; 0 if it has no connection to this node. */
+  /** Wall-clock time of the peer's last ping; 0 if it has no connection to this node. */
   readonly pingedMs: number
 }
 
@@ -50,7 +50,7 @@ export class Transport {
 
   /**
    * Rejects with the system error if the port is not available. Port 0 is for a group of one that
-   * nobody can join.
+   * no node can join.
    */
   async listen(): Promise<void> {
     if (this.#port > 0) await this.#inbound.listen(this.#port)
@@ -125,7 +125,10 @@ export class Transport {
     return this.#streams.get(peerId)?.clockReading ?? null
   }
 
-  /** Connects to a peer at once instead of after the backoff, because it was heard or lost. */
+  /**
+   * Connects to a peer immediately instead of after the backoff, because it connected to this node
+   * or was lost.
+   */
   hurry(peerId: string): void {
     this.#streams.get(peerId)?.hurry()
   }
@@ -184,8 +187,8 @@ export class Transport {
   }
 
   /**
-   * Sends what is buffered and closes the own streams. The port stays open, because peers take a
-   * rejected connection as proof that the process is gone.
+   * Sends what is buffered and closes the outgoing streams. The port stays open, because peers
+   * treat a refused connection as proof that the process is dead.
    */
   disconnect(): void {
     this.#inbound.flush()

@@ -44,7 +44,7 @@ export class DiskWatch {
     return this.#level
   }
 
-  /** Whether this disk and those of a majority had room for messages at the last tick. */
+  /** Whether this disk and those of a majority had space for messages at the last tick. */
   get room(): boolean {
     return this.#room
   }
@@ -69,13 +69,13 @@ export class DiskWatch {
     this.#nextSpaceMs = nowMs + SPACE_PERIOD_MS
     this.#platform.disk.space(this.#directory).then(
       space => this.seen(space),
-      () => {} // the disk's real failures come from its writes
+      () => {} // Real disk failures are reported by its writes.
     )
   }
 
   /**
-   * `trimTo` is the position at which the log would have to start for the disk to have room; 0 if
-   * it has room.
+   * `trimTo` is the position to which the log would have to be trimmed to free enough space; 0 if
+   * there is enough.
    */
   seen({ totalBytes, freeBytes }: DiskSpace, trimTo = this.#trimTo): void {
     const isNew = trimTo !== this.#trimTo
@@ -97,8 +97,8 @@ export class DiskWatch {
     const level = this.#full ? 'full' : used > this.#refuseRatio() ? 'refuse' : 'room'
     if (level === this.#level && level === 'room' && !mustTell) return
     this.#level = level
-    // Peers judge by one fixed figure, this node by its configuration: the figure that is sent
-    // expresses this node's judgement.
+    // Peers compare with a fixed threshold and this node with its configured one, so the reported
+    // value is clamped to reflect this node's level.
     const told =
       level === 'room'
         ? Math.max(this.#freePermille, ROOM_PERMILLE)

@@ -1,7 +1,7 @@
 /**
- * Headers of Append and AppendReply. Every entry costs several of them on each node, so they have
- * code of their own instead of a field table (messages.ts): 0.5 µs instead of 0.7 to 1.1 to write
- * one, 0.5 instead of 1.4 to 1.9 to read one. The encoding is protobuf all the same.
+ * Headers of Append and AppendReply. Every entry costs several of them on each node, so they are
+ * hand-coded instead of using a field table (messages.ts): 0.5 µs instead of 0.7 to 1.1 to write
+ * one, 0.5 instead of 1.4 to 1.9 to read one. The encoding is still protobuf.
  */
 import type { AppendMessage, AppendReplyMessage, AppendResult, Listing } from '../core/types.ts'
 import { FieldReader, FieldWriter } from './fields.ts'

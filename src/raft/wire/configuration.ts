@@ -3,7 +3,7 @@ import type { Configuration, Member } from '../core/types.ts'
 import './codec.ts'
 import { WireError } from './frame.ts'
 
-/** Members in the body of a configuration entry, at most. */
+/** Maximum number of members in a configuration entry. */
 const MEMBERS_MAX = 64
 const ROLE_VOTER = 0
 const ROLE_LEARNER = 1
@@ -37,7 +37,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return configurationType.encode({ version, clusterId, members }).finish()
 }
 
-/** Throws WireError if `body` is no configuration. */
+/** Throws WireError if `body` is not a configuration. */
 export function decodeConfiguration(body: Buffer): Configuration {
   let parsed: Parsed
   try {

@@ -8,18 +8,18 @@ const FIXED32 = 5
 const VARINT_BYTES_MAX = 10
 /** Strings up to this length have a length of one byte. */
 const SHORT_CHARS_MAX = 127
-/** Limit for ids, addresses and sentences. */
+/** Maximum length of ids, addresses and texts. */
 export const STRING_CHARS_MAX = 4096
 
 /**
- * Writes protobuf fields one after the other. Zero values are left out, as protobuf has them by
+ * Writes protobuf fields one after another. Zero values are left out, as protobuf has them by
  * default.
  */
 export class FieldWriter {
   readonly #bytes: Buffer
   #at = 0
 
-  /** `bytes` must have room for all fields; 11 for each number below 2^53 are enough. */
+  /** `bytes` must be large enough for all fields; 11 for each number below 2^53 suffice. */
   constructor(bytes: number) {
     this.#bytes = Buffer.allocUnsafe(bytes)
   }
@@ -86,7 +86,7 @@ export class FieldWriter {
 }
 
 /**
- * Reads protobuf fields one after the other. Each method throws WireError if the bytes are invalid.
+ * Reads protobuf fields one after another. Each method throws WireError if the bytes are invalid.
  */
 export class FieldReader {
   readonly #bytes: Buffer

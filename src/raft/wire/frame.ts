@@ -11,14 +11,14 @@
 import type { Blocks, Reception } from '../../platform/index.ts'
 
 export const FRAME_PREFIX_BYTES = 8
-/** Room for one entry of the largest size and its header. */
+/** Large enough for one entry of the maximum size and its header. */
 export const FRAME_BYTES_MAX = 16 * 1024 * 1024 + 128 * 1024
-/** Limit until the handshake is done, so that a stranger cannot use much memory. */
+/** Limit until the handshake is done, so that an unauthenticated peer cannot use much memory. */
 export const HANDSHAKE_FRAME_BYTES_MAX = 72 * 1024
 const HEADER_BYTES_MAX = 0xffff
 const EMPTY = Buffer.alloc(0)
 
-/** The received bytes are no valid frame. The connection must be closed. */
+/** The received bytes are not a valid frame. The connection must be closed. */
 export class WireError extends Error {
   override readonly name = 'WireError'
 }
@@ -43,14 +43,14 @@ export function encodeFrameHead(type: number, header: Uint8Array, payloadBytes: 
   return head
 }
 
-/** A new block is begun if less room than this is left to read into. */
+/** A new block is started if less space than this is left to read into. */
 const ROOM_BYTES_MIN = 16 * 1024
 const UNKNOWN = -1
 
 /**
- * Cuts a stream into frames, in the memory that the socket reads into:
+ * Splits a stream into frames, in the memory that the socket reads into:
  *
- *   block  | frames given out | current frame … | room |
+ *   block  | frames returned  | current frame … | free |
  *                             #start            #end
  *
  * The next block begins with a copy of the current frame; the reader then no longer uses this one.

@@ -9,12 +9,14 @@ export const FrameType = {
   timeoutNow: 7,
   repair: 8,
   repairReply: 9,
-  /** Checks the connection: answered by a pong with the time, on the same connection. No header. */
+  /**
+   * Checks the connection. The reply is a pong with the time, on the same connection. No header.
+   */
   ping: 10,
   pong: 11,
   snapshotOffer: 12,
   snapshotDone: 13,
-  /** A follower requests a piece of an offered snapshot, on its own stream. */
+  /** A follower requests a chunk of an offered snapshot, on its own stream. */
   fileRange: 14,
   fileRangeReply: 15
 } as const

@@ -13,7 +13,7 @@ export const Capability = {
 } as const
 export const OWN_CAPABILITIES: number = Object.values(Capability).reduce((all, bit) => all | bit, 0)
 
-/** Rejections by the wire protocol itself. Lower codes are the core's (`RefuseCode`). */
+/** Rejections by the wire protocol itself. Lower codes are the core's (`RejectCode`). */
 export const WireRefuseCode = {
   /** The node belongs to another group (`dLegerGroup`). */
   group: 64,
@@ -28,7 +28,7 @@ export const WireRefuseCode = {
 } as const
 
 /**
- * Reason to reject a Hello: a code of the core or of `WireRefuseCode`, and a sentence for the other
+ * Reason to reject a Hello: a code of the core or of `WireRejectCode`, and a text for the other
  * side's log.
  */
 export interface HandshakeRefusal {
@@ -47,14 +47,14 @@ const helloTable = {
   lastIndex: ['uint64', 7],
   lastTerm: ['uint64', 8],
   logStart: ['uint64', 9],
-  /** No entry and no cluster id: may become a founder (R-D7). */
+  /** No entry and no cluster id, so it may become a bootstrap member (R-D7). */
   empty: ['bool', 10],
   recovering: ['bool', 11],
   capabilities: ['uint64', 12],
   brokerAddress: ['string', 13],
   /** Counts the starts of this directory (R-R1). */
   incarnation: ['uint64', 14],
-  /** Configuration in force at the sender; 0 if none. Fields 15 and 16 are the reply's. */
+  /** The sender's current configuration; 0 if none. Fields 15 and 16 belong to the reply. */
   configurationVersion: ['uint64', 17],
   /** Role in that configuration: 0 no member, 1 learner, 2 voter. */
   memberRole: ['uint64', 18],
@@ -81,7 +81,7 @@ const helloTable = {
 
 /**
  * First message of each connection, from the side that opened it. In a group with a secret it is
- * rejected with `WireRefuseCode.secret` and the other side's nonce, and repeated with a proof.
+ * rejected with `WireRejectCode.secret` and the other side's nonce, and repeated with a proof.
  */
 export type Hello = MessageOf<typeof helloTable>
 export const helloCodec = codec('Hello', helloTable)
@@ -94,7 +94,7 @@ const helloReplyTable = {
   remark: ['string', 16]
 } as const
 
-/** The answer to a Hello, on the same connection; replies and pongs follow it. */
+/** The reply to a Hello, on the same connection; other replies and pongs follow it. */
 export type HelloReply = MessageOf<typeof helloReplyTable>
 export const helloReplyCodec = codec('HelloReply', helloReplyTable)
 

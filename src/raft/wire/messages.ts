@@ -1,6 +1,6 @@
 /**
  * Encodes the core's messages as frames: field tables, and the functions that convert each message
- * to and from its header. Entries follow the header as they are on the disk.
+ * to and from its header. Entries follow the header as they are on disk.
  */
 import type {
   Message,
@@ -172,6 +172,6 @@ export function decodeMessage(frame: Frame): Message | null {
 }
 
 function within(value: number, max: number, name: string): number {
-  if (value > max) throw new WireError(`${name} is ${value}, known are 0 to ${max}`)
+  if (value > max) throw new WireError(`${name} is ${value}, expected 0 to ${max}`)
   return value
 }
