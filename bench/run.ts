@@ -1,10 +1,13 @@
 /**
- * Measures a cluster of three real processes beside the floor and its peers, all on this machine, in rounds that take turns:
+ * Benchmarks a cluster of three real processes against the floor and its peers, all on this
+ * machine, in interleaved rounds:
  *
- *   npm run bench -- [--quick] [--rows LIST] [--seconds 10] [--rounds 5] [--peers nats,rocketmq,rocketmq5,kafka] [--space warm,fresh] [--no-floor] [--json FILE]
+ *   npm run bench -- [--quick] [--rows LIST] [--seconds 10] [--rounds 5]
+ *     [--peers nats,rocketmq,rocketmq5,kafka] [--space warm,fresh] [--no-floor] [--json FILE]
  *   npm run bench -- --guard
  *
- * bench/usage.md says what the rows and columns are, and the other options. Takes PORT_OFFSET (default 21000) for our clusters.
+ * bench/usage.md describes the rows, the columns and the other options. Our clusters use
+ * PORT_OFFSET (default 21000).
  */
 import { writeFile } from 'node:fs/promises'
 import process from 'node:process'

@@ -10,7 +10,7 @@ try {
   const stored = await producer.sendBatch(batch)
   console.log(`100 messages stored in queue ${stored.queue.queueId} from ${stored.queueOffset} on`)
 
-  // More than one request can carry: cut into batches of at most 10 kB here, 1 MB when nothing is said.
+  // Too much for one request: it is split into batches of at most 10 kB here (default: 1 MB).
   let batches = 0
   for (const part of splitBatch(batch, 10_000)) {
     await producer.sendBatch(part)
@@ -18,7 +18,7 @@ try {
   }
   console.log(`the same in ${batches} batches`)
 
-  // Sends of the same moment travel together; each promise tells of its own message.
+  // Concurrent sends are batched; each promise resolves with the result of its own message.
   const results = await Promise.all(
     Array.from({ length: 1_000 }, (_, i) => producer.send({ topic, body: `gathered ${i}` }))
   )

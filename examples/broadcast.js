@@ -1,4 +1,5 @@
-// Every member gets every message. Each keeps its place in a file, which its name finds again.
+// Every member receives every message. Each stores its offsets in a file, which it finds again by
+// its name.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -10,6 +10,6 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void mq.c
 
 await mq.consume(Orders, { group: 'example_billing', concurrency: 10 }, async (order, delivery) => {
   console.log(`order ${order.id} costs ${order.total}, delivery ${delivery.attempt}`)
-  // When this function throws, the order comes again after 10 s, then 30 s, then a minute …
+  // If this function throws, the order is redelivered after 10 s, then 30 s, then a minute …
 })
 console.log('waiting for orders, Ctrl-C ends it')

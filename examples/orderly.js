@@ -12,5 +12,5 @@ for (const step of ['created', 'paid', 'packed', 'sent']) {
 }
 await mq.consume('ExampleSteps', { group: 'example_steps', orderly: true }, (step, { message }) => {
   console.log(`queue ${message.queue.queueId}: ${step}`)
-  // When this function throws, the queue waits, and the same message comes again.
+  // If this function throws, the queue is paused and the same message is redelivered.
 })

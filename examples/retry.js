@@ -1,5 +1,5 @@
-// A message whose handler throws comes again. When that does not help, it is kept as a dead letter
-// with the reason, and can be sent again when the cause is mended.
+// A message is redelivered if its handler throws. If retries do not help, it is dead-lettered with
+// the reason, and can be resent once the cause is fixed.
 import { connect, DeadLetter, RetryLater } from 'ledgermq'
 
 const mq = await connect()

@@ -9,7 +9,7 @@ await producer.start()
 const hour = { topic: 'ExampleTimers', body: 'in an hour', delayMs: 3_600_000 }
 const { recallHandle } = await producer.send(hour)
 try {
-  // Kept anywhere, the handle takes the message back as long as its time has not come.
+  // The handle can be stored anywhere. It recalls the message until the message is due.
   if (recallHandle !== null) await producer.recall(hour.topic, recallHandle)
   console.log('taken back')
 } catch (error) {

@@ -1,5 +1,5 @@
-// Traces a message: sender and receiver record its way, which can be looked up by the message's id
-// or keys. For spans of OpenTelemetry nothing has to be set.
+// Traces a message: producer and consumer record trace data, which can be queried by message id or
+// key. OpenTelemetry spans need no configuration.
 import { Admin, connect } from 'ledgermq'
 
 // RocketMQ's own trace topic (trace: true) is there when a broker has traceTopicEnable=true; this

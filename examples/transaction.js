@@ -3,7 +3,7 @@ import { connect, topic } from 'ledgermq'
 import { z } from 'zod'
 
 const Booked = topic('ExampleBooked', z.object({ id: z.number() }))
-/** Stands for a database. */
+/** Simulates a database. */
 const bookings = new Set()
 
 const mq = await connect()

@@ -1,15 +1,18 @@
 /**
- * One node of the floor: the least that three Node.js processes must do to keep a replicated log, and nothing else.
+ * One node of the floor (the baseline): the minimum that three Node.js processes must do to keep a
+ * replicated log.
  *
  *   node build/bench/clusters/barePipeline.js follower|leader warm|fresh FILE
  *
- * Forked by floor.ts. Says `{ port }` over the channel to its parent; a leader first gets `{ followers: [port, port] }`.
- * A frame is a length of four bytes (big-endian) and that many bytes, on every connection.
+ * Forked by floor.ts. Sends `{ port }` to its parent over IPC; a leader first receives `{
+ * followers: [port, port] }`. On every connection, a frame is a four-byte big-endian length
+ * followed by that many bytes.
  *
- * The leader puts the frames of one turn of the event loop into one block, writes the block to its file and sends it to both
- * followers. A follower writes it and answers with the number of blocks written. Each process has one write open at a time,
- * followed by fdatasync; what comes meanwhile is the next write. Once two of the three have a block, the leader answers each
- * frame in it. No header is read, nothing is checked, no queue or index is kept.
+ * The leader batches the frames of one event loop tick into a block, writes it to its file and
+ * sends it to both followers. A follower writes it and responds with the number of blocks written.
+ * Each process has one write in flight, followed by fdatasync; data that arrives meanwhile forms
+ * the next write. Once two of the three have a block, the leader responds to each frame in it.
+ * There is no header parsing, validation, queue or index.
  */
 import {
   closeSync,
@@ -24,11 +27,11 @@ import net from 'node:net'
 import process from 'node:process'
 
 const LENGTH_BYTES = 4
-/** As long as the answer to a send is in the remoting protocol. */
+/** Same length as a send response in the remoting protocol. */
 const ANSWER_BYTES = 160
-/** A ring goes over these bytes again and again; they are written once before the first client comes. */
+/** The ring reuses these bytes; they are written once before the first client connects. */
 const RING_BYTES = 256 * 1024 * 1024
-/** A fresh file that has grown so far is emptied, which gives its blocks back; a full disk would end the run. */
+/** A fresh file is truncated at this size to free its blocks; a full disk would end the run. */
 const FRESH_BYTES_MAX = 4 * 1024 * 1024 * 1024
 const FILL_BYTES = 4 * 1024 * 1024
 const QUORUM = 2
@@ -145,7 +148,7 @@ function follower(path: string, ring: boolean): void {
   })
   listen(socket => {
     leader = socket
-    // The block comes as one frame around its frames.
+    // The block arrives as one frame that wraps its frames.
     onFrames(socket, (run, blocks) => {
       let at = 0
       for (let i = 0; i < blocks; i += 1) {
@@ -160,7 +163,7 @@ function follower(path: string, ring: boolean): void {
 class Leader {
   readonly #disk: Disk
   readonly #followers: net.Socket[] = []
-  /** Blocks that are not answered yet, the oldest first, and the number of the first of them. */
+  /** Pending blocks, oldest first, and the number of the first one. */
   #open: Block[] = []
   #firstOpen = 0
   #turnRuns: Buffer[] = []
@@ -223,7 +226,7 @@ class Leader {
   #count(first: number, blocks: number): void {
     for (let number = first; number < first + blocks; number += 1) {
       const block = this.#open[number - this.#firstOpen]
-      // The slowest node's word comes after the answer.
+      // The slowest node's acknowledgement arrives after the response.
       if (block !== undefined) block.written += 1
     }
     let answered = 0

@@ -23,7 +23,7 @@ import type { Report } from '../loads/window.ts'
 
 export const QUEUES = 4
 /**
- * Puts brokers at odd ports from 51911 on. Linux gives even ports to connections, and odd ones
+ * Puts brokers on odd ports from 51911 up. Linux assigns even ports to connections, and odd ones
  * below 46884 to listeners on port 0.
  */
 const PORT_OFFSET_DEFAULT = '21000'
@@ -31,7 +31,7 @@ const CLUSTER = 'RaftCluster'
 /** `mappedFileSizeCommitLog`, as the sample configuration leaves it. */
 const SEGMENT_BYTES = 1024 ** 3
 
-/** Clusters of ours run side by side, each in a place of its own. */
+/** Our clusters run side by side, each in its own slot. */
 const OFFSET_BETWEEN = 100
 export const PLACES = {
   warm: 0,
@@ -200,7 +200,7 @@ export class LedgerMq implements System {
     }
   }
 
-  /** Resolves when no broker is busy with what it was given before. */
+  /** Resolves when all brokers have finished their earlier work. */
   async idle(): Promise<void> {
     const { leaderPid, followerPids } = await this.target()
     await Promise.all([leaderPid, ...followerPids].map(pid => rested(String(pid))))
@@ -290,7 +290,7 @@ async function isWarm(data: string): Promise<boolean> {
   return sizes.every(({ size }) => size === SEGMENT_BYTES)
 }
 
-/** A directory that looks like this repository to fast-try, with more in the configuration. */
+/** A directory that fast-try treats as this repository, with additional configuration. */
 async function rootWith(settings: readonly string[], repository: string): Promise<string> {
   const root = await makeDirectory('settings')
   for (const name of ['bin', 'build']) await symlink(join(repository, name), join(root, name))

@@ -12,7 +12,10 @@ export interface Load {
   inflight: number
   /** Messages in one request. */
   batch: number
-  /** Queues of the topic, and topics of that name with a number behind it; left out: 4 of the one topic. Ours only. */
+  /**
+   * Number of queues, and of topics with a numeric suffix. Default: one topic with 4 queues.
+   * LedgerMQ only.
+   */
   queues?: number
   topics?: number
   /** Each send goes to the next queue. */
@@ -50,7 +53,7 @@ const FURTHER_ROWS = [
 export const ROWS = [...USUAL_ROWS, ...FURTHER_ROWS] as const
 export type RowName = (typeof ROWS)[number]
 
-/** Rows that read or compare with what `1k` gave, or take their rate from it. */
+/** Rows that use the results of `1k`, for comparison or for their rate. */
 const AFTER_1K: readonly RowName[] = [
   'consume',
   'half',
@@ -135,7 +138,7 @@ export interface Options {
   /** Ours and the floor are measured in each. */
   spaces: Space[]
   floor: boolean
-  /** Other built checkouts, which are measured in turns with this one. */
+  /** Other built checkouts, measured alternately with this one. */
   against: string[]
   /** Measurements in slices, each with new clusters, instead of rounds; 0: none. */
   pairs: number

@@ -8,9 +8,9 @@ const exec = promisify(execFile)
 const FILES_AT_ONCE = 200
 
 /**
- * Writes a directory's files to the disk and has the kernel forget what it keeps of them in memory (`posix_fadvise`, by way of
- * `dd iflag=nocache` of the GNU tools): without root, and without harm to the files of others. Resolves to how many bytes are kept
- * nevertheless, or to null where `fincore` (util-linux) is not there to tell.
+ * Flushes a directory's files and evicts them from the page cache (`posix_fadvise`, through GNU `dd
+ * iflag=nocache`). Needs no root and does not affect other files. Resolves to the number of bytes
+ * still cached, or to null if `fincore` (util-linux) is not installed.
  */
 export async function forgetFiles(directory: string): Promise<number | null> {
   await exec('sync', ['-f', directory])

@@ -77,7 +77,10 @@ const REST_SHARE = 0.1
 const REST_LOOKS = 18
 const REST_ROUNDS_MAX = 150
 
-/** The files of ten thousand queues take a while to be made and synced, each, and that begins some time after the messages came. */
+/**
+ * Creating and syncing the files of ten thousand queues takes a while, and starts some time after
+ * the messages arrive.
+ */
 export async function rested(pid: string): Promise<void> {
   const looks = [cpuSeconds(pid)]
   for (let left = REST_ROUNDS_MAX; left > 0; left--) {

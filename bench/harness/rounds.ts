@@ -3,10 +3,13 @@ import type { Report } from '../loads/window.ts'
 import type { Options } from './options.ts'
 import { loadStarts, type System } from './system.ts'
 
-/** One of those that are measured in turn. Null: it has nothing like that. */
+/** One of the systems that are measured alternately. Null means that it has no equivalent. */
 export type Measure = () => Promise<Report | null>
 
-/** Returns the systems' places in a round: backwards in every other, so that nobody always follows the same one. */
+/**
+ * Returns the order of the systems in a round. Every other round is reversed, so that no system
+ * always follows the same one.
+ */
 export function orderOf(round: number, length: number): number[] {
   return Array.from(
     { length },
@@ -15,8 +18,8 @@ export function orderOf(round: number, length: number): number[] {
 }
 
 /**
- * All reports of each, in the order of the rounds: in each round every one is measured once, each round beginning with another one.
- * Before each measurement the systems come to rest.
+ * Returns each system's reports in round order. A round measures every system once, and each round
+ * starts with a different one. Waits for the systems to become idle before each measurement.
  */
 export async function takeTurns(
   rounds: Options['rounds'],

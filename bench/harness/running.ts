@@ -16,7 +16,7 @@ export function stopAll(): Promise<unknown> {
   return ending
 }
 
-/** Ends these, so that what comes next has the machine for itself. */
+/** Stops these, so that the next measurement has the machine to itself. */
 export async function stop(systems: readonly System[]): Promise<void> {
   await Promise.all(systems.map(system => system.stop()))
   for (const system of systems) running.delete(system)

@@ -47,14 +47,17 @@ const STOP_TIMEOUT_MS = 10_000
 /** Emits each process that `runLoad` starts. */
 export const loadStarts = new EventEmitter<{ start: [ChildProcess] }>()
 
-/** Runs a load program, given by its path below `bench`, and resolves to what it reports. */
+/** Runs the load generator at this path below `bench`, and resolves to its report. */
 export async function runLoad(program: string, args: readonly string[]): Promise<Report> {
   const running = exec(process.execPath, [join(here, '..', program), ...args])
   loadStarts.emit('start', running.child)
   return JSON.parse((await running).stdout) as Report
 }
 
-/** Requests that an open loop may have open in all: what comes due in a pause of a tenth of a second at 40 000 a second. */
+/**
+ * Maximum requests in flight in an open loop: those that fall due during a 100 ms pause at 40 000 a
+ * second.
+ */
 const OPEN_LOOP_REQUESTS = 4_096
 
 /** Arguments that all load programs take. */

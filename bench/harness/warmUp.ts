@@ -8,7 +8,7 @@ const STEPS_MAX = 30
 /** The first load compiles most of the code; later ones only add their own paths. */
 const FIRST_STEP_SECONDS = 5
 const LATER_STEP_SECONDS = 2
-/** A JVM's rate stalls and dips while it compiles, which looks level for a while. */
+/** A JVM's rate stalls and dips during JIT compilation, which can look like a plateau. */
 export const JVM_WARM_UP_SECONDS = 100
 
 /** The load that a system got before it was measured. */

@@ -5,10 +5,10 @@ const SUCCESS = Buffer.from(`{"code":${ResponseCode.SUCCESS},`)
 const KEY = Buffer.from('"opaque":')
 
 /**
- * Code and opaque of answers to sends, for opaques of six digits. The part after the opaque of a
- * JSON answer is the same for a whole connection, so from the second answer on the opaque is found
- * from the end. Everything else is scanned as a client would. A load program must not take from the
- * brokers what it measures.
+ * Extracts code and opaque from send responses, for six-digit opaques. In a JSON response, the part
+ * after the opaque is constant per connection, so from the second response on the opaque is located
+ * from the end. Everything else is scanned as a client would. A load generator must not take CPU
+ * from the brokers that it measures.
  */
 export class AnswerReader {
   code = 0
@@ -16,7 +16,7 @@ export class AnswerReader {
   /** From the end of the opaque to the end of the header. */
   #tailBytes = -1
 
-  /** Throws ProtocolError if the answer is malformed. */
+  /** Throws ProtocolError if the response is malformed. */
   read(frame: Frame): void {
     const { bytes, headerAt, bodyAt } = frame
     const digitsAt = bodyAt - this.#tailBytes - DIGITS

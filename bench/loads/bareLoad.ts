@@ -1,9 +1,9 @@
 /**
- * The load on the floor (barePipeline.ts), as a process of its own: frames without meaning, as many open as sendLoad.ts keeps.
- * The answers of one connection come in the order of its frames.
+ * Load generator process for the floor (barePipeline.ts). Sends dummy frames, with as many in
+ * flight as sendLoad.ts. Responses on a connection arrive in request order.
  *
- *   node build/bench/loads/bareLoad.js --address HOST:PORT --size 1024 --connections 4 --inflight 64 --seconds 10
- *        --rate N --pid leader=123
+ *   node build/bench/loads/bareLoad.js --address HOST:PORT --size 1024 --connections 4
+ *     --inflight 64 --seconds 10 --rate N --pid leader=123
  */
 import net from 'node:net'
 import process from 'node:process'
@@ -44,7 +44,7 @@ class Connection {
   readonly #socket: net.Socket
   readonly #slots: Slots
   #answered = 0
-  /** Bytes of an answer that has not come whole. */
+  /** Bytes of a partially received response. */
   #receivedBytes = 0
   #answerBytes = 0
 
@@ -74,7 +74,7 @@ class Connection {
   }
 
   #read(chunk: Buffer): void {
-    // All answers are of one length, which the first one tells.
+    // All responses have the same length as the first one.
     if (this.#answerBytes === 0) this.#answerBytes = LENGTH_BYTES + chunk.readInt32BE(0)
     this.#receivedBytes += chunk.length
     const count = Math.floor(this.#receivedBytes / this.#answerBytes)
@@ -82,7 +82,7 @@ class Connection {
     this.#receivedBytes -= count * this.#answerBytes
     const now = nowUs()
     for (let i = 0; i < count; i += 1) {
-      // Answers come in the order of the sends, so the slots go round.
+      // Responses arrive in send order, so the slots are reused round robin.
       window.acknowledge(this.#slots.release((this.#answered + i) % inflight), now)
     }
     this.#answered += count

@@ -49,11 +49,11 @@ export class Deliveries {
   readonly topic: string
   /** By the message's number: ms since 1970. NaN: not sent. */
   readonly dueMs: Float64Array
-  /** When it was with the consumer, for the first time. NaN: it did not come. */
+  /** Time of the first delivery, or NaN if it was not delivered. */
   readonly arrivedMs: Float64Array
-  /** Different ones that came. */
+  /** Distinct messages delivered. */
   arrived = 0
-  /** Came again. */
+  /** Redeliveries. */
   doubled = 0
 
   constructor(topic: string, count: number) {
@@ -89,7 +89,10 @@ export class Deliveries {
   }
 }
 
-/** A consumer with a pull open on every queue, which it sends again to whoever leads when its broker is gone. */
+/**
+ * A consumer with a pending pull on every queue. It resends them to the new leader when its broker
+ * fails.
+ */
 export class Consumer {
   readonly #client: RemotingClient
   readonly #leaderAddress: () => Promise<string>

@@ -16,14 +16,14 @@ import {
 } from '../../test/helpers/http2Frames.ts'
 
 const WINDOW_SETTING = 4
-/** Room for all answers: the client reads everything. */
+/** Large enough for all responses: the client reads everything. */
 const WINDOW_BYTES = 2 ** 30
 const HEAD_BYTES = 9
 const PREFIX_BYTES = 5
 
 interface Open {
   readonly parts: Buffer[]
-  /** The call goes on after its first answer. */
+  /** The call continues after its first response. */
   readonly lasts: boolean
   resolve(messages: Buffer[]): void
   reject(error: Error): void
@@ -59,12 +59,12 @@ export class GrpcClient {
     )
   }
 
-  /** Resolves to the messages of the answer. */
+  /** Resolves to the messages of the response. */
   call(name: string, request: Buffer): Promise<Buffer[]> {
     return this.#call(name, request, false)
   }
 
-  /** Begins a call that lasts as long as the connection. Resolves to its first answer. */
+  /** Starts a call that lasts as long as the connection. Resolves to its first response. */
   open(name: string, request: Buffer): Promise<Buffer[]> {
     return this.#call(name, request, true)
   }
@@ -94,7 +94,7 @@ export class GrpcClient {
     this.#socket.destroy()
   }
 
-  /** Requests of one turn are one write. */
+  /** Requests of one event loop tick share one write. */
   #write(...frames: Buffer[]): void {
     if (this.#socket.writableCorked === 0) {
       this.#socket.cork()

@@ -1,4 +1,4 @@
-/** One side of jobs.ts: a process that adds jobs and handles them, as its parent tells it. */
+/** One side of jobs.ts: a process that adds and handles jobs on its parent's command. */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import process from 'node:process'

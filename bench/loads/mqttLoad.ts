@@ -5,13 +5,13 @@
  *   node build/bench/loads/mqttLoad.js PORT[,PORT ...] idle CONNECTIONS PID [SECONDS]
  *   node build/bench/loads/mqttLoad.js PORT away SESSIONS PID [RETURNING] [BROADCASTS]
  *
- * The first form publishes with QoS 1 to one subscriber with QoS 1, with WINDOW open messages for
- * each publisher, or RATE messages a second in all. It prints messages a second and how long
- * PUBACK and delivery took. The second form opens idle connections with one subscription each,
- * which ping twice a minute, and prints how much the memory of process PID has grown. For SECONDS,
- * it then connects those that are lost to the other ports. The third form leaves sessions without a
- * connection, publishes BROADCASTS messages for all and one for each, and lets RETURNING of them come
- * back at once. `gateways.sh` starts the servers for all three.
+ * The first form publishes with QoS 1 to one QoS 1 subscriber, with WINDOW messages in flight per
+ * publisher, or RATE messages a second in total. It prints the throughput and the latency of PUBACK
+ * and delivery. The second form opens idle connections with one subscription each, which ping twice
+ * a minute, and prints the memory growth of process PID. For SECONDS, it then reconnects lost
+ * connections to the other ports. The third form creates offline sessions, publishes BROADCASTS
+ * messages to all and one to each, and reconnects RETURNING of them at once. `gateways.sh` starts
+ * the servers for all three.
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -216,7 +216,7 @@ async function idle(): Promise<void> {
     }
   }
   const again = async (i: number, place: number): Promise<void> => {
-    // Clients do not all come back at the same moment.
+    // Clients do not all reconnect at the same moment.
     await pause(Math.random() * IDLE_RETRY_MS)
     await add(i, place)
     if (--lost === 0) console.log(`all were connected again after ${since(lostMs)} s`)

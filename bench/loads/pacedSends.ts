@@ -1,6 +1,6 @@
 const TICK_MS = 2
 
-/** Sends at a rate that does not wait for answers, as long as not too many are open. */
+/** Sends at a fixed rate without waiting for responses, up to a limit of sends in flight. */
 export class PacedSends {
   readonly #perSecond: number
   readonly #openMax: number
@@ -16,7 +16,7 @@ export class PacedSends {
     this.#send = send
   }
 
-  /** Resolves when all are answered: `count` of them, or all until `stop`. */
+  /** Resolves when all sends have a response: `count` of them, or all until `stop`. */
   async run(count = Number.POSITIVE_INFINITY): Promise<void> {
     const beganMs = performance.now()
     let started = 0

@@ -1,12 +1,15 @@
 /**
- * Loads proxies for gRPC clients, ours or RocketMQ's, in turns:
- *   node build/bench/loads/proxyLoad.js --namesrv HOST:PORT --proxy NAME=PORT:PID [--proxy …] [--load send|single|receive|idle]
- *     [--cluster RaftCluster] [--size 1024] [--inflight 64] [--seconds 5] [--rounds 5] [--clients 2000]
- *     [--warmup 30000]
- * Prints what a message costs each proxy, medians of all rounds. "single" sends one message at a
- * time, also without a proxy. "receive" takes batches of 32 and acknowledges each message by itself,
- * as RocketMQ's clients do. "idle" connects clients that do nothing and prints the memory of each.
- * Each proxy first gets `warmup` sends: until V8 has optimized the code, one costs several times as much.
+ * Loads gRPC proxies, ours or RocketMQ's, alternately:
+ *
+ *   node build/bench/loads/proxyLoad.js --namesrv HOST:PORT --proxy NAME=PORT:PID [--proxy …]
+ *     [--load send|single|receive|idle] [--cluster RaftCluster] [--size 1024] [--inflight 64]
+ *     [--seconds 5] [--rounds 5] [--clients 2000] [--warmup 30000]
+ *
+ * Prints each proxy's cost per message, as the median of all rounds. "single" sends one message at
+ * a time, also without a proxy. "receive" fetches batches of 32 and acknowledges each message
+ * individually, as RocketMQ's clients do. "idle" connects idle clients and prints the memory per
+ * client. Each proxy first gets `warmup` sends, because a send costs several times as much until V8
+ * has optimized the code.
  */
 import { connect } from 'node:http2'
 import process from 'node:process'
@@ -117,7 +120,7 @@ interface Result {
   readonly p50Ms: number
 }
 
-/** Repeats the work on so many lanes, and measures after a while. */
+/** Repeats the work in this many concurrent loops, and measures after a warm-up. */
 async function measure(work: Work, inflight: number, pid: string | null): Promise<Result> {
   let done = 0
   let ends = false
@@ -125,7 +128,7 @@ async function measure(work: Work, inflight: number, pid: string | null): Promis
   const lane = async (): Promise<void> => {
     while (!ends) {
       const startMs = performance.now()
-      // Not "done += await": other lanes change it meanwhile.
+      // Not "done += await": other loops change it meanwhile.
       const count = await work()
       done += count
       times.push(performance.now() - startMs)
@@ -201,7 +204,7 @@ if (values.load === 'idle') {
   const direct: Result[] = []
   await Promise.all(proxies.map(warmUp))
   if (values.load === 'receive') {
-    // A group begins with what comes after its first call.
+    // A group starts with the messages sent after its first call.
     for (const proxy of proxies) void proxy.receive()
     await pause(1_000)
   }

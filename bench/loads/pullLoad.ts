@@ -1,12 +1,13 @@
 /**
- * The load of the pull path, as a process of its own: reads the queues of a topic and counts the messages that come.
+ * Load generator process for the pull path: reads the queues of a topic and counts the messages.
  *
- *   node build/bench/loads/pullLoad.js --address HOST:PORT --topic T --queues 4 --messages 32 --mode once|again|follow
- *        --groups 1 --seconds 10 --warmup 2 --pid leader=123
+ *   node build/bench/loads/pullLoad.js --address HOST:PORT --topic T --queues 4 --messages 32
+ *     --mode once|again|follow --groups 1 --seconds 10 --warmup 2 --pid leader=123
  *
- * once: every queue from its start to its end, each by one connection. again: the same over and over for the given time. follow: what comes
- * from now on, for the given time, as consumers do: each group by one connection, pulls wait for messages and tell how far the group is.
- * SIGINT ends the given time early. One line of JSON on the standard output.
+ * `once` reads every queue from start to end, with one connection per queue. `again` repeats that
+ * for the specified time. `follow` tails the queues for the specified time, as consumers do: one
+ * connection per group, with long polling and offset commits. SIGINT ends the run early. Prints one
+ * line of JSON to standard output.
  */
 import { once } from 'node:events'
 import type net from 'node:net'
@@ -43,7 +44,10 @@ const [host = '127.0.0.1', port = '10911'] = (values.address ?? '').split(':')
 const queueCount = Number(values.queues)
 const MESSAGE_SIZE_BYTES = 4
 const SUSPEND_MS = 15_000
-/** `sysFlag` (PullSysFlag): the request carries its subscription; it may wait; it tells how far the group is. */
+/**
+ * `sysFlag` (PullSysFlag): the request includes its subscription, may be suspended, and commits the
+ * group's offset.
+ */
 const SUBSCRIPTION = 4
 const SUSPEND = 2
 const COMMIT = 1

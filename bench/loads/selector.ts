@@ -1,9 +1,10 @@
 /**
- * Measures how long a JMS consumer with a selector waits for its message behind unwanted ones:
+ * Measures how long a JMS consumer with a selector waits for a message that follows non-matching
+ * ones:
  *
  *   node build/bench/loads/selector.js PORT PID [UNWANTED] [ROUNDS]
  *
- * PORT and PID are those of any AMQP 1.0 server. Each round has a new queue.
+ * PORT and PID are those of any AMQP 1.0 server. Each round uses a new queue.
  */
 import { once } from 'node:events'
 import process from 'node:process'

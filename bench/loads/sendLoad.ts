@@ -1,19 +1,21 @@
 /**
- * The load of the send path, as a process of its own: checks every acknowledgement, and reports throughput, latency and the CPU
- * time of the processes named.
+ * Load generator process for the send path: checks every acknowledgement, and reports throughput,
+ * latency and the CPU time of the named processes.
  *
- *   node build/bench/loads/sendLoad.js --address HOST:PORT --topic T --size 1024 --connections 4 --inflight 64 --seconds 10
- *        --serialize json|binary --batch N --queues 4 --topics 1 --rate N --messages N --rotate --pid leader=123 --pid f1=124
+ *   node build/bench/loads/sendLoad.js --address HOST:PORT --topic T --size 1024 --connections 4
+ *     --inflight 64 --seconds 10 --serialize json|binary --batch N --queues 4 --topics 1 --rate N
+ *     --messages N --rotate --pid leader=123 --pid f1=124
  *
- * Without `--rate` a closed loop: a fixed number of sends is open on each connection. With it an open loop: so many messages a second
- * are due, at most `--inflight` sends are open on each connection, and latencies count from when a send was due (slots.ts).
- * `--messages` ends the load after so many, however long that takes; nothing is measured then but the time.
- * `--topics N` sends to T-0 … T-(N-1). `--rotate` gives each send the next queue; without it each open send keeps its queue, which
- * is cheaper and reaches no more queues than sends are open.
- * `--lites N` gives each send the next of N lite topics of the topic, which must be a LITE one; with `--rotate`.
- * `--keys N` does the same with N message groups.
- * `--security accounts|tls` signs each frame beforehand (security.ts); not with `--lites`.
- * One line of JSON on the standard output; it counts what was rejected.
+ * Without `--rate` it is a closed loop, with a fixed number of sends in flight per connection. With
+ * `--rate` it is an open loop: that many messages a second are due, at most `--inflight` sends are
+ * in flight per connection, and latency counts from when a send was due (slots.ts). `--messages`
+ * stops after that many messages and measures only the elapsed time. `--topics N` sends to T-0 …
+ * T-(N-1). `--rotate` picks queues round robin; without it each slot keeps its queue, which is
+ * cheaper but reaches no more queues than there are sends in flight. `--lites N` (with `--rotate`)
+ * cycles through N lite topics of the topic, which must be of type LITE. `--keys N` does the same
+ * with N message groups. `--security accounts|tls` signs each frame in advance (security.ts); it
+ * cannot be combined with `--lites`. Prints one line of JSON to standard output, including the
+ * number of rejections.
  */
 import type net from 'node:net'
 import process from 'node:process'
@@ -101,7 +103,7 @@ class Template {
 /** Six digits, so that every opaque has the same width in JSON. */
 const OPAQUE_BASE = 100_000
 
-/** Stands for the number of a lite topic. */
+/** Placeholder for the number of a lite topic. */
 const LITE_DIGITS = '9876543'
 
 function frameFor(

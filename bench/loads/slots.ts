@@ -2,10 +2,13 @@
 export const NONE = -1
 
 const MICROS_PER_SECOND = 1_000_000
-/** How often an open loop looks whether sends are due: the finest that timers of Node.js have. */
+/** How often an open loop checks for due sends: the finest resolution of Node.js timers. */
 const LOOK_MS = 1
 
-/** The schedule of an open loop: send number `n` of all connections is due at `firstUs + n * intervalUs`, whatever the answers do. */
+/**
+ * The schedule of an open loop: send number `n` across all connections is due at `firstUs + n *
+ * intervalUs`, regardless of responses.
+ */
 export interface Schedule {
   /** Infinite until the schedule begins. */
   firstUs: number
@@ -13,7 +16,7 @@ export interface Schedule {
   connections: number
 }
 
-/** Times at which the sends of one connection are due: each of the schedule's that is its turn. */
+/** Due times of one connection's sends: its round-robin part of the schedule. */
 export class Pace {
   readonly #schedule: Schedule
   #next: number
@@ -37,10 +40,10 @@ function dueAt({ firstUs, intervalUs }: Schedule, number: number): number {
 }
 
 /**
- * The requests that may be open on one connection, each in a slot with a number. In a closed loop (no pace) a slot is taken again
- * as soon as it is free. In an open loop it also has to be time for a send, and the send counts from when it was due: one that has to
- * wait because everything stands still is as late as it would have been for its sender (no coordinated omission).
- * Slots come back in the order in which they became free.
+ * The requests in flight on one connection, each in a numbered slot. A closed loop (no rate) reuses
+ * a slot as soon as it is free. An open loop also waits until a send is due, and measures from that
+ * time, so a send delayed by a stall is as late as its sender would see it (no coordinated
+ * omission). Slots are reused in the order in which they were freed.
  */
 export class Slots {
   readonly #pace: Pace | null
@@ -96,7 +99,10 @@ export function slotsOf(schedule: Schedule | null, connection: number, count: nu
   return new Slots(count, schedule === null ? null : new Pace(schedule, connection))
 }
 
-/** Begins a schedule: from now on each connection's `look`, by its number, is called when one of its sends is due. */
+/**
+ * Starts a schedule: from now on, each connection's callback, by its number, is called when one of
+ * its sends is due.
+ */
 export function beginSchedule(schedule: Schedule | null, looks: readonly (() => void)[]): void {
   if (schedule === null) return
   schedule.firstUs = nowUs()

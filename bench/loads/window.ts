@@ -14,7 +14,7 @@ export interface Report {
   longestPauseMs?: number
   /** Open loop: the messages that were due in a second. */
   targetPerSecond?: number
-  /** Sends that were answered with an error, from the first connection on. */
+  /** Sends that got an error response, since the first connection. */
   refused?: number
   lastRefusal?: string
   /** User and system CPU time of each process within the window, divided by the messages acknowledged in it. */
@@ -30,8 +30,8 @@ const LATENCY_US_MAX = 60_000_000
 const STALL_SECONDS_MAX = 30
 
 /**
- * The part of a load that is measured: it opens after the warm-up and closes after the given time, and only what is
- * acknowledged in between counts.
+ * The measurement window: it opens after the warm-up and closes after the specified time. Only
+ * acknowledgements within it count.
  */
 export class Window {
   #open = false
@@ -58,13 +58,13 @@ export class Window {
     this.#lastUs = nowUs
   }
 
-  /** One request was answered with an error. */
+  /** Records an error response. */
   refuse(why: string): void {
     this.#refused += 1
     this.#lastRefusal = why
   }
 
-  /** Waits for warm-up and window. `batch` is how many messages one request carries. */
+  /** Waits for the warm-up and the window. `batch` is the number of messages per request. */
   async measure(
     warmupSeconds: number,
     seconds: number,
@@ -77,7 +77,7 @@ export class Window {
     this.#lastUs = beganUs
     this.#open = true
     await pause(seconds)
-    // A disk that stands still makes one bad round; it must not end a run of many.
+    // A disk stall spoils one round; it must not end the whole run.
     for (
       let more = 0;
       this.#acknowledged === 0 && this.#refused === 0 && more < STALL_SECONDS_MAX;

@@ -1,7 +1,8 @@
 /**
- * Cost of the store for each message of 1 KiB, without network and disk: append, entry, apply,
- * answer. `node build/bench/micro/storeAppend.js [seconds] [bodyBytes]`; one thread, an in-memory log
- * that commits at once.
+ * Measures the store's cost per 1 KiB message without network and disk: append, entry, apply,
+ * response. Runs in one thread, on an in-memory log that commits immediately.
+ *
+ *   node build/bench/micro/storeAppend.js [seconds] [bodyBytes]
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -120,7 +121,10 @@ const messages = properties.map((text, i) => ({
   properties: text
 }))
 
-/** As many as in flight, one turn of the event loop each 50 rounds, so that checkpoints and runs are written meanwhile. */
+/**
+ * As many as are in flight. Yields to the event loop every 50 rounds, so that checkpoints and runs
+ * are written meanwhile.
+ */
 async function run(forMs: number): Promise<number> {
   const started = performance.now()
   let sent = 0

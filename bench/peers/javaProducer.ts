@@ -23,7 +23,7 @@ const SECONDS_PER_LINE = 10
 const LEVEL_LINES = 2
 const WARM_UP_LINES_MAX = 15
 const LOOK_MS = 50
-/** The first line comes after ten or twenty seconds. */
+/** The first line appears after ten or twenty seconds. */
 const LINE_TIMEOUT_MS = 60_000
 
 /**
@@ -43,7 +43,7 @@ export async function resolveProducer(): Promise<{ text: string } | { reason: st
     const shallow = ['--depth', '1', '--filter=blob:none', '--no-checkout']
     await exec('git', ['clone', '-q', ...shallow, '--branch', TAG, url, sources])
     await exec('git', ['-C', sources, 'checkout', '-q', TAG, '--', ...SOURCES])
-    // Another place until all is there: an interrupted compiler leaves half of it.
+    // Uses a temporary location until complete: an interrupted compiler leaves partial output.
     const unfinished = join(sources, 'classes')
     await mkdir(unfinished)
     const files = SOURCES.map(source => join(sources, source))

@@ -81,7 +81,7 @@ class Kafka {
   /** Returns null for an open loop, which the client does not have. */
   async measure(load: Load, timing: Timing, fsync: boolean): Promise<Report | null> {
     if (timing.rate !== null) return null
-    // With few open messages, one partition gives the largest batches.
+    // With few messages in flight, one partition yields the largest batches.
     const { open, lingerMs, partitions } =
       load.batch > 1
         ? FOR_THROUGHPUT

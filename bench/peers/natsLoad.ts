@@ -61,7 +61,7 @@ async function load(number: number): Promise<() => void> {
   return () => publish(nowUs())
 }
 
-/** `{"stream":…,"seq":…}` stands for a stored message, `{"error":…}` for a rejection. */
+/** `{"stream":…,"seq":…}` means a stored message, `{"error":…}` a rejection. */
 function isStored(answer: Msg): boolean {
   const text = answer.string()
   return text.includes('"seq":') && !text.includes('"error":')

@@ -13,7 +13,7 @@ export interface NatsTasks {
   send(value: unknown): Promise<unknown>
   /** Receives `count` messages of the backlog from its beginning, and acknowledges each. */
   receive(count: number): Promise<number>
-  /** Resolves to the answer of a service in this process. */
+  /** Resolves to the reply of a service in this process. */
   ask(value: unknown): Promise<unknown>
   close(): Promise<void>
 }

@@ -24,7 +24,7 @@ export async function installBullMq(): Promise<{ directory: string; version: str
   return { directory, version: BULLMQ_VERSION }
 }
 
-/** One Redis that syncs its append-only file before it answers. */
+/** One Redis that syncs its append-only file before it responds. */
 export class Redis {
   port = 0
   pid = ''

@@ -27,7 +27,7 @@ export const VERSION = '4.9.7'
 /** Version of the Java producer; its class path holds the client only. */
 export const CLIENT_VERSION = '4.9.8'
 const NODES = 3
-/** A broker also listens two below and one above the port that it is given. */
+/** A broker also listens on its configured port minus 2 and plus 1. */
 const PORTS_PER_BROKER = 4
 const START_TIMEOUT_MS = 180_000
 const CALL_TIMEOUT_MS = 2000

@@ -6,7 +6,7 @@ import { ended, JAVA_17_FLAGS, resolveClassPath, writeLogging } from './rocketmq
 
 export const MASTER_CLUSTER = 'DefaultCluster'
 export const MASTER_NAME = 'broker-a'
-/** A broker also listens two below and one above the port that it is given. */
+/** A broker also listens on its configured port minus 2 and plus 1. */
 const PORTS = 5
 
 function portOf(address: string): string {

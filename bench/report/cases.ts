@@ -49,7 +49,7 @@ function longestPauseMs(reports: readonly Report[]): number {
   return pauses.length === 0 ? Number.NaN : Math.max(...pauses)
 }
 
-/** An open loop that did not reach its rate says nothing about latencies at that rate. */
+/** If an open loop missed its rate, its latencies are not valid for that rate. */
 const KEPT_UP = 0.98
 
 /** Returns the reason why a case is doubtful, or null. */

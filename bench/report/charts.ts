@@ -10,14 +10,14 @@ const HEIGHT = 480
 const LEGEND_GAP = 28
 const PROCESSES = ['leader', 'follower1', 'follower2', 'load']
 
-/** A picture that can stand by itself. */
+/** A standalone image. */
 export interface Chart {
   /** For a file, without an ending. */
   name: string
   svg: string
 }
 
-/** All that a run gives: for each load throughput against latency and CPU time for each message. */
+/** Returns all charts of a run: per load, throughput against latency and CPU time per message. */
 export function chartsOf(result: Saved): Chart[] {
   return result.rows.flatMap(({ load }) => {
     const charts = { latency: latencyOption(result, load), cpu: cpuOption(result, load) }

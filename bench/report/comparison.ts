@@ -11,7 +11,7 @@ import type { Saved } from './results.ts'
 const WIDTH = 900
 const HEIGHT = 270
 const LABELS_WIDTH = 175
-/** Room for the number beside the longest bar. */
+/** Space for the number beside the longest bar. */
 const NUMBER_WIDTH = 60
 const OUR_COLOR = '#1f6feb'
 const PEER_COLOR = '#a0a7b0'

@@ -17,8 +17,8 @@ export function median(numbers: readonly number[]): number {
 }
 
 /**
- * How `ours` stands to `theirs` in throughput: the median of the rounds' own ratios. A slow phase
- * of the machine slows both sides of that round's ratio. NaN when there is nothing to compare.
+ * Returns the throughput ratio of `ours` to `theirs`: the median of the per-round ratios, so a slow
+ * phase of the machine affects both sides equally. Returns NaN if there is nothing to compare.
  */
 export function ratio(ours: readonly Report[], theirs: readonly Report[]): number {
   return medianRatio(ours, theirs, report => report.messagesPerSecond)
@@ -46,8 +46,8 @@ function ratiosOf(
 }
 
 /**
- * Returns the range that holds the true median nine times in ten, whatever the noise is like: the
- * count of samples below a median is binomial. Fewer than five numbers give their whole range.
+ * Returns a distribution-free 90% confidence interval for the median (the count of samples below
+ * the median is binomial). With fewer than five samples, returns their whole range.
  */
 export function medianRange(numbers: readonly number[]): [number, number] {
   const sorted = numbers.toSorted((a, b) => a - b)

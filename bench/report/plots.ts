@@ -1,9 +1,11 @@
 /**
- * Draws what `npm run bench -- --json FILE` has written: throughput against latency, and CPU time for each message by process.
+ * Plots the output of `npm run bench -- --json FILE`: throughput against latency, and CPU time per
+ * message by process.
  *
  *   npm run bench:plots -- FILE [DIRECTORY]
  *
- * Writes one SVG for each, and a page with all of them, into the directory (default: FILE without its ending, `-plots` behind it).
+ * Writes one SVG per chart, and a page with all of them, to the directory (default: FILE with
+ * `-plots` instead of its extension).
  */
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -43,7 +43,10 @@ function namesOf({ topic, topics = 1 }: Load): string[] {
   return topics === 1 ? [topic] : Array.from({ length: topics }, (_, i) => `${topic}-${i}`)
 }
 
-/** Row `clients`: the same cluster with nobody else there, beside clients that wait, and with sends that come by many connections. */
+/**
+ * Row `clients`: the same cluster without other clients, with idle clients, and with sends over
+ * many connections.
+ */
 export async function manyClients(ours: LedgerMq, options: Options): Promise<Case[]> {
   const { clients } = options.sizes
   const load: Load = { ...SENDS, topic: 'BenchClients', queues: CROWD_QUEUES }

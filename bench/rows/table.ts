@@ -88,7 +88,7 @@ export async function table(options: Options): Promise<void> {
   printDoubts(result)
 }
 
-/** Rows in which all systems stand beside each other, and those that need the same cluster of ours. */
+/** Rows that compare all systems, and rows that need the same LedgerMQ cluster. */
 async function besidePeers(options: Options, result: Result): Promise<void> {
   const asked = (row: RowName): boolean => options.rows.includes(row)
   const ours = options.spaces.map(space => new LedgerMq(space, space, options.settings))

@@ -1,7 +1,9 @@
 /**
- * The typed surface of the client beside RocketMQ's classes beneath it, in turns: JSON of 1 KiB with a schema against bytes. One broker, in a
- * process of its own on this machine. Prints messages a second, the client's CPU time for each message, and the ratio of the medians.
- * With "--nats" the same tasks with NATS' client and a nats-server too, which does not wait for the disk.
+ * Compares the client's typed API with the underlying RocketMQ classes in interleaved rounds: 1 KiB
+ * of JSON with a schema against raw bytes. One broker runs in a separate process on this machine.
+ * Prints messages a second, the client's CPU time per message, and the ratio of the medians.
+ * "--nats" also runs the same tasks with the NATS client and a nats-server, which does not wait for
+ * the disk.
  *
  *   npm run build -- --all && node build/bench/scenarios/client.js --seconds 2 --rounds 5
  */
@@ -81,7 +83,7 @@ async function sends(send: (id: number) => Promise<unknown>): Promise<number> {
 /** Consumers that are being closed, which does not count. */
 const closing: Promise<void>[] = []
 
-/** Resolves when the whole backlog came. */
+/** Resolves when the whole backlog is consumed. */
 async function receives(
   start: (seen: () => void) => Promise<{ close(): Promise<void> }>
 ): Promise<number> {
@@ -98,7 +100,7 @@ async function receives(
   return BACKLOG
 }
 
-/** Runs both in turns; `other` names the first. */
+/** Runs both alternately; `other` names the first. */
 async function compare(
   title: string,
   plain: () => Promise<number>,
@@ -153,7 +155,7 @@ async function asks(ask: () => Promise<unknown>): Promise<number> {
   return count
 }
 
-/** The tasks that both clients can do; for retries with growing waits and transactions see docs/guides/node.md. */
+/** The tasks that both clients can do; for retries with growing waits and transactions see docs/guides/node/README.md. */
 async function besideNats(mq: Client, directory: string): Promise<void> {
   const nats = await startNatsTasks(directory)
   if (nats === null) throw new Error('nats-server is not installed: set NATS_SERVER')

@@ -1,11 +1,11 @@
 /**
- * Memory of one broker with many keys in a compacted topic, beside one NATS server with as many in a
- * bucket of its key-value store. Linux only.
+ * Compares the memory of one broker with many keys in a compacted topic to one NATS server with as
+ * many in a key-value bucket. Linux only.
  *
  *   node build/bench/scenarios/compacted.js [--keys 10000000] [--size 64] [--only ledgermq|nats]
  *
- * Each key gets one value, in a scattered order. Memory is read when the server has come to rest,
- * and again after a restart and some reads. NATS is NATS_SERVER, or `nats-server` on the PATH.
+ * Each key gets one value, in scattered order. Memory is read when the server is idle, and again
+ * after a restart and some reads. NATS is NATS_SERVER, or `nats-server` on the PATH.
  */
 import { type ChildProcess, execFileSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -39,7 +39,7 @@ const READ = 100
 /** Most topics or groups of one request. */
 const LIST_MAX = 1_000
 const SENDERS = 64
-/** Longer than the console keeps answers of brokers, ms. */
+/** Longer than the console caches broker responses, ms. */
 const PAUSE_MS = 3_000
 /** Time between two reloads of a page that updates itself, ms. */
 const RELOAD_MS = 5_000

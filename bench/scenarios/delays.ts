@@ -1,15 +1,16 @@
 /**
- * A million messages that wait for their time: what they cost in memory, how late each of them comes, and that a restart or a failover
- * neither delays nor doubles one:
+ * Measures a million delayed messages: their memory cost, how late each is delivered, and that a
+ * restart or failover neither delays nor duplicates any:
  *
- *   npm run delays -- [--messages 1000000] [--spread 300] [--restart] [--group] [--rate 1000] [--fill 10000] [--size 256]
- *                     [--flush SYNC_FLUSH]
+ *   npm run delays -- [--messages 1000000] [--spread 300] [--restart] [--group] [--rate 1000]
+ *     [--fill 10000] [--size 256] [--flush SYNC_FLUSH]
  *
- * Sends so many messages of delay levels and as many timers (TIMER_DELIVER_MS), `--fill` a second, which fall due within about `--spread`
- * seconds, the timers in an order that has nothing to do with that in which they were sent. While they do, `--rate` ordinary messages a
- * second go on. `--restart` kills the broker (kill -9) in the middle and starts it again; with `--group` there are three brokers, and it is
- * the leader that is killed. Exits 1 when a message is missing, came twice, or before its time. Takes PORT_OFFSET (default 5000); needs
- * about 1 kB of disk for each message and broker.
+ * Sends that many delay-level messages and as many timer messages (TIMER_DELIVER_MS), at `--fill` a
+ * second. They fall due within about `--spread` seconds, the timers in an order unrelated to the
+ * send order. Meanwhile, `--rate` ordinary messages a second are sent. `--restart` kills the broker
+ * (kill -9) halfway and restarts it; with `--group` there are three brokers and the leader is
+ * killed. Exits 1 if a message is missing, duplicated or early. Uses PORT_OFFSET (default 5000);
+ * needs about 1 kB of disk per message and broker.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import process from 'node:process'
@@ -88,7 +89,7 @@ const { clock, network } = createRealPlatform()
 const client = new RemotingClient({ clock, network, logger: silentLogger })
 const consuming = new RemotingClient({ clock, network, logger: silentLogger })
 
-/** Asks whoever leads; the answers to sends under way when it is killed are asked for again. */
+/** Sends to the current leader, and retries the sends that are in flight when it is killed. */
 class Leader {
   readonly #brokers: Brokers
   #finding: Promise<string> | null = null
@@ -106,7 +107,7 @@ class Leader {
     return this.#brokers.pid(this.member)
   }
 
-  /** One question at a time, whoever asks. */
+  /** One query at a time across all callers. */
   find(): Promise<string> {
     this.#finding ??= this.#find().finally(() => {
       this.#finding = null
@@ -168,17 +169,17 @@ async function learnTimes(leader: Leader): Promise<void> {
     throw new Error(`${found} messages wait in SCHEDULE_TOPIC_XXXX, ${messages} were sent`)
 }
 
-/** Ordinary sends, each tried until it is answered. */
+/** Ordinary sends, each retried until it gets a response. */
 class PlainLoad {
   readonly #leader: Leader
   readonly #sends = new PacedSends(rate, 64 * QUEUES, i => this.#one(i))
   readonly #body = Buffer.alloc(sizeBytes, 'x')
-  /** Rejects when a send is not answered for too long. */
+  /** Rejects if a send times out. */
   running: Promise<void> = Promise.resolve()
-  /** From the first attempt to the answer, ms. */
+  /** From the first attempt to the response, ms. */
   readonly tookMs: number[] = []
   again = 0
-  /** Told of each answer, with the time of its attempt. */
+  /** Called for each response, with the time of its attempt. */
   onAnswer: (sentMs: number) => void = () => {}
 
   constructor(leader: Leader) {
@@ -187,7 +188,7 @@ class PlainLoad {
 
   start(): void {
     this.running = this.#sends.run()
-    // Told at the stop.
+    // Called on stop.
     this.running.catch(() => {})
   }
 
@@ -218,7 +219,7 @@ class PlainLoad {
 
 interface Fault {
   killedMs: number
-  /** The first answer to a send of afterwards. */
+  /** The first response to a later send. */
   servingMs: number
 }
 
@@ -274,7 +275,7 @@ function report(fault: Fault | null): void {
   process.stdout.write('\n')
 }
 
-/** Resolves when all came, or nothing more does. */
+/** Resolves when all have arrived, or deliveries stop. */
 async function untilAllCame(lastDueMs: number): Promise<void> {
   let came = 0
   let changedMs = Date.now()

@@ -1,18 +1,21 @@
 /**
- * Kills the leading broker again and again (SIGKILL) while unmodified Java clients with default settings send and consume:
+ * Repeatedly kills the leader (SIGKILL) while unmodified Java clients with default settings send
+ * and consume:
  *
  *   npm run failover -- [--kills 20] [--pause 15] [--clients 4.9.8,5.5.0] [--machine] [--rocketmq]
  *   npm run failover -- --address haproxy|keepalived [--cut] [--kills 20] …
  *   npm run failover -- --replace 4.9.7|5.5.0|4.9.7-dledger|5.5.0-dledger [--stored MB] [--elect]
  *
- * For each version of the client one process has a plain producer, an ordered one and a transactional one, each with a push consumer
- * (test/interop/failover). Prints the failed sends, the longest send and the longest silence of the consumer, for all kills and for the
- * median one. `--machine`: the broker's parent dies with it, and both are started again after the pause. `--rocketmq`: RocketMQ's own
- * DLedger group, whose leader is killed once and stays away. `--address`: three machines (network namespaces) behind an address that
- * follows the leader; all processes of the leader are killed, or with `--cut` its network is cut. `--replace`: nothing is killed; a group
- * takes the place of a running RocketMQ master, or of a DLedger group, (docs/start/migration.md) that has stored so many MB before; a master gets
- * its place back. `--elect`: the DLedger group loses its leader while it is copied. Exits 1 if an acknowledged
- * message is missing. Needs a JDK 17 and Maven.
+ * Per client version, one process runs a plain, an ordered and a transactional producer, each with
+ * a push consumer (test/interop/failover). Prints the failed sends, the longest send and the
+ * longest delivery gap, over all kills and for the median kill. `--machine`: the broker's parent
+ * dies with it, and both restart after the pause. `--rocketmq`: RocketMQ's own DLedger group, whose
+ * leader is killed once and stays down. `--address`: three machines (network namespaces) behind an
+ * address that follows the leader; all the leader's processes are killed, or with `--cut` it is
+ * partitioned. `--replace`: nothing is killed; a group replaces a running RocketMQ master or
+ * DLedger group (docs/start/migration.md) that already stores that many MB; for a master, the
+ * migration is then rolled back. `--elect`: the DLedger group loses its leader during the copy.
+ * Exits 1 if an acknowledged message is missing. Needs JDK 17 and Maven.
  */
 import { execFile } from 'node:child_process'
 import { mkdtempSync } from 'node:fs'
@@ -69,7 +72,7 @@ const BEHIND_MAX = 50
 const SETTLE_MS = 5_000
 /** An unmodified client asks for routes every 30 s. */
 const ROUTES_MS = 40_000
-/** Time for which clients use a RocketMQ master that is in its place again. */
+/** How long clients use the RocketMQ master after the rollback. */
 const AGAIN_MS = 15_000
 /** End of a version whose DLedger group is replaced. */
 const LEDGER_SUFFIX = '-dledger'
@@ -229,7 +232,7 @@ async function originalGroup(version: string): Promise<Original> {
   }
 }
 
-/** A group copies RocketMQ brokers and takes their place. They are stopped after a while. */
+/** A group copies RocketMQ brokers and replaces them. They are stopped after a while. */
 async function replace(version: string): Promise<number> {
   const original = version.endsWith(LEDGER_SUFFIX)
     ? await originalGroup(version.slice(0, -LEDGER_SUFFIX.length))
@@ -281,8 +284,8 @@ async function replace(version: string): Promise<number> {
 }
 
 /**
- * Puts the old master in its place again. Returns how many queues and consumer offsets are not as the group
- * left them.
+ * Rolls back to the old master. Returns how many queues and consumer offsets differ from the
+ * group's final state.
  */
 async function wayBack(master: RocketMqMaster, brokers: Brokers, leader: string): Promise<number> {
   const { clock, network } = createRealPlatform()
@@ -333,10 +336,10 @@ async function caughtUp(addresses: readonly string[], originals: string): Promis
   try {
     const { leaderAddr } = await admin.brokers.raftStatus(addresses[0]!)
     const { haClientRuntimeInfo: copy } = await admin.brokers.haStatus(leaderAddr)
-    // A broker that does not copy tells of its own log.
+    // A broker that is not copying reports its own log.
     const isComplete =
       originals.split(';').some(address => address === copy.masterAddr) &&
-      // 0 if it did not answer.
+      // 0 if it did not respond.
       copy.masterFlushOffset > 0 &&
       copy.masterFlushOffset - copy.maxOffset < COPY_BEHIND_BYTES
     return isComplete ? leaderAddr : null

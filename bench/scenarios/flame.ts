@@ -32,7 +32,8 @@ const clinic = execFileSync(
     .concat('--call=command -v clinic'),
   { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }
 ).trim()
-// Without it, Clinic asks whether it may send usage data, and measures nothing if nobody answers.
+// Without it, Clinic prompts for permission to send usage data, and measures nothing until it gets
+// input.
 process.env['NO_INSIGHT'] = '1'
 
 mkdirSync(FOLDER, { recursive: true })

@@ -1,11 +1,12 @@
 /**
- * Sends to one group and to three, on one core and on all cores of the machine, in turns:
+ * Compares sends to one group and to three, on one core and on all cores, in interleaved rounds:
  *
  *   npm run groups -- [--rounds 4] [--seconds 4] [--size 1024]
  *
- * Each group has three members. Load and brokers share the cores. The same load processes with the same number of open requests send to
- * one group and to three. All groups take a load before: V8 optimizes a leader later that gets a third of the messages.
- * Prints medians, and the ratios that docs/operating/scaling.md has. Linux only (taskset).
+ * Each group has three members. Load generators and brokers share the cores. Both setups get the
+ * same load processes with the same number of requests in flight. All groups are warmed up first,
+ * because V8 takes longer to optimize a leader that gets a third of the messages. Prints medians,
+ * and the ratios in docs/operating/scaling.md. Linux only (taskset).
  */
 import { execFileSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'

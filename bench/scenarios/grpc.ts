@@ -89,7 +89,7 @@ class Side {
     const load = [`127.0.0.1:${port}`, nameServer, TOPIC, options.size]
     const side = new Side(name, [...java, ...load], port, proxy)
     await side.#lines.next()
-    // The group begins with what comes after its first call.
+    // The group starts with the messages sent after its first call.
     await side.measure('receive', '1', 1)
     const fill = ['--address', address, '--topic', TOPIC, '--size', options.size]
     await runLoad('loads/sendLoad.js', [...fill, '--messages', String(BACKLOG)])

@@ -1,16 +1,17 @@
 /**
- * The history in SeaweedFS, with three brokers on this machine (docs/operating/tiered-storage.md has the figures).
+ * Measures tiered storage on SeaweedFS, with three brokers on this machine (figures:
+ * docs/operating/tiered-storage.md).
  *
  *   node build/bench/scenarios/history.js disk|disk-rocketmq|read|sends [--day 16] [--rounds 9]
  *        [--rate 2000] [--seconds 3] [--set KEY=VALUE]
  *
- * Time is scaled down to bytes: a "day" is `--day` MiB of bodies of 1 KiB, and a segment a quarter
- * of it. Sealed segments leave the disk as soon as the other tier has them.
+ * Time is scaled down to bytes: a "day" is `--day` MiB of 1 KiB bodies, and a segment is a quarter
+ * of that. Sealed segments are deleted from disk as soon as they are uploaded.
  *
  *   disk           one member's store after 30 days
  *   disk-rocketmq  the same for RocketMQ 5.5.0 with its tiered store, which writes to a directory
- *   read           a consumer that reads 30 days from the bucket, in turns with `rclone cat`
- *   sends          latency of sends at a fixed rate, in turns alone and beside that consumer
+ *   read           a consumer that reads 30 days from the bucket, alternating with `rclone cat`
+ *   sends          send latency at a fixed rate, alternately with and without that consumer
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -182,7 +183,7 @@ async function compare(sides: Record<string, () => Promise<number>>): Promise<vo
   console.log(`${names.join(' / ')}: ${middle} (${low} – ${high})`)
 }
 
-/** Resolves to the MiB a second of a consumer of the history. */
+/** Resolves to the throughput of a consumer that reads from tiered storage, MiB/s. */
 async function consume(ours: LedgerMq): Promise<number> {
   return ((await ours.consume(OLD)) as Report & { mibPerSecond: number }).mibPerSecond
 }

@@ -1,8 +1,10 @@
 /**
- * 10 000 jobs through `connect()` and through BullMQ, in turns: the time from the first add until
- * the last completion is stored. Both servers sync their disk before they answer.
+ * Runs 10 000 jobs through `connect()` and through BullMQ, alternately, and measures the time from
+ * the first add until the last completion is stored. Both servers sync their disk before they
+ * respond.
  *
- *   npm run build -- --all && node build/bench/scenarios/jobs.js [--jobs 10000] [--concurrency 20] [--rounds 5] [--members 1]
+ *   npm run build -- --all && node build/bench/scenarios/jobs.js [--jobs 10000] [--concurrency 20]
+ *     [--rounds 5] [--members 1]
  *
  * Needs Linux and `redis-server` (or REDIS_SERVER). Installs BullMQ into ~/.cache/ledgermq-bench.
  */

@@ -1,16 +1,16 @@
 /**
- * Many lite topics at one broker: what each takes of its memory, its open files, its time to start,
- * and the rate of sends to them, in turns with sends to an ordinary topic:
+ * Measures many lite topics on one broker: memory per topic, open files, startup time, and the send
+ * rate compared with an ordinary topic:
  *
- *   node build/bench/scenarios/lite.js [--lites 1000000] [--clients 1000] [--seconds 5] [--rounds 5]
- *     [--sends | --rocketmq 5.5.0 [--heap 4g] [--set storeType=defaultRocksDB]]
+ *   node build/bench/scenarios/lite.js [--lites 1000000] [--clients 1000] [--seconds 5]
+ *     [--rounds 5] [--sends | --rocketmq 5.5.0 [--heap 4g] [--set storeType=defaultRocksDB]]
  *
- * `--sends` measures nothing but sends: 1 KiB, to the leader of three brokers that flush, as the other figures do. Otherwise it
- * is one broker with ASYNC_FLUSH and 128 B, where lite topics cost the largest share.
- * With `--rocketmq` the broker is that version of RocketMQ, with these settings (JDK 17 and Maven).
- * Every lite topic has three messages and one subscriber. Before them, as many messages are stored
- * in an ordinary topic, so that the difference is that of the lite topics alone. Needs some minutes of
- * an idle machine: memory is read when the broker rests.
+ * `--sends` measures only sends: 1 KiB, to the leader of three brokers that flush, like the other
+ * figures. Otherwise it uses one broker with ASYNC_FLUSH and 128 B, where the relative overhead of
+ * lite topics is highest. With `--rocketmq` the broker is that RocketMQ version, with these
+ * settings (JDK 17 and Maven). Every lite topic has three messages and one subscriber. As many
+ * messages are first stored in an ordinary topic, so that the difference is due to the lite topics
+ * only. Needs an idle machine for some minutes: memory is read when the broker is idle.
  */
 import { execFile } from 'node:child_process'
 import { readdir } from 'node:fs/promises'
@@ -100,7 +100,7 @@ async function theirs(version: string): Promise<Broker> {
   return master
 }
 
-/** Sends a request, as often as the broker says that it is busy. */
+/** Sends a request, and retries while the broker reports that it is busy. */
 async function ask(
   code: number,
   fields: Record<string, string>,
@@ -201,7 +201,7 @@ async function look(what: string): Promise<State> {
   return state
 }
 
-/** Resolves to the time from the start until messages are stored, and given out, s. */
+/** Resolves to the time from startup until messages are stored, and delivered, s. */
 async function restart(client: number | null): Promise<string> {
   await broker.stopMaster()
   const beganMs = performance.now()

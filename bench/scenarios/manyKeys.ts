@@ -1,14 +1,15 @@
 /**
- * Order by key at one broker: the memory of keys and the time of a pop, or the rate of sends.
+ * Measures ordering by key on one broker: memory per key and pop latency, or the send rate.
  *
  *   node build/bench/scenarios/manyKeys.js [--keys 1000000] [--news 100000]
  *   node build/bench/scenarios/manyKeys.js --sends [--keys 1000000] [--seconds 3] [--rounds 5]
  *
- * The first runs a broker with ASYNC_FLUSH in this process, so that its heap can be read. Every key
- * gets a message, which the group consumes. Then `--news` keys get another one. They are popped and
- * not acknowledged, which is when a key takes the most memory.
+ * The first form runs a broker with ASYNC_FLUSH in this process, so that its heap can be read.
+ * Every key gets a message, which the group consumes. Then `--news` keys get another one. These are
+ * popped and not acknowledged, the state in which a key uses the most memory.
  *
- * `--sends` compares sends of 1 KiB with a key to two topics, in turns, at three brokers that flush.
+ * `--sends` compares 1 KiB sends with a key to two topics, alternately, on three brokers that
+ * flush.
  */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,12 +1,14 @@
 /**
- * Cost of many topics, groups, clients and messages for one broker; sends to it are measured in
- * turns with sends to one that has none of them:
+ * Measures the cost of many topics, groups, clients and messages on one broker, alternating sends
+ * to it with sends to an empty broker:
  *
- *   npm run scale -- [--topics 10000] [--groups 2000] [--clients 5000] [--backlog 1000000] [--seconds 5]
+ *   npm run scale -- [--topics 10000] [--groups 2000] [--clients 5000] [--backlog 1000000]
+ *     [--seconds 5]
  *
- * Two brokers (groups of one, ASYNC_FLUSH, so that the disk does not hide the CPU), each with a name server, run as processes of their own in
- * directories that are removed. Takes PORT_OFFSET (default 5000). Every client is a connection with a heartbeat each 30 s and a pull that waits.
- * The limit of open files must allow twice the clients.
+ * Two brokers (single-member groups with ASYNC_FLUSH, so that the disk does not hide the CPU cost),
+ * each with a name server, run as separate processes in temporary directories. Uses PORT_OFFSET
+ * (default 5000). Every client is a connection with a heartbeat every 30 s and a long poll. The
+ * open file limit must be at least twice the number of clients.
  */
 import { readdir } from 'node:fs/promises'
 import process from 'node:process'
@@ -146,7 +148,7 @@ async function makeGroups(): Promise<void> {
   }
 }
 
-/** As often as the broker says that its disk does not follow. */
+/** Retries while the broker reports that its disk cannot keep up. */
 async function store(fields: Record<string, string>, batch: Buffer): Promise<void> {
   for (;;) {
     const command = request(RequestCode.SEND_BATCH_MESSAGE, fields, batch)
@@ -190,7 +192,10 @@ async function timed(run: () => Promise<unknown>): Promise<number> {
 
 const files = async (pid: string): Promise<number> => (await readdir(`/proc/${pid}/fd`)).length
 
-/** Sends to the empty broker and to the full one in turns; for each figure the median of both and of their ratios. */
+/**
+ * Sends alternately to the empty and the full broker. Returns, per figure, the medians of both and
+ * of their ratios.
+ */
 async function compare(emptyPid: string, fullPid: string): Promise<void> {
   const rounds: { empty: Figures; full: Figures }[] = []
   for (let round = 0; round < ROUNDS; round++) {

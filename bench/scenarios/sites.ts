@@ -1,11 +1,13 @@
 /**
- * Three members in one site and their slave in another, with a round trip of 50 ms (Linux, root, a C compiler):
+ * Runs three members in one site and their slave in another, with a round trip of 50 ms (needs
+ * Linux, root and a C compiler):
  *
  *   npm run sites -- [--rate 2000] [--seconds 10] [--size 1024] [--trip 50] [--witness]
  *
- * Under load it measures how far the slave is behind, and moves the group there and back. Then it cuts the link, lets the
- * slave take over, mends the link, and leads back. Exits 1 if offsets differ, or if an acknowledged message is neither
- * consumed nor reported as set aside. The clients and the witness are in the second site.
+ * Under load, it measures the slave's lag and switches the group over and back. Then it cuts the
+ * link, fails over to the slave, restores the link, and fails back. Exits 1 if offsets differ, or
+ * if an acknowledged message is neither consumed nor reported as quarantined. The clients and the
+ * witness are in the second site.
  */
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'

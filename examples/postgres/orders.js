@@ -1,8 +1,10 @@
-// An order is in PostgreSQL and its message is delivered, or neither, wherever the program dies.
+// Either an order is in PostgreSQL and its message is delivered, or neither, no matter when the
+// program crashes.
 //
 //   PGHOST=localhost PGUSER=… PGPASSWORD=… node examples/postgres/orders.js 1 2 3
 //
-// It books the orders with these numbers, then answers the brokers' checks until Ctrl-C.
+// It books the orders with these numbers, then responds to the brokers' transaction checks until
+// Ctrl-C.
 import { connect } from 'ledgermq'
 import { closeOnSignal, inTransaction, pool } from './database.js'
 

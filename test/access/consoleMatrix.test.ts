@@ -32,29 +32,32 @@ t.test('every route of the console is a change, or has a rule for readers', asyn
   )
 })
 
-t.test('strangers get nothing of the console, and readers change nothing', async t => {
-  const cluster = await startCluster(t, 1)
-  await cluster.settled()
-  const users = 'admin=secret,1\nreader=secret'
-  const console = await openConsole(t, cluster.nameServer, { users, basePath: '/mq' })
-  const wrong: string[] = []
-  for (const user of ['', 'reader', 'admin'])
-    for (const { method: given, path } of routes) {
-      // Page contents are tested elsewhere, and take time.
-      if (user !== '' && !changes.has(path) && path !== '/') continue
-      const method = given === 'ALL' ? 'POST' : given
-      const headers = user === '' ? {} : { authorization: `Basic ${btoa(`${user}:secret`)}` }
-      // The API rejects empty fields; a form might not.
-      if (user === 'admin' && method !== 'GET' && !path.startsWith('/api/')) continue
-      const answer = await console.fetch(path.replaceAll(/:\w+/g, 'x'), { method, headers })
-      const isRefused =
-        (await answer.text()).includes('"errMsg":"no permission"') ||
-        [401, 403].includes(answer.status) ||
-        answer.headers.get('location')?.startsWith('/mq/login') === true
-      if (isRefused !== (user === '' || (user === 'reader' && changes.has(path))))
-        wrong.push(`${user} ${method} ${path}: ${answer.status}`)
-    }
-  t.strictSame(wrong, [])
-  const headers = { authorization: `Basic ${btoa('reader:secret')}` }
-  t.equal((await console.fetch('/api/export?passwords=1', { headers })).status, 403)
-})
+t.test(
+  'unauthenticated users cannot access the console, and readers cannot change anything',
+  async t => {
+    const cluster = await startCluster(t, 1)
+    await cluster.settled()
+    const users = 'admin=secret,1\nreader=secret'
+    const console = await openConsole(t, cluster.nameServer, { users, basePath: '/mq' })
+    const wrong: string[] = []
+    for (const user of ['', 'reader', 'admin'])
+      for (const { method: given, path } of routes) {
+        // Page contents are tested elsewhere, and take time.
+        if (user !== '' && !changes.has(path) && path !== '/') continue
+        const method = given === 'ALL' ? 'POST' : given
+        const headers = user === '' ? {} : { authorization: `Basic ${btoa(`${user}:secret`)}` }
+        // The API rejects empty fields; a form might not.
+        if (user === 'admin' && method !== 'GET' && !path.startsWith('/api/')) continue
+        const answer = await console.fetch(path.replaceAll(/:\w+/g, 'x'), { method, headers })
+        const isRefused =
+          (await answer.text()).includes('"errMsg":"no permission"') ||
+          [401, 403].includes(answer.status) ||
+          answer.headers.get('location')?.startsWith('/mq/login') === true
+        if (isRefused !== (user === '' || (user === 'reader' && changes.has(path))))
+          wrong.push(`${user} ${method} ${path}: ${answer.status}`)
+      }
+    t.strictSame(wrong, [])
+    const headers = { authorization: `Basic ${btoa('reader:secret')}` }
+    t.equal((await console.fetch('/api/export?passwords=1', { headers })).status, 403)
+  }
+)

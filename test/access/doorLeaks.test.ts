@@ -78,7 +78,7 @@ t.test('retained messages that wait are not sent after their topic is lost', asy
   t.equal((await after.message()).text, 'A/slow')
 })
 
-t.test("one user's sessions and subscriptions leave room for those of others", async t => {
+t.test("one user's sessions and subscriptions leave capacity for other users", async t => {
   const tables = cluster.leader().store.tables
   const fill = (value: string | null): void => {
     for (let at = 0; at < 256; at++) setValue(tables, 'gateway:filler', String(at), value)
@@ -127,7 +127,7 @@ t.test('a gRPC client keeps its id between two streams', async t => {
   t.equal(await terminate('idle'), Code.OK, 'then it is free')
 })
 
-t.test("one user's gRPC clients leave room for those of others", async t => {
+t.test("one user's gRPC clients leave capacity for other users", async t => {
   const options = resolveOptions({ nameServers: cluster.nameServer })
   const backend = new ClientInstance(options, { producerGroups: [], consumer: null })
   const nothing = (): void => {}

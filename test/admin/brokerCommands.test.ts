@@ -24,7 +24,7 @@ interface Group {
   readonly asked: string[]
 }
 
-/** Starts brokers with these ids, and has the first of them answer as the name server too. */
+/** Starts brokers with these ids. The first one also acts as the name server. */
 async function startGroups(
   test: Pick<typeof t, 'teardown'>,
   groups: Record<string, { ids: number[]; queues?: Queues }>
@@ -148,7 +148,7 @@ t.test('a change waits for a broker group that is electing its leader', async t 
   const { group, run, platform } = await startGroups(t, { a: { ids: [0] }, b: { ids: [2, 3] } })
   const [a, b] = [group('a'), group('b')]
   const { clock } = platform
-  /** Skips the pauses between two looks at the cluster, and calls `act` instead. */
+  /** Skips the pauses between polls of the cluster, and calls `act` instead. */
   const during = (act: () => void): Platform => {
     let skippedMs = 0
     const after: typeof clock.after = (delayMs, callback) => {

@@ -1,4 +1,4 @@
-/** `mqadmin check` when brokers do not tell the status of their Raft group. */
+/** Tests `mqadmin check` when brokers do not report the status of their Raft group. */
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { RaftRequestCode, RequestCode, response } from '../../src/protocol/index.ts'
@@ -6,7 +6,7 @@ import { RecordedServer } from './recordedServer.ts'
 
 const NOT_SUPPORTED = response(3, ' request type 710001 not supported')
 
-t.test('a check of brokers that reject says why', async t => {
+t.test('a check reports why brokers reject it', async t => {
   const server = new RecordedServer()
   await server.start()
   t.teardown(() => server.stop())

@@ -19,7 +19,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
   const directory = t.testdir()
   const env = { NAMESRV_ADDR: cluster.nameServer, TMPDIR: directory }
 
-  /** `DIR` in a word stands for the test's own directory, whose name may have blanks. */
+  /** `DIR` in an argument is replaced by the test's directory, whose name may contain spaces. */
   const run = async (line: string): Promise<{ status: number; out: string; err: string }> => {
     let out = ''
     let err = ''
@@ -133,7 +133,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     })
   })
 
-  t.test('a light queue is found by way of a topic or a cluster', async t => {
+  t.test('a light message queue is found through a topic or a cluster', async t => {
     await cluster.topic('Parent', 3)
     const fields = { producerGroup: 'P', topic: 'Parent', queueId: 0, sysFlag: 0, flag: 0 }
     const others = { defaultTopic: 'TBW102', defaultTopicQueueNums: 4, bornTimestamp: 1 }
@@ -147,7 +147,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     t.match(await output('topicStatus -t Parent -c C'), /^b +2 /m)
   })
 
-  t.test('what is not there is named, and nothing is said to be done', async t => {
+  t.test('missing resources are named, and no success is reported', async t => {
     await cluster.topic('There', 1)
     const wrong: [line: string, reason: RegExp][] = [
       ['deleteTopic -c C -t typo', /cluster C has no topic typo/],
@@ -175,7 +175,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     t.notOk(cluster.leader().topics.find('typo'), 'nothing was made either')
   })
 
-  t.test('a group that nobody joined yet is no unknown one', async t => {
+  t.test('a group without members yet is not reported as unknown', async t => {
     await output('updateSubGroup -c C -g G_early')
     t.match((await run('consumerProgress -g G_early')).err, /has not consumed anything yet/)
     t.match((await run('consumerConnection -g G_early')).err, /not online/)
@@ -294,7 +294,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     t.match(forbidden.err, /^mqadmin updateBrokerConfig: .*black list.*\(code 16 from /)
   })
 
-  t.test('who is connected, and what each consumer does', async t => {
+  t.test('connected clients and consumer status are listed', async t => {
     await cluster.topic('Status', 1)
     const producer = new Producer({ group: 'P_status', nameServers: cluster.nameServer })
     await producer.start()
@@ -378,7 +378,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     t.match(await run('clusterRT -c Nothing'), { status: 1, err: /cluster \[Nothing\] not exist/ })
   })
 
-  t.test('what a cluster has is exported, and made again from files', async t => {
+  t.test('cluster metadata is exported, and recreated from files', async t => {
     const { status } = await run('updateTopic -c C -t Exported -r 3 -w 3')
     t.equal(status, 0)
     await until(() => cluster.leader().topics.find('Exported') !== undefined)
@@ -425,7 +425,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
   })
 
   // test/launch/servers.test.ts runs both with a broker.
-  t.test('the quick start says why it cannot run', async t => {
+  t.test('the quick start reports why it cannot run', async t => {
     const prefix = 'org.apache.rocketmq.example.quickstart.'
     const errors: string[] = []
     const stderr = (text: string): void => void errors.push(text)
@@ -439,7 +439,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     t.match(errors.join(''), /unknown program org\.example\.Nothing/)
   })
 
-  /** Brokers tell name servers of a new topic some milliseconds after they made it. */
+  /** Brokers register a new topic with name servers a few milliseconds after creating it. */
   async function known(topic: string): Promise<void> {
     while ((await cluster.admin.route(topic).catch(() => null)) === null) {
       await new Promise(resolve => setTimeout(resolve, 5))

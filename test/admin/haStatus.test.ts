@@ -130,7 +130,7 @@ t.test('getBrokerEpoch prints every broker; the last epoch ends with the log', a
   t.match(unknown.err, /the broker name Nobody is unknown to the name server \(known: RaftNode00\)/)
 })
 
-t.test('a broker that cannot say it keeps no other from being shown', async t => {
+t.test('a broker that cannot report its status does not hide the others', async t => {
   const server = await started(t)
   let asked = 0
   server.on(RequestCode.GET_BROKER_EPOCH_CACHE, () => {
@@ -160,7 +160,7 @@ function hasty(platform: Platform, rounds: number): Platform {
   return { ...platform, clock: { ...clock, after } }
 }
 
-t.test('who watches sees a round that fails, and the next one', async t => {
+t.test('watch mode shows a failed round and continues', async t => {
   const server = await started(t)
   let asked = 0
   server.on(RequestCode.GET_BROKER_HA_STATUS, () => {

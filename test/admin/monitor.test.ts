@@ -41,7 +41,10 @@ function moveOffset({ store, storeHost }: Broker): void {
   t.equal(store.append(message, nobody), null)
 }
 
-/** Runs the command for two rounds; `meanwhile` takes the place of the minute between them, and the second one sees a later time. */
+/**
+ * Runs the command for two rounds. `meanwhile` replaces the minute between them, and the second
+ * round sees a later time.
+ */
 async function twoRounds(nameServer: string, meanwhile: () => Promise<void>): Promise<string[]> {
   const { clock } = platform
   let pauses = 0
@@ -69,7 +72,7 @@ async function twoRounds(nameServer: string, meanwhile: () => Promise<void>): Pr
   return out.split(/^.*=beginRound\n/m).slice(1)
 }
 
-t.test('startMonitoring tells every minute what connected groups lack', async t => {
+t.test('startMonitoring reports the lag of connected groups every minute', async t => {
   const cluster = await startCluster(t, 1)
   const broker = await cluster.settled()
   const { nameServer } = cluster
@@ -82,7 +85,7 @@ t.test('startMonitoring tells every minute what connected groups lack', async t 
   const released = new Promise<void>(resolve => {
     release = resolve
   })
-  /** Consumes the first message, and holds what comes next. */
+  /** Consumes the first message, and blocks on the next. */
   const join = async (tags: string, queues: MessageQueue[]): Promise<PushConsumer> => {
     const consumer = new PushConsumer({
       group: 'G_monitor',

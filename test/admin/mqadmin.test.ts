@@ -50,7 +50,7 @@ async function started(test: Tap): Promise<RecordedServer> {
 
 type Tap = Pick<typeof t, 'teardown'>
 
-/** Commands whose recorded output can be made again from one set of recorded answers. */
+/** Commands whose recorded output can be reproduced from one set of recorded responses. */
 const EXACT: Record<string, (server: RecordedServer) => void> = {
   topicRoute: () => {},
   topicStatus: server => server.play(RequestCode.GET_TOPIC_STATS_INFO, 0),
@@ -169,7 +169,7 @@ t.test('messages are printed with all fields in the order of the original', asyn
   server.on(RequestCode.GET_MIN_OFFSET, edge(0))
   server.on(RequestCode.GET_MAX_OFFSET, edge(1))
   server.on(RequestCode.PULL_MESSAGE, () => {
-    // The message of the recorded query stands at offset 0 of queue 0.
+    // The message of the recorded query is at offset 0 of queue 0.
     const body = recordedBody()
     return response(
       0,
@@ -272,7 +272,7 @@ t.test('a failure is one sentence on stderr and exit status 1, without a stack',
   )
 })
 
-t.test('an unreachable name server is named, and no name server at all is said so', async t => {
+t.test('an unreachable name server is named, and a missing one is reported', async t => {
   const server = await started(t)
   await server.stop()
   const unreachable = await run(server, ['topicList', '-n', '127.0.0.1:1'])
@@ -374,7 +374,7 @@ t.test("options are written as the original's parsers take them", async t => {
 })
 
 t.test(
-  'NAMESRV_ADDR stands in for -n, names are taken without regard to case, help explains',
+  'NAMESRV_ADDR is the default for -n, names are case-insensitive, help is printed',
   async t => {
     const server = await started(t)
     const env = { NAMESRV_ADDR: '127.0.0.1:9876' }

@@ -30,7 +30,7 @@ const status = {
   members: []
 }
 
-/** A member that gives these answers to changes, one after the other; null: it breaks the connection. */
+/** A member that returns these responses to changes, in order; null closes the connection. */
 async function member(t: Test, answers: ({ refusal: string; text: string } | null)[]) {
   const server = new RemotingServer({
     ...platform,

@@ -16,9 +16,9 @@ interface Exchange {
 type Answerer = (request: RemotingCommand) => RemotingCommand | null
 
 /**
- * One server that plays every name server and broker of the recorded cluster: the platform that it gives out leads
- * all connections to it. Answers are the recorded ones; of several for a code, the first whose request has the same
- * fields as far as both have them.
+ * One server that plays every name server and broker of the recorded cluster; its platform routes
+ * all connections to it. It replays recorded responses. If a code has several, it picks the first
+ * whose request matches in all common fields.
  */
 export class RecordedServer {
   /** Received requests, in order. */
@@ -59,12 +59,12 @@ export class RecordedServer {
     return this.#server.stop()
   }
 
-  /** Answers a code otherwise than recorded. */
+  /** Overrides the recorded response for a code. */
   on(code: number, answer: Answerer): void {
     this.#overrides.set(code, answer)
   }
 
-  /** Answers a code with the exchange at `position` of its file, whatever the request says. */
+  /** Responds to a code with the exchange at `position` of its file, regardless of the request. */
   play(code: number, position: number): void {
     this.on(code, () => recordedAnswer(code, position))
   }
@@ -123,7 +123,7 @@ export function recordedOutput(name: string): string {
   return text.replace(/^\$ .*\n/, '').replace(/\[exit \d+\]\n$/, '')
 }
 
-/** The words of the recorded command line behind `mqadmin`. */
+/** The arguments of the recorded command line after `mqadmin`. */
 export function recordedWords(name: string): string[] {
   const text = readFileSync(`test/vectors/mqadmin/${name}.txt`, 'utf8')
   return text.split('\n')[0]!.replace('$ mqadmin ', '').split(' ')

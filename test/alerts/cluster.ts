@@ -195,7 +195,7 @@ export class Cluster {
     }
   }
 
-  /** Resolves to the leader and the followers, when all answer the leader and have its log. */
+  /** Resolves to the leader and the followers, once all respond to the leader and have its log. */
   whole(): Promise<[leader: string, one: string, other: string]> {
     return until('a whole group', async () => {
       const all = await Promise.all(IDS.map(id => this.admin.brokers.raftStatus(this.address(id))))

@@ -9,7 +9,7 @@ import { type Alert, type Stage, scenes } from './scenes.ts'
 
 const wanted = process.argv.slice(2)
 const cluster = new Cluster()
-/** Members whose log and check must tell of an alert's condition. */
+/** Members whose log and check must report an alert's condition. */
 const tellers = new Map<Alert, readonly string[]>()
 
 const titleOf = ([name, labels]: Alert): string => `${name} ${Object.values(labels ?? {})}`.trim()
@@ -25,7 +25,7 @@ function quiet(alert: Alert): Promise<boolean> {
   return until(`the end of ${titleOf(alert)}`, async () => (await summaryOf(alert)) === undefined)
 }
 
-/** Waits until log and `mqadmin check` say what the alert of a condition says. */
+/** Waits until the log and `mqadmin check` report the same condition as the alert. */
 async function told(alert: Alert): Promise<void> {
   const ids = tellers.get(alert)
   if (ids === undefined) return

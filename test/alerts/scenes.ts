@@ -45,7 +45,7 @@ function tightMib(cluster: Cluster, id: string): number {
   return Math.ceil(((blocks - bfree) * bsize) / 2 ** 20 / 0.88)
 }
 
-/** Gives a member a certificate that ends soon, then one that has ended, then its own again. */
+/** Installs a certificate that expires soon on a member, then an expired one, then the original. */
 async function certificateEnds(
   { cluster, fire, condition }: Stage,
   id: string,
@@ -230,7 +230,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
       const info = await admin.brokers.runtimeInfo(cluster.address(leader))
       return Number(info.get(`commitLog${which}Offset`))
     }
-    // It will come back by a snapshot, which lacks the history.
+    // It will catch up from a snapshot, which does not include tiered storage.
     await cluster.kill(follower)
     const { queue, queueOffset } = await producer.send({ topic: 'T', body: 'old' })
     const position = await logOffset('Max')

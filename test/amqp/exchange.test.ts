@@ -66,7 +66,7 @@ t.test('only gateways can pass messages on', async t => {
   t.strictSame(taken, [{ handle: 'found' }], 'once, and one that is lost holds up no other')
 })
 
-t.test('a gateway gets no more messages than it has room for', async t => {
+t.test('a gateway gets no more messages than its capacity', async t => {
   const { exchange, told } = start(t)
   await exchange.heard(you.sign({ kind: 'tell', group: 'g', selectors: [''], room: 3 }))
   t.match(told, [{ kind: 'pass', to: 'you', messages: { length: 3 } }])
@@ -74,7 +74,7 @@ t.test('a gateway gets no more messages than it has room for', async t => {
   t.match(told[1], { kind: 'ask', group: 'g' }, 'and is asked again for the rest')
 })
 
-t.test('a gateway without room answers when it has some', async t => {
+t.test('a full gateway responds once it has capacity', async t => {
   const { exchange, feed, told } = start(t)
   feed.room = 0
   await exchange.heard(you.sign({ kind: 'ask', group: 'g' }))

@@ -99,7 +99,7 @@ t.test('a message that takes its time holds up no other', async t => {
   const receiver = connection.open_receiver({ source: 'Slow', autoaccept: false })
   const got: unknown[] = []
   receiver.on('message', ({ message, delivery }) => {
-    // The first one gets no answer.
+    // The first one gets no response.
     if (got.push(message?.body) > 1) delivery?.accept()
   })
   await until(() => got.length === count)
@@ -126,7 +126,7 @@ t.test('links of both directions may have the same name', async t => {
   t.strictSame((await next(receiver, 'message')).message?.body, Buffer.from('bare'))
 })
 
-t.test('names may have dots, and their messages come again', async t => {
+t.test('names may contain dots, and their messages are redelivered', async t => {
   const connection = await connect(t, port)
   const { got } = await consume(t, cluster, 'com%2Eacme%2Eorders')
   t.equal(await send(connection.open_sender('com.acme.orders'), { body: 'dotted' }), 'accepted')
@@ -209,25 +209,28 @@ t.test('a message group has one consumer, and the next one when that leaves', as
   t.equal((await received).message?.group_id, 'g5')
 })
 
-t.test('what a consumer had only fetched reaches that of another gateway in order', async t => {
-  const other = await startGateway(t, cluster.nameServer)
-  const connection = await connect(t, port)
-  const sender = connection.open_sender('Ordered')
-  const count = 60
-  for (let i = 0; i < count; i++) await send(sender, { body: i })
-  const first = connection.open_receiver({ source: 'Ordered', autoaccept: false })
-  let fetched = 0
-  first.on('message', () => {
-    fetched += 1
-  })
-  await until(() => fetched === count)
-  first.close()
-  const bodies: unknown[] = []
-  const second = (await connect(t, other.port)).open_receiver('Ordered')
-  second.on('message', ({ message }) => bodies.push(message?.body))
-  await until(() => bodies.length === count)
-  t.strictSame(bodies, [...bodies.keys()])
-})
+t.test(
+  'messages that a consumer had only prefetched reach a consumer on another gateway in order',
+  async t => {
+    const other = await startGateway(t, cluster.nameServer)
+    const connection = await connect(t, port)
+    const sender = connection.open_sender('Ordered')
+    const count = 60
+    for (let i = 0; i < count; i++) await send(sender, { body: i })
+    const first = connection.open_receiver({ source: 'Ordered', autoaccept: false })
+    let fetched = 0
+    first.on('message', () => {
+      fetched += 1
+    })
+    await until(() => fetched === count)
+    first.close()
+    const bodies: unknown[] = []
+    const second = (await connect(t, other.port)).open_receiver('Ordered')
+    second.on('message', ({ message }) => bodies.push(message?.body))
+    await until(() => bodies.length === count)
+    t.strictSame(bodies, [...bodies.keys()])
+  }
+)
 
 t.test('messages that a consumer had only fetched have not failed', async t => {
   const count = 20
@@ -326,7 +329,7 @@ t.test('links settle as the client asked', async t => {
   }
 })
 
-t.test('nobody gets a message that was given up while it was sent', async t => {
+t.test('a message that was aborted during its transfer is not delivered', async t => {
   const connection = await connect(t, port)
   await next(connection.open_sender('GivenUp'), 'sendable')
   const transfer = (id: number, more: boolean, aborted: boolean, payload: string): void => {
@@ -350,7 +353,7 @@ t.test('nobody gets a message that was given up while it was sent', async t => {
   t.strictSame(bodies, [undefined, 'b'])
 })
 
-t.test('a drain gets its answer, whatever credit is left', async t => {
+t.test('a drain gets a response, whatever credit is left', async t => {
   const connection = await connect(t, port)
   const receiver = connection.open_receiver({ source: 'Drained', credit_window: 0 })
   const drained = (): Promise<unknown> => next(receiver, 'receiver_drained')
@@ -395,7 +398,7 @@ t.test('a JMS message that its client repeats at another gateway is stored once'
       t.equal(await send(connection.open_sender('Repeated'), message), 'accepted')
     connection.close()
   }
-  // Other clients may give several messages the same id.
+  // Other clients may use the same id for several messages.
   const plain = (await connect(t, other)).open_sender('Repeated')
   for (const message of sent) t.equal(await send(plain, message), 'accepted')
   t.equal(await send(plain, { body: 'last' }), 'accepted')
@@ -442,7 +445,7 @@ t.test('a message reaches the gateway whose consumer selects it', async t => {
   await both(40)
   t.strictSame(new Set(got[0]), new Set(bodies('red')))
   t.strictSame(new Set(got[1]), new Set(bodies('blue')))
-  // A consumer that comes later gets what waits, wherever that is.
+  // A later consumer gets the pending messages, wherever they are.
   receive(1, 'green')
   await both(60)
   t.strictSame(new Set(got[1]), new Set([...bodies('blue'), ...bodies('green')]))

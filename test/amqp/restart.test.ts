@@ -1,4 +1,4 @@
-/** The end of a gateway changes neither the order of messages nor their fate. */
+/** A gateway shutdown changes neither the order of messages nor their outcome. */
 import { connect as connectTcp } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import t from 'tap'
@@ -18,7 +18,7 @@ t.test('restarts keep the order, and count as one delivery at most', async t => 
   const numbers: number[] = []
   for (let round = 0; round < 4; round++) {
     const to = round === 0 ? sender : (await connect(t, gateway.port)).open_sender('Orders')
-    // New messages wait behind those that came back.
+    // New messages are queued after the requeued ones.
     for (let i = 0; i < 20; i++)
       await send(to, { body: numbers.push(numbers.length) - 1, group_id: 'g' })
     const got = new Collector<{ body: unknown; count: number }>()

@@ -48,7 +48,7 @@ t.test('expressions that do not', async t => {
     t.notOk(matches(text), text)
 })
 
-t.test('malformed expressions say what is wrong', async t => {
+t.test('malformed expressions get a descriptive error', async t => {
   for (const [text, message] of [
     ["colour = 'red", /unexpected text at 8/],
     ['colour =', /unexpected "end"/],

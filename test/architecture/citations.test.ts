@@ -16,7 +16,7 @@ const FOLDERS = [
 ]
 const SOURCE = /\.(?:ts|mjs|sh|md|conf)$/
 /** Installed packages and recorded bytes are other people's words. */
-const FOREIGN = /(?:^|\/)(?:node_modules|target|vectors|kit)\//
+const FOREIGN = /(?:^|\/)(?:node_modules|target|vectors|kit|docs\/site)\//
 
 const files = [
   ...readdirSync('.').filter(name => name.endsWith('.md')),
@@ -47,7 +47,7 @@ function anchorsOf(path: string): Set<string> {
 t.test('a document that a comment or a message names is in the repository', async t => {
   const known = new Set([...documents.map(path => basename(path)), ...SPECIFICATIONS])
   for (const [path, text] of texts) {
-    // A number behind the name would be a section; ours have titles.
+    // A number after the name would be a section; ours have titles.
     for (const [, name, section] of text.matchAll(
       /([\w.-]+\.md)\b(?!\.)(,? (?:part |section )?\d)?/g
     )) {

@@ -26,7 +26,7 @@ t.test('requests reach a delivery mode only through its interface', async t => {
   t.strictSame(filesWith(mode, fronts), [])
 })
 
-t.test('order by key plugs in at one place', async t => {
+t.test('ordering by key has a single integration point', async t => {
   t.strictSame(filesWith(/from '[^']*\/keyed\//), ['features.ts'])
   t.strictSame(filesWith(/from '[^']*\/(?:pop|lite)\//, /^consume\/keyed\//), [])
   const outside = filesWith(

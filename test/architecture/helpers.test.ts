@@ -15,7 +15,7 @@ t.test('repeated work with a busy flag is a PeriodicTask', async t => {
   const repeats = filesWith(/(?:clock|term)\.every\(/)
   t.strictSame(
     filesWith(flag).filter(path => repeats.includes(path)),
-    // Its flag tells whether the service was started.
+    // Its flag records whether the service was started.
     ['broker/cluster/registration/registration.ts']
   )
 })
@@ -31,7 +31,7 @@ t.test('a chain of promises is a Mutex', async t => {
   t.strictSame(filesWith(chain), [])
 })
 
-t.test('what was logged is kept by LogOnce or LogThrottle', async t => {
+t.test('log deduplication uses LogOnce or LogThrottle', async t => {
   const flag = /(?:#|let )(?:\w*(?:Said|Warned)\w*|(?:said|warned|sayAgain)Ms)\b[^(\n]* = |#said\b/
   t.strictSame(filesWith(flag), [])
 })

@@ -97,12 +97,12 @@ function importsOf(file: SourceFile): string[] {
   return found
 }
 
-t.test('every folder of src is a room that the list knows', async t => {
+t.test('every folder of src is a listed module', async t => {
   t.ok(sources.length > 0, 'there is something to look at')
   for (const room of new Set(sources.map(file => file.room))) t.ok(room in MAY_IMPORT, room)
 })
 
-t.test('imports between rooms point downwards and go through the door', async t => {
+t.test('imports between modules point downwards and use the entry point', async t => {
   for (const file of sources) {
     for (const name of importsOf(file)) {
       if (!name.startsWith('.')) continue

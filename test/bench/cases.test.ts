@@ -44,7 +44,7 @@ t.test('a case is compared with its base round by round', async t => {
   t.equal(line[7], '2.00')
 })
 
-t.test('an open loop that falls behind its rate, and what was rejected, are told', async t => {
+t.test('an open loop that misses its rate, and rejections, are reported', async t => {
   t.equal(doubt(caseOf([report(99, { targetPerSecond: 100 })])), null)
   t.match(doubt(caseOf([report(90, { targetPerSecond: 100 })])), /keep up in 1 of 1 rounds/)
   const refused = report(9, { refused: 3, lastRefusal: 'code 1' })

@@ -20,7 +20,7 @@ const exec = promisify(execFile)
 
 type Answer = (asked: RemotingCommand) => RemotingCommand
 
-/** A broker as far as the loads can tell; all its answers wait while it is stalled. */
+/** A fake broker for the load generators. It holds all responses while it is stalled. */
 class Broker {
   readonly asked: RemotingCommand[] = []
   readonly #server: net.Server
@@ -114,33 +114,36 @@ t.test('an open loop keeps its rate, and a stall delays all sends that were due 
   t.equal(report.refused, 0)
 })
 
-t.test('a load of so many messages sends exactly these, to all queues in turn', async t => {
-  const { broker, at } = await brokerFor(t, stored)
-  const load = [
-    '--connections',
-    '1',
-    '--messages',
-    '240',
-    '--topic',
-    'T',
-    '--topics',
-    '3',
-    '--queues',
-    '4',
-    '--rotate'
-  ]
-  const report = await run<{ messages: number }>('sendLoad.js', ...at, ...load, '--size', '10')
-  t.equal(report.messages, 240)
-  t.equal(broker.asked.length, 240)
-  const counts = new Map<string, number>()
-  for (const { extFields } of broker.asked) {
-    const queue = `${extFields?.['b']} ${extFields?.['e']}`
-    counts.set(queue, (counts.get(queue) ?? 0) + 1)
+t.test(
+  'a load with a message count sends exactly that many, round robin to all queues',
+  async t => {
+    const { broker, at } = await brokerFor(t, stored)
+    const load = [
+      '--connections',
+      '1',
+      '--messages',
+      '240',
+      '--topic',
+      'T',
+      '--topics',
+      '3',
+      '--queues',
+      '4',
+      '--rotate'
+    ]
+    const report = await run<{ messages: number }>('sendLoad.js', ...at, ...load, '--size', '10')
+    t.equal(report.messages, 240)
+    t.equal(broker.asked.length, 240)
+    const counts = new Map<string, number>()
+    for (const { extFields } of broker.asked) {
+      const queue = `${extFields?.['b']} ${extFields?.['e']}`
+      counts.set(queue, (counts.get(queue) ?? 0) + 1)
+    }
+    t.equal(counts.size, 12)
+    t.ok(counts.has('T-2 3'))
+    t.ok([...counts.values()].every(count => count === 20))
   }
-  t.equal(counts.size, 12)
-  t.ok(counts.has('T-2 3'))
-  t.ok([...counts.values()].every(count => count === 20))
-})
+)
 
 t.test('a load of so many messages ends with the first that is rejected', async t => {
   const { at } = await brokerFor(t, () => response(ResponseCode.SYSTEM_ERROR, 'no room'))
@@ -174,7 +177,7 @@ t.test('a reader takes each queue from its start to its end', async t => {
   t.same(offsets, [0, 2, 4, 6])
 })
 
-t.test('a reader begins again at the end of a queue, for the given time', async t => {
+t.test('a reader restarts at the end of a queue, for the specified time', async t => {
   const { broker, at } = await brokerFor(t, pulled)
   // A busy machine needs more time for a second round.
   for (let seconds = 0.3; seconds < 20; seconds *= 4) {
@@ -190,7 +193,7 @@ t.test('a reader begins again at the end of a queue, for the given time', async 
   t.fail('no queue was read twice')
 })
 
-t.test('groups follow from the end on, wait for messages, and tell how far they are', async t => {
+t.test('groups start at the end, wait for messages, and commit their offsets', async t => {
   const { broker, at } = await brokerFor(t, pulled)
   // The topic starts with two messages for each of three groups; none are added later.
   const reading = run('pullLoad.js', ...at, '--queues', '1', '--mode', 'follow', '--groups', '3')

@@ -21,20 +21,20 @@ t.test('without a word: ours and the floor in both spaces, no peer', async t => 
   })
 })
 
-t.test('quick is shorter, and what is said goes before it', async t => {
+t.test('quick is shorter, and explicit options override it', async t => {
   const quick = parseOptions(['--quick', '--rounds', '4'])
   t.ok(quick.seconds < parseOptions([]).seconds)
   t.equal(quick.rounds, 4)
   t.equal(parseOptions(['--seconds', '7', '--quick']).seconds, 7)
 })
 
-t.test('peers and spaces stand in one order, each once', async t => {
+t.test('peers and spaces are sorted and deduplicated', async t => {
   t.same(parseOptions(['--peers', 'rocketmq,nats,rocketmq']).peers, ['nats', 'rocketmq'])
   t.same(parseOptions(['--space', 'fresh']).spaces, ['fresh'])
   t.equal(parseOptions(['--no-floor', '--peers', 'none']).floor, false)
 })
 
-t.test('settings for our brokers may be given several times', async t => {
+t.test('the option for broker settings may be repeated', async t => {
   const settings = ['a=1', 'b=']
   t.same(parseOptions(settings.flatMap(text => ['--set', text])).settings, settings)
 })
@@ -46,14 +46,14 @@ t.test('the guard measures in warm space alone', async t => {
   t.equal(options.jsonFile, 'out.json')
 })
 
-t.test('rows stand in one order, with the one that others take their rate from', async t => {
+t.test('rows are sorted, and include the one that others take their rate from', async t => {
   t.same(parseOptions(['--rows', 'half,128']).rows, ['1k', '128', 'half'])
   t.same(parseOptions(['--rows', 'start']).rows, ['start'])
   t.same(parseOptions(['--rows', 'all']).rows, ROWS)
   t.same(parseOptions(['--guard', '--rows', 'all']).rows, ['1k'])
 })
 
-t.test('quick rows are smaller, and what is said goes before it', async t => {
+t.test('quick rows are smaller, and explicit options override them', async t => {
   const { sizes } = parseOptions(['--quick', '--backlog', '7', '--log-mib=20480'])
   t.match(sizes, { backlog: 7, logMib: 20_480 })
   t.ok(sizes.queues < parseOptions([]).sizes.queues)
@@ -61,7 +61,7 @@ t.test('quick rows are smaller, and what is said goes before it', async t => {
   t.equal(parseOptions(['--seconds', '4']).halfSeconds, 4)
 })
 
-t.test('what cannot be is told with what can', async t => {
+t.test('invalid values are reported with the valid ones', async t => {
   t.throws(() => parseOptions(['--peers', 'other']), /--peers other: known are nats, rocketmq/)
   t.throws(() => parseOptions(['--set', 'flushDiskType']), /--set flushDiskType: give key=value/)
   t.throws(() => parseOptions(['--space', 'warm,']), /--space : known are warm, fresh/)

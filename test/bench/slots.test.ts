@@ -1,7 +1,7 @@
 import t from 'tap'
 import { NONE, Pace, type Schedule, Slots, scheduleOf, slotsOf } from '../../bench/loads/slots.ts'
 
-/** A send is due each 10 µs, by two connections in turn. */
+/** A send is due every 10 µs, alternating between two connections. */
 const schedule: Schedule = { firstUs: 1000, intervalUs: 10, connections: 2 }
 
 t.test('a closed loop takes a slot again as soon as it is free', async t => {
@@ -12,7 +12,7 @@ t.test('a closed loop takes a slot again as soon as it is free', async t => {
   t.equal(slots.take(8), NONE)
 })
 
-t.test('slots come back in the order in which they became free', async t => {
+t.test('slots are reused in the order in which they were freed', async t => {
   const slots = new Slots(3, null)
   for (let i = 0; i < 3; i += 1) slots.take(0)
   for (const slot of [2, 0, 1]) slots.release(slot)
@@ -43,10 +43,10 @@ t.test('an open loop sends nothing before it is due', async t => {
   t.equal(slots.take(1019), NONE, 'although slots are free')
 })
 
-t.test('what waits for a slot counts from when it was due', async t => {
+t.test('a send that waits for a slot is timed from when it was due', async t => {
   const slots = new Slots(1, new Pace(schedule, 0))
   slots.take(1000)
-  // Everything stands still; five more become due meanwhile.
+  // Everything stalls; five more become due meanwhile.
   t.equal(slots.take(1100), NONE)
   t.equal(slots.release(0), 1000)
   const began = Array.from({ length: 6 }, () => {

@@ -22,7 +22,7 @@ function recordedFrames(): Buffer[] {
   return frames
 }
 
-/** Xorshift: the same failures come again with the same seed. */
+/** Xorshift: the same seed reproduces the same failures. */
 function chance(seed: number): (limit: number) => number {
   let state = seed
   return limit => {
@@ -33,7 +33,7 @@ function chance(seed: number): (limit: number) => number {
   }
 }
 
-t.test('what no client sends costs at most its connection', async t => {
+t.test('invalid input closes at most its own connection', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const client = new TestClient(t, broker.address)
@@ -73,7 +73,7 @@ t.test('what no client sends costs at most its connection', async t => {
         { topic: 'x'.repeat(5_000), queueId: 'NaN' },
         Buffer.from('{{{')
       )
-      // A changed setting may say that it takes a restart.
+      // A changed setting may report that it needs a restart.
       const isPlain = answer.remark === null || code === RequestCode.UPDATE_BROKER_CONFIG
       t.ok(answer.code !== ResponseCode.SUCCESS || isPlain, `code ${code}`)
     }
@@ -81,7 +81,7 @@ t.test('what no client sends costs at most its connection', async t => {
   })
 
   t.test(
-    'a client that never reads its answers is let go, others are served meanwhile',
+    'a client that never reads its responses is disconnected, while others are served',
     async t => {
       for (let i = 0; i < 20; i++) await client.send('Fat', Buffer.alloc(200_000, i))
       const peer = await RawPeer.connect(broker.server.port)

@@ -1,6 +1,7 @@
 /**
  * Fills an empty broker with a little of everything, for the store that CI opens with every later
- * version: `node build/test/broker/fillRelease.js HOST:PORT`. docs/operating/upgrades.md says when and how.
+ * version: `node build/test/broker/fillRelease.js HOST:PORT`. See docs/operating/upgrades.md for
+ * when and how.
  */
 import process from 'node:process'
 import type { Test } from 'tap'

@@ -73,13 +73,13 @@ export interface StartOptions extends Pick<BrokerOptions, 'doors' | 'onRestart' 
   readonly platform?: Platform
   /** Allows `kill`. */
   readonly isMortal?: boolean
-  /** The file given with -c. */
+  /** The file specified with -c. */
   readonly configPath?: string
 }
 
 /**
- * Starts a broker in this process, in a directory of its own, and stops it with the test. All other
- * helpers start theirs here. A logger and a platform may stand in place of the options.
+ * Starts a broker in this process, in its own directory, and stops it when the test ends. All other
+ * helpers use this one. Accepts a logger and a platform instead of the options.
  */
 export async function startBroker(
   t: Test,
@@ -101,7 +101,7 @@ export async function startBroker(
     doors: fewZeros,
     ...rest
   })
-  // Segments expire when a test says so, not when it happens to run at four in the morning.
+  // The test decides when segments expire, even if it runs at four in the morning.
   const atNoHour = (): void => broker.store.configure({ deleteWhenHours: [] })
   atNoHour()
   config.onChange(atNoHour)
@@ -167,7 +167,7 @@ export function serving(broker: Broker): Promise<void> {
   return until(() => broker.isLeader() && broker.topics.find('TBW102') !== undefined)
 }
 
-/** Looks each 5 ms, and each 20 ms in a long wait; for what has no event to wait for. */
+/** Polls every 5 ms, or every 20 ms in a long wait. Use it when there is no event to wait for. */
 export async function until(condition: () => boolean, timeoutMs = PATIENCE_MS): Promise<void> {
   const endMs = platform.clock.monotonicMs() + timeoutMs
   for (let looks = 0; !condition(); looks++) {
@@ -177,7 +177,7 @@ export async function until(condition: () => boolean, timeoutMs = PATIENCE_MS): 
   }
 }
 
-/** Asks each 20 ms. Resolves to the first answer that is truthy. */
+/** Polls every 20 ms. Resolves to the first truthy result. */
 export async function eventually<T>(ask: () => Promise<T | null | undefined | false>): Promise<T> {
   for (const endMs = performance.now() + PATIENCE_MS; performance.now() < endMs; ) {
     const answer = await ask()

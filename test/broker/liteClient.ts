@@ -156,7 +156,7 @@ export class LiteClient extends TestClient {
     })
   }
 
-  /** Receives and acknowledges until nothing comes within `pollMs`. */
+  /** Receives and acknowledges until nothing arrives within `pollMs`. */
   async drain(pollMs = 0): Promise<string[]> {
     const bodies: string[] = []
     for (;;) {

@@ -140,7 +140,7 @@ export class PopClient extends TestClient {
     return { ...popped, handle }
   }
 
-  /** Pops until nothing comes any more; acknowledges everything. */
+  /** Pops until no messages are left, and acknowledges all of them. */
   async drain(topic: string, given: PopGiven = {}): Promise<string[]> {
     const bodies: string[] = []
     for (;;) {
@@ -154,7 +154,9 @@ export class PopClient extends TestClient {
   }
 }
 
-/** As a client takes an answer apart: the texts of the header give each message its handle. */
+/**
+ * Parses a response as a client does: builds each message's receipt handle from the header fields.
+ */
 export function messagesOf(answer: RemotingCommand, topic: string, group: string): Popped[] {
   const fields = answer.extFields!
   const infos = parsePopInfo(fields['startOffsetInfo']!, fields['msgOffsetInfo']!)

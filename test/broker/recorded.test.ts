@@ -21,7 +21,7 @@ interface Exchange {
   response: { header: RemotingCommand; frame: string } | null
 }
 
-/** Real frames of Java clients, sent as they are; what the original answered is what we compare with. */
+/** Replays real frames of Java clients unchanged, and compares our responses with RocketMQ's. */
 const recorded = (name: string): Exchange[] =>
   JSON.parse(readFileSync(`test/vectors/remoting/${name}.json`, 'utf8')) as Exchange[]
 
@@ -92,7 +92,7 @@ t.test('recorded requests of real clients', async t => {
   }
 
   t.test(
-    '0011-PULL_MESSAGE: a pull with its own expression is answered with all four fields',
+    '0011-PULL_MESSAGE: the response to a pull with its own expression has all four fields',
     async t => {
       const sawSubscription = recorded('0011-PULL_MESSAGE').filter(
         exchange =>

@@ -49,7 +49,10 @@ export class RecordedLog {
     return ends
   }
 
-  /** Returns the queue offset of the new message. `given`: fields of a committed transaction. */
+  /**
+   * Returns the queue offset of the new message. `given` contains the fields of a committed
+   * transaction.
+   */
   add(
     topic: string,
     queueId: number,

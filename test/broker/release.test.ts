@@ -47,7 +47,7 @@ for (const name of releases) {
       again = (await client.popped('Popped', { pollMs: 1_000 })).map(({ body }) => body)
     t.strictSame(again, ['popped'])
     t.equal((await client.send('Plain', 'new')).code, 0)
-    // test/launch/upgrade.ts upgrades in place, which raises no level, and goes back.
+    // test/launch/upgrade.ts upgrades in place, which raises no feature level, and rolls back.
     t.equal(
       store.featureLevel.current,
       3,

@@ -32,7 +32,7 @@ export class Group {
     return broker
   }
 
-  /** As `kill -9`; it does not come back. */
+  /** Like `kill -9`; the member is not restarted. */
   async kill(broker: Broker): Promise<void> {
     this.brokers.splice(this.brokers.indexOf(broker), 1)
     await kill(broker)

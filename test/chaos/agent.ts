@@ -1,4 +1,7 @@
-/** The process that keeps a run's nodes: starts, ends and harms them as the conductor says. `agent.js SERVER DIRECTORY SYSTEM FLUSH SEGMENT_BYTES`. */
+/**
+ * The process that manages a run's nodes: it starts and stops them and injects faults on the
+ * conductor's command. `agent.js SERVER DIRECTORY SYSTEM FLUSH SEGMENT_BYTES`.
+ */
 import { randomInt } from 'node:crypto'
 import process from 'node:process'
 import { BucketRelay, type Misbehaviour, ObjectStore } from '../helpers/objectStores.ts'

@@ -1,4 +1,4 @@
-/** Faults of the history's bucket. Each kills a leader meanwhile, unless it is calm. */
+/** Faults of the tiered storage bucket. Each also kills a leader, unless it is calm. */
 import type { Misbehaviour } from '../helpers/objectStores.ts'
 import { sharedNowMs } from './events.ts'
 import type { Fault } from './fault.ts'

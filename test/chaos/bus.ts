@@ -44,7 +44,7 @@ export class Bus {
     return new Bus(connection)
   }
 
-  /** Resolves with the answer of whoever serves the subject; rejects with its error's text. */
+  /** Resolves with the reply of the subject's handler; rejects with its error text. */
   async ask<T>(subject: string, request: object, timeoutMs: number): Promise<T> {
     const message = await this.#request(subject, json.encode(request), timeoutMs)
     const answer = json.decode(message.data) as Answer
@@ -52,7 +52,7 @@ export class Bus {
     return answer.value as T
   }
 
-  /** Waits for whoever serves the subject: it is started at the same time. */
+  /** Waits for the subject's handler, which is started concurrently. */
   async #request(subject: string, data: Uint8Array, timeoutMs: number): Promise<Msg> {
     const deadlineMs = sharedNowMs() + timeoutMs
     for (;;) {
@@ -84,7 +84,7 @@ export class Bus {
     this.#connection.publish(subject, text.encode(data))
   }
 
-  /** `chaos.a.>` gives what comes below `chaos.a`. */
+  /** `chaos.a.>` matches all subjects below `chaos.a`. */
   onText(subject: string, take: (data: string, subject: string) => void): void {
     this.#connection.subscribe(subject, {
       callback: (error, message) => {

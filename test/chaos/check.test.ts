@@ -50,7 +50,7 @@ const stored = values.map((value, offset) => placed('stored', value, offset))
 const delivered = values.map((value, offset) => placed('deliver', value, offset))
 const good = [...sends, ...stored, ...delivered]
 
-t.test('a copy that came when the consumers were done need not have been delivered', async t => {
+t.test('a duplicate stored after the consumers finished need not have been delivered', async t => {
   const late = { ...placed('stored', 'loose:0', 3), late: true } as HistoryEvent
   const copied = [...good, fault(0, 'start'), fault(90, 'end'), late]
   t.strictSame(check(copied, rules).violations, [])
@@ -266,7 +266,7 @@ t.test('a history is written as OpenChaos writes it', async t => {
   )
 })
 
-/** A judged cluster with one fault and this history. */
+/** A checked cluster with one fault and this history. */
 function judged(events: readonly HistoryEvent[], complaints: string[] = []): Episode {
   const history = [...events, fault(5, 'start'), fault(60, 'healed'), fault(70, 'end')]
   return {
@@ -289,7 +289,7 @@ t.test('the table has each kind of fault, its gaps and the sums', async t => {
 })
 
 t.test(
-  'TAP and report tell what is lost, what a cluster did not get over, and a run that ended early',
+  'TAP and report show lost messages, failed recoveries, and a run that ended early',
   async t => {
     const directory = t.testdir()
     const tap = join(directory, 'tap')

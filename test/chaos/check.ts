@@ -4,7 +4,10 @@ import { isLeap } from './history.ts'
 
 /** Checks a history of sends and deliveries (docs/internals/durability.md). */
 export interface Rules {
-  /** Senders that wait for each answer before the next send, each to one queue: their messages' first copies rise. */
+  /**
+   * Synchronous senders, each to one queue: the first copies of their messages have increasing
+   * offsets.
+   */
   inOrder: (sender: string) => boolean
   /** Groups that must have got every stored message of these topics. */
   groups: ReadonlyMap<string, readonly string[]>
@@ -28,7 +31,10 @@ export interface Findings {
 
 /** How many violations of one kind are spelled out. */
 const EXAMPLES_MAX = 5
-/** A send answered within this was answered at the first attempt: the client gives up waiting after 700 ms at the earliest. */
+/**
+ * A send acknowledged within this time succeeded on the first attempt: the client times out after
+ * 700 ms at the earliest.
+ */
 const UNDISTURBED_MS = 400
 
 export class Report {
@@ -136,7 +142,10 @@ function holes(stored: readonly PlaceEvent[]): string[] {
   return found
 }
 
-/** A sender that waits for each answer: the first copies of its messages rise; a repeated send may copy one again behind. */
+/**
+ * For a synchronous sender, the first copies of its messages have increasing offsets; a retry may
+ * add a duplicate later.
+ */
 function outOfOrder(stored: readonly PlaceEvent[], rules: Rules): string[] {
   const found: string[] = []
   for (const [queue, events] of byQueue(stored)) {

@@ -37,18 +37,19 @@ export function orderedDelivery(
 }
 
 interface Register {
-  /** Highest offset whose commit was answered, and highest that was asked for. */
+  /** Highest offset whose commit was acknowledged, and highest that was requested. */
   answered: number
   asked: number
-  /** Highest offset that a read or a sample told. */
+  /** Highest offset that a read or a sample returned. */
   seen: number
-  /** Offset that was answered or seen when the current read began. */
+  /** Offset that was acknowledged or seen when the current read began. */
   atLeast: number
 }
 
 /**
- * Each (group, queue) is a register by itself, written with rising offsets by one client at a time: a read tells at least what was
- * answered before it began and at most what was asked for. Samples, whose writers are not known, must not fall.
+ * Each (group, queue) is a separate register, written with increasing offsets by one client at a
+ * time. A read returns at least what was acknowledged before it began and at most what was
+ * requested. Samples, whose writers are unknown, must not decrease.
  */
 export function registers(events: readonly OffsetEvent[]): string[] {
   const known = new Map<string, Register>()
@@ -85,7 +86,10 @@ export function registers(events: readonly OffsetEvent[]): string[] {
   return found
 }
 
-/** When a broker tells an offset of a push consumer's group, everything below was delivered before: else it would be skipped. */
+/**
+ * When a broker reports an offset of a push consumer's group, all messages below it must have been
+ * delivered; otherwise they would be skipped.
+ */
 export function committedBeyondDelivery(
   events: readonly HistoryEvent[],
   resolve: Resolve

@@ -1,4 +1,4 @@
-/** The process that writes a run's history down and judges it: `collector.js SERVER`. */
+/** The process that records a run's history and checks it: `collector.js SERVER`. */
 import { createWriteStream, type WriteStream } from 'node:fs'
 import process from 'node:process'
 import { finished } from 'node:stream/promises'

@@ -32,7 +32,10 @@ const PAGE_MESSAGES = 32
 const READ_TIMEOUT_MS = 20_000
 const RETRY_PAUSE_MS = 100
 
-/** Two groups of push consumers that take everything, and a reader that looks at the queues themselves at the end. */
+/**
+ * Two groups of push consumers that consume everything, and a reader that scans the queues at the
+ * end.
+ */
 export class Consumers {
   delivered = 0
   readonly #recorder: Recorder
@@ -93,7 +96,7 @@ export class Consumers {
     await Promise.all(this.#consumers.map(consumer => consumer.close()))
   }
 
-  /** When nobody consumes any more: what came behind the ends that were read. */
+  /** After consumption has stopped: the messages stored after the ends that were read. */
   async close(): Promise<void> {
     for (const queue of this.#read.keys()) await this.#readOn(queue, { late: true })
     await Promise.all([this.#reader.close(), this.#admin.close()])
@@ -167,7 +170,10 @@ export class Consumers {
     }
   }
 
-  /** QUERY_CONSUMER_OFFSET, which is linearizable; a broker's statistics tell what that broker has applied. */
+  /**
+   * QUERY_CONSUMER_OFFSET, which is linearizable; a broker's statistics only show what that broker
+   * has applied.
+   */
   async #sampleAt(address: string): Promise<void> {
     for (const topic of RULES.groups.get(CONCURRENT_GROUP) ?? []) {
       for (let queue = 0; queue < QUEUES; queue += 1) {

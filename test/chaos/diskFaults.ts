@@ -10,7 +10,7 @@ import { pause } from './topics.ts'
 /** Slower than a disk may be (R-D9). */
 const SLOW_MS = 1500
 const LOG = 'raft/data'
-/** Files that a node writes, each of which may be the first that finds no room. */
+/** Files that a node writes. Any of them may be the first to run out of space. */
 const PARTS = [LOG, 'raft/index', 'raft/membership', 'consumequeue', '/store/index/'] as const
 const BROKEN = ['write', 'sync'] as const
 
@@ -30,7 +30,7 @@ const full: Fault[] = [
       const node = await scene.leader()
       began(node)
       await fill(scene, 'fill', [node])
-      // Another one has room: the sends go on before there is any here.
+      // Another node has space, so sends continue before space is freed here.
       await scene.until(
         'another leader',
         async () => (await scene.leader()) !== node && (await scene.acknowledging())

@@ -18,7 +18,10 @@ export interface Pace {
 export interface Episode {
   number: number
   judgement: Judgement
-  /** Sentences on what was wrong although no message was: a node that did not come back, an election that should not be. */
+  /**
+   * Problems other than message errors, such as a node that did not recover or an unexpected
+   * election.
+   */
   complaints: string[]
   historyFile: string
 }
@@ -33,7 +36,7 @@ export interface EpisodePlan {
   historyFile: string
   /** The next fault, or null when the episode is to end. */
   next(): Fault | null
-  /** Called as things happen, for the status line. */
+  /** Called on each event, for the status line. */
   tell(what: string): void
   watch(scene: Scene): void
 }

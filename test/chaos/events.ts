@@ -43,20 +43,26 @@ export interface DeliverEvent extends Placed {
 /** As it lies in a queue at the end. */
 export interface StoredEvent extends Placed {
   op: 'stored'
-  /** Came when the consumers were done: a copy that a cut connection had kept. Nobody has to have got it, and it is not what was acknowledged. */
+  /**
+   * Stored after the consumers finished: a duplicate delayed in a partitioned connection. It need
+   * not be delivered, and is not the acknowledged copy.
+   */
   late?: boolean
 }
 
 export type PlaceEvent = DeliverEvent | StoredEvent
 
-/** A group's committed offset: `commit` writes it, `read` asks for it; `sample` is what a broker told of a push consumer's group. */
+/**
+ * A group's committed offset: `commit` writes it, `read` queries it; `sample` is what a broker
+ * reported for a push consumer's group.
+ */
 export interface OffsetEvent extends Head {
   op: 'commit' | 'read' | 'sample'
   kind: 'invoke' | 'ok' | 'unknown'
   group: string
   topic: string
   queue: number
-  /** Missing where a read was not answered yet. */
+  /** Missing while a read is pending. */
   offset?: number
 }
 

@@ -16,7 +16,7 @@ export const HARMS = [
 ] as const
 export type Harm = (typeof HARMS)[number]
 
-/** A sector that a disk gives back empty. */
+/** A sector that the disk returns empty. */
 const BLOCK_BYTES = 4096
 const READ_BYTES = 1_048_576
 const HARD_STATE_FILES = ['raft/hardstate', 'raft/hardstate.copy']

@@ -25,8 +25,8 @@ export function healthyEpisodes(minutes: number): Fault[] {
 }
 
 /**
- * No fault at all: as many sends as the cluster takes (bench/loads/sendLoad.ts) for so many minutes, and every 5 s one node's loop stands
- * still for 500 ms. No node may be elected meanwhile, and none of the sends may be rejected.
+ * No faults: maximum send load (bench/loads/sendLoad.ts) for the specified minutes, while every 5 s
+ * one node's event loop stalls for 500 ms. There must be no election and no rejected send.
  */
 function healthy(minutes: number): Fault {
   return {

@@ -90,7 +90,7 @@ for (const [name, change, violation] of broken) {
   })
 }
 
-t.test('the longest gap is looked for from a moment on', async t => {
+t.test('the longest gap is measured from a start time', async t => {
   const late = { lane: 1, sequence: 1, queueId: 1, queueOffset: 1, atMs: 34 }
   t.equal(longestGap([...acknowledged, late], 0), 10)
   t.equal(longestGap([...acknowledged, late], 30), 4)

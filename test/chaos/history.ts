@@ -2,7 +2,7 @@
  * The clients' view of one topic while the cluster was disturbed, and the rules that it must obey.
  */
 
-/** A send that was answered with success. `lane` sends one message after the other to `queueId`. */
+/** An acknowledged send. `lane` is a sequential sender to `queueId`. */
 export interface Acknowledged {
   lane: number
   sequence: number
@@ -20,7 +20,7 @@ export interface Seen {
   body: string
 }
 
-/** A group's committed offset as a broker told it, in the order of asking. */
+/** A group's committed offset as a broker reported it, in query order. */
 export interface CommittedSample {
   queueId: number
   offset: number
@@ -107,7 +107,10 @@ function holes(stored: readonly Seen[]): string[] {
   return found
 }
 
-/** A lane waits for each answer, so the first copies of its messages rise; a repeated send may copy one again behind. */
+/**
+ * A lane waits for each response, so the first copies of its messages have increasing offsets; a
+ * retry may add a duplicate later.
+ */
 function outOfOrder(stored: readonly Seen[]): string[] {
   const highest = new Map<string, number>()
   const known = new Set<string>()
@@ -155,7 +158,10 @@ function fallen(committed: readonly CommittedSample[]): string[] {
   return found
 }
 
-/** The longest time in ms between two acknowledgements of which the second came after `fromMs`; 0 when none did. */
+/**
+ * Returns the longest gap in ms between two acknowledgements, the second of them after `fromMs`; 0
+ * if there is none.
+ */
 export function longestGap(acknowledged: readonly Acknowledged[], fromMs: number): number {
   const times = acknowledged.map(({ atMs }) => atMs).sort((a, b) => a - b)
   let longest = 0

@@ -1,7 +1,8 @@
 /**
- * Loaded into a broker before its own code (`node --import`): takes orders that only come from inside of a process. One line of JSON a
- * connection, on the socket that LEDGERMQ_CHAOS_SOCKET names: `{"stallMs": 500}` blocks the loop, `{"clockOffsetMs": -60000}` moves the wall
- * clock, `{"disk": {…}}` makes the disk slow or bad, `{"disk": null}` good again.
+ * Preloaded into a broker (`node --import`) to inject faults that are only possible inside the
+ * process. Reads one line of JSON per connection on the socket named by LEDGERMQ_CHAOS_SOCKET:
+ * `{"stallMs": 500}` blocks the event loop, `{"clockOffsetMs": -60000}` shifts the wall clock,
+ * `{"disk": {…}}` makes the disk slow or faulty, `{"disk": null}` restores it.
  */
 import fs, { readlinkSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -31,7 +32,7 @@ type Operation = (descriptor: number, ...args: unknown[]) => void
 const path = process.env['LEDGERMQ_CHAOS_SOCKET']
 let disk: DiskTrouble | null = null
 
-/** The trouble that this operation on an open file is in. */
+/** Returns the fault that applies to this operation on an open file. */
 function troubleOf(descriptor: number, operation: 'read' | 'write' | 'sync'): DiskTrouble | null {
   if (disk === null) return null
   const hits =
@@ -48,7 +49,7 @@ function isDurable(descriptor: number): boolean {
   return (Number.parseInt(flags ?? '0', 8) & fs.constants.O_DSYNC) !== 0
 }
 
-/** Puts the trouble in front of one of node:fs' functions that end with a callback. */
+/** Wraps a callback-style node:fs function with the fault. */
 function patch(
   name: 'read' | 'write' | 'writev' | 'fdatasync',
   operation: 'read' | 'write' | 'sync'

@@ -41,7 +41,7 @@ export class Links {
     return this.#addresses.get(name) ?? HARNESS_ADDRESS
   }
 
-  /** From now on nothing that `from` sends reaches `to`; what comes back does. */
+  /** From now on, traffic from `from` to `to` is dropped; the reverse direction still works. */
   async cut(from: string, to: string): Promise<void> {
     const neighbour = [this.address(to), 'lladdr', NOWHERE_MAC, 'nud', 'permanent']
     await ip(...inside(from), 'neigh', 'replace', ...neighbour, 'dev', device(from))
@@ -67,7 +67,7 @@ export class Links {
   }
 }
 
-/** The load and the name of whatever is no node. */
+/** Name for the load and anything else that is not a node. */
 export const HARNESS = 'harness'
 
 function inside(name: string): string[] {

@@ -27,7 +27,7 @@ export interface LoadCounts {
   sinceMs: number
 }
 
-/** The Java clients are guests: their lanes pause so many times as long as ours. */
+/** The Java clients are secondary: their senders pause this many times as long as ours. */
 const JAVA_PAUSES = 10
 
 const [server = '', withJava] = process.argv.slice(2)

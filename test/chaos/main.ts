@@ -63,10 +63,10 @@ const values = new Command('chaos')
   )
   .option('--java', "with RocketMQ's Java clients too, in default settings (JDK 17, Maven)")
   .addOption(
-    new Option('--secure', 'with TLS and accounts, as docs/operating/production.md builds it').conflicts([
-      'java',
-      'system'
-    ])
+    new Option(
+      '--secure',
+      'with TLS and accounts, as docs/operating/production.md builds it'
+    ).conflicts(['java', 'system'])
   )
   .addOption(
     new Option(
@@ -101,7 +101,7 @@ async function main(): Promise<number> {
     console.error(lacking)
     return 2
   }
-  // A seed that the user did not choose is chosen here, so that it is told and can be given again.
+  // Picks a seed here if the user did not, so that it is printed and can be reused.
   if (!isInside()) {
     if (values.secure) process.env['LEDGERMQ_CHAOS_SECURE'] = '1'
     if (values.bucket !== undefined) {
@@ -162,7 +162,7 @@ function minutes(text: string): number {
   return value
 }
 
-/** Judges a history that was kept. */
+/** Checks a saved history. */
 async function checkFile(file: string): Promise<number> {
   const events = readHistory(file)
   const findings = check(events, RULES)

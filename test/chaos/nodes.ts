@@ -49,7 +49,7 @@ interface Node {
   wanted: boolean
   output: WriteStream | null
   lastLines: string[]
-  /** Times that its machine came up again. */
+  /** Number of reboots of its machine. */
   boots: number
 }
 
@@ -124,7 +124,7 @@ export class Nodes {
     for (const { store } of this.#places.values()) await rm(store, { recursive: true, force: true })
   }
 
-  /** Resolves when it takes connections, or has ended again: `ended` tells. */
+  /** Resolves when it accepts connections or has exited; see `ended`. */
   async start(name: string): Promise<void> {
     const node = this.#node(name)
     if (node.child !== null) return
@@ -240,7 +240,7 @@ export class Nodes {
     await rm(join(directory, BACKUP), { recursive: true })
   }
 
-  /** Takes all room of a small disk. */
+  /** Fills a small disk. */
   async fill(name: string): Promise<void> {
     const { store } = this.#place(name)
     const { bavail, bsize } = await statfs(store)

@@ -1,8 +1,9 @@
 import type { HistoryEvent } from './events.ts'
 
 /**
- * The history in the format of OpenChaos, tab-separated. A request is `client op REQUEST value shardingKey time extra`, its
- * answer `client op RESPONSE result value shardingKey time latency extra endToEndLatency`, a fault `fault name start|end time nodes`.
+ * The history in OpenChaos format, tab-separated. A request is `client op REQUEST value shardingKey
+ * time extra`, its response `client op RESPONSE result value shardingKey time latency extra
+ * endToEndLatency`, a fault `fault name start|end time nodes`.
  */
 export function openChaosLines(events: readonly HistoryEvent[]): string[] {
   const lines: string[] = []

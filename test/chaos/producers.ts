@@ -10,9 +10,9 @@ import { asApplication, LANE, LOOSE, LOOSE_SENDER, ORDERED, pause, QUEUES } from
 
 /** Pauses between sends, ms. */
 export interface Pace {
-  /** Interval of each lane. */
+  /** Interval of each sequential sender. */
   laneMs: number
-  /** Interval of the loose sender, which does not wait for answers. */
+  /** Interval of the asynchronous sender, which does not wait for responses. */
   looseMs: number
 }
 
@@ -22,7 +22,7 @@ const IN_FLIGHT_MAX = 64
 /** Bodies are of many lengths, up to this. */
 const PADDING_BYTES_MAX = 600
 
-/** Sends without end; what gets no answer is sent again under the same name until one comes. */
+/** Sends continuously, and retries each message under the same name until it gets a response. */
 export class Producers {
   readonly #recorder: Recorder
   readonly #pace: Pace

@@ -33,7 +33,7 @@ export class OffsetRegister {
     await this.#work
   }
 
-  /** One more look at every register. */
+  /** Reads every register once more. */
   async finish(): Promise<void> {
     for (const queue of this.#next.keys()) await this.#read(queue)
   }

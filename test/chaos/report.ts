@@ -10,7 +10,7 @@ const TOP = 44
 const BOTTOM = 22
 const SECOND_MS = 1000
 const TICK_SECONDS = 30
-/** Names of neighbouring faults stand on these lines in turn. */
+/** Names of adjacent faults alternate between these lines. */
 const LABEL_LINES = [10, 22, 34]
 
 /** One page: the verdict, the table, and for each cluster its acknowledgements against the faults. */

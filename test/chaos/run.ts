@@ -148,7 +148,7 @@ class Bag {
 
 function startChild(program: string, args: readonly string[]): ChildProcess {
   return spawn(program, args, {
-    // NATS tells its life on stderr.
+    // NATS logs to stderr.
     stdio: ['ignore', 'inherit', program === process.execPath ? 'inherit' : 'ignore']
   })
 }

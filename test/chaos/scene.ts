@@ -253,7 +253,7 @@ export class Scene {
     return end - start
   }
 
-  /** After a fault that could not be carried out to its end: what can be put in order is. */
+  /** Cleans up as far as possible after a fault that could not be completed. */
   async restore(): Promise<void> {
     await this.agent({ op: 'heal' })
     if (HAS_BUCKET) await this.agent({ op: 'bucket', state: null })
@@ -282,7 +282,7 @@ export class Scene {
       const end = await this.#logEnd(node)
       if (end === null) return `${node} does not answer`
       if (end < target) {
-        // Once more: under load it is always a little behind.
+        // Retries: under load it always lags slightly.
         await pause(POLL_MS)
         const later = await this.#logEnd(node)
         if (later === null || later < target) return `${node} has ${later} of ${target} bytes`
@@ -291,7 +291,7 @@ export class Scene {
     return (await this.acknowledging()) ? '' : 'no acknowledgements'
   }
 
-  /** Says which node is no voter: one that lost its disk is taken back step by step. */
+  /** Reports which node is not a voter: one that lost its disk is readmitted step by step. */
   async #outside(leader: string): Promise<string> {
     try {
       const { members } = await this.#admin.brokers.raftStatus(this.address(leader))

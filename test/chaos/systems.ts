@@ -49,7 +49,7 @@ export interface System {
   readonly startTimeoutMs: number
   /** Folders below a store that hold the replicated log. */
   logFolders(node: string): readonly string[]
-  /** Writes the node's configuration and says how to start it. */
+  /** Writes the node's configuration and returns its start command. */
   prepare(node: string, places: ReadonlyMap<string, Place>): Promise<Command>
 }
 
@@ -163,7 +163,7 @@ class LedgerMq implements System {
     const more = {
       mappedFileSizeCommitLog: this.#segmentBytes,
       flushDiskType: this.#flush,
-      // A full disk is to reject sends, not to make room by deleting what the checkers look for.
+      // A full disk must reject sends, not free space by deleting messages that the checkers need.
       cleanFileForciblyEnable: 'false',
       ...(IS_SECURE ? CHECKS : {}),
       ...(HAS_BUCKET ? HISTORY : {}),

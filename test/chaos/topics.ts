@@ -2,7 +2,7 @@ import process from 'node:process'
 import { createRealPlatform, TLS_DEFAULTS } from '../../src/platform/index.ts'
 import type { Rules } from './check.ts'
 
-/** One sender a queue, each waiting for its answers. */
+/** One synchronous sender per queue. */
 export const ORDERED = 'Ordered'
 /** One sender over all queues with many sends in flight. */
 export const LOOSE = 'Loose'
@@ -36,7 +36,7 @@ export const RULES: Rules = {
 
 /** Whether the cluster has TLS and accounts, as in docs/operating/production.md. */
 export const IS_SECURE = process.env['LEDGERMQ_CHAOS_SECURE'] === '1'
-/** Whether the group has a history, and keeps next to nothing on its disks. */
+/** Whether the group uses tiered storage, and keeps almost nothing on its disks. */
 export const HAS_BUCKET = process.env['LEDGERMQ_CHAOS_BUCKET'] !== undefined
 /** Duration of each fault of the bucket; 0 without a bucket. */
 export const OUTAGE_MS = Number(process.env['LEDGERMQ_CHAOS_BUCKET'] ?? 0) * 1000

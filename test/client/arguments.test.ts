@@ -11,7 +11,7 @@ import { scripted } from './scriptedCluster.ts'
 /** Values that a program in JavaScript may pass by mistake. */
 const MISTAKES: unknown[] = [undefined, null, 5, 'x', {}, [undefined], () => {}]
 
-t.test('whatever a method is given, it fails with a ClientError or not at all', async t => {
+t.test('with any arguments, a method either succeeds or fails with a ClientError', async t => {
   const { nameServer } = await scripted(t, 1)
   const options = {
     nameServers: nameServer.address,

@@ -34,7 +34,7 @@ export interface Cluster {
   topic(name: string, queues: number): Promise<void>
   /** Ends a broker as a kill does for its clients: connections and port are gone at once. */
   kill(broker: Broker): Promise<void>
-  /** Resolves when one broker leads and the name server says so. */
+  /** Resolves when one broker is the leader and the name server lists it. */
   settled(): Promise<Broker>
 }
 
@@ -111,7 +111,7 @@ export function backendOf(t: Test, { nameServer }: Cluster): ClientInstance {
   return backend
 }
 
-/** Collects what a listener got, and wakes whoever waits for a number of them. */
+/** Collects a listener's messages, and wakes callers that wait for a count. */
 export class Collector<T> {
   readonly items: T[] = []
   #waiting: { count: number; resolve: () => void }[] = []

@@ -56,7 +56,7 @@ t.test('with one broker', async t => {
   await cluster.settled()
   const producer = await producerOf(t, cluster)
 
-  t.test('what was sent is consumed once, with all that was given along', async t => {
+  t.test('a sent message is consumed once, with all its attributes', async t => {
     await cluster.topic('Basic', 4)
     const sent = await Promise.all(
       Array.from({ length: 20 }, (_, i) =>
@@ -86,14 +86,14 @@ t.test('with one broker', async t => {
     t.strictSame(texts(await second.got.reach(1)), ['last'], 'goes on where close() stored it')
   })
 
-  t.test('a topic comes to life with its first message', async t => {
+  t.test('a topic is created by its first message', async t => {
     const result = await producer.send({ topic: 'Fresh', body: 'x' })
     t.equal(result.status, 'SEND_OK')
     const { got } = await consume(t, cluster, 'Fresh', { group: 'G_fresh' })
     t.strictSame(texts(await got.reach(1)), ['x'])
   })
 
-  t.test('only the wanted tags come, and the group moves past the others', async t => {
+  t.test('only subscribed tags are delivered, and the group skips the others', async t => {
     await cluster.topic('Tags', 1)
     const { got, consumer } = await consume(t, cluster, 'Tags', {
       group: 'G_tags',
@@ -116,7 +116,7 @@ t.test('with one broker', async t => {
   })
 
   t.test(
-    'a failed message comes again after a while, with its topic and a higher count',
+    'a failed message is redelivered after a delay, with its topic and a higher count',
     async t => {
       await cluster.topic('Retry', 1)
       const { got } = await consume(t, cluster, 'Retry', {
@@ -185,7 +185,7 @@ t.test('with one broker', async t => {
     }
   )
 
-  t.test('an orderly consumer may hold its place, and go back to it', async t => {
+  t.test('an orderly consumer may hold its offset, and rewind to it', async t => {
     await cluster.topic('Held', 1)
     const got = new Collector<string>()
     const open = (): Promise<Consuming> =>
@@ -248,7 +248,7 @@ t.test('with one broker', async t => {
   })
 
   t.test(
-    'every member of a broadcasting group gets everything, and finds its place again',
+    'every member of a broadcasting group gets everything, and resumes from its offset',
     async t => {
       await cluster.topic('Cast', 2)
       const offsetDirectory = t.testdir()
@@ -301,7 +301,7 @@ t.test('with one broker', async t => {
     t.strictSame(texts(await last.got.reach(1)), ['meanwhile'])
   })
 
-  t.test('an orderly consumer gives up single messages of a call, each once', async t => {
+  t.test('an orderly consumer dead-letters individual messages of a call, each once', async t => {
     await cluster.topic('Given', 1)
     const calls: string[][] = []
     const { consumer } = await consume(t, cluster, 'Given', {
@@ -312,7 +312,7 @@ t.test('with one broker', async t => {
       listener: async (messages, context) => {
         calls.push(texts(messages))
         context.suspendMs = 10
-        // The second one comes when the first has failed once.
+        // The second one arrives after the first has failed once.
         if (calls.length === 1) await producer.send({ topic: 'Given', body: 'later' })
         if (texts(messages).includes('bad')) throw new Error('as it does')
         return 'done'
@@ -362,7 +362,7 @@ t.test('with one broker', async t => {
     t.strictSame(texts(await got.reach(3)), ['one', 'one', 'one'])
   })
 
-  t.test('compressed and batched messages arrive as they were given', async t => {
+  t.test('compressed and batched messages arrive unchanged', async t => {
     await cluster.topic('Sizes', 1)
     const { got } = await consume(t, cluster, 'Sizes', { group: 'G_sizes' })
     const big = 'long '.repeat(4_000)
@@ -407,7 +407,7 @@ t.test('with one broker', async t => {
     t.equal(consumer.assignment.filter(({ topic }) => topic === 'Strategy').length, 2)
   })
 
-  t.test('a delayed message comes after its time', async t => {
+  t.test('a delayed message is delivered after its delay', async t => {
     await cluster.topic('Delay', 1)
     const { got } = await consume(t, cluster, 'Delay', { group: 'G_delay' })
     await producer.send({ topic: 'Delay', body: 'late', delayLevel: 1 })

@@ -3,7 +3,7 @@ import { Division } from '../../src/client/assignment/division.ts'
 import type { DividedGroup } from '../../src/client/assignment/rebalance.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
-t.test('a topic without a route is looked for soon, and less often after a while', async t => {
+t.test('a topic without a route is looked up again soon, then with backoff', async t => {
   const clock = new FakeClock()
   const askedMs: number[] = []
   const routes = { get: async () => askedMs.push(clock.monotonicMs()) && null }

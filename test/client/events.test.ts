@@ -3,7 +3,7 @@ import { type ClientEvents, connect, PushConsumer } from '../../src/client/index
 import { eventually, platform } from '../broker/helpers.ts'
 import { Collector, startCluster, until } from './cluster.ts'
 
-t.test('a client tells which broker it lost and who leads now, but of no error', async t => {
+t.test('a client reports the lost broker and the new leader, but no error', async t => {
   const cluster = await startCluster(t, 3)
   await cluster.settled()
   const { admin } = cluster
@@ -11,7 +11,7 @@ t.test('a client tells which broker it lost and who leads now, but of no error',
   const errors: string[] = []
   const mq = await connect(cluster.nameServer, {
     onError: ({ message }) => errors.push(message),
-    // However long the election takes, it is no outage.
+    // However long the election takes, it is not an outage.
     platform: {
       ...platform,
       clock: { ...platform.clock, monotonicMs: () => performance.now() / 10 }

@@ -47,7 +47,7 @@ const IN_ORDER: readonly Expected[] = [
   ['send', /^(order \d+ is [0-9A-F]+ in queue \d\n){10}$/],
   [
     'consume',
-    // The first ones may come before it says that it waits for them.
+    // The first ones may arrive before it prints that it is waiting.
     /^(order \d+ costs \d+, delivery 1\n|waiting.*\n){11}$/,
     /(.*\n){11}/
   ],
@@ -83,7 +83,7 @@ const SIDE_BY_SIDE: readonly Expected[] = [
 const LIMIT_MS = 480_000
 t.setTimeout(LIMIT_MS)
 
-t.test('the examples run and say what they should', { timeout: LIMIT_MS }, async t => {
+t.test('the examples run and print the expected output', { timeout: LIMIT_MS }, async t => {
   const cluster = await startCluster(t, 1, {
     enablePropertyFilter: 'true',
     recallMessageEnable: 'true'

@@ -13,7 +13,7 @@ t.test('a failover passes unnoticed (3 brokers)', async t => {
     group: 'PG',
     nameServers: cluster.nameServer,
     retryWithinMs: PATIENCE_MS,
-    // It must look for the new leader because a send fails.
+    // A failed send must trigger the lookup of the new leader.
     routePollIntervalMs: 2 * PATIENCE_MS
   })
   await producer.start()

@@ -79,12 +79,12 @@ t.test('queues change hands', async t => {
       clientId: 'killed',
       queues
     })
-    // Without an answer that the owner is gone, the consumer waits for so long.
+    // The consumer waits this long unless a response confirms that the owner is gone.
     const { got } = await consume(t, cluster, 'Gone', { closeTimeoutMs: 2 * PATIENCE_MS })
     await got.reach(1)
   })
 
-  t.test('members that subscribe to different topics are told', async t => {
+  t.test('members that subscribe to different topics are warned', async t => {
     await cluster.topic('One', 2)
     await cluster.topic('Two', 2)
     const problems = new Collector<Error>()

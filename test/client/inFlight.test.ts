@@ -3,7 +3,7 @@ import { SendsInFlight } from '../../src/client/send/inFlight.ts'
 
 const LIMITS = { inFlightMax: 2, inFlightBytesMax: 100, waitsForRoom: true }
 
-t.test('a send that throws at once gives its room back', async t => {
+t.test('a send that throws synchronously releases its permit', async t => {
   const inFlight = new SendsInFlight(LIMITS)
   const refused = inFlight.run(1, 1, undefined, () => {
     throw new Error('no such queue')
@@ -12,7 +12,7 @@ t.test('a send that throws at once gives its room back', async t => {
   t.equal(inFlight.count, 0)
 })
 
-t.test('a new send does not overtake one whose turn has just come', async t => {
+t.test('a new send does not overtake one that has just got its permit', async t => {
   const inFlight = new SendsInFlight(LIMITS)
   const started: string[] = []
   const send = (name: string) => inFlight.run(1, 1, undefined, async () => started.push(name))

@@ -46,7 +46,7 @@ t.test('with one broker', async t => {
       )
     }
     for (const [namespace, got] of Object.entries(delivered)) {
-      // One of the two was given back once.
+      // One of the two was sent back once.
       const messages = await got.reach(3)
       t.ok(messages.every(message => message.body.toString() === namespace))
       t.ok(messages.every(message => message.topic === 'Shared'))

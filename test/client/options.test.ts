@@ -21,7 +21,7 @@ t.test('a tag expression is read as brokers read it', async t => {
   t.throws(() => tagSubscription('T', ' || ', 0), { code: 'BAD_ARGUMENT' })
 })
 
-t.test('name servers are given as a list or as text', async t => {
+t.test('name servers are specified as a list or as a string', async t => {
   t.strictSame(parseNameServers('a:1; b:2 ;a:1'), ['a:1', 'b:2'])
   t.strictSame(parseNameServers(['a:1', 'b:2;c:3']), ['a:1', 'b:2', 'c:3'])
   t.strictSame(parseNameServers('a;[::1]'), ['a:9876', '[::1]:9876'], 'the port is 9876 by default')

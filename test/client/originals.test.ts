@@ -56,7 +56,7 @@ const STRATEGIES: Readonly<Record<string, AllocationStrategy>> = {
   'MACHINE_ROOM_NEARBY-AVG_BY_CIRCLE': nearbyAllocation(rooms, circleAllocation)
 }
 
-t.test('each strategy gives each member the queues that the original gives it', async t => {
+t.test('each strategy assigns the same queues to each member as RocketMQ does', async t => {
   const all = JSON.parse(readFileSync(`${FOLDER}/allocations.json`, 'utf8')) as Allocation[]
   t.equal(new Set(all.map(each => each.strategy)).size, Object.keys(STRATEGIES).length)
   for (const { strategy, brokers, queues, clients, given } of all) {
@@ -177,15 +177,15 @@ t.test('slow and failing broker groups are left out for a while', async t => {
   }
   t.equal(chosen(), 'abc')
   t.equal(chosen('a'), 'bc', 'not the one that just failed')
-  faults.ended('a', 99, 'answered')
-  faults.ended('b', 600, 'answered')
+  faults.ended('a', 99, 'responded')
+  faults.ended('b', 600, 'responded')
   t.equal(chosen(), 'ac', 'slow: out for 2 s')
   clock.advance(1_999)
   t.equal(chosen(), 'ac')
   clock.advance(1)
   t.equal(chosen(), 'abc')
   faults.ended('a', 5, 'unreachable')
-  faults.ended('b', 3_000, 'answered')
+  faults.ended('b', 3_000, 'responded')
   faults.ended('c', 5, 'failed')
   t.equal(chosen(), 'bc', 'none is good: the ones that can be reached')
   clock.advance(6_000)

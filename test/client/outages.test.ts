@@ -48,7 +48,7 @@ t.test(
   }
 )
 
-t.test('a consumer whose broker stays away tells onError once', async t => {
+t.test('a consumer whose broker stays down calls onError once', async t => {
   const cluster = await startCluster(t, 1)
   const broker = await cluster.settled()
   await cluster.topic('Gone', 4)
@@ -79,6 +79,7 @@ t.test('a consumer whose broker stays away tells onError once', async t => {
   const before = pulls()
   await until(() => pulls() >= before + 4)
   t.equal(errors.length, 1)
-  // The retry queue may have come after the commit. `close` repeats its own until a time has passed.
+  // The retry queue may have appeared after the commit. `close` retries its own commit until a
+  // timeout.
   stepMs = 1_000
 })

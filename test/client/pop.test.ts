@@ -23,7 +23,7 @@ t.test('the requests of POP', async t => {
     await consumer.start()
     return consumer
   }
-  /** Receives until so many have come. */
+  /** Receives until this many have arrived. */
   const receive = async (consumer: PopReader, count: number): Promise<PoppedMessage[]> => {
     const found: PoppedMessage[] = []
     const untilMs = Date.now() + PATIENCE_MS
@@ -50,7 +50,7 @@ t.test('the requests of POP', async t => {
     t.strictSame(await one.receive({ waitMs: 0 }), [])
   })
 
-  t.test('what is not acknowledged comes again, sooner or later as one likes', async t => {
+  t.test('unacknowledged messages are redelivered, after an adjustable invisible time', async t => {
     await cluster.topic('Again', 1)
     await send('Again', 3)
     const consumer = await open(t, 'Again')
@@ -67,7 +67,7 @@ t.test('the requests of POP', async t => {
   })
 
   t.test(
-    'a retry and a new message of one place, in one answer, have handles of their own',
+    'a retry and a new message with the same offset, in one response, have distinct handles',
     async t => {
       await cluster.topic('Twice', 2)
       const consumer = await open(t, 'Twice')
@@ -94,25 +94,28 @@ t.test('the requests of POP', async t => {
     }
   )
 
-  t.test('in order: the next come when those before are acknowledged', async t => {
-    await cluster.topic('Order', 1)
-    await send('Order', 4)
-    const consumer = await open(t, 'Order', { group: 'GO', orderly: true, maxMessages: 2 })
-    const first = await receive(consumer, 2)
-    t.strictSame(texts(first), ['0', '1'])
-    t.strictSame(await consumer.receive({ waitMs: 0 }), [], 'blocked')
-    await consumer.ack(first[0]!)
-    const held = await consumer.changeInvisible(first[1]!, 100)
-    t.equal(held.handle.split(' ')[0], first[1]!.handle.split(' ')[0])
-    const again = await receive(consumer, 2)
-    t.strictSame(texts(again), ['1', '2'])
-    t.strictSame(
-      again.map(message => message.deliveryAttempt),
-      [2, 1]
-    )
-    await consumer.ack(...again)
-    t.strictSame(texts(await receive(consumer, 1)), ['3'])
-  })
+  t.test(
+    'in order: the next messages are delivered once the previous ones are acknowledged',
+    async t => {
+      await cluster.topic('Order', 1)
+      await send('Order', 4)
+      const consumer = await open(t, 'Order', { group: 'GO', orderly: true, maxMessages: 2 })
+      const first = await receive(consumer, 2)
+      t.strictSame(texts(first), ['0', '1'])
+      t.strictSame(await consumer.receive({ waitMs: 0 }), [], 'blocked')
+      await consumer.ack(first[0]!)
+      const held = await consumer.changeInvisible(first[1]!, 100)
+      t.equal(held.handle.split(' ')[0], first[1]!.handle.split(' ')[0])
+      const again = await receive(consumer, 2)
+      t.strictSame(texts(again), ['1', '2'])
+      t.strictSame(
+        again.map(message => message.deliveryAttempt),
+        [2, 1]
+      )
+      await consumer.ack(...again)
+      t.strictSame(texts(await receive(consumer, 1)), ['3'])
+    }
+  )
 })
 
 t.test('goes on with the next leader', async t => {

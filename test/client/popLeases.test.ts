@@ -33,7 +33,7 @@ function start(options: Partial<PopLeasesOptions> = {}) {
   return { broker, leases, lost, hold, groups }
 }
 
-t.test('a lease is renewed when its holder says so, until it ends', async t => {
+t.test("a lease is renewed on its holder's request, until it ends", async t => {
   const { broker, leases, hold } = start({ gateway: 'g' })
   const lease = hold()
   await broker.pass(45_000)
@@ -99,7 +99,7 @@ t.test('a renewal is not retried after the release of its message', async t => {
   t.equal(broker.requests.length, 2)
 })
 
-t.test('acknowledgements of one turn are one request for each broker group', async t => {
+t.test('acknowledgements of one event loop tick form one request per broker group', async t => {
   const { leases, groups } = start()
   const sent = [message('one'), message('two'), message('x', 1, 'c')]
   await Promise.all(sent.map(each => leases.acknowledged(each)))

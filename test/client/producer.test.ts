@@ -28,7 +28,7 @@ async function start(
   const producer = new Producer({
     group: 'PG',
     nameServers: nameServer.address,
-    // Tests count sends and hold answers back: a stall must not cause a repetition.
+    // Tests count sends and delay responses: a stall must not cause a retry.
     sendTimeoutMs: PATIENCE_MS,
     callTimeoutMs: PATIENCE_MS,
     retryWithinMs: PATIENCE_MS,
@@ -43,75 +43,75 @@ function propertiesOf(request: RemotingCommand): Record<string, string> {
   return Object.fromEntries(decodeProperties(Buffer.from(request.extFields!['i']!)))
 }
 
+t.test('a message is sent with all its attributes, in the short header format', async t => {
+  for (const serialization of ['JSON', 'ROCKETMQ'] as const) {
+    const { nameServer, brokers } = await scripted(t, 1)
+    const producer = await start(t, nameServer, { serialization })
+    const result = await producer.send({
+      topic: 'T',
+      body: 'héllo',
+      tag: 'A',
+      keys: ['k1', 'k2'],
+      properties: { own: 'thing' },
+      delayLevel: 3,
+      shardingKey: 's',
+      flag: 7
+    })
+    const [request] = brokers[0]!.sends
+    t.equal(request!.code, RequestCode.SEND_MESSAGE_V2)
+    t.equal(request!.body!.toString(), 'héllo')
+    t.match(request!.extFields, {
+      a: 'PG',
+      b: 'T',
+      c: 'TBW102',
+      f: '0',
+      h: '7',
+      m: 'false',
+      n: 'b'
+    })
+    t.strictSame(propertiesOf(request!), {
+      own: 'thing',
+      KEYS: 'k1 k2',
+      UNIQ_KEY: result.messageId,
+      WAIT: 'true',
+      TAGS: 'A',
+      __SHARDINGKEY: 's',
+      DELAY: '3'
+    })
+    t.equal(result.queue.queueId, Number(request!.extFields!['e']))
+    t.match(result.messageId, /^[0-9A-F]{32}$/)
+  }
+})
+
 t.test(
-  'a message goes out with all that was given along, in the short form of the header',
+  'messages go to the queues round robin, or to the queue that the caller selects',
   async t => {
-    for (const serialization of ['JSON', 'ROCKETMQ'] as const) {
-      const { nameServer, brokers } = await scripted(t, 1)
-      const producer = await start(t, nameServer, { serialization })
-      const result = await producer.send({
-        topic: 'T',
-        body: 'héllo',
-        tag: 'A',
-        keys: ['k1', 'k2'],
-        properties: { own: 'thing' },
-        delayLevel: 3,
-        shardingKey: 's',
-        flag: 7
-      })
-      const [request] = brokers[0]!.sends
-      t.equal(request!.code, RequestCode.SEND_MESSAGE_V2)
-      t.equal(request!.body!.toString(), 'héllo')
-      t.match(request!.extFields, {
-        a: 'PG',
-        b: 'T',
-        c: 'TBW102',
-        f: '0',
-        h: '7',
-        m: 'false',
-        n: 'b'
-      })
-      t.strictSame(propertiesOf(request!), {
-        own: 'thing',
-        KEYS: 'k1 k2',
-        UNIQ_KEY: result.messageId,
-        WAIT: 'true',
-        TAGS: 'A',
-        __SHARDINGKEY: 's',
-        DELAY: '3'
-      })
-      t.equal(result.queue.queueId, Number(request!.extFields!['e']))
-      t.match(result.messageId, /^[0-9A-F]{32}$/)
+    const { nameServer, brokers } = await scripted(t, 1)
+    const producer = await start(t, nameServer)
+    for (let i = 0; i < 8; i++) await producer.send({ topic: 'T', body: 'x' })
+    const counts = new Map<string, number>()
+    for (const { extFields } of brokers[0]!.sends) {
+      counts.set(extFields!['e']!, (counts.get(extFields!['e']!) ?? 0) + 1)
     }
+    t.strictSame([...counts].sort(), [
+      ['0', 2],
+      ['1', 2],
+      ['2', 2],
+      ['3', 2]
+    ])
+    const queue = { topic: 'T', brokerName: 'b', queueId: 2 }
+    t.strictSame((await producer.send({ topic: 'T', body: 'x' }, { queue })).queue, queue)
+    const selected = await producer.send(
+      { topic: 'T', body: 'x', keys: '7' },
+      { selectQueue: (queues, message) => queues[Number(message.keys) % queues.length]! }
+    )
+    t.equal(selected.queue.queueId, 3)
+    await t.rejects(producer.send({ topic: 'T', body: 'x' }, { queue: { ...queue, queueId: 9 } }), {
+      code: 'BAD_ARGUMENT',
+      message: 'T has no queue 9 at b that can be written to'
+    })
   }
 )
-
-t.test('messages go round the queues, or where the caller says', async t => {
-  const { nameServer, brokers } = await scripted(t, 1)
-  const producer = await start(t, nameServer)
-  for (let i = 0; i < 8; i++) await producer.send({ topic: 'T', body: 'x' })
-  const counts = new Map<string, number>()
-  for (const { extFields } of brokers[0]!.sends) {
-    counts.set(extFields!['e']!, (counts.get(extFields!['e']!) ?? 0) + 1)
-  }
-  t.strictSame([...counts].sort(), [
-    ['0', 2],
-    ['1', 2],
-    ['2', 2],
-    ['3', 2]
-  ])
-  const queue = { topic: 'T', brokerName: 'b', queueId: 2 }
-  t.strictSame((await producer.send({ topic: 'T', body: 'x' }, { queue })).queue, queue)
-  const selected = await producer.send(
-    { topic: 'T', body: 'x', keys: '7' },
-    { selectQueue: (queues, message) => queues[Number(message.keys) % queues.length]! }
-  )
-  t.equal(selected.queue.queueId, 3)
-  await t.rejects(producer.send({ topic: 'T', body: 'x' }, { queue: { ...queue, queueId: 9 } }), {
-    code: 'BAD_ARGUMENT',
-    message: 'T has no queue 9 at b that can be written to'
-  })
-})
 
 t.test('large bodies are compressed and marked so, small ones are not', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
@@ -126,7 +126,7 @@ t.test('large bodies are compressed and marked so, small ones are not', async t 
   t.equal(second!.body!.length, 4_095)
 })
 
-t.test('a batch is one request, and nothing of one message stands in its header', async t => {
+t.test('a batch is one request, and its header contains no per-message data', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
   const producer = await start(t, nameServer)
   const result = await producer.sendBatch(
@@ -158,38 +158,31 @@ t.test('a batch is one request, and nothing of one message stands in its header'
   }
 })
 
-t.test(
-  'with batching, sends of one moment travel together and each learns of its own place',
-  async t => {
-    const { nameServer, brokers } = await scripted(t, 1)
-    const producer = await start(t, nameServer, { batching: { messagesMax: 10 } })
-    await producer.queues('T')
-    const results = await Promise.all(
-      Array.from({ length: 25 }, (_, i) => producer.send({ topic: 'T', body: `m${i}` }))
-    )
+t.test('with batching, concurrent sends share a request and each gets its own offset', async t => {
+  const { nameServer, brokers } = await scripted(t, 1)
+  const producer = await start(t, nameServer, { batching: { messagesMax: 10 } })
+  await producer.queues('T')
+  const results = await Promise.all(
+    Array.from({ length: 25 }, (_, i) => producer.send({ topic: 'T', body: `m${i}` }))
+  )
+  t.strictSame(
+    brokers[0]!.sends.map(send => send.code),
+    [RequestCode.SEND_BATCH_MESSAGE, RequestCode.SEND_BATCH_MESSAGE, RequestCode.SEND_BATCH_MESSAGE]
+  )
+  for (const at of [0, 10, 20]) {
+    const offsets = results.slice(at, at + 10).map(result => result.queueOffset)
     t.strictSame(
-      brokers[0]!.sends.map(send => send.code),
-      [
-        RequestCode.SEND_BATCH_MESSAGE,
-        RequestCode.SEND_BATCH_MESSAGE,
-        RequestCode.SEND_BATCH_MESSAGE
-      ]
+      offsets,
+      offsets.map((_, i) => offsets[0]! + i)
     )
-    for (const at of [0, 10, 20]) {
-      const offsets = results.slice(at, at + 10).map(result => result.queueOffset)
-      t.strictSame(
-        offsets,
-        offsets.map((_, i) => offsets[0]! + i)
-      )
-    }
-    t.equal(new Set(results.map(result => result.messageId)).size, 25)
-    t.equal(new Set(results.map(result => result.offsetMessageId)).size, 25)
-    await producer.send({ topic: 'T', body: 'x', delayLevel: 1 })
-    t.equal(brokers[0]!.sends[3]!.code, RequestCode.SEND_MESSAGE_V2, 'a delayed one goes alone')
   }
-)
+  t.equal(new Set(results.map(result => result.messageId)).size, 25)
+  t.equal(new Set(results.map(result => result.offsetMessageId)).size, 25)
+  await producer.send({ topic: 'T', body: 'x', delayLevel: 1 })
+  t.equal(brokers[0]!.sends[3]!.code, RequestCode.SEND_MESSAGE_V2, 'a delayed one goes alone')
+})
 
-t.test('a one-way send asks for no answer', async t => {
+t.test('a one-way send expects no response', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
   const producer = await start(t, nameServer)
   await producer.sendOneway({ topic: 'T', body: 'x' })
@@ -209,7 +202,7 @@ t.test('a broker that is not ready is asked again until it is, under the same ke
   t.strictSame([...keys], [result.messageId])
 })
 
-t.test('what cannot succeed is not tried again; what might is, a few times', async t => {
+t.test('permanent errors are not retried; transient ones are, a few times', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
   let asked = Number.POSITIVE_INFINITY
   // Time runs out between two attempts: one that it cuts short would end with TIMEOUT.
@@ -242,10 +235,10 @@ t.test('what cannot succeed is not tried again; what might is, a few times', asy
   t.equal(broker.sends.length, 9, 'a broker that is not ready is asked until the time is over')
 })
 
-t.test('there is no attempt when the time is over', async t => {
+t.test('no attempt is made after the timeout', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
   let asked = Number.POSITIVE_INFINITY
-  // The next look for the leader takes a minute.
+  // The next leader lookup takes a minute.
   const isOver = (): boolean => nameServer.asked > asked
   const monotonicMs = (): number => platform.clock.monotonicMs() + (isOver() ? 60_000 : 0)
   const clock = { ...platform.clock, monotonicMs }
@@ -314,7 +307,7 @@ t.test('a send goes on at the new leader as soon as the name server knows it', a
     t.equal((await sending).status, 'SEND_OK')
     t.equal(brokers[1]!.sends.length, 1)
   })
-  t.test('but not while the old one may still answer: it would be stored twice', async t => {
+  t.test('but not while the old one may still respond: it would be stored twice', async t => {
     const { nameServer, brokers } = await scripted(t, 2)
     const producer = await start(t, nameServer, { routePollIntervalMs: 20 })
     const held: (() => void)[] = []
@@ -388,7 +381,7 @@ t.test('the number of messages in flight has a limit', async t => {
   t.equal(producer.inFlight, 0)
 })
 
-t.test('close() waits for what is in flight and says goodbye', async t => {
+t.test('close() waits for sends in flight and unregisters', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
   const producer = await start(t, nameServer)
   await until(() => brokers[0]!.requests.some(r => r.code === RequestCode.HEART_BEAT))
@@ -447,7 +440,7 @@ t.test('wrong arguments are rejected before anything is sent', async t => {
   await unstarted.close()
 })
 
-t.test('sends above the limit wait for their turn when asked to', async t => {
+t.test('sends above the limit wait for a permit if configured to', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
   const producer = await start(t, nameServer, { inFlightMax: 3, whenFull: 'wait' })
   const held: (() => void)[] = []

@@ -7,7 +7,7 @@ import { GET_REPORTS, ResponseCode, response, TAKE_PERMITS } from '../../src/pro
 import { platform } from '../broker/helpers.ts'
 import { ScriptedBroker, ScriptedNameServer } from './scriptedCluster.ts'
 
-/** Two broker groups, `b` and `c`. The first gives one permit at a time, the second two. */
+/** Two broker groups, `b` and `c`. The first grants one permit at a time, the second two. */
 async function twoGroups(t: Test) {
   const names = new ScriptedNameServer(t)
   const [first, second] = [new ScriptedBroker(t), new ScriptedBroker(t)]

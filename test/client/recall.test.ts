@@ -7,7 +7,7 @@ t.test('with one broker', async t => {
   const cluster = await startCluster(t, 1, { recallMessageEnable: 'true' }, { platform })
   await cluster.settled()
 
-  t.test('a message comes at its time, or never when it is taken back', async t => {
+  t.test('a message is delivered on time, or never if it is recalled', async t => {
     await cluster.topic('Timed', 1)
     const producer = await producerOf(t, cluster)
     const { got } = await consume(t, cluster, 'Timed')

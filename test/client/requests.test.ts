@@ -5,7 +5,7 @@ t.test('with one broker', async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
 
-  t.test('a request gets the reply of whoever consumed it', async t => {
+  t.test('a request gets the reply of its consumer', async t => {
     await cluster.topic('Asked', 2)
     const asker = await producerOf(t, cluster, { group: 'Askers' })
     const answerer = await producerOf(t, cluster, { group: 'Answerers' })
@@ -36,7 +36,7 @@ t.test('with one broker', async t => {
       )
     let error = await ask()
     // A busy broker may not even store the request in time.
-    while (error.message.includes('did not answer')) error = await ask()
+    while (error.message.includes('did not respond')) error = await ask()
     t.match(error, {
       code: 'TIMEOUT',
       message: /nobody replied to the request to Asked within 200 ms/

@@ -32,7 +32,7 @@ t.test('a full table of routes forgets those that are not used', async t => {
   routes.close()
 })
 
-t.test('a broker that is asked for a route is told from a name server', async t => {
+t.test('a broker that is queried for a route is distinguished from a name server', async t => {
   const call = async (): Promise<unknown> => ({
     address: 'b:10911',
     command: response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED, 'request type 105 not supported')

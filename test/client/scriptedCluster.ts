@@ -12,7 +12,7 @@ const { clock, network } = createRealPlatform()
 
 export type Answer = (request: RemotingCommand) => RemotingCommand | null
 
-/** A broker that answers sends as the script says, and keeps what it got. */
+/** A broker that responds to sends according to a script, and records the requests. */
 export class ScriptedBroker {
   readonly sends: RemotingCommand[] = []
   readonly requests: RemotingCommand[] = []
@@ -45,7 +45,7 @@ export class ScriptedBroker {
   }
 }
 
-/** "Stored", at the offset that the number of requests so far gives. */
+/** "Stored", at an offset derived from the number of requests so far. */
 let stores = 0
 export const stored: Answer = request => {
   const queueOffset = String(stores)
@@ -76,7 +76,7 @@ export class ScriptedNameServer {
   leader: string | null = null
   /** The same for further broker groups, by name; the first one is `b`. */
   readonly others = new Map<string, string | null>()
-  /** Name of the topic; others are answered with 17. */
+  /** Name of the topic; others get code 17. */
   topic = 'T'
   asked = 0
 

@@ -15,7 +15,7 @@ t.test('with one broker', async t => {
   const mq = await connect(cluster.nameServer, { onError: () => {} })
   t.teardown(() => mq.close())
 
-  t.test('tracing channels tell of sends, receptions and listener calls', async t => {
+  t.test('tracing channels report sends, receives and listener calls', async t => {
     const events: { name: string; event: string; message: Record<string, unknown> }[] = []
     const channels = ['send', 'receive', 'handle'].map(name => {
       const channel = diagnostics.tracingChannel<unknown, object>(`ledgermq:${name}`)

@@ -6,7 +6,7 @@ t.test('with one broker', async t => {
   const cluster = await startCluster(t, 1, { traceTopicEnable: 'true' })
   await cluster.settled()
 
-  t.test('what becomes of messages is told to the trace topic', async t => {
+  t.test('message events are published to the trace topic', async t => {
     await cluster.topic('Traced', 1)
     const reader = await consume(t, cluster, 'RMQ_SYS_TRACE_TOPIC', { group: 'TraceReaders' })
     const producer = await producerOf(t, cluster, { group: 'Tracers', trace: true })

@@ -17,7 +17,7 @@ const patient = {
   forwardTimeoutMillis: '200'
 }
 
-t.test('a transaction ends as the listener says', async t => {
+t.test('a transaction ends as the listener decides', async t => {
   const cluster = await startCluster(t, 1, patient)
   const leader = await cluster.settled()
   await cluster.topic('Tx', 1)
@@ -100,7 +100,7 @@ t.test('a transaction ends as the listener says', async t => {
   await delivered.reach(4)
 })
 
-t.test('what could not be stored begins nothing; what is not safe is rolled back', async t => {
+t.test('a failed store starts no transaction; an unsafe one is rolled back', async t => {
   const { nameServer, brokers } = await scripted(t, 1)
   const [broker] = brokers
   let calls = 0

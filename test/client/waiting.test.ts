@@ -1,4 +1,4 @@
-/** Consumers that come before their topic, their name server or their leader. */
+/** Tests consumers that start before their topic, their name server or their leader. */
 import t from 'tap'
 import { connect, PushConsumer } from '../../src/client/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
@@ -56,7 +56,7 @@ t.test('a group that was there before its topic gets all messages', async t => {
     t.equal(bodies(await consumer.receive()), 'abcd')
   })
 
-  t.test('a group that came later gets what was sent after its start', async t => {
+  t.test('a group that joined later gets the messages sent after its start', async t => {
     await fill('Old')
     await (await consume(t, cluster, 'Old', last)).consumer.close()
     for (const body of 'ef') await producer.send({ topic: 'Old', body })

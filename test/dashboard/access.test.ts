@@ -60,7 +60,7 @@ t.test('accounts and changes', async t => {
     t.equal(await console.statusAs('console.example.org'), 302, 'any host name, for a proxy')
   })
 
-  t.test('whoever guesses passwords blocks nobody else', async t => {
+  t.test('password guessing does not lock out other users', async t => {
     const accounts = new ConsoleAccounts(
       stoppedClock,
       platform.disk,

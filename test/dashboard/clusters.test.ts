@@ -57,7 +57,8 @@ t.test('an administrator switches TLS, as on the OPS page of the original', inBr
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   await cluster.topic('First', 1)
-  // Stands between console and name server, and looks at how connections begin.
+  // Proxies between the console and the name server, and inspects the first bytes of each
+  // connection.
   const begun: boolean[] = []
   const sockets: Socket[] = []
   const relay = createServer(socket => {

@@ -126,7 +126,7 @@ t.test('all messages of a topic are found by going back in time, each once', asy
   const producer = await startProducer(t, cluster.nameServer)
   const expected: string[] = []
   for (let round = 0; round < 60; round++) {
-    // Queue 0 gets more than the others, and many come within the same millisecond.
+    // Queue 0 gets more than the others, and many arrive within the same millisecond.
     const sends = [0, 0, 0, 0, 1, 2, 3].map((queueId, i) => {
       expected.push(`${round}-${i}`)
       const queue = { topic: 'Many', brokerName: 'b', queueId }
@@ -149,36 +149,39 @@ t.test('all messages of a topic are found by going back in time, each once', asy
   t.equal(seen.length, expected.length)
 })
 
-t.test('what cannot be shown is told with its reason, and nothing runs in a page', async t => {
-  const cluster = await startCluster(t, 1)
-  await cluster.settled()
-  const browser = await open(t, cluster.nameServer)
-  t.match(await browser.text('/topics'), 'No topics yet.')
-  t.match(await browser.text('/topics?q=x'), 'No topic matches.')
-  t.match(await browser.text('/groups'), 'No consumer groups yet.')
-  t.match(await browser.text('/producers'), 'No producer is connected.')
-  t.match(await browser.text('/messages?topic=Nowhere'), 'No topic Nowhere')
-  t.match(await browser.text('/messages?topic=Nowhere&key=k'), 'No topic Nowhere')
-  const missing = await browser.fetch('/topics/Nowhere')
-  t.equal(missing.status, 404)
-  t.match(await missing.text(), '<h1>No topic Nowhere</h1>')
-  const id = '7F0000010000A9670000018B0D4D6B0A'
-  for (const path of ['/topics/Nowhere', '/groups/typo', '/messages/typo', `/messages/${id}`]) {
-    const answer = await browser.fetch(`/api${path}`)
-    t.equal(answer.status, 404, path)
-    t.match(await answer.json(), { error: /^No / })
+t.test(
+  'content that cannot be shown is reported with the reason, and no script runs in a page',
+  async t => {
+    const cluster = await startCluster(t, 1)
+    await cluster.settled()
+    const browser = await open(t, cluster.nameServer)
+    t.match(await browser.text('/topics'), 'No topics yet.')
+    t.match(await browser.text('/topics?q=x'), 'No topic matches.')
+    t.match(await browser.text('/groups'), 'No consumer groups yet.')
+    t.match(await browser.text('/producers'), 'No producer is connected.')
+    t.match(await browser.text('/messages?topic=Nowhere'), 'No topic Nowhere')
+    t.match(await browser.text('/messages?topic=Nowhere&key=k'), 'No topic Nowhere')
+    const missing = await browser.fetch('/topics/Nowhere')
+    t.equal(missing.status, 404)
+    t.match(await missing.text(), '<h1>No topic Nowhere</h1>')
+    const id = '7F0000010000A9670000018B0D4D6B0A'
+    for (const path of ['/topics/Nowhere', '/groups/typo', '/messages/typo', `/messages/${id}`]) {
+      const answer = await browser.fetch(`/api${path}`)
+      t.equal(answer.status, 404, path)
+      t.match(await answer.json(), { error: /^No / })
+    }
+    t.equal((await browser.fetch('/nothing')).status, 404)
+    const policy = missing.headers.get('content-security-policy')
+    t.match(policy, "default-src 'none'")
+    t.match(policy, "script-src 'self';")
+    t.match(await browser.text('/topics?live=1&q=x'), /http-equiv="refresh".*href="\?q=x">Stop/s)
+
+    t.equal(await browser.statusAs('elsewhere.example'), 421, 'whoever gives his name this address')
+    t.equal(await browser.statusAs('localhost:8082'), 200)
+
+    const nobody = await open(t, '127.0.0.1:1')
+    const page = await nobody.fetch('/')
+    t.equal(page.status, 502)
+    t.match(await page.text(), '127.0.0.1:1')
   }
-  t.equal((await browser.fetch('/nothing')).status, 404)
-  const policy = missing.headers.get('content-security-policy')
-  t.match(policy, "default-src 'none'")
-  t.match(policy, "script-src 'self';")
-  t.match(await browser.text('/topics?live=1&q=x'), /http-equiv="refresh".*href="\?q=x">Stop/s)
-
-  t.equal(await browser.statusAs('elsewhere.example'), 421, 'whoever gives his name this address')
-  t.equal(await browser.statusAs('localhost:8082'), 200)
-
-  const nobody = await open(t, '127.0.0.1:1')
-  const page = await nobody.fetch('/')
-  t.equal(page.status, 502)
-  t.match(await page.text(), '127.0.0.1:1')
-})
+)

@@ -36,7 +36,7 @@ async function fill(raw: PopClient, cluster: Cluster): Promise<string[]> {
   return ids
 }
 
-t.test('brokers that lack the requests tell what offsets tell', async t => {
+t.test('brokers that lack the requests fall back to offsets', async t => {
   const cluster = await startCluster(t, 1)
   const broker = await cluster.settled()
   const ids = await fill(new PopClient(t, broker.address), cluster)

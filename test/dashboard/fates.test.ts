@@ -62,7 +62,7 @@ class Order {
   }
 }
 
-t.test('the console tells what became of a message, and helps it on', async t => {
+t.test("the console shows a message's outcome, and can act on it", async t => {
   const cluster = await startCluster(t, 1, { enablePropertyFilter: 'true' })
   const broker = await cluster.settled()
   const { admin, nameServer } = cluster
@@ -294,7 +294,7 @@ t.test('the console tells what became of a message, and helps it on', async t =>
     t.match(groups, { length: 4, 0: { name: 'all', state: 'retry' } })
   })
 
-  await t.test('repeating jobs are listed and deleted', async t => {
+  await t.test('recurring jobs are listed and deleted', async t => {
     await mq.every('0 7 1 1 *', 'Orders', { report: 1 }, { key: '<daily>', timeZone: 'Asia/Tokyo' })
     t.match(await console.text('/jobs?q=daily'), /&lt;daily&gt;.*0 7 1 1 \*.*Asia\/Tokyo/s)
     const job = { topic: 'Orders', key: '<daily>' }

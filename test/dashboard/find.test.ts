@@ -45,7 +45,7 @@ t.test("a team's console finds only its own messages and groups", async t => {
   t.notMatch(await console.text(`/api/messages/${msgId}`), ids[2])
 })
 
-t.test('a search goes on where it has ended, and says what it left out', async t => {
+t.test('a search resumes where it stopped, and reports what it skipped', async t => {
   const cluster = await startCluster(t, 1)
   const broker = await cluster.settled()
   const raw = new PopClient(t, broker.address)
@@ -146,7 +146,7 @@ t.test("a group's pages count what its lag leaves out, and escape it", async t =
   )
 })
 
-t.test("one user's searches run in turn, and keep nobody else waiting", async t => {
+t.test("one user's searches run sequentially, and block no other user", async t => {
   const cluster = await startCluster(t, 1, withUsers)
   const broker = await cluster.settled()
   await makeTeams(broker)
@@ -173,7 +173,7 @@ t.test("one user's searches run in turn, and keep nobody else waiting", async t 
   t.equal((await Promise.all(many)).filter(({ code }) => code === 0).length, 64)
 })
 
-t.test("a reader's searches take one of the console's places at the brokers", async t => {
+t.test("a reader's searches use one of the console's request slots on the brokers", async t => {
   const cluster = await startCluster(t, 1)
   const broker = await cluster.settled()
   await new PopClient(t, broker.address).send('Orders', 'x', { props: { KEYS: 'k' } })

@@ -56,7 +56,7 @@ t.test('an administrator adds a member and removes one', inBrowser, async t => {
   await confirm(page, 'Add member')
   t.strictSame(voters(), ['n0', 'n1', 'n2', 'n3'])
 
-  // The leader dies. Its row remains, and whoever leads next removes it.
+  // The leader dies. Its row remains, and the next leader removes it.
   const { selfId } = leader.store.raft.status()
   await page.goto(console.url)
   await cluster.kill(leader)
@@ -76,7 +76,7 @@ t.test('a leader that dies in the middle of an action', async t => {
   await cluster.kill(leader)
   let answer = await first
   await cluster.settled()
-  // Either the answer says that it failed, or the topic is there.
+  // Either the response reports a failure, or the topic exists.
   while (answer.status !== 200) {
     const { error } = (await answer.json()) as { error: string }
     t.ok(error.length > 0)

@@ -31,13 +31,13 @@ t.test('bodies are shown as JSON, text or bytes', async t => {
   t.ok(deep.text.length < 3_000_000, 'the indentation is bounded')
 })
 
-t.test('the time until a lag is gone comes from its pace', async t => {
+t.test('the time to clear a lag is estimated from its rate', async t => {
   t.equal(timeAtPace([null, 500, 450, 400], 10_000, 400), 80_000)
   t.equal(timeAtPace([400, 400], 10_000, 400), null)
   t.equal(timeAtPace([null, null], 10_000, 400), null)
 })
 
-t.test('a slow answer pauses the live messages for ten seconds at most', async t => {
+t.test('a slow response pauses the live messages for at most ten seconds', async t => {
   let nowMs = 0
   const timers: [() => Promise<void>, number][] = []
   runInNewContext(TAIL_SCRIPT, {

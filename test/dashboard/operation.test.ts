@@ -71,7 +71,7 @@ t.test('the state of the proxies is shown', async t => {
   t.match(await console.text('/'), /Proxies.*up.*unreachable/s)
 })
 
-t.test('an administrator looks after users, policies and settings', inBrowser, async t => {
+t.test('an administrator manages users, policies and settings', inBrowser, async t => {
   const cluster = await startCluster(t, 1)
   const { address } = await cluster.settled()
   const console = await openConsole(t, cluster.nameServer)

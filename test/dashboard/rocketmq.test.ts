@@ -10,7 +10,7 @@ interface Answer {
   errMsg: string | null
 }
 
-t.test('the queues of a topic take turns on the pages of its messages', async t => {
+t.test("a topic's message pages interleave its queues", async t => {
   t.strictSame(inTurns([5, 1, 0, 3], 0), [0, 0, 0, 0])
   t.strictSame(inTurns([5, 1, 0, 3], 1), [1, 0, 0, 0])
   t.strictSame(inTurns([5, 1, 0, 3], 4), [2, 1, 0, 1])

@@ -1,10 +1,10 @@
 /**
- * Makes the screenshots of docs/operating/console.md from a small shop of its own:
+ * Takes the screenshots for docs/operating/console.md, using a small demo shop:
  *
  *   scripts/build.sh --all && node build/test/dashboard/screenshots.js
  *
  * With `--all <directory>`, it saves every page in both languages, light and dark, for a phone, a
- * laptop and a large screen, to look at after a change of the design.
+ * laptop and a large screen, for review after a design change.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'

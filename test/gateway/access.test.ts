@@ -7,7 +7,7 @@ import { FakeClock } from '../helpers/fakeClock.ts'
 const claimant = { accessKey: 'shop', address: '10.0.0.1', signature: 's', signedText: 't' }
 const SEND = { kind: 'send', topic: 'Orders' } as const
 
-/** A pass with one permission, and the broker behind it. `news`: null for one of 0.1.0. */
+/** A pass with one permission, and its broker. `news` is null for a 0.1.0 broker. */
 async function scene(news: AccessNews | null, demands = {}) {
   const clock = new FakeClock()
   const broker = { news, refusal: null as string | null, answers: true }
@@ -45,15 +45,18 @@ t.test(
   }
 )
 
-t.test('decisions hold while no broker answers, and another broker decides anew', async t => {
-  const { broker, lost, pass } = await scene(NEWS)
-  broker.answers = false
-  await pass(2_000)
-  t.strictSame(lost, [])
-  Object.assign(broker, { answers: true, refusal: 'denied', news: { ...NEWS, epoch: 'b' } })
-  await pass(500)
-  t.strictSame(lost, ['denied'])
-})
+t.test(
+  'decisions stay valid while no broker responds, and another broker reevaluates them',
+  async t => {
+    const { broker, lost, pass } = await scene(NEWS)
+    broker.answers = false
+    await pass(2_000)
+    t.strictSame(lost, [])
+    Object.assign(broker, { answers: true, refusal: 'denied', news: { ...NEWS, epoch: 'b' } })
+    await pass(500)
+    t.strictSame(lost, ['denied'])
+  }
+)
 
 t.test('a broker of 0.1.0 is asked again after 20 s, and fulfils no demands', async t => {
   const { broker, lost, first, pass } = await scene(null)

@@ -50,7 +50,8 @@ t.test('MQTT, JMS and gRPC clients get all messages of a recreated topic', async
     for (const { message } of parts) if (message) got.grpc.add(Buffer.from(message.body).toString())
   }
   const allGet = async (bodies: string[]): Promise<void> => {
-    // Queue 1 is empty in the old topic, so its readers stand before the new topic's first offset.
+    // Queue 1 is empty in the old topic, so its readers are positioned before the new topic's first
+    // offset.
     for (const body of bodies) await producer.send('T', body, { queueId: body === 'other' ? 1 : 0 })
     const hasAll = (seen: Set<unknown>): boolean => bodies.every(body => seen.has(body))
     while (!hasAll(got.mqtt)) got.mqtt.add((await online.message()).text)

@@ -20,7 +20,7 @@ import { pause, silentLogger } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
-t.test('a consumer that leaves does not make the others look at all messages again', async t => {
+t.test('a consumer that leaves does not make the others rescan all messages', async t => {
   const waiting = Array.from({ length: 10 }, (_, commitLogOffset) => ({
     properties: new Map(),
     reconsumeTimes: 0,
@@ -104,17 +104,20 @@ t.test('the tries of a message that fails span minutes, and only its group waits
   t.strictSame([dead, bad.failures, seconds], [[0], 16, 540])
 })
 
-t.test('of what a lost consumer had fetched, only the message in its hands fails', async t => {
-  const { feed, taken, dead } = await fed(3, {})
-  for (let i = 0; i < 16; i++) {
-    const items = taken.splice(0)
-    feed.interrupted(items, items[0])
+t.test(
+  'only the message that a lost consumer was processing fails, not its prefetched ones',
+  async t => {
+    const { feed, taken, dead } = await fed(3, {})
+    for (let i = 0; i < 16; i++) {
+      const items = taken.splice(0)
+      feed.interrupted(items, items[0])
+    }
+    t.strictSame([dead, taken.map(({ failures }) => failures)], [[0], [1, 1]])
   }
-  t.strictSame([dead, taken.map(({ failures }) => failures)], [[0], [1, 1]])
-})
+)
 
 t.test(
-  'a selector searches on while the gateway has memory, and says when it has none',
+  'a selector keeps scanning while the gateway has memory, and reports when it runs out',
   async t => {
     const isLast = (position: number): boolean => position === 30_000
     t.equal((await fed(30_001, { maySearch: () => true }, isLast)).taken.length, 1)
@@ -177,7 +180,7 @@ async function shared(brokerNames: string[]) {
   return { clock, popped, acknowledge }
 }
 
-t.test('broker groups take turns to fill the room of a client, and pop no more', async t => {
+t.test("broker groups fill a client's capacity round robin, and pop no more than that", async t => {
   const { clock, popped, acknowledge } = await shared(['empty', 'a', 'b', 'c'])
   t.strictSame(popped, ['a'], 'a group that waits for messages keeps no room')
   await pass(clock, 1_000)
@@ -186,7 +189,7 @@ t.test('broker groups take turns to fill the room of a client, and pop no more',
   t.strictSame(popped, ['a', 'b', 'c', 'a', 'b'])
 })
 
-t.test('a silent broker group does not keep the room from the others', async t => {
+t.test('an unresponsive broker group does not withhold capacity from the others', async t => {
   const { clock, popped } = await shared(['silent', 'a'])
   await pass(clock, 1_000)
   t.strictSame(popped, ['a'])

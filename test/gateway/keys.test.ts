@@ -6,7 +6,7 @@ import * as mqtt from '../mqtt/mqttClient.ts'
 const KEYS = ['a', 'b', 'c', 'd']
 const LINES = [0, 1, 2].flatMap(number => KEYS.map(key => `${key}${number}`))
 
-/** Consumers report here, and acknowledge when they are told. The message a0 takes longest. */
+/** Consumers report here, and acknowledge on command. The message a0 takes longest. */
 class Workshop {
   readonly #begun = new Collector<string>()
   readonly #open = new Set<string>()

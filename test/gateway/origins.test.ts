@@ -29,7 +29,7 @@ function engineOf(backend: ClientInstance) {
   }
 }
 
-t.test('subscriptions get no old messages of a broker group that comes later', async t => {
+t.test('subscriptions get no old messages from a broker group that is added later', async t => {
   const a = await startCluster(t, 1, { brokerName: 'a' })
   // It is not seen yet, like a group that starts later than the others.
   const b = await startCluster(t, 1, { brokerName: 'b' })
@@ -55,7 +55,7 @@ t.test('subscriptions get no old messages of a broker group that comes later', a
   ]
   const parts: OriginPart[][] = origins.map(() => [])
   await Promise.all(origins.map((origin, i) => origin.open(part => parts[i]!.push(part))))
-  // A durable subscription whose consumers were away when the group came.
+  // A durable subscription whose consumers were offline when the group was added.
   const later = group('JMS-away', sinceMs)
   b.leader().config.update([['namesrvAddr', a.nameServer]])
   await until(() => parts.every(({ length }) => length === 2))
@@ -85,7 +85,7 @@ t.test('subscriptions get no old messages of a broker group that comes later', a
   await engine.pops.settled()
 })
 
-t.test('a broker group that comes while a subscription begins is read', async t => {
+t.test('a broker group that is added while a subscription starts is read', async t => {
   const a = await startCluster(t, 1, { brokerName: 'a' })
   const b = await startCluster(t, 1, { brokerName: 'b' })
   await Promise.all([a.settled(), b.settled()])
@@ -152,7 +152,7 @@ t.test('temporary queues wait with one pull, and miss nothing', async t => {
   t.equal(waiting, 1)
   await send(7, 'a')
   await first[7]
-  // Nobody reads these when they come.
+  // No consumer reads these when they arrive.
   for (const body of ['b', 'c']) await send(7, body)
   await send(8, 'd')
   await first[8]
@@ -214,7 +214,7 @@ t.test('a reader of an old message does not wait for all scattered ones before i
   t.ok(got.indexOf(500_000) < 10)
 })
 
-t.test('a subscription fails if no name server tells whether its topic exists', async t => {
+t.test('a subscription fails if no name server reports whether its topic exists', async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   await cluster.topic('News', 1)

@@ -44,7 +44,7 @@ function gateways() {
   return { beats, adopted, pass, start }
 }
 
-t.test('another gateway takes over from an heir that lives but hangs', async t => {
+t.test('another gateway takes over from a successor that is alive but hangs', async t => {
   const { beats, adopted, pass, start } = gateways()
   await start('a', new Promise(() => {}))
   await start('b', Promise.resolve())
@@ -55,7 +55,7 @@ t.test('another gateway takes over from an heir that lives but hangs', async t =
   t.notOk(beats.has('dead 1'))
 })
 
-t.test('an heir that hangs still notices the next dead gateway', async t => {
+t.test('a successor that hangs still detects the next dead gateway', async t => {
   const { beats, adopted, pass, start } = gateways()
   await start('a', new Promise(() => {}))
   beats.set('dead-too 1', BEAT)

@@ -17,7 +17,7 @@ interface Asked {
   answer(): void
 }
 
-/** Brokers that answer when the test says so. */
+/** Brokers whose responses the test controls. */
 function brokers() {
   const asked: Asked[] = []
   const ask = (_: string, code: number, __: object, options: { body?: Buffer } = {}) =>
@@ -82,7 +82,7 @@ t.test('after a leader has fallen silent, the next one hears that the gateway li
   t.strictSame(asked, ['silent', 'next'])
 })
 
-t.test('the end waits for the fate of messages of all groups', async t => {
+t.test('shutdown waits for the outcome of messages of all groups', async t => {
   const { asked, pops } = brokers()
   pops.acknowledge('one', popped(1))
   pops.acknowledge('two', popped(2))

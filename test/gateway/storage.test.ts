@@ -45,7 +45,7 @@ t.test('messages that waited while requests failed may be stored already', async
 })
 
 t.test(
-  'changes and their answers are cut by size, and one that is too large fails alone',
+  'changes and their responses are split by size, and only an oversized one fails',
   async t => {
     const cluster = await startCluster(t, 1)
     const { brokerName } = (await cluster.settled()).config.settings

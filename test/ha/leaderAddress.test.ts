@@ -7,7 +7,7 @@ import { Producer, PushConsumer } from '../../src/client/index.ts'
 import { missingForNamespaces, runInNamespaces } from './namespaces.ts'
 import { type Kind, Scene } from './scene.ts'
 
-/** Limit for clients to work again, ms. By themselves they look for another leader after 30 s. */
+/** Time limit for clients to recover, ms. On their own, they look up the new leader after 30 s. */
 const AGAIN_MS = 20_000
 const PAUSE_MS = 10
 const GIVEN_UP_MS = 30_000

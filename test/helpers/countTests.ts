@@ -6,10 +6,10 @@ import { type Failure, failuresOf, linesOf } from './failures.ts'
 const LISTED_MAX = 25
 
 /**
- * Adds up TAP reports and says how many tests passed and failed, in two forms: `# tests N, pass N,
- * fail N` and `N passed, N failed`. A report of tap ends with its own sum, which also counts files
- * that ended early; of any other the lines without indent count. Failed tests are listed right
- * before the sums, below their details: CI keeps the end of a long output.
+ * Sums TAP reports and prints how many tests passed and failed, in two forms: `# tests N, pass N,
+ * fail N` and `N passed, N failed`. A report from tap ends with its own total, which includes files
+ * that ended early; in other reports, the unindented lines are counted. Failed tests are listed
+ * right before the totals, below their details, because CI keeps only the end of a long output.
  */
 let passed = 0
 let failed = 0

@@ -4,7 +4,7 @@ import type { Disk } from '../../src/platform/index.ts'
 
 /** Tests for every implementation of `Disk`. `make` returns a disk and an empty directory on it. */
 export function diskSuite(t: Test, make: (t: Test) => Promise<{ disk: Disk; root: string }>): void {
-  t.test('what was written is read back, also over many buffers', async t => {
+  t.test('written data is read back, also across many buffers', async t => {
     const { disk, root } = await make(t)
     const file = await disk.open(join(root, 'data'), { create: true })
     const buffers = Array.from({ length: 3000 }, (_, i) => Buffer.from(`${i};`))
@@ -19,7 +19,7 @@ export function diskSuite(t: Test, make: (t: Test) => Promise<{ disk: Disk; root
   })
 
   t.test(
-    'what was written now is there when the call returns, also over what is durable',
+    'a synchronous write is visible when the call returns, also over durable data',
     async t => {
       const { disk, root } = await make(t)
       const file = await disk.open(join(root, 'data'), { create: true })
@@ -32,7 +32,7 @@ export function diskSuite(t: Test, make: (t: Test) => Promise<{ disk: Disk; root
     }
   )
 
-  t.test('a read at the end of the file is short, one behind it is empty', async t => {
+  t.test('a read at the end of the file is short, and one past the end is empty', async t => {
     const { disk, root } = await make(t)
     const file = await disk.open(join(root, 'data'), { create: true })
     await file.write([Buffer.from('abc')], 0)
@@ -96,7 +96,7 @@ export function diskSuite(t: Test, make: (t: Test) => Promise<{ disk: Disk; root
     t.equal(await disk.exists(join(root, 'd')), false)
   })
 
-  t.test('the space is told in bytes', async t => {
+  t.test('space is reported in bytes', async t => {
     const { disk, root } = await make(t)
     const { totalBytes, freeBytes } = await disk.space(root)
     t.ok(totalBytes > 0)

@@ -18,7 +18,7 @@ function run(env: object): string {
   return spawnSync(process.execPath, ['--input-type=module', '-e', PROGRAM], options).stdout
 }
 
-t.test('the last lines say which test failed, why, and how to run it alone', async t => {
+t.test('the last lines show which test failed, why, and how to rerun only it', async t => {
   const report = `${t.testdir()}/shared-0-1.tap`
   writeFileSync(report, run({}))
   const { stdout, status } = spawnSync(process.execPath, [
@@ -40,7 +40,7 @@ t.test('the last lines say which test failed, why, and how to run it alone', asy
   t.match(failuresOf(report, run({ TAP_GREP: grep })), { length: 1, 0: { titles: [/first/] } })
 })
 
-t.test('failures outside of tests are told too', async t => {
+t.test('failures outside of tests are reported too', async t => {
   const told = (name: string, report: string): string[] =>
     failuresOf(`/reports/${name}.tap`, report).flatMap(linesOf)
   t.strictSame(told('processes', 'not ok - shared-0-1 ended with helpers/failures.test.js\n'), [

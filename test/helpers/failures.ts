@@ -7,7 +7,7 @@ const REASON_MAX = 300
 /** Indent of a subtest in a report. */
 const INDENT = 4
 
-/** A failed test of the top level, with the first thing that went wrong in it. */
+/** A failed top-level test, with its first failure. */
 export interface Failure {
   /** The test's file, or else the name of the report. */
   readonly where: string
@@ -46,7 +46,7 @@ export function failuresOf(path: string, report: string): Failure[] {
   return failures
 }
 
-/** Returns the lines that tell a failure. */
+/** Returns the lines that describe a failure. */
 export function linesOf({ where, titles, reason, command }: Failure): string[] {
   return [
     `FAILED ${[where, ...titles].join(' > ')}`,
@@ -55,7 +55,7 @@ export function linesOf({ where, titles, reason, command }: Failure): string[] {
   ]
 }
 
-/** The fields of tap's diagnostics that say most. */
+/** The most informative fields of tap's diagnostics. */
 interface Details {
   readonly diff?: string
   readonly stack?: string

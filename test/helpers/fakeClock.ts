@@ -7,7 +7,10 @@ interface Pending {
   callback: () => void
 }
 
-/** Time stands still until `advance`. The end of a turn is the event loop's, so that real sockets can be used beside it. */
+/**
+ * Time moves only with `advance`. The end of a tick is the real event loop's, so that real sockets
+ * can be used alongside.
+ */
 export class FakeClock implements Clock {
   #nowMs = 0
   #order = 0
@@ -57,7 +60,7 @@ export class FakeClock implements Clock {
     this.#nowMs = endMs
   }
 
-  /** The process stands still for `ms`: afterwards everything overdue is called once, late. */
+  /** Stalls the process for `ms`; afterwards every overdue timer fires once, late. */
   stall(ms: number): void {
     this.#nowMs += ms
     const overdue = [...this.#pending].filter(pending => pending.dueMs <= this.#nowMs)

@@ -1,6 +1,6 @@
 /**
- * A log in memory with a node on it that commits when the test says so. Several nodes may stand on one log
- * (replicas), and a node may go and another come (restart, kill): the log stays.
+ * An in-memory log with a node whose commits the test controls. Several nodes may share one log
+ * (replicas), and the log survives when a node is replaced (restart, kill).
  */
 import {
   type ChangeAnswer,
@@ -30,11 +30,11 @@ export class FakeLog implements LogReader {
   commitIndex = 0
   term = 0
   timeMs = 1_700_000_000_000
-  /** False: `peek` finds nothing, everything comes by `read`. */
+  /** If false, `peek` finds nothing and everything goes through `read`. */
   inMemory = true
-  /** Reads at or behind this position fail as a damaged entry does. */
+  /** Reads at or after this position fail like a damaged entry. */
   damagedFrom = Number.MAX_SAFE_INTEGER
-  /** Resolves when the damage is repaired, for patient readers; null if nobody repairs it. */
+  /** Resolves when the damage is repaired, for readers that wait; null if there is no repair. */
   repair: Promise<void> | null = null
   reads = 0
   segmentEntries = 10
@@ -159,7 +159,7 @@ export class FakeNode implements RaftNode {
   stopped = false
   diskRoom = true
   isFreeing = false
-  /** Commits and applies what is proposed at the end of the turn. */
+  /** Commits and applies proposals at the end of the event loop tick. */
   automatic = false
   /** Above it nothing of this node is durable; null: everything is. */
   durableLimit: number | null = null
@@ -167,7 +167,7 @@ export class FakeNode implements RaftNode {
   peerMatchIndexes: number[] = []
   /** Replaces parts of the peers' statuses. */
   peerFacts: Partial<RaftStatus['peers'][number]>[] = []
-  /** Index up to which this node was last told to trim. */
+  /** Index of this node's last trim request. */
   trimTo = 0
   spaceLooks = 0
   /** From the log's time to the time of day. */

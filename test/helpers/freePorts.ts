@@ -1,7 +1,10 @@
 import { existsSync } from 'node:fs'
 import net, { type Server } from 'node:net'
 
-/** Below the range from which the system gives out ports: there another program's outgoing connection may take a free one at any time. */
+/**
+ * Below the ephemeral port range, where another program's outgoing connection may take a free port
+ * at any time.
+ */
 const FIRST = 22_000
 /** Brokers open two more ports: two below their own, and the next one for slaves. */
 const PORTS_APART = 4
@@ -9,9 +12,9 @@ const PORTS_PER_PART = 33 * PORTS_APART
 /** The parts end below the ports of `freePortOffset`. */
 const PARTS = 60
 /**
- * Values of PORT_OFFSET, 100 apart. They keep name servers, masters and slaves below the ports that
- * the system gives out, and Raft ports above them. Of those between, Linux prefers even ones for
- * connections and the lower half for listeners, which leaves the odd ones of a group's members.
+ * Values of PORT_OFFSET, 100 apart. They keep name servers, masters and slaves below the ephemeral
+ * port range, and Raft ports above it. Within the range, Linux prefers even ports for connections
+ * and the lower half for listeners, which leaves the odd ports of a group's members free.
  */
 const OFFSETS = Array.from({ length: 14 }, (_, at) => 20_400 + 100 * at)
 /** Ports of `scripts/fast-try.sh` without an offset. */
@@ -28,7 +31,7 @@ const OFFSET_LOCK_PORT = 9800
 let part: Promise<number> | null = null
 let next = 0
 
-/** Different ports at which nobody listens, and which no other process of the tests is given. */
+/** Returns distinct free ports that no other test process gets. */
 export async function freePorts(count: number): Promise<number[]> {
   part ??= takePart()
   const first = await part

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../src/platform/index.ts'
 
-/** Time by hand; the end of a turn too. */
+/** A manual clock that also controls the end of a tick. */
 export class HandClock implements Clock {
   nowMs = 1000
   wall = 1_700_000_000_000

@@ -21,11 +21,11 @@ export interface OperationInfo {
 }
 
 export interface MemoryDiskOptions {
-  /** Decides what a power loss leaves and how far a killed write came. */
+  /** Decides what survives a power loss and how far an interrupted write got. */
   readonly seed?: number
   /** Later in the same thread; default setImmediate. A simulation passes its own. */
   readonly defer?: (callback: () => void) => void
-  /** Sum of all file lengths; beyond it writes answer ENOSPC. */
+  /** Limit for the sum of all file lengths; beyond it, writes fail with ENOSPC. */
   readonly capacityBytes?: number
   /** Where a kill can stop a write: after any byte (default), or at the end of a page, as on Linux. */
   readonly killedAt?: 'byte' | 'page'
@@ -64,9 +64,10 @@ interface Failure {
 }
 
 /**
- * A machine's disk in memory: a page cache, below it what is durable, sector by sector, and a directory whose changes
- * are durable in order once it is synced. Directories themselves are durable at once. A process works on what `mount`
- * gives it; `kill` ends the process and keeps the page cache, `powerLoss` takes what was not synced.
+ * An in-memory model of a disk: a page cache, durable sectors below it, and a directory whose
+ * changes become durable in order once it is synced. Directories themselves are durable
+ * immediately. A process uses the view that `mount` returns. `kill` ends the process and keeps the
+ * page cache; `powerLoss` discards unsynced data.
  */
 export class MemoryDisk {
   capacityBytes: number
@@ -101,7 +102,10 @@ export class MemoryDisk {
     this.capacityBytes = options.capacityBytes ?? Number.MAX_SAFE_INTEGER
   }
 
-  /** The disk as a process sees it, until `kill` or `powerLoss`: then nothing of it answers any more. */
+  /**
+   * Returns a process's view of the disk. After `kill` or `powerLoss`, its operations never
+   * complete.
+   */
   mount(): Disk {
     return new Mounted(this, this.#generation)
   }
@@ -120,7 +124,10 @@ export class MemoryDisk {
     this.#failures = []
   }
 
-  /** The process dies: its handles answer nothing any more, a write under way may have come to any byte, or page. */
+  /**
+   * Kills the process: its handles stop responding, and a write in progress may stop at any byte or
+   * page.
+   */
   kill(): void {
     this.#generation += 1
     for (const { inode, bytes, position } of this.#writing) {
@@ -157,7 +164,7 @@ export class MemoryDisk {
     for (const path of this.#files.keys()) this.makeDirectory(dirname(path))
   }
 
-  /** Another disk takes its place: nothing is on it. To be called while no process runs. */
+  /** Replaces the disk with an empty one. Call it only while no process runs. */
   wipe(): void {
     this.kill()
     this.#files = new Map()
@@ -175,14 +182,14 @@ export class MemoryDisk {
     if (position < inode.durableLength) inode.durable[position]! ^= mask
   }
 
-  /** Puts bytes into a file behind everybody's back. */
+  /** Writes bytes directly into a file, bypassing the process. */
   overwrite(path: string, position: number, bytes: Buffer): void {
     const inode = this.#must(path)
     this.#place(inode, bytes, position)
     this.flush(inode, snapshot(inode))
   }
 
-  /** Cuts a file short behind everybody's back. */
+  /** Truncates a file directly, bypassing the process. */
   shorten(path: string, length: number): void {
     const inode = this.#must(path)
     this.truncate(inode, length)
@@ -218,7 +225,7 @@ export class MemoryDisk {
     return sum
   }
 
-  /** Runs one operation of a process: in a later turn, unless it was killed by then. */
+  /** Runs one operation of a process in a later tick, unless the process was killed by then. */
   async operate<T>(
     generation: number,
     operation: OperationInfo,
@@ -522,7 +529,10 @@ class MountedFile implements DiskFile {
     )
   }
 
-  /** Two operations: a crash or an error may come between them, as within the one of a real disk. */
+  /**
+   * Two operations: a crash or an error may occur between them, as it may within a real disk's
+   * single operation.
+   */
   async writeDurably(buffers: readonly Buffer[], position: number): Promise<void> {
     await this.write(buffers, position)
     await this.#sync(snapshot(this.#inode, position, endOf(buffers, position)))
@@ -607,7 +617,7 @@ function loseSectors(inode: Inode, survives: () => boolean): void {
   inode.dirty.clear()
 }
 
-/** The same buffer or a larger one with the same bytes; whole sectors, zeros behind. */
+/** Returns the same buffer or a larger copy: whole sectors, padded with zeros. */
 function grown(buffer: Buffer, length: number): Buffer {
   if (buffer.length >= length) return buffer
   const wanted = Math.max(length, Math.min(buffer.length * 2, buffer.length + 4_194_304))

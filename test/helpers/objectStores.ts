@@ -91,7 +91,7 @@ export class ObjectStore {
 
 export type Misbehaviour = 'slow' | 'full' | '503'
 
-/** Passes requests on to a store, unless it is told to misbehave. */
+/** Forwards requests to a store, unless it is configured to misbehave. */
 export class BucketRelay {
   misbehaviour: Misbehaviour | null = null
   readonly #server: Server

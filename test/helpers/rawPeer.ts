@@ -10,7 +10,7 @@ import {
 export class RawPeer {
   readonly socket: net.Socket
   readonly received: RemotingCommand[] = []
-  /** Chunks as they came. */
+  /** Chunks as received. */
   readonly chunks: Buffer[] = []
   closed = false
   readonly #reader = new FrameReader()
@@ -58,7 +58,7 @@ export class RawPeer {
     return this.received.slice(0, count)
   }
 
-  /** Sends and resolves to the answer with the same opaque. */
+  /** Sends a request and resolves to the response with the same opaque. */
   async ask(command: RemotingCommand): Promise<RemotingCommand> {
     this.send(command)
     const isAnswer = (one: RemotingCommand): boolean =>

@@ -1,4 +1,4 @@
-/** Clients that send single requests, for tests that must see exactly what a broker answers. */
+/** Clients that send single requests, for tests that must see a broker's exact responses. */
 import { ClientInstance, type ConsumerMembership } from '../../src/client/cluster/instance.ts'
 import { patiently, reachNameServer } from '../../src/client/cluster/patiently.ts'
 import { compareQueues, type MessageQueue } from '../../src/client/cluster/queue.ts'
@@ -21,7 +21,7 @@ export type { PoppedMessage }
 
 export interface ReaderOptions extends ClientOptions {
   group: string
-  /** Time for which calls are repeated while there is no leader, ms. Default 10000. */
+  /** How long calls are retried while there is no leader, ms. Default 10000. */
   retryWithinMs?: number
 }
 

@@ -54,7 +54,7 @@ const ALL_ONLY = [
   'ha/',
   'launch/release.',
   'packages/packages.',
-  // A simulated group for each case; history/reading has the main cases.
+  // A simulated group for each case; tiered/reading has the main cases.
   'history/rules.',
   'history/forks.',
   'history/points.',

@@ -36,7 +36,7 @@ async function run(file: string): Promise<void> {
   }
   while (!t.idle) await new Promise(resolve => t.once('idle', resolve))
   for (const teardown of teardowns.splice(0).reverse()) await teardown()
-  // tap released it with the first output. It keeps the process alive until the next file comes.
+  // tap released it with the first output. It keeps the process alive until the next file starts.
   process.channel?.ref()
   process.send!({ done: file })
 }

@@ -1,14 +1,14 @@
 import type { Clock, Platform, Timer } from '../../src/platform/index.ts'
 
-/** Timers look at the time this often, ms: a longer gap between two looks is a stall. */
+/** How often timers check the time, ms. A longer gap between two checks is a stall. */
 const LOOK_MS = 100
 const GAP_MS_MAX = 150
 /** Time that an operation of the disk takes at most by this clock, ms. */
 const DISK_MS_MAX = 50
 
 /**
- * Returns the platform with a clock that stands still while the process or the real disk does, so
- * that no time limit ends because the machine is slow. All members of a group must share it.
+ * Returns the platform with a clock that pauses while the process or the real disk stalls, so that
+ * a slow machine causes no timeouts. All members of a group must share it.
  */
 export function steady(real: Platform): Platform {
   const wallAheadMs = real.clock.wallMs() - real.clock.monotonicMs()

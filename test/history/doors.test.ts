@@ -104,7 +104,7 @@ t.test('filters and retries of POP wait for the bucket', async t => {
   t.equal(decodeStoredMessages((await filtered()).body!).length, 1)
 })
 
-t.test('the console tells a bucket that is away from a message that is gone', async t => {
+t.test('the console distinguishes an unreachable bucket from a deleted message', async t => {
   await cluster.topic('Orders', 1)
   const mq = await connect(cluster.nameServer, { logger: silentLogger })
   t.teardown(() => mq.close())
@@ -133,7 +133,7 @@ t.test('the console tells a bucket that is away from a message that is gone', as
   t.strictSame(await got.reach(1), ['a'])
 })
 
-t.test('a search that lacks the history says so, also if it finds newer messages', async t => {
+t.test('a search reports unavailable tiered storage, even if it finds newer messages', async t => {
   await cluster.topic('Parts', 1)
   const leader = cluster.leader()
   const client = new TestClient(t, leader.address)

@@ -15,11 +15,11 @@ export class FakeAws {
   readonly signed: string[] = []
   /** Targets of CONNECT. */
   readonly tunnels: string[] = []
-  /** What the proxy's tunnels present, by host. */
+  /** Certificates that the proxy's tunnels present, by host. */
   readonly certificates = new Map<string, KeyAndCertificate>()
   /** If set, S3 redirects requests for other regions. */
   region: string | null = null
-  /** Sees each request to S3 first. Returns true if it has answered. */
+  /** Intercepts each request to S3. Returns true if it has responded. */
   intercept: (request: IncomingMessage, response: ServerResponse) => boolean = () => false
   #issued = 0
 

@@ -69,7 +69,7 @@ t.test('a full disk costs no segment that the folder before has', t =>
     t.equal(store.losses.of('gap'), null)
     bucket.faults.clear()
     await scene.until('a point', () => store.tables.history.head!.point !== null)
-    // Members look at their disks once a second.
+    // Members check their disks once a second.
     await cluster.scheduler.delay(3_000)
     await scene.send('T', MANY)
     await scene.offload()
@@ -80,7 +80,7 @@ t.test('a full disk costs no segment that the folder before has', t =>
   })
 )
 
-t.test('the log of a backup starts where its state says', t =>
+t.test('the log of a backup starts at the position in its state', t =>
   onCluster(t, {}, async scene => {
     const { store, cluster } = scene
     await scene.until('a point', () => store.tables.history.head!.point !== null)
@@ -129,7 +129,7 @@ t.test('a restore takes the newest copy, also while its group goes on', t =>
   })
 )
 
-t.test('a search that cannot read the bucket says that it is incomplete', t =>
+t.test('a search that cannot read the bucket reports that it is incomplete', t =>
   onCluster(t, {}, async scene => {
     await scene.send('T', 1)
     await scene.recreate('T')

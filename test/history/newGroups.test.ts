@@ -1,4 +1,4 @@
-/** `siteTakeOver`, `raftRestore` and restores of groups with a history. */
+/** Tests `siteTakeOver`, `raftRestore` and restores of groups with tiered storage. */
 import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
@@ -36,7 +36,7 @@ async function bodies(broker: () => Broker): Promise<string[]> {
 
 const folderOf = ({ store }: Broker): string => store.tables.history.head!.folder
 
-t.test('the history follows a takeover, and the way back', async t => {
+t.test('tiered storage follows a failover and the failback', async t => {
   const bucket = new MemoryBucket()
   const options = { openHistory: bucket.history() }
   const sites = await TwoSites.start(t, 1, () => SMALL_HISTORY, options)
@@ -70,7 +70,7 @@ t.test('the history follows a takeover, and the way back', async t => {
   t.strictSame(await bodies(() => aside), ['both', 'first site only'])
 })
 
-t.test('the history follows raftRestore', async t => {
+t.test('tiered storage follows raftRestore', async t => {
   const bucket = new MemoryBucket()
   const changed: string[] = []
   const settings = { ...SMALL_HISTORY, storePathRootDir: newDirectory() }
@@ -130,7 +130,7 @@ t.test('a reader lives through a restore from the bucket to a point in time', as
   t.strictSame(await bodies(() => heir), ['offloaded', 'kept', ...fresh])
 })
 
-t.test('a restored group gives up what the old one has expired since the point', async t => {
+t.test('a restored group drops what the old one has expired since the restore point', async t => {
   const bucket = new MemoryBucket()
   const platform = movedPlatform()
   const options = { platform, openHistory: bucket.history() }

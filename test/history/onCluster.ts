@@ -82,7 +82,7 @@ export class Scene {
     })
   }
 
-  /** Takes a follower down while the log moves on, so that it comes back by a snapshot. */
+  /** Stops a follower while the log advances, so that it catches up from a snapshot. */
   async replace(meanwhile: () => Promise<void>): Promise<Machine> {
     const machine = this.follower
     this.cluster.kill(machine)

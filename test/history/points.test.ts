@@ -1,4 +1,4 @@
-/** Tests restores to the points of a history. */
+/** Tests point-in-time restores from tiered storage. */
 import t from 'tap'
 import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'

@@ -120,13 +120,13 @@ for (const [at, [title, variablesOf]] of Object.entries(SOURCES).entries())
       headers['x-amz-security-token'] === 'token1' &&
       Boolean(response.writeHead(400).end(EXPIRED))
     const ran = await checkBucket({ AWS_ENDPOINT_URL_S3: aws.url, ...(await variablesOf(aws)) })
-    t.match(ran, { isFit: true, out: /^(OK .*\n)+.* is fit/ })
+    t.match(ran, { isFit: true, out: /^(OK .*\n)+.* is suitable/ })
     t.equal(ran.err, '', 'no warning about the version of Node.js')
     t.strictSame([...new Set(aws.signed)], ['id1 eu-north-1 token1', 'id2 eu-north-1 token2'])
     t.equal(aws.objects.size, 0)
   })
 
-t.test('without credentials, the error says where they may come from', thorough, async t => {
+t.test('without credentials, the error lists their possible sources', thorough, async t => {
   const { url } = await FakeAws.start(t)
   t.match(await checkBucket({ AWS_ENDPOINT_URL: url }), {
     isFit: false,
@@ -163,7 +163,7 @@ t.test(
     aws.region = null
     t.match(await checkBucket({ ...trusting, AWS_ENDPOINT_URL: 'https://{bucket}.oss.test' }), {
       isFit: true,
-      out: /^(OK .*\n)+.* is fit/
+      out: /^(OK .*\n)+.* is suitable/
     })
     t.strictSame(
       [...new Set(aws.tunnels)],

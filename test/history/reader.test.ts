@@ -21,7 +21,9 @@ async function settled(): Promise<void> {
   for (let i = 0; i < 8; i++) await turn()
 }
 
-/** Returns a reader of an endless history. Each block of a segment is filled with its number. */
+/**
+ * Returns a reader of an endless tiered store. Each block of a segment is filled with its number.
+ */
 function readerOf(segmentBytes: number, cacheBytes: number) {
   const segment = Buffer.alloc(segmentBytes)
   const crcs: number[] = []
@@ -116,7 +118,7 @@ t.test('consumers that do not fit into the cache read less ahead', async t => {
   t.same(requests, Array(32).fill(1), 'each block once')
 })
 
-t.test('sends come before downloads', async t => {
+t.test('sends take priority over downloads', async t => {
   const { reader, requests, clock, member, send } = readerOf(MIB, 0)
   /** Asks for blocks at once. Resolves to the time until the last one is requested, ms. */
   const tookMs = async (count: number, purpose: 'consume' | 'lookUp' = 'consume') => {

@@ -4,7 +4,7 @@ import { A_SEGMENT, byKey, names, onCluster, readAll } from './onCluster.ts'
 
 const MANY = 3 * A_SEGMENT
 
-t.test('every member serves the history, also after a snapshot and a power loss', t =>
+t.test('every member serves tiered messages, also after a snapshot and a power loss', t =>
   onCluster(t, {}, async scene => {
     const { cluster, bucket } = scene
     await scene.send('Idle', 2)

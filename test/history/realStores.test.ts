@@ -72,7 +72,7 @@ for (const [program, name] of Object.entries(STORES)) {
       return await mqadmin('checkBucket', '-c', await fileOf(own))
     }
     const fit = await probe('')
-    t.match(fit, { status: 0, text: /is fit/ }, fit.text)
+    t.match(fit, { status: 0, text: /is suitable/ }, fit.text)
     if (name !== 'rclone') t.notMatch(fit.text, /WARNING|NOTE/)
     t.equal((await probe('AES256')).status, name === 'seaweedfs' ? 0 : 1, 'only one encrypts')
     const platform = movedPlatform()

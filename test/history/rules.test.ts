@@ -76,7 +76,7 @@ t.test('a trim waits for the bucket, and a full disk costs no unconsumed message
   })
 )
 
-t.test('a full disk gives up consumed segments; every member passes the gap', t =>
+t.test('a full disk drops consumed segments; every member skips the gap', t =>
   onCluster(t, {}, async scene => {
     const count = await outage(scene)
     await commit(scene.store, count)
@@ -103,7 +103,7 @@ t.test('a full disk gives up consumed segments; every member passes the gap', t 
   })
 )
 
-t.test('the operator may choose sends over unconsumed messages, or history over sends', t =>
+t.test('the operator may choose sends over unconsumed messages, or tiered storage over sends', t =>
   onCluster(t, {}, async scene => {
     await commit(scene.store, await outage(scene))
     scene.leader.config.update([['historyWhenDiskFull', 'REFUSE_SENDS']])
@@ -132,7 +132,7 @@ t.test('lost queues and key index are built from the bucket, without a deleted t
   })
 )
 
-t.test('messages of the history that are in flight keep no segment on the disks', t =>
+t.test('tiered messages in flight pin no segment on the disks', t =>
   onCluster(t, {}, async scene => {
     await scene.send('T', MANY)
     await scene.offload()
@@ -172,7 +172,7 @@ t.test('a compacted topic keeps its last values on the disks, and needs no bucke
   })
 )
 
-t.test('expired segments leave queues and bucket, and the operator is told', t =>
+t.test('expired segments are removed from queues and bucket, and the operator is notified', t =>
   onCluster(t, { reservedMs: 20_000, pointMs: 2_000 }, async scene => {
     const { cluster, bucket } = scene
     await commit(scene.store, 0)
@@ -202,7 +202,7 @@ t.test('expired segments leave queues and bucket, and the operator is told', t =
   })
 )
 
-t.test('historyBucket=none gives up the history, and says what it cost', t =>
+t.test('historyBucket=none abandons tiered storage, and reports what was lost', t =>
   onCluster(t, {}, async scene => {
     await commit(scene.store, 0)
     await scene.send('T', MANY + 2)

@@ -50,7 +50,7 @@ t.test(
   }
 )
 
-t.test('a range fills its buffers, however the store answers', async t => {
+t.test('a range read fills its buffers, however the store responds', async t => {
   const object = randomBytes(300_000)
   const server = createServer(({ url, headers }, answer) => {
     const [first, last] = headers.range!.slice('bytes='.length).split('-').map(Number)

@@ -58,7 +58,10 @@ t.test("the chart's copies equal their sources: scripts/check-chart.sh writes th
   for (const name of ['grafana.json', 'ledgermq.rules.yml'])
     t.ok(read(`${CHART}/files/${name}`) === read(`conf/prometheus/${name}`), name)
   for (const name of ['kind', 'company', 'cloud'])
-    t.ok(read('docs/operating/kubernetes.md').includes(read(`conf/kubernetes/examples/${name}.yaml`)), name)
+    t.ok(
+      read('docs/operating/kubernetes.md').includes(read(`conf/kubernetes/examples/${name}.yaml`)),
+      name
+    )
   const { version } = JSON.parse(read('package.json'))
   t.equal(parse(read(`${CHART}/Chart.yaml`)).appVersion, version)
 })
@@ -134,7 +137,7 @@ t.test('more members, larger disks and another group restart no pod', HELM, asyn
   t.strictSame(after.get('StatefulSet', '-namesrv'), before.get('StatefulSet', '-namesrv'))
 })
 
-t.test("a group's own values come before those of all groups", HELM, async t => {
+t.test("a group's own values override those for all groups", HELM, async t => {
   const { get } = render({
     brokers: { config: 'brokerName=first\nfileReservedTime=1', oneEachNode: true },
     extraGroups: { b: { config: 'fileReservedTime=2', oneEachNode: false, replicas: 0 } }
@@ -150,7 +153,7 @@ t.test("a group's own values come before those of all groups", HELM, async t => 
   t.notOk(template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution)
 })
 
-t.test('the longest name of a release gives valid and distinct names', HELM, async t => {
+t.test('the longest release name yields valid and distinct names', HELM, async t => {
   const more = { extraGroups: { longest: { replicas: 16 } }, externalAccess: { enabled: true } }
   const values = merged(
     merged(parse(read('conf/kubernetes/examples/company.yaml')), EVERY_PART),

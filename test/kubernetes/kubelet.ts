@@ -26,8 +26,8 @@ const CLOSE_MS = 500
 export type Images = Readonly<Record<string, string>>
 
 /**
- * Stands for the kubelets of nine nodes in three zones. The third node of each zone is dedicated.
- * Runs readiness probes, but no others, and sets no limits.
+ * Simulates the kubelets of nine nodes in three zones. The third node of each zone is dedicated.
+ * Runs only readiness probes, and sets no limits.
  */
 export class Kubelets {
   readonly plane: ControlPlane

@@ -4,7 +4,7 @@ import { type ClientOptions, Producer, PushConsumer } from '../../src/client/ind
 import { pause, until } from './controlPlane.ts'
 
 const RECEIVE_MS = 90_000
-/** Leaves the processor to the members: this is no test of speed. */
+/** Leaves the CPU to the members: this is not a performance test. */
 const SEND_PAUSE_MS = 50
 
 /** Name of the scene that is being played. Scenes run side by side. */

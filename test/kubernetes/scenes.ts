@@ -257,7 +257,7 @@ async function cloud(stage: Stage): Promise<void> {
   await stage.helm('uninstall', at)
 }
 
-/** Follows the README in giving a running release TLS, then accounts, then new passwords. */
+/** Follows the README to add TLS, then accounts, then new passwords to a running release. */
 async function secured(stage: Stage): Promise<void> {
   const at = 'secured'
   await stage.namespace(at)

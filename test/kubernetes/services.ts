@@ -22,7 +22,7 @@ export function dnsDirectory(namespace: string): string {
   return `/mnt/dns/${namespace}`
 }
 
-/** Stands for kube-proxy, DNS, a cloud's load balancers and external-dns. */
+/** Simulates kube-proxy, DNS, a cloud's load balancers and external-dns. */
 export class Services {
   readonly #plane: ControlPlane
   readonly #services: Map<string, Manifest>

@@ -40,7 +40,7 @@ export class Stage {
     await exec('ip', ['link', 'set', 'lo', 'up'])
     const links = new Links()
     await links.open()
-    // Without a fixed one, the bridge takes the address of a pod's link, which comes and goes.
+    // Without a fixed address, the bridge takes that of a pod's link, which is transient.
     await exec('ip', ['link', 'set', 'hub', 'address', '02:00:00:00:00:02'])
     await exec('mount', ['-t', 'tmpfs', 'tmpfs', '/mnt'])
     const images: Record<string, string> = {}
@@ -63,7 +63,7 @@ export class Stage {
     this.services = services
     this.volumes = new Volumes(plane)
     const seen = new Set<string>()
-    // Stands for cert-manager's controller.
+    // Simulates cert-manager's controller.
     plane.watch('/apis/cert-manager.io/v1/certificates', certificate => {
       const { metadata, spec } = certificate
       if (seen.has(keyOf(certificate)) || spec.isCA) return

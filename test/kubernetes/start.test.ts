@@ -1,4 +1,4 @@
-/** The chart's start script, with programs that print the file that they are given. */
+/** Runs the chart's start script with stub programs that print their input file. */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import process from 'node:process'

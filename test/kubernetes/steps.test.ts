@@ -18,7 +18,7 @@ import { PATIENCE_MS } from '../client/cluster.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 import type { Manifest } from './controlPlane.ts'
 
-/** Shortens the pause between two looks of a step, but no time limit. */
+/** Shortens a step's polling interval, but no timeout. */
 const eager: Platform = {
   ...platform,
   clock: {
@@ -40,7 +40,7 @@ const podOf = (isReady: boolean, volume = 'store', uid = 'old') => ({
   status: { conditions: [{ type: 'Ready', status: isReady ? 'True' : 'False' }] }
 })
 
-/** A set of three ready pods. A claim has grown when it is looked at the second time. */
+/** A set of three ready pods. A claim has grown by the second time that it is polled. */
 class Objects implements KubernetesApi {
   readonly all = new Map<string, Manifest>()
   readonly changes: string[] = []

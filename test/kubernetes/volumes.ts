@@ -10,7 +10,7 @@ export function volumeOf(claim: string): string {
   return `/mnt/volumes/${claim}`
 }
 
-/** Stands for a cloud's disks: each is a file system in memory of the claim's size, in one zone. */
+/** Simulates cloud disks: each is an in-memory file system of the claim's size, in one zone. */
 export class Volumes {
   /** Namespaces in which two disks grew at the same time. */
   readonly hurried = new Set<string>()

@@ -262,7 +262,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
       const file = await configFile(root, name, 'brokerName=b', `namesrvAddr=${nameServers}`)
       return await mqadmin('restore', '-d', place, '-c', file, '--ifNeeded', '-y')
     }
-    t.match(await start('pod', '127.0.0.1:1'), { status: 1, err: /no name server answers/ })
+    t.match(await start('pod', '127.0.0.1:1'), { status: 1, err: /no name server responds/ })
     t.match(await start('pod', namesrvAddr), { status: 0, out: /Restored into/ })
     t.match(await start('pod', '127.0.0.1:1'), { status: 0, out: /^Nothing .* has a store/ })
     await serving(await startBroker(t, { namesrvAddr }))
@@ -273,7 +273,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     t.match(lost, { status: 0, out: /^Nothing was restored: b is running at/ })
     t.equal(await platform.disk.exists(join(root, 'lostVolume')), false)
   })
-  t.test('what cannot be done is rejected, and says why', async t => {
+  t.test('invalid requests are rejected with the reason', async t => {
     const file = await configFile(root, 'last')
     const again = await mqadmin('restore', '-d', place, '-c', file, '-y')
     t.match(again, { status: 1, err: /already contains a store/ })

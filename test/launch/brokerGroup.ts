@@ -17,7 +17,7 @@ const CALL_TIMEOUT_MS = 15_000
 
 type Status = Awaited<ReturnType<Admin['brokers']['raftStatus']>>
 
-/** For brokers with `aclEnable=true`: what stands in their plain_acl.yml, and an admin of it. */
+/** For brokers with `aclEnable=true`: the content of their plain_acl.yml, and an admin from it. */
 export interface Access {
   readonly file: (id: string) => string
   readonly credentials: { readonly accessKey: string; readonly secretKey: string }
@@ -185,7 +185,7 @@ export class BrokerGroup {
     return this.admin.brokers.raftStatus(this.address(id))
   }
 
-  /** Null while it does not answer. */
+  /** Null while it does not respond. */
   statusOrNull(id: string): Promise<Status | null> {
     return this.status(id).catch(() => null)
   }
@@ -237,7 +237,10 @@ export class BrokerGroup {
     return `${id} ${role} t${term} ${leaderId} last ${lastIndex} commit ${commitIndex} applied ${appliedIndex} ${trouble}`
   }
 
-  /** Until it is acknowledged. The producer repeats it under its key: a send of ours behind one that failed might be a second message. */
+  /**
+   * Waits for the acknowledgement. The producer retries under the same key; a new send after a
+   * failed one might create a duplicate.
+   */
   async send(body: string): Promise<SendResult> {
     const deadlineMs = performance.now() + WAIT_MS
     for (;;) {
@@ -251,7 +254,7 @@ export class BrokerGroup {
     }
   }
 
-  /** Bodies of the topic from an offset on, as far as they come at once. */
+  /** Returns the topic's bodies from an offset on, as far as they are available immediately. */
   async bodies(from: SendResult): Promise<string[]> {
     const consumer = new QueueReader({ nameServers: this.nameServer, group: 'C' })
     await consumer.start()

@@ -52,7 +52,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
   t.equal(await answers(ports['c']!), true, 'it serves when the command ends')
   t.match(await mqadmin('addBroker', '-c', address, '-b', third), {
     status: 1,
-    text: /runs already/
+    text: /is already running/
   })
   t.match(await mqadmin('removeBroker', '-c', address, '-b', 'DefaultCluster:b:0'), {
     status: 0,

@@ -34,7 +34,7 @@ not ok 2 - b.test.js
   t.equal(status, 1)
 })
 
-t.test('a failed test is told with what it says of itself', async t => {
+t.test('a failed test is reported with its diagnostics', async t => {
   const report = `    not ok 1 - one is two
       ---
       diff: |
@@ -52,7 +52,7 @@ not ok 1 - a.test.js
   )
 })
 
-t.test('several reports are added up; what was skipped is no test', async t => {
+t.test('several reports are summed; skipped tests do not count', async t => {
   const { status, stdout } = await count(
     t,
     'ok 1 - format and lint\n',

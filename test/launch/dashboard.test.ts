@@ -5,7 +5,7 @@ import { freePort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
 import { bin, Program, runProgram } from './programs.ts'
 
-t.test('mqdashboard serves what its file says until it is stopped', async t => {
+t.test('mqdashboard serves as its file specifies until it is stopped', async t => {
   const home = join(t.testdirName, 'dashboard')
   mkdirSync(home, { recursive: true })
   const file = join(home, 'application.properties')
@@ -23,10 +23,10 @@ t.test('mqdashboard serves what its file says until it is stopped', async t => {
   t.equal((await program.ended).status, 0)
 })
 
-t.test('mqdashboard says what is missing or wrong', thorough, async t => {
+t.test('mqdashboard reports missing or invalid settings', thorough, async t => {
   const nothing = await runProgram(t, bin('mqdashboard'))
   t.equal(nothing.status, 255)
-  t.match(nothing.stderr, /^No name server is given: use -n host:port/)
+  t.match(nothing.stderr, /^No name server is configured: use -n host:port/)
   const port = await runProgram(t, bin('mqdashboard'), ['-n', '127.0.0.1:1', '-p', '70000'])
   t.equal(port.status, 1)
   t.match(port.stderr, 'port 70000: use a whole number from 0 to 65535')

@@ -18,7 +18,7 @@ t.setTimeout(480_000)
 const WATCHED_MS = 1500
 const SMALL = 'mappedFileSizeCommitLog=1048576'
 
-/** Nobody leads for a while, and this one says why it does not help. */
+/** There is no leader for a while, and this member reports why it cannot help. */
 async function waits(t: Test, group: BrokerGroup, id: string): Promise<void> {
   await group.until(`${id} to say that it recovers`, async () => {
     return (await group.statusOrNull(id))?.trouble === 'recovering'
@@ -54,7 +54,7 @@ t.test('disks that are not those of before', async t => {
   const group = await BrokerGroup.start(t, [SMALL])
   const first = await group.send('first')
 
-  /** A broker that is no member of a group. */
+  /** A broker that is not a member of a group. */
   const alone = (directory: string): Promise<Ended> => {
     const file = join(t.testdirName, 'alone.conf')
     writeFileSync(file, `listenPort=0\nstorePathRootDir=${directory}\n${SMALL}\n`)
@@ -121,9 +121,9 @@ t.test('disks that are not those of before', async t => {
 
       const ask = async (id: string, ...without: string[]): Promise<string> =>
         (await group.admin.brokers.raftForceRecover(group.address(id), without)).text
-      t.match(await ask('n2', 'n0'), /this node is whole and votes anyway/)
+      t.match(await ask('n2', 'n0'), /this node is intact and votes anyway/)
       t.match(await ask('n1', 'n0', 'n2'), /no majority.*see "Disaster"/)
-      t.match(await ask('n1', 'n9'), /n9 is no voter; voters are n0, n1, n2/)
+      t.match(await ask('n1', 'n9'), /n9 is not a voter; voters are n0, n1, n2/)
       const argv = ['raftForceRecover', '-b', group.address('n1'), '-i', 'n0']
       const forced = await group.mqadmin(...argv)
       t.match(forced, { status: 0, text: /WARNING.*ONLY THEY HAVE WILL BE MISSING/s })
@@ -200,7 +200,7 @@ t.test('disks that lost something', async t => {
       await group.run(lost, env).says(/boot success/)
       await group.whole()
       const said = readFileSync(join(group.store(lost), '..', 'logs', 'broker.log'), 'utf8')
-      t.match(said, /It serves nobody until it has got a snapshot from a leader/)
+      t.match(said, /It serves no clients until it has received a snapshot from a leader/)
       t.match(said, /is installed/)
       // It was sent before there was a leader, so it may have been repeated.
       t.same([...new Set(await group.bodies(kept))], ['two hours later'])

@@ -149,7 +149,7 @@ t.test('offsets that leapt at a fork are renumbered', async t => {
   )
 })
 
-t.test('light queues go back too', async t => {
+t.test('light message queues are exported too', async t => {
   const { root, broker } = await imported(t, 'light-5.5.0.tgz')
   const client = new TestClient(t, broker.address)
   const names = { INNER_MULTI_DISPATCH: '%LMQ%a' }

@@ -84,7 +84,7 @@ t.test('the life of a cluster', async t => {
     t.match(text, 'Sent and received "Hello from message 0"')
   })
 
-  t.test('after kill leader another one leads, and the first one comes back', async t => {
+  t.test('after kill leader another member leads, and the first one rejoins', async t => {
     const first = await leaderNow()
     const pid = pidOf(first)
     t.match(await verb('kill', 'leader'), new RegExp(`^${first} was killed \\(process \\d+\\)`))
@@ -129,7 +129,7 @@ t.test('the life of a cluster', async t => {
     t.notMatch(sample, 'fileReservedTime')
   })
 
-  t.test('stop of one member; once more is no error', thorough, async t => {
+  t.test('stopping one member is idempotent', thorough, async t => {
     t.equal(await verb('stop', 'n1'), 'n1 has stopped.\n')
     t.equal(await verb('stop', 'n1'), 'n1 is not running.\n')
     t.equal(await verb('kill', 'n1'), 'n1 is not running.\n')
@@ -202,7 +202,7 @@ t.test('rejections are one sentence and a status', async t => {
     )
   })
 
-  t.test('help is no failure', async t => {
+  t.test('help exits successfully', async t => {
     const { status, stdout } = await fastTry(t, OTHER_OFFSET, 'help')
     t.equal(status, 0)
     t.match(stdout, 'PORT_OFFSET=1000')

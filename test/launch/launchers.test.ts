@@ -42,7 +42,7 @@ t.test('a folder with a space in its name, commands behind symbolic links', asyn
 })
 
 t.test(
-  "the commands of RocketMQ's guides: by way of sh, classes behind options for Java",
+  "the commands of RocketMQ's guides: through sh, and class names after Java options",
   thorough,
   async t => {
     const commands: [argv: string[], says: RegExp][] = [
@@ -91,7 +91,7 @@ t.test('without any node on the PATH', async t => {
   t.match(stderr, /^Node\.js 20\.15 or later is needed, and no node is on the PATH/)
 })
 
-t.test('a command that sends ends when no name server answers', async t => {
+t.test('a command that sends exits when no name server responds', async t => {
   const options = { env: { ...process.env, NAMESRV_ADDR: '127.0.0.1:1' } }
   const argv = ['sendMessage', '-t', 'T', '-p', 'x']
   const { status, stdout, stderr } = await runProgram(t, bin('mqadmin'), argv, options)
@@ -183,7 +183,7 @@ t.test('mqshutdown', async t => {
     t.equal(call(['broker'], { 7: 'ESRCH' }).status, 0, 'one that ended meanwhile')
   })
 
-  t.test('says whom it may not stop, and asks the others', async t => {
+  t.test('reports the processes that it may not stop, and signals the others', async t => {
     const { status, errors, asked } = call(['broker'], { 7: 'EPERM' })
     t.equal(status, 0, "as with another user's broker beside the own one")
     t.strictSame(errors, ['No permission to stop process 7.'])

@@ -71,10 +71,10 @@ t.test('a server that cannot go on ends, though a disk hangs', async t => {
   t.match(await program.ended, { signal: 'SIGKILL', stderr: 'no disk\n' })
 })
 
-t.test('the log says why a process ended: a start that failed, a fault in the program', async t => {
+t.test('the log states why a process exited: a failed start, or a bug', async t => {
   const refused = server(t, `throw new Error('unknown setting')`)
   t.match(await refused.ended, { status: 253, stderr: 'unknown setting\n' })
-  t.match(logOf(t), /ERROR server - Start failed reason="unknown setting"/)
+  t.match(logOf(t), /ERROR server - LMQ7008: Start failed reason="unknown setting"/)
   const faulty = server(
     t,
     `setTimeout(() => { throw new Error('a fault') }); return { says: 'it serves', stop: stopped }`
@@ -82,6 +82,6 @@ t.test('the log says why a process ended: a start that failed, a fault in the pr
   t.match(await faulty.ended, { status: 1, stderr: /a fault/ })
   t.match(
     logOf(t),
-    /it serves.*\n.*ERROR server - Uncaught exception, exiting error="Error: a fault/
+    /it serves.*\n.*ERROR server - LMQ7007: Uncaught exception, exiting error="Error: a fault/
   )
 })

@@ -5,7 +5,7 @@ import { freePort } from '../helpers/freePorts.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { holdPort } from './programs.ts'
 
-t.test('a broker whose metrics cannot be served goes on without, and says why', async t => {
+t.test('a broker that cannot serve metrics continues without them, and logs why', async t => {
   const start = async (
     settings: Settings
   ): Promise<{ served: boolean; logger: RecordingLogger }> => {
@@ -24,12 +24,14 @@ t.test('a broker whose metrics cannot be served goes on without, and says why', 
   t.match(taken.logger.lines, [
     {
       level: 'error',
-      message: /^Metrics disabled: cannot listen/,
+      message: /^LMQ7010: Metrics disabled: cannot listen/,
       fields: { reason: /EADDRINUSE/ }
     }
   ])
   const other = await start({ metricsExporterType: 'LOG' })
-  t.strictSame(other.logger.messages('warn'), ['Not supported: metricsExporterType=LOG. Use PROM.'])
+  t.strictSame(other.logger.messages('warn'), [
+    'LMQ7009: Not supported: metricsExporterType=LOG. Use PROM.'
+  ])
   const off = await start({})
   t.strictSame([off.served, off.logger.lines], [false, []])
 })

@@ -9,7 +9,7 @@ import { bin, Program, runProgram } from './programs.ts'
 // Many processes one after the other, on a machine that may be slow.
 t.setTimeout(480_000)
 
-t.test('what a device was promised outlives its gateway and the broker', async t => {
+t.test("a device's delivery guarantees survive its gateway and the broker", async t => {
   const root = t.testdir()
   const nameServerPort = await freePort()
   const nameServer = `127.0.0.1:${nameServerPort}`
@@ -76,7 +76,7 @@ t.test('what a device was promised outlives its gateway and the broker', async t
   t.equal((await second.gateway.ended).status, 0)
 })
 
-t.test('a gateway that cannot start says why in one sentence', thorough, async t => {
+t.test('a gateway that cannot start reports why in one sentence', thorough, async t => {
   const root = t.testdir({ bad: 'mqttPort=a', none: 'mqttPort=1' })
   const run = async (...argv: string[]): Promise<string> => {
     const { stderr, status } = await runProgram(t, bin('mqmqtt'), argv)
@@ -84,6 +84,6 @@ t.test('a gateway that cannot start says why in one sentence', thorough, async t
     return stderr
   }
   t.match(await run('-c', join(root, 'bad'), '-n', 'a:1'), /bad: mqttPort: .*number/)
-  t.match(await run('-c', join(root, 'none')), /No name server is given/)
+  t.match(await run('-c', join(root, 'none')), /No name server is configured/)
   t.match(await run('-c', join(root, 'missing')), /does not exist/)
 })

@@ -52,7 +52,7 @@ t.test('no other user of the machine can read what servers write', async t => {
     const second = await startBroker(t, conf)
     t.strictSame(openOnes(store), [])
 
-    // A folder that also has other things stays as it is.
+    // A folder that also contains other files is left unchanged.
     second.child.kill('SIGTERM')
     await second.ended
     mkdirSync(join(store, 'photos'))

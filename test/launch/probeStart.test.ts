@@ -15,7 +15,7 @@ const ask = (port: number, path: string): Promise<[number, string]> =>
     }).on('error', reject)
   })
 
-t.test('a broker answers load balancers from its start on', async t => {
+t.test('a broker responds to load balancers from startup on', async t => {
   const httpPort = await freePort()
   const broker = await startBroker(t, { httpPort: String(httpPort) })
   const { settings } = broker.config

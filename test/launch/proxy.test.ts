@@ -73,7 +73,7 @@ t.test('a proxy as a process', async t => {
   })
 })
 
-t.test('a proxy that cannot start says why in one sentence', thorough, async t => {
+t.test('a proxy that cannot start reports why in one sentence', thorough, async t => {
   const root = t.testdir({ bad: '{"grpcServerPort":"a"}', none: '{"grpcServerPort":1}' })
   const run = async (...argv: string[]): Promise<string> => {
     const { stderr, status } = await runProgram(t, bin('mqproxy'), argv)
@@ -81,7 +81,7 @@ t.test('a proxy that cannot start says why in one sentence', thorough, async t =
     return stderr
   }
   t.match(await run('-pc', join(root, 'bad'), '-n', 'a:1'), /bad: grpcServerPort: .*number/)
-  t.match(await run('-pc', join(root, 'none')), /No name server is given/)
+  t.match(await run('-pc', join(root, 'none')), /No name server is configured/)
   t.match(await run('-pc', join(root, 'missing')), /does not exist/)
 })
 

@@ -30,7 +30,10 @@ import { RemotingServer } from '../../src/remoting/index.ts'
 const KEY = 'secret'
 const { clock } = createRealPlatform()
 
-/** A member of the group that answers a heartbeat with its client's address, and a send when `release` is called. */
+/**
+ * A group member that responds to a heartbeat with its client's address, and to a send when
+ * `release` is called.
+ */
 async function startMember(
   t: Test,
   { tls = TLS_DEFAULTS, challengeMs = 0 } = {}
@@ -74,7 +77,7 @@ class Client {
   readonly #reader = new FrameReader()
   readonly #answers: RemotingCommand[] = []
   #heard = (): void => {}
-  /** Resolves when the relay says so. */
+  /** Resolves when the relay reports it. */
   readonly ended: Promise<void>
 
   private constructor(
@@ -176,7 +179,7 @@ t.test('a member that is too slow for the first attempt gets more time', async t
   t.match(await client.answer(), { opaque: 7 })
 })
 
-t.test('the broker takes over when all is answered, and pulls are made again', async t => {
+t.test('the broker takes over when no request is pending, and pulls are reissued', async t => {
   const member = await startMember(t)
   const client = await Client.connect(t, [member.address])
   client.send(RequestCode.PULL_MESSAGE, 1, { queueOffset: '42' })
@@ -236,7 +239,7 @@ t.test('a member that ends costs its clients the connection, and they repeat', a
 
 t.test('a client loses its connection if no member takes it in time', async t => {
   let nowMs = 0
-  // Each look at the clock finds a minute gone.
+  // Each clock read advances the time by a minute.
   t.capture(performance, 'now', () => {
     nowMs += 60_000
     return nowMs

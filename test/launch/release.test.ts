@@ -63,7 +63,7 @@ t.test('the release archive serves after unpacking, with Node.js and a shell onl
     const calls = join(parent, 'calls')
     writeFile(join(tools, 'systemctl'), `#!/bin/sh\necho "$*" >>${calls}\n`)
     chmodSync(join(tools, 'systemctl'), 0o755)
-    // Only this script sees the installed files at their places, and a running systemd.
+    // Only this script sees the installed files at their locations, and a running systemd.
     const script = `set -e
       mount -t tmpfs tmpfs /run && mkdir -p /run/systemd/system
       mount --bind ${DESTDIR}/opt /opt

@@ -95,71 +95,77 @@ t.test('mqnamesrv', async t => {
 })
 
 t.test('mqbroker', async t => {
-  t.test('alone, with a name server: messages go and come, changes stay in its file', async t => {
-    const { port: namesrvPort } = await startNamesrv(t)
-    const namesrv = `127.0.0.1:${namesrvPort}`
-    const metricsPort = await freePort()
-    const metrics = `metricsExporterType=PROM\nmetricsPromExporterPort=${metricsPort}\n`
-    const { file, port } = await brokerFile(t, `${metrics}colour=green\n`)
-    const program = new Program(t, bin('mqbroker'), ['-c', file], {
-      env: { NAMESRV_ADDR: namesrv, JAVA_OPT: undefined }
-    })
-    const [line] = await program.says(/^The broker\[.*$/m)
-    t.equal(
-      line,
-      `The broker[broker-a, 127.0.0.1:${port}] boot success. serializeType=JSON and name server is ${namesrv}`
-    )
-    t.equal(
-      program.stdout.match(/colour/g)?.length,
-      2,
-      'warned of once: in the text and as a field'
-    )
-    t.match(program.stdout, /WARN broker - Unknown key in the configuration: colour/)
-
-    t.equal(await answers(port - 2), true, 'clients with vipChannelEnabled')
-    const answer = await fetch(`http://127.0.0.1:${metricsPort}/metrics`)
-    t.match(await answer.text(), /^rocketmq_broker_permission\{cluster="DefaultCluster",.*\} 6$/m)
-    await routed('TBW102', namesrv)
-    const env = { NAMESRV_ADDR: namesrv }
-    const list = await runProgram(t, bin('mqadmin'), ['clusterList'], { env })
-    t.match(list.stdout, new RegExp(`^DefaultCluster +broker-a +0 +127\\.0\\.0\\.1:${port} `, 'm'))
-
-    for (const body of ['one', 'two', 'three'])
+  t.test(
+    'standalone, with a name server: messages are sent and received, changes persist in its file',
+    async t => {
+      const { port: namesrvPort } = await startNamesrv(t)
+      const namesrv = `127.0.0.1:${namesrvPort}`
+      const metricsPort = await freePort()
+      const metrics = `metricsExporterType=PROM\nmetricsPromExporterPort=${metricsPort}\n`
+      const { file, port } = await brokerFile(t, `${metrics}colour=green\n`)
+      const program = new Program(t, bin('mqbroker'), ['-c', file], {
+        env: { NAMESRV_ADDR: namesrv, JAVA_OPT: undefined }
+      })
+      const [line] = await program.says(/^The broker\[.*$/m)
       t.equal(
-        (await mqadmin('sendMessage', '-t', 'TopicTest', '-p', body, '-n', namesrv)).status,
-        0
+        line,
+        `The broker[broker-a, 127.0.0.1:${port}] boot success. serializeType=JSON and name server is ${namesrv}`
+      )
+      t.equal(
+        program.stdout.match(/colour/g)?.length,
+        2,
+        'warned of once: in the text and as a field'
+      )
+      t.match(program.stdout, /WARN broker - Unknown key in the configuration: colour/)
+
+      t.equal(await answers(port - 2), true, 'clients with vipChannelEnabled')
+      const answer = await fetch(`http://127.0.0.1:${metricsPort}/metrics`)
+      t.match(await answer.text(), /^rocketmq_broker_permission\{cluster="DefaultCluster",.*\} 6$/m)
+      await routed('TBW102', namesrv)
+      const env = { NAMESRV_ADDR: namesrv }
+      const list = await runProgram(t, bin('mqadmin'), ['clusterList'], { env })
+      t.match(
+        list.stdout,
+        new RegExp(`^DefaultCluster +broker-a +0 +127\\.0\\.0\\.1:${port} `, 'm')
       )
 
-    const update = ['updateBrokerConfig', '-b', `127.0.0.1:${port}`, '-k', 'fileReservedTime']
-    const updated = await mqadmin(...update, '-v', '71', '-n', namesrv)
-    t.equal(updated.status, 0)
-    t.match(
-      readFileSync(file, 'utf8'),
-      /^# a broker of its own\nbrokerName=broker-a\nlistenPort=\d+\n(.*\n)*colour=green\nfileReservedTime=71\n$/
-    )
+      for (const body of ['one', 'two', 'three'])
+        t.equal(
+          (await mqadmin('sendMessage', '-t', 'TopicTest', '-p', body, '-n', namesrv)).status,
+          0
+        )
 
-    program.child.kill('SIGINT')
-    // A producer that went away is none to wait for.
-    program.child.kill('SIGINT')
-    t.equal((await program.ended).status, 0)
+      const update = ['updateBrokerConfig', '-b', `127.0.0.1:${port}`, '-k', 'fileReservedTime']
+      const updated = await mqadmin(...update, '-v', '71', '-n', namesrv)
+      t.equal(updated.status, 0)
+      t.match(
+        readFileSync(file, 'utf8'),
+        /^# a broker of its own\nbrokerName=broker-a\nlistenPort=\d+\n(.*\n)*colour=green\nfileReservedTime=71\n$/
+      )
 
-    const again = new Program(t, bin('mqbroker'), ['-c', file, '-n', namesrv])
-    await again.says(/boot success/)
-    const shown = await mqadmin('getBrokerConfig', '-b', `127.0.0.1:${port}`, '-n', namesrv)
-    t.match(shown.text, /^fileReservedTime += +71$/m)
-    await routed('TopicTest', namesrv)
-    const status = await mqadmin('topicStatus', '-t', 'TopicTest', '-n', namesrv)
-    const counts = [...status.text.matchAll(/^broker-a +\d+ +0 +(\d+) /gm)].map(row =>
-      Number(row[1])
-    )
-    t.equal(
-      counts.reduce((sum, count) => sum + count, 0),
-      3,
-      'what was stored is there again'
-    )
-    again.child.kill('SIGTERM')
-    t.equal((await again.ended).status, 0)
-  })
+      program.child.kill('SIGINT')
+      // A producer that went away is none to wait for.
+      program.child.kill('SIGINT')
+      t.equal((await program.ended).status, 0)
+
+      const again = new Program(t, bin('mqbroker'), ['-c', file, '-n', namesrv])
+      await again.says(/boot success/)
+      const shown = await mqadmin('getBrokerConfig', '-b', `127.0.0.1:${port}`, '-n', namesrv)
+      t.match(shown.text, /^fileReservedTime += +71$/m)
+      await routed('TopicTest', namesrv)
+      const status = await mqadmin('topicStatus', '-t', 'TopicTest', '-n', namesrv)
+      const counts = [...status.text.matchAll(/^broker-a +\d+ +0 +(\d+) /gm)].map(row =>
+        Number(row[1])
+      )
+      t.equal(
+        counts.reduce((sum, count) => sum + count, 0),
+        3,
+        'what was stored is there again'
+      )
+      again.child.kill('SIGTERM')
+      t.equal((await again.ended).status, 0)
+    }
+  )
 
   t.test("RocketMQ's quick start sends and receives its messages", thorough, async t => {
     const env = { NAMESRV_ADDR: `127.0.0.1:${(await startNamesrv(t)).port}` }
@@ -258,7 +264,7 @@ t.test('mqbroker', async t => {
     t.equal(level.stderr, 'LEDGERMQ_LOG_LEVEL=loud: use one of error, warn, info, debug\n')
   })
 
-  t.test('a port that is taken is told before anything else is done', async t => {
+  t.test('a port in use is reported before anything else is done', async t => {
     const raftPort = await freePort()
     await holdPort(t, raftPort)
     const group = `enableDLegerCommitLog=true\ndLegerGroup=g\ndLegerPeers=n0-127.0.0.1:${raftPort}\ndLegerSelfId=n0\n`
@@ -300,7 +306,7 @@ t.test('mqbroker', async t => {
       const unknown = { HOME: '/dev/null', LEDGERMQ_LOG_DIR: undefined }
       const program = new Program(t, bin('mqbroker'), ['-c', file], { env: unknown })
       await program.says(/boot success/)
-      t.equal(program.stdout.match(/WARN broker - Log file cannot be written/g)?.length, 1)
+      t.equal(program.stdout.match(/WARN broker - LMQ7030: Log file cannot be written/g)?.length, 1)
     }
   )
 

@@ -81,7 +81,7 @@ async function stopped(t: Test, root: string, name: string): Promise<string> {
 
 const root = t.testdir()
 
-t.test('a whole store is said to be whole, file by file, and is not changed', async t => {
+t.test('an intact store is reported as intact, file by file, and is not changed', async t => {
   const directory = await stopped(t, root, 'whole')
   const { status, out, err } = await mqadmin('checkStore', '-p', directory)
   t.equal(status, 0, err)
@@ -92,32 +92,35 @@ t.test('a whole store is said to be whole, file by file, and is not changed', as
   t.equal((await mqadmin('checkStore', '-p', directory)).out.split('\n')[0], out.split('\n')[0])
 })
 
-t.test('each kind of damage is told with its place, and rebuilt where the log has it', async t => {
-  const directory = await stopped(t, root, 'damaged')
-  await flip(join(directory, 'raft/data/00000000000000065536'), 3000)
-  await flip(join(directory, 'consumequeue/T/1/00000000000000000000'), 1019)
-  await disk.remove(join(directory, 'consumequeue/T/2'))
-  await disk.writeFileAtomic(join(directory, 'raft/data/notes.txt'), Buffer.from('x'))
-  const index = await disk.readFile(join(directory, 'raft/index/00000000000000000000'))
-  index.fill(0, 64, 96)
-  await disk.writeFileAtomic(join(directory, 'raft/index/00000000000000000000'), index)
-  const found = await mqadmin('checkStore', '-p', directory)
-  t.equal(found.status, 1)
-  t.match(found.out, /entry \d+ at 65536, \d+ bytes is damaged; its identity is known, term 1/)
-  t.match(found.out, /T\/1: 1 of 2 blocks are damaged or missing, starting at offsets 0/)
-  t.match(found.out, /T\/2: 2 of 2 blocks/)
-  t.match(found.out, /raft\/data\/notes.txt does not belong there/)
-  t.match(found.out, /1 units of the index are damaged/)
-  t.match(found.out, /DAMAGED/)
-  await flip(join(directory, 'raft/data/00000000000000065536'), 3000)
-  const rebuilt = await mqadmin('checkStore', '-p', directory, '--rebuild')
-  t.match(rebuilt.out, /rebuilt: 3 blocks of queues/)
-  t.notMatch(rebuilt.out, /T\/1|T\/2/)
-  const store = await open(directory)
-  t.strictSame(bodies(await pull(store, { queueId: 2, maxMessages: 2 })), ['body 2', 'body 5'])
-  await store.stop()
-  t.equal((await mqadmin('checkStore', '-p', directory)).status, 0)
-})
+t.test(
+  'each kind of damage is reported with its location, and rebuilt from the log where possible',
+  async t => {
+    const directory = await stopped(t, root, 'damaged')
+    await flip(join(directory, 'raft/data/00000000000000065536'), 3000)
+    await flip(join(directory, 'consumequeue/T/1/00000000000000000000'), 1019)
+    await disk.remove(join(directory, 'consumequeue/T/2'))
+    await disk.writeFileAtomic(join(directory, 'raft/data/notes.txt'), Buffer.from('x'))
+    const index = await disk.readFile(join(directory, 'raft/index/00000000000000000000'))
+    index.fill(0, 64, 96)
+    await disk.writeFileAtomic(join(directory, 'raft/index/00000000000000000000'), index)
+    const found = await mqadmin('checkStore', '-p', directory)
+    t.equal(found.status, 1)
+    t.match(found.out, /entry \d+ at 65536, \d+ bytes is damaged; its identity is known, term 1/)
+    t.match(found.out, /T\/1: 1 of 2 blocks are damaged or missing, starting at offsets 0/)
+    t.match(found.out, /T\/2: 2 of 2 blocks/)
+    t.match(found.out, /raft\/data\/notes.txt does not belong there/)
+    t.match(found.out, /1 units of the index are damaged/)
+    t.match(found.out, /DAMAGED/)
+    await flip(join(directory, 'raft/data/00000000000000065536'), 3000)
+    const rebuilt = await mqadmin('checkStore', '-p', directory, '--rebuild')
+    t.match(rebuilt.out, /rebuilt: 3 blocks of queues/)
+    t.notMatch(rebuilt.out, /T\/1|T\/2/)
+    const store = await open(directory)
+    t.strictSame(bodies(await pull(store, { queueId: 2, maxMessages: 2 })), ['body 2', 'body 5'])
+    await store.stop()
+    t.equal((await mqadmin('checkStore', '-p', directory)).status, 0)
+  }
+)
 
 t.test('a damaged or lost state database is built again, with everything on request', async t => {
   for (const what of ['CURRENT', 'MANIFEST', 'table'] as const) {
@@ -133,7 +136,7 @@ t.test('a damaged or lost state database is built again, with everything on requ
     else await flip(join(state, name), 30)
     const found = await mqadmin('checkStore', '-p', directory)
     t.equal(found.status, 1, what)
-    t.match(found.out, /a start moves it aside and rebuilds it/, what)
+    t.match(found.out, /a start quarantines it and rebuilds it/, what)
     const store = await open(directory)
     t.strictSame(bodies(await pull(store, { maxMessages: 2 })), ['body 0', 'body 3'], what)
     t.equal(store.queues.maxOffset('T', 0), COUNT / 3, what)
@@ -144,10 +147,10 @@ t.test('a damaged or lost state database is built again, with everything on requ
   }
 })
 
-t.test('what cannot be done is rejected with a sentence', async t => {
+t.test('invalid requests are rejected with an explanation', async t => {
   const directory = await stopped(t, root, 'refused')
   t.match(await mqadmin('checkStore', '-p', root), { status: 1, err: /is not a store/ })
-  t.match(await mqadmin('checkStore', '-p', directory, '-a'), { status: 1, err: /give both/ })
+  t.match(await mqadmin('checkStore', '-p', directory, '-a'), { status: 1, err: /specify both/ })
   const store = await open(directory)
   t.match(await mqadmin('checkStore', '-p', directory), {
     status: 1,
@@ -165,7 +168,7 @@ t.test('what cannot be done is rejected with a sentence', async t => {
 
 const RESTORE = ['-i', 'n0', '-a', '127.0.0.1:1'] as const
 
-t.test('a new group is made of one store, after it was said what may be missing', async t => {
+t.test('a new group is created from one store, after a report of what may be missing', async t => {
   const directory = await stopped(t, root, 'restored')
   const before = (await mqadmin('checkStore', '-p', directory)).out
   const said = await mqadmin('raftRestore', '-p', directory, ...RESTORE)
@@ -219,7 +222,7 @@ t.test('a damaged log makes a new group only of what lies before the damage', as
   t.equal((await mqadmin('checkStore', '-p', directory)).status, 0)
 })
 
-t.test('a RocketMQ store is taken over, after it was said what there is', async t => {
+t.test('a RocketMQ store is imported, after a report of its contents', async t => {
   const directory = join(root, 'rocketmq')
   unpack('test/vectors/store/master-4.9.7.tgz', directory)
   const file = join(directory, 'new.conf')

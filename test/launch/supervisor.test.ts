@@ -73,7 +73,7 @@ t.test('a single broker', async t => {
     await program.says(/Restarted after a crash lastEnd="by SIGKILL"[\s\S]* boot success/)
     t.equal(await isRefused(port), false)
     t.match(await ask(), { code: 0 })
-    t.match(program.stderr, /^The broker ended by SIGKILL\. It restarts in 0 ms\.$/m)
+    t.match(program.stderr, /^The broker ended by SIGKILL\. Restarting it in 0 ms\.$/m)
     t.not(brokerOf(supervisor), broker)
   })
 
@@ -90,7 +90,7 @@ t.test('a single broker', async t => {
 })
 
 t.test(
-  'a killed leader: its address goes on taking messages, and says nothing for itself',
+  "a killed leader's address keeps accepting messages, and originates no response itself",
   async t => {
     const group = await BrokerGroup.start(t, ['mappedFileSizeCommitLog=8388608'])
     const leader = await group.leader()

@@ -52,8 +52,8 @@ function lacksJava(): string | false {
 }
 
 /**
- * Gives each member this version, the leader last, and the new leader the release again. `goesOn`
- * is called after each exchange, and resolves when the load has gone on.
+ * Upgrades each member to this version, the leader last, then rolls the new leader back to the
+ * release. `goesOn` is called after each replacement, and resolves when the load has made progress.
  */
 async function upgrade(t: Test, group: BrokerGroup, goesOn: () => Promise<void>): Promise<void> {
   const exchange = async (id: string, programs: string): Promise<void> => {

@@ -22,8 +22,8 @@ interface Member {
 }
 
 /**
- * A DLedger group of three that begins with the recorded log of a real one. Its members share the log,
- * and answer what DLedger's clients ask.
+ * A three-member DLedger group that starts with the recorded log of a real one. Its members share
+ * the log and serve DLedger client requests.
  */
 export class DLedgerGroup {
   readonly log = new RecordedLog(

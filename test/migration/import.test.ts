@@ -21,7 +21,7 @@ import { allBodies, imported, open, platform, recorded, SEGMENT_BYTES, VECTORS }
 t.test('a master of 4.9.7: queues, offsets, delays, keys and a transaction in doubt', async t => {
   const { store, plan } = await imported(t, recorded(t, 'master-4.9.7.tgz'))
   t.equal(plan.settings.wasAborted, true)
-  // As mqadmin topicStatus said before the stop.
+  // As mqadmin topicStatus reported before the stop.
   const ends = { Fill0: [48, 55, 50, 50], Fill1: [50, 50, 50, 49], Fill2: [48, 50, 51, 50] }
   for (const [topic, expected] of Object.entries(ends)) {
     const found = expected.map((_, queueId) => store.queues.maxOffset(topic, queueId))
@@ -99,20 +99,17 @@ t.test('a master of 5.3.3: timers, pops, deleted topics', async t => {
   t.equal((await send(again, message('Plain', 1, 'next'))).queueOffset, 150)
 })
 
-t.test(
-  'what retention removed: queues begin where they did, also those without a message',
-  async t => {
-    const root = recorded(t, 'master-4.9.7.tgz')
-    for (const name of readdirSync(join(root, 'commitlog')).sort().slice(0, -1))
-      rmSync(join(root, 'commitlog', name))
-    const { store } = await imported(t, root)
-    const left = await allBodies(store, 'Fill0')
-    t.equal(store.queues.maxOffset('Fill0', 1), 55)
-    const first = store.queues.minOffset('Fill0', 1)
-    t.ok(first > 0, `begins at ${first}, ${left.length} messages of the topic are left`)
-    t.equal((await send(store, message('Fill0', 1, 'next'))).queueOffset, 55)
-  }
-)
+t.test('after retention, queues keep their start offsets, also empty ones', async t => {
+  const root = recorded(t, 'master-4.9.7.tgz')
+  for (const name of readdirSync(join(root, 'commitlog')).sort().slice(0, -1))
+    rmSync(join(root, 'commitlog', name))
+  const { store } = await imported(t, root)
+  const left = await allBodies(store, 'Fill0')
+  t.equal(store.queues.maxOffset('Fill0', 1), 55)
+  const first = store.queues.minOffset('Fill0', 1)
+  t.ok(first > 0, `begins at ${first}, ${left.length} messages of the topic are left`)
+  t.equal((await send(store, message('Fill0', 1, 'next'))).queueOffset, 55)
+})
 
 t.test('after a power loss they still begin there', async t => {
   const root = recorded(t, 'master-4.9.7.tgz')

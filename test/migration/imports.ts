@@ -74,7 +74,8 @@ export async function checkLightMaster(
 ): Promise<void> {
   const { tables } = store
   const light = async (topic: string) => bodies(await pull(store, { topic, maxMessages: 32 }))
-  // A consumer had sent "light 0" back, of which 4.9.7 puts two copies into the light queues.
+  // A consumer had sent "light 0" back, of which 4.9.7 puts two copies into the light message
+  // queues.
   const isOld = archive === 'light-4.9.7.tgz'
   const a = isOld ? [0, 1, 2, 2, 2, 3, 4, 5] : [0, 1, 2, 3, 4, 5]
   const b = isOld ? [0, 3, 3, 3, 5] : [0, 3, 5]

@@ -9,7 +9,10 @@ import { decodeStoredMessage, response } from '../../src/protocol/index.ts'
 import { RemotingClient, RemotingServer } from '../../src/remoting/index.ts'
 import { platform } from '../broker/helpers.ts'
 
-/** Answers of a real member: METADATA, then GET for entries 0 to 6, of which the last does not exist. */
+/**
+ * Responses of a real member: METADATA, then GET for entries 0 to 6, of which the last does not
+ * exist.
+ */
 const [metadata = '', ...entries] = readFileSync(
   'test/vectors/dledger/answers-4.9.7.jsonl',
   'utf8'
@@ -17,7 +20,7 @@ const [metadata = '', ...entries] = readFileSync(
 /** End of the six entries. */
 const END = 1_185
 
-t.test('the log as a member of 4.9.7 tells it', async t => {
+t.test('the log as a 4.9.7 member reports it', async t => {
   const { clock, network } = platform
   const server = new RemotingServer({ clock, network, logger: silentLogger, port: 0 })
   server.handle(50_000, () => response(200, null, null, Buffer.from(metadata)))

@@ -46,8 +46,8 @@ export interface Recorded {
 }
 
 /**
- * A RocketMQ master that begins with the recorded store of a real one. It sends its log to slaves as
- * `HAConnection` does, answers what they and tools ask, and takes messages.
+ * A RocketMQ master that starts with the recorded store of a real one. It sends its log to slaves
+ * as `HAConnection` does, serves requests from slaves and tools, and accepts messages.
  */
 export class RocketMqMaster {
   readonly settings: Map<string, string>

@@ -23,7 +23,7 @@ async function leaderOf({ brokers }: Cluster): Promise<Broker> {
   return brokers.find(broker => broker.isLeader())!
 }
 
-t.test('a group copies a running master of 4.9.7 and takes its place', async t => {
+t.test('a group copies a running 4.9.7 master and replaces it', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const settings = { storePathRootDir: newDirectory() }
   let broker = await copyOf(t, master.address, settings)
@@ -71,7 +71,7 @@ t.test('a group copies a running master of 4.9.7 and takes its place', async t =
   })
 })
 
-t.test('clients go on while a group takes the place of their master', async t => {
+t.test('clients keep working while a group replaces their master', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const broker = await copyOf(t, master.address)
   await caughtUp(broker)
@@ -139,7 +139,7 @@ t.test('clients go on at a member that leads no more', thorough, async t => {
   t.strictSame(bodies, ['before', 'after', 'to the group'])
 })
 
-t.test('a client is registered at the master once, whichever way it comes', async t => {
+t.test('a client is registered at the master once, whichever route it takes', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const broker = await copyOf(t, master.address)
   await caughtUp(broker)
@@ -222,7 +222,7 @@ for (const [moment, key, value, options] of [
     }
   )
 
-t.test('a master that is killed while clients move keeps its place', async t => {
+t.test('a master that is killed while clients move is not replaced', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const own = new Map(master.settings)
   const broker = await copyOf(t, master.address, { shutdownGraceSeconds: '1' })

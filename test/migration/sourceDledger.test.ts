@@ -10,7 +10,7 @@ function copyOfGroup(t: Test, group: DLedgerGroup, more: Settings = {}): Promise
   return copyOf(t, group.addresses, { ...names, ...more })
 }
 
-t.test('a group copies a running DLedger group and takes its place', async t => {
+t.test('a group copies a running DLedger group and replaces it', async t => {
   const group = await DLedgerGroup.start(t)
   const settings = { storePathRootDir: newDirectory() }
   let broker = await copyOfGroup(t, group, settings)
@@ -65,7 +65,7 @@ t.test('a group copies a running DLedger group and takes its place', async t => 
 })
 
 t.test(
-  'a DLedger group that elects another leader in the meantime keeps its place',
+  'a DLedger group that elects another leader meanwhile is not replaced',
   thorough,
   async t => {
     const group = await DLedgerGroup.start(t)
@@ -95,7 +95,7 @@ t.test(
   }
 )
 
-t.test('a DLedger group whose leader dies in the middle keeps its place', async t => {
+t.test('a DLedger group whose leader dies midway is not replaced', async t => {
   const group = await DLedgerGroup.start(t)
   const broker = await copyOfGroup(t, group, { shutdownGraceSeconds: '1' })
   await caughtUp(broker)

@@ -24,7 +24,7 @@ t.test('packets with cut or repeated fields are malformed', async t => {
   t.strictSame(read(5, '82 09 0001 02 0b01 000161 01'), ['subscribe'])
 })
 
-t.test('what MQTT does not allow is rejected', async t => {
+t.test('packets that MQTT forbids are rejected', async t => {
   const cases: [what: string, versions: readonly (Version | null)[], hex: string][] = [
     ['QoS 3', [4, 5], '36 06 000161 0001 00'],
     ['identifier 0', [4, 5], '32 06 000161 0000 00'],
@@ -63,7 +63,7 @@ t.test('what MQTT does not allow is rejected', async t => {
       t.strictSame(read(version, hex), ['malformed'], `${what}, version ${version}`)
 })
 
-t.test('a packet that cannot be encoded leaves nothing behind', async t => {
+t.test('a packet that cannot be encoded leaves no partial output', async t => {
   t.throws(() => encodePacket({ cmd: 'pubcomp', messageId: -1 }, 4))
   t.equal(encodePacket({ cmd: 'pingresp' }, 4).toString('hex'), 'd000')
 })

@@ -81,7 +81,7 @@ t.test('a missed message visits only those that are back', async t => {
   t.strictSame([offered, looks().length], [[7], 1])
 })
 
-t.test('one session that comes back is served at once, a crowd when it is complete', async t => {
+t.test('a single resumed session is served immediately, a burst once it is complete', async t => {
   const { clock, source, reads, sessions } = fleet()
   source.resume(sessions[0]!)
   t.equal(reads.length, 1)

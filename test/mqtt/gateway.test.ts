@@ -6,7 +6,7 @@ import { platform } from '../broker/helpers.ts'
 import { type Cluster, consume, producerOf, startCluster } from '../client/cluster.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
-/** Time that a gateway gives a client to close its side. */
+/** Time that a gateway allows a client to close its side. */
 const LINGER_MS = 3_000
 
 let cluster: Cluster
@@ -66,7 +66,7 @@ t.test('a session waits for its device, with messages in order', async t => {
   )
 })
 
-t.test('what a device did not acknowledge comes again, with the same number', async t => {
+t.test('unacknowledged messages are redelivered with the same packet id', async t => {
   const wish = { clientId: 'forgetful', clean: false, properties: { sessionExpiryInterval: 100 } }
   const first = new MqttClient(t, port)
   await first.connect(wish)
@@ -115,14 +115,14 @@ t.test('retained messages meet new subscribers', async t => {
   t.strictSame(reader.packets, [])
 })
 
-t.test('retained messages come at the pace of their reader', async t => {
+t.test("retained messages are delivered at their reader's rate", async t => {
   const camera = new MqttClient(t, port)
   await camera.connect({ clientId: 'camera' })
   const count = 34
   const picture = Buffer.alloc(500_000, 1)
   for (let i = 0; i < count; i++) await camera.publish(`Pictures/${i}`, picture, { retain: true })
   const url = `ws://127.0.0.1:${webSocketPort}/mqtt`
-  // Each connects when its turn comes: the gateway waits for CONNECT only for a while.
+  // Each connects just before it is used, because the gateway times out waiting for CONNECT.
   const ways = [
     { way: () => port, qos: 0 },
     { way: () => port, qos: 1 },
@@ -138,7 +138,7 @@ t.test('retained messages come at the pace of their reader', async t => {
   }
 })
 
-t.test('a will is published when the device is lost, and not when it says goodbye', async t => {
+t.test('a will is published when the device is lost, and not after DISCONNECT', async t => {
   const watcher = new MqttClient(t, port)
   await watcher.connect({ clientId: 'watcher' })
   await watcher.subscribe('Wills/#')
@@ -183,7 +183,7 @@ t.test('a bridge gets no message that it brings, and retained ones as such', asy
   t.match(await bridge.message(), { topic: 'Bridged/b', text: 'from here', retain: true })
 })
 
-t.test('a device that turns to another gateway finds its session there', async t => {
+t.test('a device that switches to another gateway finds its session there', async t => {
   const { port: elsewhere } = await startGateway(t, cluster.nameServer)
   const wish = { clientId: 'mover', clean: false, properties: { sessionExpiryInterval: 100 } }
   const first = new MqttClient(t, port)
@@ -292,7 +292,7 @@ t.test('a gateway that stops leaves shared messages to the others at once', asyn
   t.equal((await first.message()).text, 'done')
   await boss.publish('Tasks/b', 'open')
   t.equal(String((await first.next('publish')).payload), 'open')
-  // The answer says that the acknowledgement has arrived too.
+  // The response confirms that the acknowledgement has arrived too.
   first.send({ cmd: 'pingreq' })
   await first.next('pingresp')
   await stopping.stop()
@@ -302,7 +302,7 @@ t.test('a gateway that stops leaves shared messages to the others at once', asyn
   t.equal((await second.message()).text, 'open')
 })
 
-t.test('a client that breaks the rules is told why', async t => {
+t.test('a client that violates the protocol gets the reason', async t => {
   const device = (more: Parameters<MqttClient['connect']>[0]) => {
     const client = new MqttClient(t, port)
     return client.connect(more).then(connack => ({ client, connack }))

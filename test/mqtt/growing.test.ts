@@ -11,7 +11,7 @@ import { MqttClient, startGateway } from './mqttClient.ts'
 
 const SHARED = { share: 'crew', qos: 1, noLocal: false, retainAsPublished: false } as const
 
-t.test('a broker group that comes later is read too, without its old messages', async t => {
+t.test('a broker group that is added later is read too, without its old messages', async t => {
   const a = await startCluster(t, 1, { brokerName: 'a' })
   // It is not seen yet, like a group that starts later than the others.
   const b = await startCluster(t, 1, { brokerName: 'b' })
@@ -76,7 +76,7 @@ t.test("gateways leave RocketMQ's own brokers alone, and stay where their state 
   const c = await startCluster(t, 1, { brokerName: 'c', namesrvAddr: b.nameServer })
   await Promise.all([b.settled(), c.settled()])
   await Promise.all([b.topic('Mixed', 1), c.topic('Mixed', 1)])
-  // A name server answers the requests of gateways as RocketMQ's brokers do: it knows no such code.
+  // A name server responds to gateway requests as RocketMQ's brokers do: the code is unknown to it.
   const peer = await RawPeer.connect(Number(b.nameServer.split(':')[1]))
   t.teardown(() => peer.destroy())
   const topics = { Mixed: {}, SELF_TEST_TOPIC: {} }

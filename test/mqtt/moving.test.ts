@@ -16,7 +16,7 @@ const home = await startCluster(t, 1, { brokerName: 'a' })
 await home.settled()
 const storages = await GatewayStorages.open(backendOf(t, home), 'MQTT_GATEWAY')
 
-/** Stores a session that another gateway has given up, and continues it at this port. */
+/** Stores a session that another gateway has released, and resumes it at this port. */
 async function moved(
   t: Test,
   port: number,
@@ -104,7 +104,7 @@ t.test('a session keeps its state in queues that are absent from the route', asy
   t.strictSame(await texts(client, 2), ['waiting', 'missed'])
 })
 
-t.test('a gateway that is behind does not repeat what another one has delivered', async t => {
+t.test('a lagging gateway does not repeat messages that another one has delivered', async t => {
   const send = await sender(t, home, 'Slow', 'a')
   const { readNew } = Source.prototype
   let read = (): void => {}

@@ -12,7 +12,7 @@ import {
 } from '../../src/mqtt/names.ts'
 import { idsText, readIds } from '../../src/mqtt/packetIds.ts'
 
-t.test('filters match topics as MQTT 4.7 says', async t => {
+t.test('filters match topics as MQTT 4.7 specifies', async t => {
   const cases: [filter: string, topic: string, isMatch: boolean][] = [
     ['a/b', 'a/b', true],
     ['a/b', 'a/b/c', false],

@@ -46,7 +46,7 @@ t.test('messages of QoS 0 do not wait for an acknowledgement', async t => {
   t.strictSame(sent, ['task', 'settings', 'more'])
 })
 
-t.test('messages of QoS 0 keep their order behind retained ones', async t => {
+t.test('QoS 0 messages keep their order after retained ones', async t => {
   const { outbox, link, sent, arrives, retained } = connected()
   arrives('task', 1)
   link.isChoked = true
@@ -83,7 +83,7 @@ t.test('no message overtakes one of a higher QoS', async t => {
   t.strictSame(sent, ['stored first', 'second', 'no room', 'last'])
 })
 
-t.test('a client that comes back has its waiting messages read together', async t => {
+t.test('the pending messages of a reconnecting client are read in one batch', async t => {
   const host = { mayRead: async () => true, grantOf: () => grant, changed() {} }
   const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
   const outbox = new Outbox<object>(host as Partial<OutboxHost> as OutboxHost)

@@ -43,10 +43,10 @@ function gateway(id: string, brokers: Brokers) {
   return { log, lost, session }
 }
 
-t.test('a session that was given up is not claimed back by a late save', async t => {
+t.test('a released session is not reclaimed by a late save', async t => {
   const brokers = new Brokers()
   const { log, lost, session } = gateway('here', brokers)
-  // One save is under way, one waits for it, and one comes later.
+  // One save is in progress, one waits for it, and one starts later.
   const saves = [session.save(), session.save()]
   const released = log.release(session)
   saves.push(session.save())

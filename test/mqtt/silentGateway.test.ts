@@ -105,7 +105,7 @@ t.test(
     const { storages, put } = await writer(t, cluster)
     await put('gateways', record.owner, { round: 1, atMs: Date.now(), positions: {} })
     await put('sessions', 'a', record)
-    // The leader looks once a second. It would not count larger steps, which look like a pause.
+    // The leader checks once a second. It would treat larger steps as a pause and not count them.
     while ((await storages.home.dead(['dead'])).length === 0) {
       platform.advance(90)
       await sleep(100)

@@ -30,7 +30,7 @@ async function behind() {
   return { clock, source, waitsAfter }
 }
 
-t.test('a new subscriber waits two seconds for a source that stands still', async t => {
+t.test('a new subscriber waits two seconds for a stalled source', async t => {
   const { clock, waitsAfter } = await behind()
   clock.stall(60_000)
   t.equal(await waitsAfter(1_500), true, 'a stall of the gateway does not count')

@@ -66,7 +66,7 @@ t.test('a subscription that is made again loses nothing', async t => {
   )
 })
 
-t.test('a device that comes back gets old messages for its old subscriptions only', async t => {
+t.test('a reconnecting device gets old messages for its old subscriptions only', async t => {
   await cluster.topic('Late', 1)
   const wish = { clientId: 'late', clean: false, properties: { sessionExpiryInterval: 100 } }
   const first = new MqttClient(t, port)

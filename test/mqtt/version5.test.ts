@@ -29,7 +29,7 @@ async function open(
   return client
 }
 
-t.test('messages come over TLS and WebSockets too', async t => {
+t.test('messages are delivered over TLS and WebSockets too', async t => {
   const { port, tlsPort, webSocketPort } = gateway
   const ways = [
     () => connectTls({ port: tlsPort, host: '127.0.0.1', rejectUnauthorized: false }),
@@ -59,7 +59,7 @@ t.test('a client gets as many open messages as it takes', async t => {
   t.equal(String((await slow.next('publish')).payload), '3')
 })
 
-t.test('a client that sends more than it may is told so', async t => {
+t.test('a client that exceeds its send limit is notified', async t => {
   const greedy = await open(t, 'greedy')
   for (let messageId = 1; messageId <= 4; messageId++)
     greedy.send({
@@ -93,7 +93,7 @@ t.test('names of topics are sent once in both directions', async t => {
   t.match(await client.message(), { topic: '', text: '2', properties: { topicAlias: 1 } })
 })
 
-t.test('expired messages are left out, others say how long they live', async t => {
+t.test('expired messages are skipped, others include their remaining lifetime', async t => {
   const wish = { sessionExpiryInterval: 100 }
   const first = await open(t, 'away', wish)
   await first.subscribe({ topic: 'Expiry', qos: 1 })
@@ -109,7 +109,7 @@ t.test('expired messages are left out, others say how long they live', async t =
   t.ok(Number(properties?.messageExpiryInterval) < 50)
 })
 
-t.test('a will waits for its delay, and a device that comes back takes it along', async t => {
+t.test('a will waits for its delay, and a reconnect cancels it', async t => {
   let aheadMs = 0
   const clock = { ...platform.clock, wallMs: () => platform.clock.wallMs() + aheadMs }
   const { port } = await startGateway(t, cluster.nameServer, {}, { ...platform, clock })

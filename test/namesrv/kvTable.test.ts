@@ -2,48 +2,45 @@ import t from 'tap'
 import { KvTable } from '../../src/namesrv/kvTable.ts'
 import { createRealPlatform, type Disk } from '../../src/platform/index.ts'
 
-t.test(
-  'writes of the file never overlap, and each change is in the file when it is answered',
-  async t => {
-    const { disk } = createRealPlatform()
-    const path = `${t.testdir()}/kvConfig.json`
-    let writing = 0
-    let overlaps = 0
-    let writes = 0
-    let content = ''
-    const watched: Disk = {
-      ...disk,
-      async writeFileAtomic(_, data) {
-        writes += 1
-        writing += 1
-        if (writing > 1) overlaps += 1
-        await new Promise(setImmediate)
-        content = data.toString()
-        writing -= 1
-      }
+t.test('file writes never overlap, and each change is written before its response', async t => {
+  const { disk } = createRealPlatform()
+  const path = `${t.testdir()}/kvConfig.json`
+  let writing = 0
+  let overlaps = 0
+  let writes = 0
+  let content = ''
+  const watched: Disk = {
+    ...disk,
+    async writeFileAtomic(_, data) {
+      writes += 1
+      writing += 1
+      if (writing > 1) overlaps += 1
+      await new Promise(setImmediate)
+      content = data.toString()
+      writing -= 1
     }
-    const table = await KvTable.open(watched, path)
-    const done: Promise<void>[] = []
-    let next = 0
-    const put = (): void => {
-      const key = `k${next++}`
-      done.push(
-        table.put('n', key, 'v').then(() => {
-          t.match(content, `"${key}": "v"`)
-          // The moment a write has just ended is when the next one may begin twice.
-          if (next < 200) put()
-          if (next < 200) queueMicrotask(put)
-        })
-      )
-    }
-    for (let n = 0; n < 5; n++) put()
-    for (let seen = 0; seen < done.length; seen = done.length) await Promise.all(done)
-    while (done.length > 0) await done.pop()
-    t.equal(overlaps, 0)
-    t.ok(writes > 5, `${writes} writes for ${next} changes`)
-    t.ok(writes < next, 'changes share writes')
   }
-)
+  const table = await KvTable.open(watched, path)
+  const done: Promise<void>[] = []
+  let next = 0
+  const put = (): void => {
+    const key = `k${next++}`
+    done.push(
+      table.put('n', key, 'v').then(() => {
+        t.match(content, `"${key}": "v"`)
+        // The moment a write has just ended is when the next one may begin twice.
+        if (next < 200) put()
+        if (next < 200) queueMicrotask(put)
+      })
+    )
+  }
+  for (let n = 0; n < 5; n++) put()
+  for (let seen = 0; seen < done.length; seen = done.length) await Promise.all(done)
+  while (done.length > 0) await done.pop()
+  t.equal(overlaps, 0)
+  t.ok(writes > 5, `${writes} writes for ${next} changes`)
+  t.ok(writes < next, 'changes share writes')
+})
 
 t.test('a change that cannot be stored fails, and the next one may succeed', async t => {
   const { disk } = createRealPlatform()
@@ -83,12 +80,12 @@ t.test('emptied namespaces count too, so that nobody can fill the memory with th
   }, /the KV table is full/)
 })
 
-t.test('a value that is written again and again takes its room once', async t => {
+t.test('a repeatedly written value counts against the capacity once', async t => {
   const { disk } = createRealPlatform()
   const silent: Disk = { ...disk, async writeFileAtomic() {} }
   const table = await KvTable.open(silent, `${t.testdir()}/kvConfig.json`)
   const value = 'v'.repeat(9_000_000)
-  // The table has room for one such value, not for two.
+  // The table has capacity for one such value, not for two.
   await table.put('n', 'k', value)
   await table.put('n', 'k', value)
   await table.delete('n', 'k')

@@ -27,59 +27,62 @@ async function replayRegistrations(connect: () => Promise<RawPeer>): Promise<Raw
   for (const n of [2, 5, 0]) {
     const peer = await connect()
     peer.write(Buffer.from(exchanges[n]!.request.frame, 'base64'))
-    // A one-way registration has no answer: something asked behind it has one.
+    // A one-way registration has no response, so wait for that of a later request.
     await ask(peer, RequestCode.GET_NAMESRV_CONFIG)
     peers.push(peer)
   }
   return peers
 }
 
-t.test('recorded registrations give the recorded routes and cluster, in kind', async t => {
-  const { connect } = await startNameServer(t)
-  const order = recorded('0100-PUT_KV_CONFIG')[0]!
-  const brokers = await (async () => {
-    const tool = await connect()
-    tool.write(Buffer.from(order.request.frame, 'base64'))
-    const [answer] = await tool.frames(1)
-    t.equal(answer!.code, 0)
-    return replayRegistrations(connect)
-  })()
-  const follower = brokers[2]!.received.find(one => one.opaque === 14_873)!
-  t.same(follower.extFields, { haServerAddr: '192.0.2.2:30912', masterAddr: '127.0.0.1:30911' })
-  t.equal(follower.body?.toString(), '{"table":{"CapTopic":"RaftNode00:4"}}')
-  t.equal(brokers[1]!.received.length, 1, 'no answer to a one-way registration')
+t.test(
+  "recorded registrations yield the recorded routes and cluster, in the request's format",
+  async t => {
+    const { connect } = await startNameServer(t)
+    const order = recorded('0100-PUT_KV_CONFIG')[0]!
+    const brokers = await (async () => {
+      const tool = await connect()
+      tool.write(Buffer.from(order.request.frame, 'base64'))
+      const [answer] = await tool.frames(1)
+      t.equal(answer!.code, 0)
+      return replayRegistrations(connect)
+    })()
+    const follower = brokers[2]!.received.find(one => one.opaque === 14_873)!
+    t.same(follower.extFields, { haServerAddr: '192.0.2.2:30912', masterAddr: '127.0.0.1:30911' })
+    t.equal(follower.body?.toString(), '{"table":{"CapTopic":"RaftNode00:4"}}')
+    t.equal(brokers[1]!.received.length, 1, 'no answer to a one-way registration')
 
-  const client = await connect()
-  const registered = new Set(
-    TopicList.decode((await ask(client, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER)).body)
-      .topicList
-  )
-  let compared = 0
-  for (const { request, response, header } of recorded('0105-GET_ROUTEINFO_BY_TOPIC')) {
-    const topic = request.header.extFields!['topic']!
-    if ((response!.header.code === 0) !== registered.has(topic)) continue
-    compared += 1
-    const peer = await connect()
-    peer.write(Buffer.from(request.frame, 'base64'))
-    const [answer] = await peer.frames(1)
-    t.equal(answer!.serializeType, header === 'binary' ? 1 : 0)
-    t.equal(answer!.opaque, request.header.opaque)
-    t.equal(answer!.code, response!.header.code)
-    t.equal(answer!.remark ?? '', response!.header.remark ?? '')
-    if (answer!.code !== 0) continue
-    t.same(TopicRouteData.decode(answer!.body), TopicRouteData.decode(response!.bodyText!), topic)
-    t.match(answer!.body!.toString(), /"brokerAddrs":\{"0":"127\.0\.0\.1:30911","2":/)
+    const client = await connect()
+    const registered = new Set(
+      TopicList.decode((await ask(client, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER)).body)
+        .topicList
+    )
+    let compared = 0
+    for (const { request, response, header } of recorded('0105-GET_ROUTEINFO_BY_TOPIC')) {
+      const topic = request.header.extFields!['topic']!
+      if ((response!.header.code === 0) !== registered.has(topic)) continue
+      compared += 1
+      const peer = await connect()
+      peer.write(Buffer.from(request.frame, 'base64'))
+      const [answer] = await peer.frames(1)
+      t.equal(answer!.serializeType, header === 'binary' ? 1 : 0)
+      t.equal(answer!.opaque, request.header.opaque)
+      t.equal(answer!.code, response!.header.code)
+      t.equal(answer!.remark ?? '', response!.header.remark ?? '')
+      if (answer!.code !== 0) continue
+      t.same(TopicRouteData.decode(answer!.body), TopicRouteData.decode(response!.bodyText!), topic)
+      t.match(answer!.body!.toString(), /"brokerAddrs":\{"0":"127\.0\.0\.1:30911","2":/)
+    }
+    t.ok(compared >= 8, `${compared} recorded routes compared`)
+
+    const [cluster] = recorded('0106-GET_BROKER_CLUSTER_INFO')
+    client.write(Buffer.from(cluster!.request.frame, 'base64'))
+    await client.until(() => client.received.some(one => one.opaque === 12))
+    const info = client.received.find(one => one.opaque === 12)!
+    t.same(ClusterInfo.decode(info.body), ClusterInfo.decode(cluster!.response!.bodyText!))
   }
-  t.ok(compared >= 8, `${compared} recorded routes compared`)
+)
 
-  const [cluster] = recorded('0106-GET_BROKER_CLUSTER_INFO')
-  client.write(Buffer.from(cluster!.request.frame, 'base64'))
-  await client.until(() => client.received.some(one => one.opaque === 12))
-  const info = client.received.find(one => one.opaque === 12)!
-  t.same(ClusterInfo.decode(info.body), ClusterInfo.decode(cluster!.response!.bodyText!))
-})
-
-t.test('all other recorded requests are answered as recorded', async t => {
+t.test('all other recorded requests get the recorded responses', async t => {
   const { connect } = await startNameServer(t)
   const brokers = await replayRegistrations(connect)
   const tool = await connect()
@@ -127,7 +130,7 @@ t.test(
     await register(follower, { id: 2, addr: 'b:1' })
     t.equal(await seen(client, 'T'), '0=a:1 2=b:1 / perm 6 queues 4')
     leader.destroy()
-    await until(() => logger.messages('warn').includes('Broker channel destroyed'))
+    await until(() => logger.messages('warn').includes('LMQ7022: Broker channel destroyed'))
     t.equal(await seen(client, 'T'), '2=b:1 / perm 6 queues 4')
     follower.destroy()
     await until(() => logger.messages('warn').length === 2)
@@ -182,7 +185,7 @@ t.test(
     t.equal(await seen(client, 'T'), '0=a:1 3=c:1 / perm 6 queues 4')
     clock.advance(5_000)
     t.equal(await seen(client, 'T'), '3=c:1 / perm 6 queues 4')
-    t.equal(logger.lines.filter(line => line.message === 'Broker expired').length, 2)
+    t.equal(logger.lines.filter(line => line.message === 'LMQ7023: Broker expired').length, 2)
     await register(c, { id: 3, addr: 'c:1' })
     clock.advance(120_000)
     t.equal(await seen(client, 'T'), '3=c:1 / perm 6 queues 4')
@@ -209,7 +212,7 @@ t.test(
     await register(a, { id: 0, addr: 'a:1', version, topics: { T: {} } })
     await register(b, { id: 2, addr: 'b:1', version, topics: { T: {}, U: {} } })
     t.equal(await seen(client, 'U'), 'code 17', 'a follower gives no topics')
-    // A hangs: its connection stands, its entry too.
+    // A hangs: its connection and its entry remain.
     const answer = await register(b, {
       id: 0,
       addr: 'b:1',
@@ -261,7 +264,7 @@ t.test('a deposed leader that wakes up does not take id 0 back, nor change topic
   t.equal(await seen(client, 'T'), '0=b:1 / perm 6 queues 4')
   t.equal(logger.messages('warn').length, 1, 'said once, not at each registration')
   b.destroy()
-  await until(() => logger.messages('warn').includes('Broker channel destroyed'))
+  await until(() => logger.messages('warn').includes('LMQ7022: Broker channel destroyed'))
   await register(a, claim(0, 'a:1', 7))
   t.equal(await seen(client, 'T'), '0=a:1 / perm 6 queues 4')
 })
@@ -313,7 +316,7 @@ t.test('write permission that was wiped stays wiped until the table changes', as
 })
 
 t.test(
-  'a table of one topic is an increment; missing topics go only when the key says so',
+  'a single-topic table is incremental; missing topics are deleted only if configured',
   async t => {
     for (const [setting, expected] of [
       ['false', '0=a:1 / perm 6 queues 4'],
@@ -339,7 +342,7 @@ t.test(
 )
 
 t.test(
-  'the sum over the body is checked, and a compressed body is read whatever the header says',
+  'the body checksum is verified, and a compressed body is read regardless of the header',
   async t => {
     const { connect } = await startNameServer(t)
     const peer = await connect()
@@ -391,7 +394,7 @@ t.test(
   }
 )
 
-t.test('bad registrations get an answer that names the field', async t => {
+t.test('invalid registrations get a response that names the field', async t => {
   const { connect } = await startNameServer(t)
   const peer = await connect()
   const { fields, body } = registration({ id: 0, addr: 'a:1', topics: { T: {} } })
@@ -487,7 +490,7 @@ t.test(
   }
 )
 
-t.test('KV entries are durable when answered, and are there after a restart', async t => {
+t.test('KV entries are durable when acknowledged, and survive a restart', async t => {
   const directory = t.testdir()
   const first = await startNameServer(t, { directory })
   const peer = await first.connect()
@@ -542,7 +545,7 @@ t.test("brokers of 5.x learn of their group's members", async t => {
   )
 })
 
-t.test('the order of topics stands in routes when that is enabled', async t => {
+t.test('routes include the topic order configuration when that is enabled', async t => {
   const { connect } = await startNameServer(t)
   const peer = await connect()
   await register(peer, { id: 0, addr: 'a:1', topics: { T: {} } })
@@ -607,29 +610,26 @@ t.test(
   }
 )
 
-t.test(
-  'a large table that comes again is taken as it was read, and a changed one is read',
-  async t => {
-    const { connect } = await startNameServer(t)
-    const peer = await connect()
-    const many = Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`T${i}`, {}]))
-    const version = (counter: number) => ({ counter, timestamp: 1, stateVersion: 1 })
-    const first = { id: 0, addr: 'a:1', topics: many, version: version(1) }
-    await register(peer, first)
-    await register(peer, first)
-    t.match(await seen(peer, 'T7'), /^0=a:1/)
-    const changed = { ...first, topics: { ...many, T7: { perm: 4 } }, version: version(2) }
-    await register(peer, changed)
-    t.match(await seen(peer, 'T7'), /perm 4/)
-    await register(peer, changed)
-    const identity = { brokerName: 'b', brokerAddr: 'a:1', clusterName: 'C', brokerId: '0' }
-    await ask(peer, RequestCode.UNREGISTER_BROKER, identity)
-    await register(peer, changed)
-    t.match(await seen(peer, 'T7'), /^0=a:1.*perm 4/)
-  }
-)
+t.test('an unchanged large table is not parsed again, and a changed one is', async t => {
+  const { connect } = await startNameServer(t)
+  const peer = await connect()
+  const many = Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`T${i}`, {}]))
+  const version = (counter: number) => ({ counter, timestamp: 1, stateVersion: 1 })
+  const first = { id: 0, addr: 'a:1', topics: many, version: version(1) }
+  await register(peer, first)
+  await register(peer, first)
+  t.match(await seen(peer, 'T7'), /^0=a:1/)
+  const changed = { ...first, topics: { ...many, T7: { perm: 4 } }, version: version(2) }
+  await register(peer, changed)
+  t.match(await seen(peer, 'T7'), /perm 4/)
+  await register(peer, changed)
+  const identity = { brokerName: 'b', brokerAddr: 'a:1', clusterName: 'C', brokerId: '0' }
+  await ask(peer, RequestCode.UNREGISTER_BROKER, identity)
+  await register(peer, changed)
+  t.match(await seen(peer, 'T7'), /^0=a:1.*perm 4/)
+})
 
-t.test('changes of settings that come together share a write, and each is in the file', async t => {
+t.test('concurrent setting changes share a write, and each is in the file', async t => {
   const { disk } = createRealPlatform()
   let writes = 0
   const counting: Disk = {
@@ -654,7 +654,7 @@ t.test('changes of settings that come together share a write, and each is in the
   t.match(stored, new RegExp(`^waitSecondsForService=${seconds}$`, 'm'))
 })
 
-t.test('with needWaitForService routes are answered only after a while', async t => {
+t.test('with needWaitForService, routes are served only after a delay', async t => {
   const clock = new FakeClock()
   const { connect } = await startNameServer(t, {
     clock,
@@ -669,7 +669,7 @@ t.test('with needWaitForService routes are answered only after a while', async t
 })
 
 t.test(
-  'acting masters of 5.3: the smallest id gives topics and is shown as 0 when that is enabled',
+  'acting masters of 5.3: the smallest id registers topics and is shown as 0 when that is enabled',
   async t => {
     const { connect } = await startNameServer(t, { settings: { supportActingMaster: 'true' } })
     const [leader, follower, client] = [await connect(), await connect(), await connect()]
@@ -729,11 +729,11 @@ t.test("every key of the original's name server is known", async t => {
     }
   }
   t.strictSame(NamesrvConfig.parse(new Map([['listenport', '1']]), home).warnings, [
-    'Unknown key in the configuration: listenport'
+    'LMQ7016: Unknown key in the configuration: listenport'
   ])
 })
 
-t.test('files of the original start a name server, and it says what it cannot do', t => {
+t.test("RocketMQ's files start a name server, which reports unsupported settings", t => {
   const lines = [
     'enableControllerInNamesrv = true',
     'orderMessageEnable=True',
@@ -751,7 +751,7 @@ t.test('files of the original start a name server, and it says what it cannot do
     scanNotActiveBrokerInterval: 100
   })
   t.match(config.warnings, [
-    /^Not supported: enableControllerInNamesrv\./,
+    /^LMQ7017: Not supported: enableControllerInNamesrv\./,
     'scanNotActiveBrokerInterval = 10 is out of range: 100 is used'
   ])
   t.strictSame(config.keysWithoutEffect, ['serverWorkerThreads'])

@@ -55,7 +55,7 @@ export function link(project: string, name: string): void {
   symlinkSync(resolve('node_modules', name), place)
 }
 
-/** Returns what a compiler says about files of the project; empty if their types are right. */
+/** Returns a compiler's diagnostics for files of the project; empty if they type-check. */
 export function compile(
   project: string,
   tsc: string,

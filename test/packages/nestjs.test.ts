@@ -44,7 +44,7 @@ decorate(MessagePattern('PriceAsked'), 'price')
 Controller()(Shop)
 Module({ controllers: [Shop] })(App)
 
-t.test('a NestJS application receives events and answers requests', async t => {
+t.test('a NestJS application receives events and replies to requests', async t => {
   await using cluster = await startCluster()
   const nameServers = cluster.address
   const strategy = new LedgerMQServer({ group: 'shop', nameServers, onError: () => {} })

@@ -1,5 +1,5 @@
 /**
- * Returns the content of the bytes from `from` to `to` of a file: none is zero, and each tells its
+ * Returns the content of a file from `from` to `to`: no byte is zero, and each encodes its
  * position.
  */
 export function appended(from: number, to: number): Buffer {

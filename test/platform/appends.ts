@@ -1,4 +1,7 @@
-/** Appends to a file until it is killed: `node appends.js PATH`. A line before each append with its end, one behind it with `done`. */
+/**
+ * Appends to a file until it is killed: `node appends.js PATH`. Prints the end position before each
+ * append, and `done` after it.
+ */
 import process from 'node:process'
 import { realDisk } from '../../src/platform/realDisk.ts'
 import { generator } from '../helpers/generator.ts'

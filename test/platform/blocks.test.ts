@@ -3,7 +3,7 @@ import { ReusedBlocks } from '../../src/platform/index.ts'
 
 const BYTES = 1024 * 1024
 
-t.test('a block is given out again when the last who holds it lets go', async t => {
+t.test('a block is reused when its last reference is released', async t => {
   const blocks = new ReusedBlocks()
   const a = blocks.take(BYTES)
   blocks.hold(a.subarray(10, 20))
@@ -14,14 +14,14 @@ t.test('a block is given out again when the last who holds it lets go', async t 
   t.not(blocks.take(BYTES).buffer, a.buffer, 'once')
 })
 
-t.test('a block of another size is not given out', async t => {
+t.test('a block of another size is not reused', async t => {
   const blocks = new ReusedBlocks()
   blocks.release(blocks.take(BYTES))
   t.equal(blocks.take(4 * BYTES).length, 4 * BYTES)
   t.equal(blocks.freeBytes, BYTES)
 })
 
-t.test('what is kept is never given out again, whoever lets go of it', async t => {
+t.test('a permanently retained block is never reused, even after a release', async t => {
   const blocks = new ReusedBlocks()
   const a = blocks.take(BYTES)
   blocks.hold(a)
@@ -30,30 +30,27 @@ t.test('what is kept is never given out again, whoever lets go of it', async t =
   t.equal(blocks.freeBytes, 0)
 })
 
-t.test(
-  'who holds what nobody had any more does not keep it from being given out as new',
-  async t => {
-    const blocks = new ReusedBlocks()
-    const block = blocks.take(4096)
-    blocks.release(block)
-    blocks.hold(block)
-    t.equal(blocks.take(4096), block)
-    blocks.hold(block)
-    blocks.release(block)
-    t.equal(blocks.freeBytes, 0)
-    blocks.release(block)
-    t.equal(blocks.freeBytes, 4096)
-  }
-)
+t.test('retaining an already released block does not prevent its reuse', async t => {
+  const blocks = new ReusedBlocks()
+  const block = blocks.take(4096)
+  blocks.release(block)
+  blocks.hold(block)
+  t.equal(blocks.take(4096), block)
+  blocks.hold(block)
+  blocks.release(block)
+  t.equal(blocks.freeBytes, 0)
+  blocks.release(block)
+  t.equal(blocks.freeBytes, 4096)
+})
 
-t.test('letting go once too often does not give a block to two', async t => {
+t.test('a double release does not hand a block to two users', async t => {
   const blocks = new ReusedBlocks()
   const a = blocks.take(BYTES)
   for (let i = 0; i < 3; i++) blocks.release(a)
   t.not(blocks.take(BYTES).buffer, blocks.take(BYTES).buffer)
 })
 
-t.test('memory that is no block of theirs is let alone', async t => {
+t.test('memory that is not from the pool is ignored', async t => {
   const blocks = new ReusedBlocks()
   const small = Buffer.from('not a block')
   blocks.hold(small)
@@ -63,7 +60,7 @@ t.test('memory that is no block of theirs is let alone', async t => {
   t.equal(small.toString(), 'not a block')
 })
 
-t.test('a burst leaves no more than 32 MiB behind', async t => {
+t.test('at most 32 MiB stay pooled after a burst', async t => {
   const blocks = new ReusedBlocks()
   const taken = Array.from({ length: 100 }, () => blocks.take(BYTES))
   for (const block of taken) blocks.release(block)

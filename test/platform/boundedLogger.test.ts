@@ -16,7 +16,7 @@ t.test('a flood of one sentence is cut, others are heard, and the rest is counte
   const [summary, next] = target.lines.slice(202)
   t.strictSame(summary, {
     level: 'warn',
-    message: 'Log lines dropped: too many',
+    message: 'LMQ7028: Log lines dropped: too many',
     fields: { count: 99_800 }
   })
   t.strictSame(next, { level: 'warn', message: 'connection dropped', fields: { n: 1 } })

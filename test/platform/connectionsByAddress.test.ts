@@ -32,7 +32,7 @@ const SERVERS: Record<string, () => Promise<Listener>> = {
   HTTP: () => serveText({ ...place, answer: async () => null })
 }
 
-/** Resolves to whether the server answers, and does not close the connection instead. */
+/** Resolves to whether the server responds instead of closing the connection. */
 function isServed(socket: net.Socket): Promise<boolean> {
   socket.write('GET / HTTP/1.1\r\nhost: x\r\n\r\n')
   return new Promise(resolve => {
@@ -86,7 +86,7 @@ t.test('exempt addresses are single ones or ranges', async t => {
   )
   t.ok(list.check('fd00::1', 'ipv6'))
   for (const entry of ['proxy', '10.0.0.0/', '10.0.0.0/33'])
-    t.throws(() => addressList([entry]), { message: `${entry} is no IP address` })
+    t.throws(() => addressList([entry]), { message: `${entry} is neither an IP address` })
 })
 
 t.test('a member is served although clients on its host have filled the limit', async t => {

@@ -9,7 +9,7 @@ import { generator } from '../helpers/generator.ts'
 
 const BLOCK = APPEND_BLOCK_BYTES
 
-/** A file in memory, and a call that writes to it as the kernel does when `allows` says so. */
+/** An in-memory file, and a call that writes to it as the kernel does if `allows` permits it. */
 class Direct {
   readonly content = Buffer.alloc(64 * BLOCK)
   calls: { length: number; position: number }[] = []
@@ -83,7 +83,7 @@ t.test('an append knows its block, also when zeros were written ahead meanwhile'
   t.ok(disk.content.subarray(0, 5_300).every(byte => byte === 1))
 })
 
-t.test('a write in the middle leaves what is before and behind it', async t => {
+t.test('a write in the middle preserves the data before and after it', async t => {
   const disk = new Direct()
   disk.content.fill(7)
   await disk.file().write([Buffer.alloc(10, 1), Buffer.alloc(BLOCK, 2)], 100)

@@ -237,7 +237,7 @@ t.test('the same frames spread over time are no problem', async t => {
   t.strictSame([client.hasEnded, client.goAwayCode], [false, undefined])
 })
 
-t.test('a client that resets request after request is told to leave', async t => {
+t.test('a client that keeps resetting requests gets GOAWAY', async t => {
   const { peer, streams } = await serve(t)
   const client = await peer()
   const reset = (id: number): Buffer => numberFrame(FrameType.reset, id, ErrorCode.cancel)
@@ -339,7 +339,7 @@ t.test('a silent client with an open stream is pinged, and closed without a resp
   await client.ended()
 })
 
-t.test('a connection without streams is told to leave, and closed if it stays', async t => {
+t.test('a connection without streams gets GOAWAY, and is closed if it stays', async t => {
   const { peer, clock, raw } = await serve(t, respond, { connectionsMax: 1 })
   const client = await peer()
   await raw(PREFACE).ended()

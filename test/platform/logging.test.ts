@@ -69,7 +69,7 @@ t.test('for collectors of logs an event is an object in a line', async t => {
   })
 })
 
-t.test('files are set aside by size and only so many are kept', async t => {
+t.test('files are rotated by size and only a limited number are kept', async t => {
   const directory = t.testdir()
   const logging = new Logging({
     directory,
@@ -116,7 +116,7 @@ t.test('the log goes on in a new file when somebody else took the old one away',
   await logging.close()
 })
 
-t.test('an error is no end of the log: what was said meanwhile is there afterwards', async t => {
+t.test('logging survives an error: lines logged meanwhile are written afterwards', async t => {
   const parent = t.testdir()
   const directory = join(parent, 'logs')
   writeFileSync(directory, 'in the way')
@@ -186,7 +186,7 @@ t.test('/dev/null as the directory keeps the log out of files', t => {
   t.end()
 })
 
-t.test('a process that dies in this turn has said why', async t => {
+t.test('a process that dies in this event loop tick has logged why', async t => {
   const directory = t.testdir()
   const logging = new Logging({ directory, level: 'info', console: false })
   mkdirSync(directory, { recursive: true })

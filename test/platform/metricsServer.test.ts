@@ -85,7 +85,7 @@ t.test(
   }
 )
 
-t.test('a failure is told to who asks, and the next request is served', async t => {
+t.test('a failure is reported to the requester, and the next request is served', async t => {
   let asked = 0
   const port = await serve(t, async () => {
     asked += 1

@@ -2,7 +2,7 @@ import t from 'tap'
 import { PeriodicTask } from '../../src/platform/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
-/** A task whose runs end when the test says so. */
+/** A task whose runs the test completes. */
 function manualTask() {
   const clock = new FakeClock()
   const runs: ((delayMs: number | undefined) => void)[] = []

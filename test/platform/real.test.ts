@@ -17,7 +17,7 @@ import { diskSuite } from '../helpers/diskSuite.ts'
 
 const platform = createRealPlatform()
 
-/** One small room for all that comes. */
+/** One small buffer for all incoming data. */
 function chunks(take: (chunk: Buffer) => void): Reception {
   const room = Buffer.alloc(1000)
   return { room: () => room, received: bytes => take(room.subarray(0, bytes)) }
@@ -46,7 +46,7 @@ t.test('real disk', async t => {
   })
 })
 
-t.test('as many files may be open as the shell says', t => {
+t.test("the open file limit matches the shell's", t => {
   const told = spawnSync('sh', ['-c', 'ulimit -n'], { encoding: 'utf8' }).stdout.trim()
   const { openFilesMax } = platform.host
   if (process.platform !== 'linux') t.equal(openFilesMax(), 2_048, 'where it is not known')
@@ -63,7 +63,7 @@ t.test('a server without a store has descriptors for more clients', t => {
 })
 
 function socketSuite(t: Test, network: Network): void {
-  /** A connection to a server that does with it what `onConnection` says. */
+  /** A connection to a server that handles it with `onConnection`. */
   async function pair(t: Test, onConnection: (socket: Socket) => void): Promise<Socket> {
     const listener = await network.listen({ host: '127.0.0.1', port: 0 }, onConnection)
     const socket = network.connect({ host: '127.0.0.1', port: listener.port, timeoutMs: 30_000 })
@@ -94,7 +94,7 @@ function socketSuite(t: Test, network: Network): void {
     t.equal(Buffer.concat(received).toString(), 'one two three')
   })
 
-  t.test('what comes is put where the receiver has room, as much as there is room', async t => {
+  t.test("incoming data is written to the receiver's buffer, up to its free space", async t => {
     const sent = Buffer.alloc(3_000_000, 'some bytes, over and over; ')
     const received = Buffer.alloc(sent.length)
     let end = 0
@@ -129,7 +129,7 @@ function socketSuite(t: Test, network: Network): void {
     t.ok(largest > 65_536, `${largest} bytes at once: no read goes through memory of Node.js`)
   })
 
-  t.test('a write above the high-water mark says so, and drains', async t => {
+  t.test('a write above the high-water mark signals backpressure, and drains', async t => {
     const socket = await pair(t, server => {
       server.onData(chunks(() => {}))
       server.onClose(() => {})

@@ -25,7 +25,7 @@ function networkOf(settings: Partial<TlsSettings> = {}, logger?: Logger): Networ
   return createRealPlatform({ ...TLS_DEFAULTS, ...settings }, logger).network
 }
 
-/** Takes what comes in rooms of this size, each time in a new one, as members of a group do. */
+/** Receives into a new buffer of this size each time, as group members do. */
 function into(received: (bytes: Buffer) => void, roomBytes = 1000): Reception {
   let room = Buffer.alloc(roomBytes)
   return {
@@ -38,7 +38,7 @@ function into(received: (bytes: Buffer) => void, roomBytes = 1000): Reception {
   }
 }
 
-/** A server that sends back what it gets, a room at a time, and what it saw. */
+/** A server that echoes one buffer at a time, and its observations. */
 async function echo(
   t: Test,
   network: Network
@@ -57,7 +57,7 @@ async function echo(
   return { port: listener.port, closed }
 }
 
-/** Resolves to all that comes back for `sent`, or to why the connection ended. */
+/** Resolves to the echo of `sent`, or to the reason why the connection ended. */
 function ask(network: Network, port: number, sent: Buffer): Promise<Buffer | string> {
   return new Promise(resolve => {
     const socket: Socket = network.connect({
@@ -118,7 +118,7 @@ t.test('a handshake may have a time limit of its own', async t => {
 
 t.test('a stall of this process does not use up the time for a connection', async t => {
   const { port } = await echo(t, networkOf())
-  // Timers come next, before the sockets are read.
+  // Timers run next, before the sockets are read.
   await new Promise(setImmediate)
   const socket = networkOf().connect({ host: '127.0.0.1', port, timeoutMs: 300 })
   const outcome = new Promise(resolve => {
@@ -180,7 +180,7 @@ async function pausesAtOnce(t: Test, network: Network): Promise<void> {
   await listener.close()
 }
 
-t.test('enforcing turns plain clients away, disabled those with TLS', async t => {
+t.test('enforcing rejects plaintext clients, disabled rejects TLS clients', async t => {
   const enforcing = await echo(t, networkOf({ mode: 'enforcing' }))
   t.equal(await ask(networkOf(), enforcing.port, hello), 'closed')
   t.match(enforcing.closed, [/not encrypted, and this port requires TLS/])
@@ -194,7 +194,7 @@ t.test('a handshake that is none, or ends early, costs its connection only', asy
   const { port, closed } = await echo(t, networkOf())
   const greeting = Buffer.from('16030100c8010000c40303', 'hex')
   const nonsense = Buffer.concat([greeting.subarray(0, 5), Buffer.alloc(200, 0xff)])
-  // Answers with an alert.
+  // Responds with an alert.
   t.type(await ask(networkOf(), port, nonsense), 'string')
   const socket = networkOf().connect({ host: '127.0.0.1', port, timeoutMs: 30_000 })
   socket.onClose(() => {})
@@ -255,14 +255,14 @@ t.test('files that change are used by the next connection, once they fit togethe
   let aheadMs = 0
   performance.now = () => now() + aheadMs
   t.teardown(() => Reflect.deleteProperty(performance, 'now'))
-  // The port also looks by a timer, and connections do not wait for that look.
+  // The port also polls on a timer, and connections do not wait for that poll.
   const lookUntilLines = async (lines: number): Promise<void> => {
     do {
       aheadMs += 600
       await ask(networkOf({ connects: true }), port, hello)
     } while (logger.lines.length < lines)
   }
-  // Such a look must not find the file empty.
+  // Such a poll must not find the file empty.
   const replace = (path: string, text: string): void => {
     writeFileSync(`${path}.new`, text)
     renameSync(`${path}.new`, path)
@@ -274,7 +274,7 @@ t.test('files that change are used by the next connection, once they fit togethe
   replace(server.certPath!, cert)
   await lookUntilLines(1)
   t.same(await ask(trusts(old), port, hello), hello, 'its key is still the old one')
-  const kept = 'New TLS files invalid: the previous certificate stays in use'
+  const kept = 'LMQ7034: New TLS files invalid: the previous certificate stays in use'
   const trouble = `the certificate ${server.certPath} does not match the key ${server.keyPath}`
   t.match(logger.lines, [{ level: 'error', message: kept, fields: { side: 'server' } }])
   t.ok(String(logger.lines[0]?.fields['trouble']).startsWith(trouble), 'which file, and why')
@@ -288,16 +288,16 @@ t.test('files that change are used by the next connection, once they fit togethe
   rmSync(server.certPath!)
   await lookUntilLines(3)
   t.same(await ask(networkOf({ connects: true }), port, hello), hello)
-  t.match(logger.lines[2], { level: 'error', message: kept, fields: { trouble: /ENOENT.*server/ } })
+  t.match(logger.lines[2], { level: 'error', message: kept, fields: { problem: /ENOENT.*server/ } })
 })
 
-t.test('a server whose files are missing turns TLS clients away and serves the others', async t => {
+t.test('a server whose files are missing rejects TLS clients and serves the others', async t => {
   const logger = new RecordingLogger()
   const { port, closed } = await echo(t, networkOf({ testMode: false }, logger))
   while (logger.lines.length === 0) await sleep(50)
   t.strictSame(
     logger.messages('error'),
-    ['TLS files invalid: connections fail until they are repaired'],
+    ['LMQ7033: TLS files invalid: connections fail until they are repaired'],
     'said before the first of them comes'
   )
   t.type(await ask(networkOf({ connects: true }), port, hello), 'string')

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { within } from '../../src/platform/index.ts'
 
-t.test('endless work is given up', async t => {
+t.test('endless work times out', async t => {
   const endless = (): void => {
     for (;;);
   }

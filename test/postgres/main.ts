@@ -39,7 +39,7 @@ t.test('transaction: an order and its message, both or neither', { timeout: LIMI
   await other.says(/answering/)
   await decided()
 
-  // Frozen, so that the other copy has to answer.
+  // Frozen, so that the other instance has to respond.
   const open = await run('orders', [4], BEFORE_COMMIT)
   const commit = await open.relay.held
   open.freeze()

@@ -9,7 +9,7 @@ import { startCluster, until } from '../client/cluster.ts'
 
 const SCHEMA = 'ledgermq_example'
 
-/** A place at which the example's conversation with the database is held up. */
+/** A point at which the example's exchange with the database is paused. */
 export interface Hold {
   readonly text: string
   readonly from: 'example' | 'database'
@@ -70,7 +70,7 @@ export async function stage(t: Test, topic: string) {
     }
   }
 
-  /** Runs an example until it has reached a place, and kills it there. */
+  /** Runs an example until it reaches a point, and kills it there. */
   async function killAt(hold: Hold, name: string, given: readonly (string | number)[] = []) {
     const example = await run(name, given, hold)
     await example.relay.held

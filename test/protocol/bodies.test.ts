@@ -93,7 +93,10 @@ const bodies: Record<string, AnyBean> = {
   '321 response': QueryConsumeQueueResponseBody
 }
 
-/** Everything in `part` stands equally in `whole`, which may have more keys; names the first place where it does not. */
+/**
+ * Checks that `whole`, which may have more keys, contains everything in `part`. Names the first
+ * mismatch.
+ */
 function missing(part: JsonValue, whole: JsonValue, path = '$'): string | null {
   if (typeof part !== 'object' || part === null || typeof whole !== 'object' || whole === null)
     return part === whole
@@ -124,7 +127,7 @@ function missing(part: JsonValue, whole: JsonValue, path = '$'): string | null {
   return null
 }
 
-t.test('every recorded JSON body is read, and written again with all it said', async t => {
+t.test('every recorded JSON body is decoded, and encoded again without loss', async t => {
   const seen = new Set<string>()
   for (const { file, requestCode, kind, bytes } of recordedFrames()) {
     const form = bodies[`${requestCode} ${kind}`]
@@ -235,7 +238,7 @@ t.test('samples of the original classes are written byte for byte', async t => {
     t.equal(form.encode(form.decode(Buffer.from(text))).toString(), text)
 })
 
-t.test('defaults are the original’s when a body says nothing', async t => {
+t.test('omitted fields get RocketMQ’s defaults', async t => {
   t.strictSame(TopicConfig.decode('{}'), TopicConfig.of())
   t.match(TopicConfig.of({ topicName: 'T' }), {
     topicName: 'T',
@@ -302,7 +305,7 @@ t.test('references to values written before are resolved', async t => {
   t.equal(parseLenientJson('{"$ref":"$"}'), null, 'a circle leads nowhere')
 })
 
-t.test('references that stand for millions of values are a bad body', t => {
+t.test('references that expand to millions of values are a bad body', t => {
   const many = (item: string, times: number): string => `[${Array(times).fill(item).join(',')}]`
   const bombs = {
     wide: `{"a":${many('1', 2_000)},"b":${many('{"$ref":"$.a"}', 2_000)}}`,
@@ -316,7 +319,7 @@ t.test('references that stand for millions of values are a bad body', t => {
   t.end()
 })
 
-t.test('what is not readable, or of another kind, is a bad body', async t => {
+t.test('unreadable content, or content of another type, is a bad body', async t => {
   for (const text of [
     '',
     '{',
@@ -507,7 +510,7 @@ t.test('names are checked as the original checks them', async t => {
   t.notOk(isForbiddenForSending('TBW102'))
 })
 
-t.test('errors tell their kind and are never worth another try', async t => {
+t.test('errors state their kind and are never retriable', async t => {
   const error = new ProtocolError('LMQ_BAD_BODY', 'x', { cause: new Error('y') })
   t.match(error, {
     name: 'ProtocolError',

@@ -44,7 +44,7 @@ t.test('every recorded frame decodes to the header that was recorded', async t =
     const got = fieldsOf(decodeCommand(frameOf(bytes))) as {
       extFields: Record<string, string> | null
     }
-    // A binary header without entries cannot tell "none" from "empty".
+    // A binary header without entries cannot distinguish "none" from "empty".
     if (wanted.extFields !== null && Object.keys(wanted.extFields).length === 0)
       wanted.extFields = got.extFields ?? {}
     if (got.extFields === null && wanted.extFields !== null) got.extFields = {}
@@ -52,7 +52,7 @@ t.test('every recorded frame decodes to the header that was recorded', async t =
   }
 })
 
-t.test('what we encode decodes to the same in every field', async t => {
+t.test('encoding and decoding preserves every field', async t => {
   for (const { file, bytes } of recorded) {
     const command = decodeCommand(frameOf(bytes))
     for (const serializeType of [SerializeType.JSON, SerializeType.ROCKETMQ]) {
@@ -94,7 +94,7 @@ function framesOf(chunkBytes: number): string[] {
   return found
 }
 
-t.test('frames come out whole however the socket cuts them', async t => {
+t.test('frames are reassembled however the socket splits them', async t => {
   const whole = framesOf(stream.length)
   t.equal(whole.length, recorded.length)
   for (const bytes of [1, 2, 3, 5, 1024, 65_536])
@@ -178,7 +178,7 @@ function withHeader(text: string): RemotingCommand {
   return decodeCommand(frameOf(Buffer.concat([lengths, header])))
 }
 
-t.test('an empty header, or JSON that is no object, is a bad frame', async t => {
+t.test('an empty header, or JSON that is not an object, is a bad frame', async t => {
   for (const text of ['', '[]', '1', '{"code":', '{"code":"x"}', '{"extFields":[]}'])
     t.throws(() => withHeader(text), { code: 'LMQ_BAD_FRAME' }, text)
 })

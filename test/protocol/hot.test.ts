@@ -140,7 +140,7 @@ t.test('the long names of code 10 are scanned, and not taken for those of 310', 
   t.equal(general.properties.toString(), 'a\u0001b')
 })
 
-t.test('what the scanner does not take, the general way names', async t => {
+t.test('the general path reports what the scanner does not accept', async t => {
   const header = new SendHeader()
   const valid = `{${Object.values(sendText).join(',')}}`
   const cases: [what: string, text: string, wanted: RegExp][] = [
@@ -240,7 +240,7 @@ t.test(
   }
 )
 
-t.test('producers whose names are told apart late are not taken for each other', async t => {
+t.test('producers whose names differ only near the end are not confused', async t => {
   const header = new SendHeader()
   const group = 'a-group-with-a-name-that-is-longer-than-what-chooses-the-place'
   for (let round = 0; round < 100; round++) {
@@ -262,7 +262,7 @@ t.test('producers whose names are told apart late are not taken for each other',
   }
 })
 
-t.test('a client’s send header reads back as it was given', async t => {
+t.test('a client’s send header reads back unchanged', async t => {
   const fields = sendExtFields({
     producerGroup: 'P',
     topic: 'T',
@@ -289,7 +289,7 @@ t.test('a client’s send header reads back as it was given', async t => {
 
 const storeHost = encodeHost('127.0.0.1', 30_911)
 
-t.test('a send answer written in place decodes to the recorded one', async t => {
+t.test('a send response written in place decodes to the recorded one', async t => {
   const writer = new SendResponseWriter({
     version: Version.V4_9_7,
     language: LanguageCode.JAVA,
@@ -322,7 +322,7 @@ t.test('a send answer written in place decodes to the recorded one', async t => 
   t.ok(compared >= 8, `${compared} answers`)
 })
 
-t.test('one send answer after the other holds its own numbers', async t => {
+t.test('consecutive send responses contain their own numbers', async t => {
   const writer = new SendResponseWriter({
     version: Version.V5_0_0,
     language: LanguageCode.JAVA,
@@ -358,7 +358,7 @@ t.test('one send answer after the other holds its own numbers', async t => {
       }
 })
 
-t.test('a send answer holds every number, any transaction id, and IPv6 hosts', async t => {
+t.test('a send response supports every number, any transaction id, and IPv6 hosts', async t => {
   const host = encodeHost('2001:db8::7', 10_911)
   const writer = new SendResponseWriter({
     version: 479,
@@ -406,7 +406,7 @@ t.test('a send answer holds every number, any transaction id, and IPv6 hosts', a
   }
 })
 
-t.test('the head of a pull answer decodes to the recorded one', async t => {
+t.test('the head of a pull response decodes to the recorded one', async t => {
   const writer = new PullResponseWriter({ version: Version.V4_9_7, language: LanguageCode.JAVA })
   const codes = new Set<number>()
   for (const { file, requestCode, kind, bytes } of recorded) {

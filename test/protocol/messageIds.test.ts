@@ -21,7 +21,7 @@ t.test('offset message ids convert both ways for IPv4 and IPv6', async t => {
   for (const bad of ['', 'x'.repeat(32), '0'.repeat(31)]) t.equal(parseOffsetMessageId(bad), null)
 })
 
-t.test('unique keys have the original’s parts and tell their time', async t => {
+t.test('unique keys have RocketMQ’s structure and encode their time', async t => {
   const start = Date.UTC(2024, 1, 1)
   const generator = new UniqueKeyGenerator({
     address: '10.0.0.9',

@@ -35,7 +35,7 @@ t.test('properties read with and without the last separator, and odd pieces vani
   t.equal(encodeProperties(pairs).toString(), propertiesText(pairs))
 })
 
-t.test('finding a property in bytes gives what decoding gives', async t => {
+t.test('finding a property in bytes agrees with decoding', async t => {
   const bytes = Buffer.from(
     'xTAGS\u0001no\u0002TAGSx\u0001no\u0002TAGS\u0001\u0002TAGS\u0001one\u0002K\u0001TAGS\u0002TAGS\u0001two'
   )

@@ -10,7 +10,7 @@ export interface RecordedFrame {
   kind: 'request' | 'response'
   /** Request code of the exchange, from the file's name. */
   requestCode: number
-  /** The header as whoever recorded it decoded it. */
+  /** The header as decoded by the recorder. */
   header: Record<string, unknown>
   bytes: Buffer
 }

@@ -69,12 +69,15 @@ function withFields(bytes: Buffer, fields: Buffer): Frame {
   return frameOf(longer)
 }
 
-t.test('fields may come twice, as from the Java client, but not with another value', async t => {
-  const bytes = send(7, { serializeType: SerializeType.ROCKETMQ })
-  const topic = (name: string): Buffer => Buffer.from(`\0\x01b\0\0\0\x06${name}`, 'latin1')
-  t.equal(passes(withFields(bytes, topic('Signed'))), true)
-  t.equal(passes(withFields(bytes, topic('Signet'))), false)
-})
+t.test(
+  'fields may occur twice, as from the Java client, but not with different values',
+  async t => {
+    const bytes = send(7, { serializeType: SerializeType.ROCKETMQ })
+    const topic = (name: string): Buffer => Buffer.from(`\0\x01b\0\0\0\x06${name}`, 'latin1')
+    t.equal(passes(withFields(bytes, topic('Signed'))), true)
+    t.equal(passes(withFields(bytes, topic('Signet'))), false)
+  }
+)
 
 t.test('a changed frame passes only if its decoded request does', async t => {
   const wrong: string[] = []
@@ -101,7 +104,7 @@ t.test('a changed frame passes only if its decoded request does', async t => {
   t.ok(passed > 0, 'code, version and opaque are not signed')
 })
 
-/** null if it is no JSON any more, in a value that the scanner skips. */
+/** null if the JSON has become invalid within a value that the scanner skips. */
 function decoded(frame: Frame): ReturnType<typeof decodeCommand> | null {
   try {
     return decodeCommand(frame)

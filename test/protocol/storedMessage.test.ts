@@ -40,7 +40,10 @@ import { frameOf, recordedFrames, recordedSegment } from './recorded.ts'
 
 const segments = ['00000000000000000000', '00000000000000196608']
 
-/** Positions of all messages of an original segment file: up to the blank record, or the zeros behind the last one. */
+/**
+ * Returns the positions of all messages in a RocketMQ segment file, up to the blank record or the
+ * trailing zeros.
+ */
 function positionsIn(segment: Buffer): number[] {
   const positions: number[] = []
   let at = 0
@@ -214,7 +217,7 @@ t.test('messages from and to IPv6 hosts, and topics over 127 bytes, keep all fie
 })
 
 t.test(
-  'bodies of recorded pull, query and view answers and checks are stored messages',
+  'bodies of recorded pull, query and view responses and of checks are stored messages',
   async t => {
     let messages = 0
     for (const { file, requestCode, kind, bytes } of recordedFrames()) {

@@ -34,7 +34,7 @@ function converted(properties: Record<string, string>, given: Partial<ReceivedMe
   return clientMessage(message, { topic: { name: 'T' } })
 }
 
-t.test('what a message is follows from how it was sent', async t => {
+t.test("a message's type follows from how it was sent", async t => {
   const typeOf = (properties: Record<string, string>) =>
     converted(properties).systemProperties?.messageType
   t.equal(typeOf({}), MessageType.NORMAL)
@@ -43,7 +43,7 @@ t.test('what a message is follows from how it was sent', async t => {
   t.equal(typeOf({ TRAN_MSG: 'true', DELAY: '3' }), MessageType.TRANSACTION)
 })
 
-t.test('users see the properties that users gave', async t => {
+t.test('users see the properties that users set', async t => {
   const message = converted({ TAGS: 'a', UNIQ_KEY: 'ID', POP_CK: 'x', mine: '1', __BORNHOST: 'pc' })
   t.strictSame(message.userProperties, { mine: '1' })
   t.equal(message.systemProperties?.bornHost, 'pc')
@@ -61,7 +61,7 @@ t.test('times keep their milliseconds', async t => {
   t.equal(converted({}).systemProperties?.deliveryTimestamp, undefined)
 })
 
-t.test('only a body that could not be unpacked is said to be packed', async t => {
+t.test('only a body that could not be decompressed is marked as compressed', async t => {
   t.equal(converted({}).systemProperties?.bodyEncoding, Encoding.IDENTITY)
   t.equal(converted({}, { undecoded: 'ZSTD' }).systemProperties?.bodyEncoding, Encoding.GZIP)
 })

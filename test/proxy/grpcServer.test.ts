@@ -43,7 +43,7 @@ type Call = (
 interface Served {
   readonly server: GrpcServer
   readonly client: Client & Record<string, Call>
-  /** Calls of `Wait`, which never answers. */
+  /** Calls of `Wait`, which never responds. */
   readonly waiting: GrpcCall[]
 }
 
@@ -117,7 +117,7 @@ async function raw(
   return { ...answer, body: Buffer.concat(body) }
 }
 
-t.test('requests and answers of any size', async t => {
+t.test('requests and responses of any size', async t => {
   const { client } = await serve(t)
   for (const size of [0, 1, 1_000, 16_384, 5_000_000]) {
     const message = Buffer.alloc(size, 'some text ')
@@ -131,7 +131,7 @@ t.test('requests and answers of any size', async t => {
   t.strictSame(answers, messages, 'side by side')
 })
 
-t.test('a message may come in pieces, and compressed', async t => {
+t.test('a message may arrive in chunks, and compressed', async t => {
   const { server } = await serve(t)
   const text = Buffer.from('hello')
   const frame = framed([text])
@@ -147,7 +147,7 @@ t.test('a message may come in pieces, and compressed', async t => {
   })
 })
 
-t.test('what cannot be served gets a status', async t => {
+t.test('requests that cannot be served get a status', async t => {
   const { server, client } = await serve(t)
   t.match(await raw(server.port, { ':path': '/test.Test/Other' }), {
     ':status': 200,
@@ -213,25 +213,28 @@ t.test('a stop lets open calls end and rejects new ones', async t => {
   await t.rejects(call(client, 'Echo', Buffer.from('x')), { code: status.UNAVAILABLE })
 })
 
-t.test('who does not read his answers loses his connection, nobody else', async t => {
-  const { server, client } = await serve(t, 60_000, 8_000_000)
-  const slow = connect(`http://127.0.0.1:${server.port}`)
-  slow.on('error', () => {})
-  const closed = new Promise(resolve => slow.on('close', resolve))
-  const request = framed([Buffer.alloc(1_000_000)])
-  for (let i = 0; i < 9; i++) {
-    // Nobody listens to its data.
-    const stream = slow.request({
-      ':method': 'POST',
-      ':path': '/test.Test/Echo',
-      'content-type': 'application/grpc'
-    })
-    stream.on('error', () => {})
-    stream.end(request)
+t.test(
+  'a client that does not read its responses loses its connection, and no other does',
+  async t => {
+    const { server, client } = await serve(t, 60_000, 8_000_000)
+    const slow = connect(`http://127.0.0.1:${server.port}`)
+    slow.on('error', () => {})
+    const closed = new Promise(resolve => slow.on('close', resolve))
+    const request = framed([Buffer.alloc(1_000_000)])
+    for (let i = 0; i < 9; i++) {
+      // Nobody listens to its data.
+      const stream = slow.request({
+        ':method': 'POST',
+        ':path': '/test.Test/Echo',
+        'content-type': 'application/grpc'
+      })
+      stream.on('error', () => {})
+      stream.end(request)
+    }
+    await closed
+    for (let i = 0; i < 20; i++) await call(client, 'Echo', Buffer.alloc(1_000_000))
   }
-  await closed
-  for (let i = 0; i < 20; i++) await call(client, 'Echo', Buffer.alloc(1_000_000))
-})
+)
 
 t.test('a stream whose client reads nothing is ended', async t => {
   const { server } = await serve(t)

@@ -6,10 +6,10 @@ import { ClientType, Code } from '../../src/proxy/wire/index.ts'
 import { generator } from '../helpers/generator.ts'
 import { RpcClient, startProxy } from './rpcClient.ts'
 
-/** Nobody is there: what is looked at here needs no broker. */
+/** No broker listens there: these tests need none. */
 const NO_NAME_SERVER = '127.0.0.1:1'
 
-t.test('what is no HTTP/2 costs its connection only', async t => {
+t.test('traffic that is not HTTP/2 closes only its own connection', async t => {
   const { port } = await startProxy(t, NO_NAME_SERVER)
   const random = generator(7)
   const noise = (bytes: number): Buffer =>

@@ -115,7 +115,7 @@ t.test('lite topics through the proxy', async t => {
     await t.rejects(refusal(other), /expected to bind topic P, but actual is Other/)
   })
 
-  t.test('tell a client that another one took over', async t => {
+  t.test('notify a client that another one took over', async t => {
     await group('E', [['+lite.sub.model', 'Exclusive']])
     const [one, two] = [client('e1'), client('e2')]
     const { stream } = await one.settle(settingsOf('E', ClientType.LITE_PUSH_CONSUMER))

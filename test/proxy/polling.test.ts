@@ -29,7 +29,7 @@ t.test(
   }
 )
 
-t.test('the client says how long messages are hidden, unless they are renewed for it', async t => {
+t.test('the client sets the invisible time, unless the proxy renews it', async t => {
   t.equal(invisibleMsOf(request({ invisibleDuration: seconds(30) })), 30_000)
   t.equal(invisibleMsOf(request({ autoRenew: true })), 60_000)
   const wrong = { code: Code.ILLEGAL_INVISIBLE_TIME }
@@ -41,27 +41,30 @@ t.test('the client says how long messages are hidden, unless they are renewed fo
   t.throws(() => invisibleMsOf(tooLong), { ...wrong, message: /^the invisibleTime is too large/ })
 })
 
-t.test('a receipt is what the broker wrote and the place in its log, for a time', async t => {
-  const handle = `120 ${NOW_MS} 60000 3 0 broker-a 2 121`
-  const receipt = receiptText(handle, 98_765_432)
-  t.equal(receipt, `${handle} 98765432`)
-  t.strictSame(readReceipt(receipt, NOW_MS + 59_999), {
-    handle,
-    liteTopic: null,
-    brokerName: 'broker-a',
-    commitLogOffset: 98_765_432,
-    isUncertain: false
-  })
-  const renewed = receiptText(handle, 98_765_432, true)
-  t.equal(readReceipt(renewed, NOW_MS + 60_000).isUncertain, true, 'only the broker knows')
-  t.equal(readReceipt(handle, NOW_MS).commitLogOffset, null, 'of a client that speaks POP itself')
-  const wrong = [
-    ['3 0', '3 7'],
-    ['121', 'x'],
-    ['121', '119'],
-    ['121', '9007199254740991']
-  ].map(([from, to]) => handle.replace(from!, to!))
-  for (const bad of ['', 'x', '1 2 3', ...wrong])
-    t.throws(() => readReceipt(bad, 0), { code: Code.INVALID_RECEIPT_HANDLE }, bad)
-  t.throws(() => readReceipt(receipt, NOW_MS + 60_000), { message: 'receipt handle is expired' })
-})
+t.test(
+  "a receipt contains the broker's handle and the log position, for a limited time",
+  async t => {
+    const handle = `120 ${NOW_MS} 60000 3 0 broker-a 2 121`
+    const receipt = receiptText(handle, 98_765_432)
+    t.equal(receipt, `${handle} 98765432`)
+    t.strictSame(readReceipt(receipt, NOW_MS + 59_999), {
+      handle,
+      liteTopic: null,
+      brokerName: 'broker-a',
+      commitLogOffset: 98_765_432,
+      isUncertain: false
+    })
+    const renewed = receiptText(handle, 98_765_432, true)
+    t.equal(readReceipt(renewed, NOW_MS + 60_000).isUncertain, true, 'only the broker knows')
+    t.equal(readReceipt(handle, NOW_MS).commitLogOffset, null, 'of a client that speaks POP itself')
+    const wrong = [
+      ['3 0', '3 7'],
+      ['121', 'x'],
+      ['121', '119'],
+      ['121', '9007199254740991']
+    ].map(([from, to]) => handle.replace(from!, to!))
+    for (const bad of ['', 'x', '1 2 3', ...wrong])
+      t.throws(() => readReceipt(bad, 0), { code: Code.INVALID_RECEIPT_HANDLE }, bad)
+    t.throws(() => readReceipt(receipt, NOW_MS + 60_000), { message: 'receipt handle is expired' })
+  }
+)

@@ -135,41 +135,33 @@ t.test('consumers behind the proxy', async t => {
     t.equal(inFlight('Many'), 0)
   })
 
-  t.test(
-    'decide when a message comes again, and its old receipt is worth nothing then',
-    async t => {
-      await topic('Later', 1)
-      await producer.send({ topic: 'Later', body: 'x' })
-      const first = handleOf(await client.receive(asking('Later')))
-      const change = (receiptHandle: string, invisibleDuration: typeof minute) =>
-        client.call('ChangeInvisibleDuration', {
-          group: { name: 'G' },
-          topic: { name: 'Later' },
-          receiptHandle,
-          invisibleDuration
-        })
-      const changed = await change(first, second)
-      t.equal(changed.status?.code, Code.OK)
-      t.not(changed.receiptHandle, first)
-      const again = await client.receive(asking('Later'))
-      t.equal(messagesOf(again)[0]?.systemProperties?.deliveryAttempt, 2)
-      t.equal(
-        (await change(changed.receiptHandle, minute)).status?.code,
-        Code.INVALID_RECEIPT_HANDLE
-      )
-      const tooLong = await change(handleOf(again), { seconds: 43_201, nanos: 0 })
-      t.equal(tooLong.status?.code, Code.ILLEGAL_INVISIBLE_TIME)
-      t.comment(
-        "RocketMQ's clients acknowledge with the receipt of the last answer, rejected or not"
-      )
-      const ack = { topic: { name: 'Later' }, entries: [{ receiptHandle: tooLong.receiptHandle }] }
-      const acked = await client.call('AckMessage', { group: { name: 'G' }, ...ack })
-      t.equal(acked.status?.code, Code.OK)
-      t.equal(inFlight('Later'), 0)
-    }
-  )
+  t.test('decide when a message is redelivered, which invalidates its old receipt', async t => {
+    await topic('Later', 1)
+    await producer.send({ topic: 'Later', body: 'x' })
+    const first = handleOf(await client.receive(asking('Later')))
+    const change = (receiptHandle: string, invisibleDuration: typeof minute) =>
+      client.call('ChangeInvisibleDuration', {
+        group: { name: 'G' },
+        topic: { name: 'Later' },
+        receiptHandle,
+        invisibleDuration
+      })
+    const changed = await change(first, second)
+    t.equal(changed.status?.code, Code.OK)
+    t.not(changed.receiptHandle, first)
+    const again = await client.receive(asking('Later'))
+    t.equal(messagesOf(again)[0]?.systemProperties?.deliveryAttempt, 2)
+    t.equal((await change(changed.receiptHandle, minute)).status?.code, Code.INVALID_RECEIPT_HANDLE)
+    const tooLong = await change(handleOf(again), { seconds: 43_201, nanos: 0 })
+    t.equal(tooLong.status?.code, Code.ILLEGAL_INVISIBLE_TIME)
+    t.comment("RocketMQ's clients acknowledge with the receipt of the last answer, rejected or not")
+    const ack = { topic: { name: 'Later' }, entries: [{ receiptHandle: tooLong.receiptHandle }] }
+    const acked = await client.call('AckMessage', { group: { name: 'G' }, ...ack })
+    t.equal(acked.status?.code, Code.OK)
+    t.equal(inFlight('Later'), 0)
+  })
 
-  t.test('get what their filter says, also where tags only have the same hash', async t => {
+  t.test('get the messages that match their filter, also when tag hashes collide', async t => {
     await topic('Tags', 1)
     // Java's hash of both is the same.
     await producer.send({ topic: 'Tags', body: 'hit', tag: 'BB' })
@@ -187,7 +179,7 @@ t.test('consumers behind the proxy', async t => {
     t.strictSame(codesOf(await client.receive(sql('n >'))), [Code.ILLEGAL_FILTER_EXPRESSION])
   })
 
-  t.test('are told what they asked wrongly', async t => {
+  t.test('get descriptive errors for invalid requests', async t => {
     await topic('Wrong', 1)
     const code = async (
       given: Draft<typeof ReceiveMessageRequest>,
@@ -202,7 +194,7 @@ t.test('consumers behind the proxy', async t => {
     t.equal(await code({}), Code.MESSAGE_NOT_FOUND, 'after all, nothing is there')
   })
 
-  t.test('leave nothing behind when they go while they wait', async t => {
+  t.test('leak nothing when they disconnect during a long poll', async t => {
     await topic('Gone', 1)
     const gone = new AbortController()
     const waiting = client.receive(asking('Gone'), { gone: gone.signal })
@@ -217,7 +209,7 @@ t.test('consumers behind the proxy', async t => {
     t.equal(messagesOf(parts)[0]?.systemProperties?.deliveryAttempt, 2)
   })
 
-  t.test('lose nothing for long when they go in the middle of an answer', async t => {
+  t.test('get a quick redelivery when they disconnect in the middle of a response', async t => {
     await topic('Half', 1)
     const body = randomBytes(30_000)
     for (let i = 0; i < 8; i++) await producer.send({ topic: 'Half', body })
@@ -233,7 +225,7 @@ t.test('consumers behind the proxy', async t => {
     t.equal(again.size, 8)
   })
 
-  t.test('get the messages of a lost answer again soon, and only those', async t => {
+  t.test('get the messages of a lost response redelivered soon, and only those', async t => {
     await topic('Lost', 1)
     const push = another('push')
     const subscriptions = [{ topic: { name: 'Lost' }, expression: { type: 1, expression: '*' } }]
@@ -249,7 +241,7 @@ t.test('consumers behind the proxy', async t => {
     t.ok(Date.now() - startMs < 30_000, 'it was to be hidden for a minute, and renewed')
   })
 
-  t.test('of a group in order get the same messages again for the same attempt', async t => {
+  t.test('of an orderly group get the same messages again for the same attempt', async t => {
     await topic('Order', 1)
     const ordered = { groupName: 'O', consumeMessageOrderly: true, retryMaxTimes: 1 }
     await admin.topics.putGroup(leader().address, ordered)
@@ -281,7 +273,7 @@ t.test('consumers behind the proxy', async t => {
     t.equal(leader().store.tables.consumerOffset('O', 'Order', 0), 2)
   })
 
-  t.test('of a topic that is ordered by key get one key in an answer if they push', async t => {
+  t.test('of a topic that is ordered by key get one key per response if they push', async t => {
     await topic('Keys', 1)
     const { address } = leader()
     const attributes = new Map([['order.by', 'KEY']])
@@ -333,7 +325,7 @@ t.test('consumers behind the proxy', async t => {
   })
 })
 
-t.test('a new leader repeats an answer that was lost with the old one', async t => {
+t.test('a new leader repeats a response that was lost with the old one', async t => {
   const { cluster, producer, client } = await startStage(t, 3)
   await cluster.topic('Lost', 1)
   await producer.send({ topic: 'Lost', body: 'x' })

@@ -10,7 +10,7 @@ import { RpcClient, startProxy } from './rpcClient.ts'
 const PUSH_CONSUMER = 2
 const ANSWER_MS = 5_000
 
-/** The real clock, but a consumer has no time limit for its answer. */
+/** The real clock, but without a timeout for a consumer's response. */
 const clock: Clock = {
   ...platform.clock,
   after: (delayMs, callback) =>

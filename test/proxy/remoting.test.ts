@@ -109,7 +109,7 @@ t.test('a port that is taken costs only the clients that would use it', async t 
   t.teardown(() => proxy.stop())
   await proxy.start()
   t.ok(proxy.port > 0)
-  t.match(logger.messages('warn'), ['Remoting proxy disabled: cannot listen on its port'])
+  t.match(logger.messages('warn'), ['LMQ6004: Remoting proxy disabled: cannot listen on its port'])
 })
 
 /** Consumes topic T from its first message. */

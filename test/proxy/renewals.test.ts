@@ -110,7 +110,7 @@ t.test('a message that was acknowledged at another proxy is forgotten in silence
   t.strictSame(logger.lines, [])
 })
 
-t.test('what a client held comes again soon when it is gone', async t => {
+t.test("a client's messages are redelivered soon after it leaves", async t => {
   const { renewals, changes } = start()
   for (let i = 0; i < 100; i++) renewals.add('c', owner, receiptAt(i))
   renewals.add('other', owner, R)
@@ -135,15 +135,18 @@ t.test('a message whose acknowledgement is pending is not released', async t => 
   t.equal(renewals.count, 0)
 })
 
-t.test('what a crashed client held comes again before its time is over', async t => {
-  const { renewals, changes, pass } = start(false)
-  renewals.add('c', owner, R)
-  await pass(5_000)
-  t.strictSame(changes, [{ handle: handleAt(0), invisibleMs: 1_000, atMs: 5_000 }])
-  t.equal(renewals.count, 0)
-})
+t.test(
+  "a crashed client's messages are redelivered before their invisible time expires",
+  async t => {
+    const { renewals, changes, pass } = start(false)
+    renewals.add('c', owner, R)
+    await pass(5_000)
+    t.strictSame(changes, [{ handle: handleAt(0), invisibleMs: 1_000, atMs: 5_000 }])
+    t.equal(renewals.count, 0)
+  }
+)
 
-t.test('a client whose end nobody tells is gone after two minutes of silence', async t => {
+t.test('a client that vanishes without notice is evicted after two minutes of silence', async t => {
   const { renewals, changes, pass } = start(null)
   renewals.add('c', owner, R)
   await pass(2 * MINUTE_MS + 5_000)
@@ -162,26 +165,26 @@ t.test('nobody keeps a message for more than three hours', async t => {
   t.equal(renewals.count, 0)
 })
 
-t.test('who holds very many messages gets no more until some are acknowledged', async t => {
-  const { renewals } = start()
-  for (let i = 0; i < 10_000; i++) renewals.add('c', owner, receiptAt(i))
-  t.ok(renewals.isFull('c'))
-  t.notOk(renewals.isFull('other'))
-  renewals.settled('c', receiptAt(7), true)
-  t.notOk(renewals.isFull('c'))
-})
-
 t.test(
-  'a proxy that ends renews and releases nothing, but still knows what receipts stand for',
+  'a client with too many messages in flight gets no more until some are acknowledged',
   async t => {
-    const { renewals, changes, pass } = start()
-    renewals.add('c', owner, R)
-    await pass(50_000)
-    renewals.close()
-    await pass(5 * MINUTE_MS)
-    renewals.forget('c')
-    await turn()
-    t.equal(changes.length, 1)
-    t.equal(await renewals.settle('c', R), `${renewed(1, 1)} 77`)
+    const { renewals } = start()
+    for (let i = 0; i < 10_000; i++) renewals.add('c', owner, receiptAt(i))
+    t.ok(renewals.isFull('c'))
+    t.notOk(renewals.isFull('other'))
+    renewals.settled('c', receiptAt(7), true)
+    t.notOk(renewals.isFull('c'))
   }
 )
+
+t.test('a stopping proxy renews and releases nothing, but still resolves receipts', async t => {
+  const { renewals, changes, pass } = start()
+  renewals.add('c', owner, R)
+  await pass(50_000)
+  renewals.close()
+  await pass(5 * MINUTE_MS)
+  renewals.forget('c')
+  await turn()
+  t.equal(changes.length, 1)
+  t.equal(await renewals.settle('c', R), `${renewed(1, 1)} 77`)
+})

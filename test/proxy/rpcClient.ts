@@ -93,7 +93,10 @@ export class RpcClient {
     })
   }
 
-  /** Everything that is said; `gone` gives up earlier, as a client that ends. `heard` is called with each part. */
+  /**
+   * Collects the whole response; `gone` cancels earlier, like a client that exits. `heard` is
+   * called with each part.
+   */
   receive(
     request: wire.Draft<typeof wire.ReceiveMessageRequest>,
     { deadlineMs = 30_000, gone, heard }: ReceiveOptions = {}
@@ -115,7 +118,10 @@ export class RpcClient {
     })
   }
 
-  /** Opens a stream of telemetry with these settings; resolves when the server has answered with its own. */
+  /**
+   * Opens a telemetry stream with these settings; resolves when the server has responded with its
+   * own.
+   */
   settle(settings: Settings): Promise<{ stream: TelemetryStream; settings: wire.Settings }> {
     return new Promise((resolve, reject) => {
       const stream = this.#client['Telemetry']!(

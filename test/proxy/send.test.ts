@@ -127,7 +127,7 @@ t.test('producers behind the proxy', async t => {
     t.strictSame(answer.entries.map(entry => entry.offset).sort(), [0, 1, 2])
   })
 
-  t.test('are told what is wrong with a message, and nothing of the call is stored', async t => {
+  t.test('get the reason why a message is invalid, and nothing of the call is stored', async t => {
     await topic('Strict', 'NORMAL')
     const system = (systemProperties: MessageDraft['systemProperties']): MessageDraft => ({
       systemProperties
@@ -209,7 +209,7 @@ t.test('producers behind the proxy', async t => {
     t.ok(new Set(stored.map(each => each.queue.queueId)).size > 1, 'groups are spread')
   })
 
-  t.test('give messages a priority, which old Java clients need not know', async t => {
+  t.test('set a message priority, which old Java clients need not know', async t => {
     await topic('Urgent', 'PRIORITY', 4)
     const withPriority = (priority: number) => message('Urgent', { systemProperties: { priority } })
     for (const priority of [0, 9, 2])

@@ -12,7 +12,7 @@ const theirs = (language = 1): Settings =>
     })
   )
 
-t.test('a consumer is told what its group has, beside what it said itself', async t => {
+t.test("a consumer gets its group's settings in addition to its own", async t => {
   const group = SubscriptionGroupConfig.of({ consumeMessageOrderly: true, retryMaxTimes: 4 })
   const { subscription, backoffPolicy, clientType } = consumerSettings(theirs(), group)
   t.equal(clientType, 2)
@@ -21,16 +21,19 @@ t.test('a consumer is told what its group has, beside what it said itself', asyn
   t.match(backoffPolicy?.customizedBackoff?.next?.length, 18, 'the levels of delay')
 })
 
-t.test('deliveries are a number that clients can read, whatever an old log says', async t => {
-  for (const [retryMaxTimes, maxAttempts] of [
-    [0, 1],
-    [-1, 17],
-    [2_147_483_647, 2_147_483_647]
-  ] as const) {
-    const group = SubscriptionGroupConfig.of({ retryMaxTimes })
-    t.equal(consumerSettings(theirs(), group).backoffPolicy?.maxAttempts, maxAttempts)
+t.test(
+  'the delivery count is a number that clients can read, whatever an old log contains',
+  async t => {
+    for (const [retryMaxTimes, maxAttempts] of [
+      [0, 1],
+      [-1, 17],
+      [2_147_483_647, 2_147_483_647]
+    ] as const) {
+      const group = SubscriptionGroupConfig.of({ retryMaxTimes })
+      t.equal(consumerSettings(theirs(), group).backoffPolicy?.maxAttempts, maxAttempts)
+    }
   }
-})
+)
 
 t.test("a group's own delays, by a list or a formula", async t => {
   const list = SubscriptionGroupConfig.of({

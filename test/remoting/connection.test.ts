@@ -117,7 +117,7 @@ t.test('a second port serves the same, and is waited for while another has it', 
   const logger = new RecordingLogger()
   const other = await network.listen({ host: '127.0.0.1', port: secondPort }, () => {})
   const server = await startServer(t, { secondPort, clock: fake, logger })
-  t.match(logger.messages('warn'), [/^Second port for clients unavailable, retrying/])
+  t.match(logger.messages('warn'), [/^LMQ7040: Second port for clients unavailable, retrying/])
   await other.close()
   fake.advance(5_000)
   const ask = async (): Promise<RemotingCommand> => {
@@ -133,7 +133,7 @@ t.test('a second port serves the same, and is waited for while another has it', 
   await t.rejects(ask(), { code: 'ECONNREFUSED' })
 })
 
-t.test('an answer has the form, the number and the response flag of its request', async t => {
+t.test("a response has its request's format and opaque, and the response flag", async t => {
   const server = await startServer(t)
   const peer = await connect(t, server)
   for (const serializeType of [SerializeType.JSON, SerializeType.ROCKETMQ]) {
@@ -147,7 +147,7 @@ t.test('an answer has the form, the number and the response flag of its request'
   }
 })
 
-t.test('an unknown request code is answered with 3 and the original text', async t => {
+t.test("an unknown request code gets code 3 and RocketMQ's text", async t => {
   const server = await startServer(t)
   const peer = await connect(t, server)
   const answer = await peer.ask(numbered(request(4711), 1))
@@ -156,7 +156,7 @@ t.test('an unknown request code is answered with 3 and the original text', async
 })
 
 t.test(
-  'a handler that throws or rejects costs an answer with code 1, not the connection',
+  'a handler that throws or rejects causes a response with code 1, and the connection stays open',
   async t => {
     const logger = new RecordingLogger()
     const server = await startServer(t, { logger })
@@ -184,7 +184,7 @@ t.test(
   }
 )
 
-t.test('one-way requests get no answer, whatever happens to them', async t => {
+t.test('one-way requests get no response, whatever happens to them', async t => {
   const server = await startServer(t)
   let handled = 0
   server.handle(FAIL, () => {
@@ -204,7 +204,7 @@ t.test('one-way requests get no answer, whatever happens to them', async t => {
 })
 
 t.test(
-  'a frame handler composes answers in place; what it rejects goes the general way',
+  'a frame handler composes responses in place; frames that it declines take the general path',
   async t => {
     const server = await startServer(t)
     server.handleFrame(HOT, (frame, connection) => {
@@ -237,45 +237,48 @@ t.test(
   }
 )
 
-t.test('all answers of one turn leave in one write, in order, also beyond one chunk', async t => {
-  let writes = 0
-  const counting = {
-    ...network,
-    listen: ((options, onConnection) =>
-      network.listen(options, socket => {
-        const write = socket.write.bind(socket)
-        socket.write = buffers => {
-          writes += 1
-          return write(buffers)
-        }
-        onConnection(socket)
-      })) satisfies typeof network.listen
+t.test(
+  'all responses of one event loop tick are sent in one write, in order, also beyond one chunk',
+  async t => {
+    let writes = 0
+    const counting = {
+      ...network,
+      listen: ((options, onConnection) =>
+        network.listen(options, socket => {
+          const write = socket.write.bind(socket)
+          socket.write = buffers => {
+            writes += 1
+            return write(buffers)
+          }
+          onConnection(socket)
+        })) satisfies typeof network.listen
+    }
+    const server = await startServer(t, { network: counting })
+    const big = Buffer.alloc(5_000, 'v')
+    server.handle(BIG, (command, connection) => {
+      const answer = bytesOf({ ...response(0, null, null, big), opaque: command.opaque })
+      if (command.opaque % 3 === 0)
+        connection.writeChunks([answer.subarray(0, 100), answer.subarray(100)])
+      else if (command.opaque % 3 === 1) {
+        const room = connection.reserve(6_000)
+        answer.copy(room.buffer, room.offset)
+        connection.commit(answer.length)
+      } else connection.respond(command, response(0, null, null, big))
+      return null
+    })
+    const peer = await connect(t, server)
+    const count = 60
+    const all = Array.from({ length: count }, (_, n) => bytesOf(numbered(request(BIG), n)))
+    peer.write(Buffer.concat(all))
+    const answers = await peer.frames(count)
+    t.strictSame(
+      answers.map(answer => answer.opaque),
+      Array.from({ length: count }, (_, n) => n)
+    )
+    t.ok(answers.every(answer => answer.body?.equals(big)))
+    t.equal(writes, 1)
   }
-  const server = await startServer(t, { network: counting })
-  const big = Buffer.alloc(5_000, 'v')
-  server.handle(BIG, (command, connection) => {
-    const answer = bytesOf({ ...response(0, null, null, big), opaque: command.opaque })
-    if (command.opaque % 3 === 0)
-      connection.writeChunks([answer.subarray(0, 100), answer.subarray(100)])
-    else if (command.opaque % 3 === 1) {
-      const room = connection.reserve(6_000)
-      answer.copy(room.buffer, room.offset)
-      connection.commit(answer.length)
-    } else connection.respond(command, response(0, null, null, big))
-    return null
-  })
-  const peer = await connect(t, server)
-  const count = 60
-  const all = Array.from({ length: count }, (_, n) => bytesOf(numbered(request(BIG), n)))
-  peer.write(Buffer.concat(all))
-  const answers = await peer.frames(count)
-  t.strictSame(
-    answers.map(answer => answer.opaque),
-    Array.from({ length: count }, (_, n) => n)
-  )
-  t.ok(answers.every(answer => answer.body?.equals(big)))
-  t.equal(writes, 1)
-})
+)
 
 t.test(
   'a reservation larger than a chunk is sent, and one that is not committed is void',
@@ -373,16 +376,16 @@ function lehmer(seed: number): (limit: number) => number {
   }
 }
 
-t.test('an answer above the frame limit becomes an error', async t => {
+t.test('a response above the frame limit becomes an error', async t => {
   const server = await startServer(t, { limits: { frameBytesMax: 10_000 } })
   server.handle(BIG, () => response(0, null, null, Buffer.alloc(20_000)))
   const peer = await connect(t, server)
   const answer = await peer.ask(numbered(request(BIG), 1))
   t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
-  t.match(answer.remark, /the answer has 20\d\d\d bytes, limit 10000/)
+  t.match(answer.remark, /the response has 20\d\d\d bytes, limit 10000/)
 })
 
-t.test('nothing more is read from a client that does not read its answers', async t => {
+t.test('reading pauses for a client that does not read its responses', async t => {
   const server = await startServer(t)
   const body = Buffer.alloc(100_000, 'y')
   let handled = 0
@@ -396,7 +399,7 @@ t.test('nothing more is read from a client that does not read its answers', asyn
   const frames = Array.from({ length: count }, (_, n) => bytesOf(numbered(request(BIG), n)))
   peer.write(Buffer.concat(frames))
   await until(() => [...server.connections].some(one => one.bufferedBytes > 1_048_576))
-  // The other connection's round trips give the server many turns to do wrong.
+  // The other connection's round trips give the server many ticks in which to misbehave.
   const other = await connect(t, server)
   for (let n = 0; n < 200; n++) await other.ask(numbered(request(ECHO), n))
   const handledWhileStalled = handled
@@ -409,7 +412,7 @@ t.test('nothing more is read from a client that does not read its answers', asyn
   t.equal(handled, count)
 })
 
-t.test('a client that takes nothing of its answers for too long is dropped', async t => {
+t.test('a client that reads none of its responses for too long is dropped', async t => {
   const fake = new FakeClock()
   const server = await startServer(t, { clock: fake, limits: { outputStallMs: 5_000 } })
   server.handle(BIG, () => response(0, null, null, Buffer.alloc(8 * 1_048_576)))
@@ -504,34 +507,29 @@ t.test('requests whose handlers are still at work are bounded for each connectio
   t.equal(peer.received.length, 25)
 })
 
-t.test(
-  'what a handler was given stays as it was, and so does what waits, whatever comes meanwhile',
-  async t => {
-    const server = await startServer(t, { limits: { handlingMax: 10 } })
-    const open: (() => void)[] = []
-    server.handle(
-      HELD,
-      ({ body }) => new Promise(resolve => open.push(() => resolve(response(0, null, null, body))))
-    )
-    const bodies = Array.from({ length: 25 }, (_, n) => Buffer.alloc(3000, `body ${n} `))
-    const peer = await connect(t, server)
-    peer.write(
-      Buffer.concat(bodies.map((body, n) => bytesOf(numbered(request(HELD, {}, body), n))))
-    )
-    await until(() => open.length === 10)
-    const other = await connect(t, server)
-    for (let n = 0; n < 10; n++) {
-      await other.ask(numbered(request(ECHO, {}, Buffer.alloc(300_000, 'another body')), n))
-    }
-    while (peer.received.length < bodies.length) {
-      for (const release of open.splice(0)) release()
-      await new Promise(setImmediate)
-    }
-    for (const { opaque, body } of await peer.frames(bodies.length)) {
-      t.ok(body?.equals(bodies[opaque]!), `body ${opaque}`)
-    }
+t.test('data passed to a handler, and queued data, stay unchanged when more arrives', async t => {
+  const server = await startServer(t, { limits: { handlingMax: 10 } })
+  const open: (() => void)[] = []
+  server.handle(
+    HELD,
+    ({ body }) => new Promise(resolve => open.push(() => resolve(response(0, null, null, body))))
+  )
+  const bodies = Array.from({ length: 25 }, (_, n) => Buffer.alloc(3000, `body ${n} `))
+  const peer = await connect(t, server)
+  peer.write(Buffer.concat(bodies.map((body, n) => bytesOf(numbered(request(HELD, {}, body), n)))))
+  await until(() => open.length === 10)
+  const other = await connect(t, server)
+  for (let n = 0; n < 10; n++) {
+    await other.ask(numbered(request(ECHO, {}, Buffer.alloc(300_000, 'another body')), n))
   }
-)
+  while (peer.received.length < bodies.length) {
+    for (const release of open.splice(0)) release()
+    await new Promise(setImmediate)
+  }
+  for (const { opaque, body } of await peer.frames(bodies.length)) {
+    t.ok(body?.equals(bodies[opaque]!), `body ${opaque}`)
+  }
+})
 
 t.test('idle connections are closed, those with traffic are not', async t => {
   const fake = new FakeClock()
@@ -570,7 +568,7 @@ t.test('a connection knows its addresses', async t => {
   t.equal(seen[0]!.remoteHostBytes.toString('hex'), `7f000001${port.toString(16).padStart(8, '0')}`)
 })
 
-t.test('a client connects anew if nothing came during a whole request', async t => {
+t.test('a client reconnects if it received nothing during a whole request', async t => {
   const server = await startServer(t)
   const seen: number[] = []
   server.handle(HELD, (_, { id }) => {
@@ -581,7 +579,7 @@ t.test('a client connects anew if nothing came during a whole request', async t 
   const client = startClient(t, { clock: fake })
   const address = `127.0.0.1:${server.port}`
   for (const requests of [1, 2]) {
-    const failed = t.rejects(client.invoke(address, request(HELD), 3_000), /did not answer within/)
+    const failed = t.rejects(client.invoke(address, request(HELD), 3_000), /did not respond within/)
     await until(() => seen.length === requests)
     fake.advance(4_000)
     await failed
@@ -589,7 +587,7 @@ t.test('a client connects anew if nothing came during a whole request', async t 
   t.not(seen[0], seen[1])
 })
 
-t.test('a thousand parallel requests find their answers, whatever the order', async t => {
+t.test('a thousand parallel requests are matched with their responses, in any order', async t => {
   const server = await startServer(t)
   server.handle(HELD, async ({ extFields }) => {
     const n = Number(extFields!['n'])
@@ -701,7 +699,7 @@ t.test('a rejected connection fails everything that waits for it, as not sent', 
   t.equal((await failureOf(client.invoke('nonsense', request(ECHO), 1))).code, 'LMQ_BAD_ADDRESS')
 })
 
-t.test('a request without an answer fails after its time, a late answer is dropped', async t => {
+t.test('a request without a response times out, and a late response is dropped', async t => {
   const fake = new FakeClock()
   const server = await startServer(t)
   let release: (() => void) | null = null
@@ -745,7 +743,7 @@ t.test('requests of a client are bounded in number and size', async t => {
   t.equal((await failureOf(client.invoke(address, request(ECHO), 30_000))).code, 'LMQ_CLOSED')
 })
 
-t.test('a client keeps few connections: the one idle longest makes room', async t => {
+t.test('a client keeps few connections: the one idle longest is evicted', async t => {
   const servers = [await startServer(t), await startServer(t), await startServer(t)]
   const client = startClient(t, { limits: { connectionsMax: 2 } })
   for (const server of servers) {
@@ -755,7 +753,7 @@ t.test('a client keeps few connections: the one idle longest makes room', async 
   t.equal(servers[1]!.connections.size + servers[2]!.connections.size, 2)
 })
 
-t.test('a stopping server delivers what it has answered and leaves no timer', async t => {
+t.test('a stopping server flushes its responses and leaves no timer', async t => {
   const fake = new FakeClock()
   const server = new RemotingServer({
     clock: fake,
@@ -794,7 +792,7 @@ t.test('a stopping server does not wait for a client that never reads', async t 
   t.equal(server.connections.size, 0)
 })
 
-t.test('a quiet server answers what it took and takes nothing more', async t => {
+t.test('a quiesced server responds to accepted requests and accepts no more', async t => {
   const server = await startServer(t)
   let taken = 0
   let answer: () => void = () => {}

@@ -17,7 +17,7 @@ t.test('clients and consume queues leave descriptors for the rest of the server'
   }
 })
 
-t.test('what clients may take of a small container is a part of its memory', async t => {
+t.test('in a small container, client limits are a fraction of its memory', async t => {
   const host = { ...platform.host, openFilesMax: () => 1e6, memoryBytes: () => 512 * MIB }
   t.same(serverLimitsOn(host), {
     connectionsMax: 2_048,

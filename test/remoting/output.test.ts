@@ -18,7 +18,7 @@ function textOf(parts: readonly Buffer[]): string {
 }
 
 t.test(
-  'what was taken does not change until the socket is empty, whatever is composed meanwhile',
+  'bytes passed to the socket do not change until it drains, whatever is composed meanwhile',
   async t => {
     const output = new OutputBuffer(new ChunkPool())
     compose(output, 'first ')
@@ -32,7 +32,7 @@ t.test(
   }
 )
 
-t.test('chunks go round: a released one is the next to be used, by whoever comes', async t => {
+t.test('chunks are recycled: a released one is used next, by any connection', async t => {
   const pool = new ChunkPool()
   const [one, two] = [new OutputBuffer(pool), new OutputBuffer(pool)]
   compose(one, 'a')
@@ -47,7 +47,7 @@ t.test('chunks go round: a released one is the next to be used, by whoever comes
 })
 
 t.test(
-  'who says little in a turn has a small chunk, who says much a large one, the next turn too',
+  'a connection with little output per tick gets a small chunk, one with much a large one, also in the next tick',
   async t => {
     const output = new OutputBuffer(new ChunkPool())
     const line = 'x'.repeat(500)
@@ -67,23 +67,26 @@ t.test(
   }
 )
 
-t.test('pieces, views and large reservations leave in the order in which they came', async t => {
-  const output = new OutputBuffer(new ChunkPool())
-  const view = Buffer.alloc(2_000, 'v')
-  let expected = ''
-  for (let n = 0; n < 100; n++) {
-    compose(output, `<${n}>`)
-    output.append(view, collectedBlocks)
-    const { buffer, offset } = output.reserve(OUTPUT_CHUNK_BYTES + 1)
-    buffer.write(`[${n}]`, offset)
-    output.commit(`[${n}]`.length)
-    expected += `<${n}>${view.toString()}[${n}]`
+t.test(
+  'fragments, views and large reservations are sent in the order in which they were added',
+  async t => {
+    const output = new OutputBuffer(new ChunkPool())
+    const view = Buffer.alloc(2_000, 'v')
+    let expected = ''
+    for (let n = 0; n < 100; n++) {
+      compose(output, `<${n}>`)
+      output.append(view, collectedBlocks)
+      const { buffer, offset } = output.reserve(OUTPUT_CHUNK_BYTES + 1)
+      buffer.write(`[${n}]`, offset)
+      output.commit(`[${n}]`.length)
+      expected += `<${n}>${view.toString()}[${n}]`
+    }
+    t.equal(output.pendingBytes, expected.length)
+    t.equal(textOf(output.take()), expected)
+    t.equal(output.pendingBytes, 0)
+    t.strictSame(output.take(), [])
   }
-  t.equal(output.pendingBytes, expected.length)
-  t.equal(textOf(output.take()), expected)
-  t.equal(output.pendingBytes, 0)
-  t.strictSame(output.take(), [])
-})
+)
 
 t.test('a view that is lent goes back when it is copied, or when the socket is empty', async t => {
   const blocks = new ReusedBlocks()
@@ -103,7 +106,7 @@ t.test('a view that is lent goes back when it is copied, or when the socket is e
   t.equal(blocks.freeBytes, 4_000, 'what a connection had when it broke is not used again')
 })
 
-t.test('a connection that has nothing to say holds no chunk', async t => {
+t.test('a connection without output holds no chunk', async t => {
   const output = new OutputBuffer(new ChunkPool())
   for (const bytesMax of [100, OUTPUT_CHUNK_BYTES * 4]) {
     const reservation = output.reserve(bytesMax)

@@ -4,22 +4,22 @@ import { decodeCommand, FrameReader, RequestCode } from '../../src/protocol/inde
 import type { Dice } from './dice.ts'
 import type { FrameMaker } from './frames.ts'
 
-/** Requests that wait for an answer on one connection. */
+/** Requests in flight on one connection. */
 const WAITING_MAX = 8
-/** An answer that takes longer counts as none; no request of the fuzzer is held for longer than 200 ms. */
+/** A slower response counts as missing; no request of the fuzzer is held for longer than 200 ms. */
 const ANSWER_MS_MAX = 15_000
 /** A connection that once sent a heartbeat and no further one is closed after 120 s, and rightly. */
 const CONNECTION_MS_MAX = 60_000
-/** A half frame that lies this long is given up. */
+/** A partial frame is abandoned after this time. */
 const LYING_MS = 300
 
-/** Requests without an answer: an END_TRANSACTION that decides nothing. */
+/** Requests without a response: an END_TRANSACTION that decides nothing. */
 const SILENT_CODES: ReadonlySet<number> = new Set([RequestCode.END_TRANSACTION])
 
 export interface Findings {
   requests: number
   answers: number
-  /** Answers by response code. */
+  /** Responses by response code. */
   codes: Map<number, number>
   /** Connections that bytes which are no frames were thrown at. */
   noises: number
@@ -27,7 +27,10 @@ export interface Findings {
   complaints: string[]
 }
 
-/** Sends whole frames with hostile content, and expects an answer to each: no request may cost the connection or stay unanswered. */
+/**
+ * Sends complete frames with hostile content. Each must get a response, and none may close the
+ * connection.
+ */
 export class RequestAttacker {
   readonly #maker: FrameMaker
   readonly #findings: Findings
@@ -69,7 +72,7 @@ export class RequestAttacker {
     this.#socket?.destroy()
   }
 
-  /** No more requests; `run` ends when the open ones are answered. */
+  /** Stops sending; `run` ends when the pending requests have responses. */
   stop(): void {
     this.#running = false
     this.#wake?.()
@@ -89,7 +92,7 @@ export class RequestAttacker {
     }
   }
 
-  /** Until something was answered, the connection ended, or a second has gone. */
+  /** Waits until a response arrives, the connection ends, or a second has passed. */
   async #progress(): Promise<void> {
     await new Promise<void>(resolve => {
       const timer = setTimeout(resolve, 1_000)

@@ -40,7 +40,7 @@ async function startServing(t: Test, settings: Record<string, string> = {}): Pro
   return broker
 }
 
-/** Bytes that are not a frame: both servers close the connection without an answer. */
+/** Bytes that are not a frame: both servers close the connection without a response. */
 const noFrames: Record<string, Buffer> = {
   'a length beyond 16 MiB': hex('01000000'),
   'a negative length': hex('80000000'),
@@ -141,7 +141,7 @@ t.test('half frames hurt nobody, and go when they are idle', async t => {
   t.ok(peers.every(peer => peer.received.length === 0))
 })
 
-t.test('a frame that comes byte by byte is answered', async t => {
+t.test('a frame that arrives byte by byte gets a response', async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   const command = { ...client.command(RequestCode.GET_MAX_OFFSET), opaque: 5 }
@@ -155,7 +155,7 @@ t.test('a frame that comes byte by byte is answered', async t => {
   peer.destroy()
 })
 
-t.test('sends that cannot be stored are answered with a code and a remark', async t => {
+t.test('sends that cannot be stored get a code and a remark', async t => {
   const broker = await startServing(t, { maxMessageSize: '100000' })
   const client = new TestClient(t, broker.address)
   await client.send('T', 'x')
@@ -215,7 +215,7 @@ t.test('sends that cannot be stored are answered with a code and a remark', asyn
   t.equal((await client.read('T', 0))[0]?.body.toString(), 'x')
 })
 
-t.test('numbers that are none, and fields that are missing, are answered', async t => {
+t.test('invalid numbers and missing fields get a response', async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   await client.send('T', 'x')
@@ -267,7 +267,7 @@ t.test('numbers that are none, and fields that are missing, are answered', async
   }
 })
 
-t.test('pulls from places that do not exist', async t => {
+t.test('pulls from positions that do not exist', async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   for (let n = 0; n < 3; n++) await client.send('T', `m${n}`)
@@ -331,7 +331,7 @@ t.test('batches that lie are rejected whole', async t => {
   t.equal((await client.read('T', 0)).length, 3, 'nothing of the others is there')
 })
 
-t.test('JSON bodies of another shape are answered with what is wrong', async t => {
+t.test('JSON bodies of the wrong shape get a descriptive error', async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   const bodies: Record<string, string | Buffer> = {
@@ -415,7 +415,7 @@ t.test('noise at the port of the log costs its connection', async t => {
   t.equal(logger.messages('error').length, 0)
 })
 
-t.test('the same opaque twice is answered twice, an answer to nothing is dropped', async t => {
+t.test('a duplicate opaque gets two responses, and an unsolicited response is dropped', async t => {
   const broker = await startServing(t)
   const peer = await RawPeer.connect(broker.server.port)
   const command = request(RequestCode.GET_MIN_OFFSET, { topic: 'TBW102', queueId: '0' })

@@ -33,7 +33,7 @@ const CONFIGURATION_BODIES = [
   'enableTopicList=perhaps'
 ]
 
-/** Names of header fields, so that generated requests get behind the first check. */
+/** Names of header fields, so that generated requests get past the first check. */
 const FIELD_NAMES = [
   'topic',
   'queueId',
@@ -106,7 +106,10 @@ const FIELD_NAMES = [
 
 const CODES: readonly number[] = Object.values(RequestCode)
 
-/** One thing to put on the wire. `command`: it is a whole frame, and an answer with its opaque is expected. */
+/**
+ * One item to send. With `command` it is a complete frame, and a response with its opaque is
+ * expected.
+ */
 export interface Shot {
   bytes: Buffer
   command: RemotingCommand | null
@@ -118,7 +121,7 @@ export class FrameMaker {
   readonly #recorded: Buffer[] = []
   /** Names that exist, so that wrong requests reach real topics and groups. */
   readonly #names: readonly string[]
-  /** Codes that are answered with 3: asked for now and then only. */
+  /** Codes that get response code 3; requested only occasionally. */
   readonly #unsupported = new Set<number>()
   #opaque = 1
 
@@ -154,7 +157,7 @@ export class FrameMaker {
     return { bytes: Buffer.concat(encodeCommand(command)), command }
   }
 
-  /** A pull must not be held for longer than a fuzzer waits for its answer. */
+  /** A pull must not be held for longer than a fuzzer waits for its response. */
   #soonAnswered(command: RemotingCommand): RemotingCommand {
     if (command.extFields?.['suspendTimeoutMillis'] !== undefined)
       command.extFields['suspendTimeoutMillis'] = this.#dice.pick(['-5', '0', '50', '200', 'x'])
@@ -192,7 +195,7 @@ export class FrameMaker {
     }
   }
 
-  /** A recorded request of which a few places are wrong. */
+  /** A recorded request with a few corrupted parts. */
   #twisted(): RemotingCommand {
     const dice = this.#dice
     const command = this.#recordedCommand()
@@ -285,7 +288,10 @@ export class FrameMaker {
     return command
   }
 
-  /** Pops, and what is done with popped messages, by handles that were never given or belong to others. */
+  /**
+   * Pops, and operations on popped messages, with handles that were never issued or belong to
+   * others.
+   */
   #wildPop(): RemotingCommand {
     const dice = this.#dice
     const command = this.#base(

@@ -13,7 +13,7 @@ import { VictimProcess, type VictimReport } from './victimProcess.ts'
  * more.
  */
 const LIMITS = { maxTopics: '1500', maxGroups: '1500', maxSubscriptionsPerGroup: '200' }
-/** Names of which some come to exist. */
+/** Names, some of which get created. */
 const NAMES = ['fuzzed-0', 'fuzzed-1', 'fuzzed-2', '%RETRY%fuzzed-1', '%DLQ%fuzzed-2', 'Bench8']
 
 const LOOK_PAUSE_MS = 250
@@ -28,7 +28,7 @@ export interface FuzzOptions {
   directory: string
   /** Time after which a call of the good client has failed, ms. Default: as for any client. */
   patienceMs?: number
-  /** Told now and then how it goes. */
+  /** Called periodically with the progress. */
   progress?: (text: string) => void
 }
 
@@ -56,7 +56,7 @@ export class FuzzRun {
     this.#stop()
   }
 
-  /** Rejects when the victim dies, with what it said last. */
+  /** Rejects with the victim's last output when it dies. */
   async run(): Promise<FuzzReport> {
     const { seconds, seed, members, directory } = this.#options
     const raftPorts = await freePorts(members)
@@ -125,7 +125,10 @@ export class FuzzRun {
     return { findings, health, warm, end: await victim.report(), seconds: tookSeconds }
   }
 
-  /** Lets a client look for what it left there, again and again: what was accepted may harm it. */
+  /**
+   * Lets a client repeatedly query the data that it stored: accepted input may still harm the
+   * victim.
+   */
   async #look(neighbour: Neighbour, findings: Findings): Promise<void> {
     while (!this.#over && findings.complaints.length < COMPLAINTS_MAX) {
       findings.complaints.push(...(await neighbour.complaints()))
@@ -133,7 +136,7 @@ export class FuzzRun {
     }
   }
 
-  /** Resolves at the end of the time to what the victim said after a third of it. */
+  /** Resolves, when the time is up, to the victim's report from a third of the way through. */
   async #wait(runMs: number, victim: VictimProcess, findings: Findings): Promise<VictimReport> {
     let stopped = false
     this.#stop = () => {

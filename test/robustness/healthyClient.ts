@@ -1,7 +1,7 @@
 import { type MessageQueue, Producer } from '../../src/client/index.ts'
 import { QueueReader } from '../helpers/readers.ts'
 
-/** Pause between two messages, so that the client measures its neighbours and is no load itself. */
+/** Pause between two messages, so that the client measures its neighbours without adding load. */
 const PAUSE_MS = 4
 
 export interface HealthReport {
@@ -33,7 +33,7 @@ export class HealthyClient {
   /** Bodies by queue id, as they were acknowledged. */
   readonly #sent = new Map<number, string[]>()
   readonly #received = new Map<number, string[]>()
-  /** Sent without an answer: they may be there or not. */
+  /** Sent without a response: they may or may not be stored. */
   readonly #uncertain = new Set<string>()
   #attempts = 0
   #sentCount = 0
@@ -44,7 +44,7 @@ export class HealthyClient {
   #sending: Promise<void> = Promise.resolve()
   #reading: Promise<unknown> = Promise.resolve()
 
-  /** `patienceMs`: time after which a call has failed. */
+  /** A call fails when its timeout expires. */
   constructor(nameServer: string, name: string, patienceMs = 3_000) {
     this.#topic = `${name}-topic`
     this.#producer = new Producer({
@@ -66,7 +66,8 @@ export class HealthyClient {
   async start(): Promise<void> {
     await this.#producer.start()
     await this.#consumer.start()
-    // The first message makes the topic, and the broker tells the name server of it in its own time.
+    // The first message creates the topic, and the broker registers it with the name server
+    // asynchronously.
     await this.#producer.send({ topic: this.#topic, body: 'first' })
     const endMs = performance.now() + 20_000
     let queues: readonly MessageQueue[] = []
@@ -129,7 +130,8 @@ export class HealthyClient {
     for (const [queueId, sent] of this.#sent)
       for (const message of sent) places.set(bodyOf(message), `${queueId} ${message}`)
     for (const [queueId, sent] of this.#sent) {
-      // The producer tries a send again when the leader changes: an acknowledged message may lie at one more place.
+      // The producer retries a send when the leader changes, so an acknowledged message may have a
+      // duplicate.
       const received = (this.#received.get(queueId) ?? []).filter(
         message =>
           !this.#uncertain.has(bodyOf(message)) &&

@@ -139,7 +139,7 @@ export function hostileField(dice: Dice, name: string): string {
   return dice.pick(HOSTILE_NUMBERS)
 }
 
-/** Puts something unexpected into one place of a JSON value; the value itself is changed. */
+/** Puts an unexpected value at one location in a JSON value, modifying it in place. */
 export function twistJson(dice: Dice, value: unknown): unknown {
   if (Array.isArray(value) && value.length > 0 && dice.chance(4, 5)) {
     const at = dice.below(value.length)

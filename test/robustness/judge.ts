@@ -7,7 +7,10 @@ const MIB = 1_048_576
  */
 const HEAP_GROWTH_MAX = 96 * MIB
 const RSS_MAX = 900 * MIB
-/** Log lines are for people: what strangers provoke is gathered. Topics and groups made are a line each. */
+/**
+ * Log lines are for people, so those provoked by unauthenticated clients are aggregated. Each
+ * created topic or group is one line.
+ */
 const WARN_LINES_PER_SECOND_MAX = 60
 const LOG_BYTES_PER_LINE_MAX = 2_000
 

@@ -152,7 +152,7 @@ t.test('offsets and locks of names that do not exist are not kept', async t => {
   t.equal(await lock('G', [{ brokerName, topic: 'T', queueId: 0 }]), 1)
 })
 
-t.test('one connection cannot take all places of held pulls', thorough, async t => {
+t.test('one connection cannot take all slots for held pulls', thorough, async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   await client.send('T', 'x')
@@ -202,64 +202,56 @@ t.test('sending to a thousand new topics makes as many as one client may have', 
   t.equal((await client.send('Topic-0', 'x')).code, 0)
 })
 
-t.test(
-  'a name server keeps nothing that is too long, and no more than it has room for',
-  async t => {
-    const { connect } = await startNameServer(t)
-    const peer = await connect()
-    const fields = {
-      brokerName: 'b',
-      brokerAddr: '127.0.0.1:1',
-      clusterName: 'C',
-      haServerAddr: '127.0.0.1:2',
-      brokerId: '0',
-      compressed: 'false',
-      bodyCrc32: '0'
-    }
-    const register = (given: Record<string, string>, body: string | Buffer | null) =>
-      ask(peer, RequestCode.REGISTER_BROKER, { ...fields, ...given }, body)
-    const refusals: [string, Promise<RemotingCommand>, RegExp][] = [
-      ['id', register({ brokerId: '-1' }, null), /brokerId is -1/],
-      ['name', register({ brokerName: 'n'.repeat(256) }, null), /brokerName has 256 characters/],
-      ['no name', register({ clusterName: '' }, null), /clusterName has 0 characters/],
-      ['ha', register({ haServerAddr: 'h'.repeat(10_000) }, null), /haServerAddr has 10000/],
-      ['crc', register({ bodyCrc32: '17' }, '{}'), /^crc32 not match$/],
-      ['garbage', register({ compressed: 'true' }, Buffer.alloc(100, 1)), /./],
-      [
-        'bomb',
-        register(
-          { compressed: 'true' },
-          deflateSync(Buffer.alloc(300_000_000), { strategy: constants.Z_RLE })
-        ),
-        /^the zlib stream is corrupt or expands to over \d+ bytes$/
-      ],
-      ['no JSON', register({}, '{"topicConfigSerializeWrapper":'), /invalid JSON/],
-      [
-        'filter servers',
-        register({}, JSON.stringify({ filterServerList: Array(65).fill('f') })),
-        /more than 64 filter servers/
-      ]
-    ]
-    for (const [what, answer, remark] of refusals) {
-      const { code, remark: said } = await answer
-      t.equal(code, ResponseCode.SYSTEM_ERROR, what)
-      t.match(said, remark, what)
-    }
-    const kv = await ask(peer, RequestCode.PUT_KV_CONFIG, { namespace: 'n' })
-    t.equal(kv.remark, 'namespace or key is null')
-    const route = await ask(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, {})
-    t.match(route.remark, /the header field topic is missing/)
-    const settings = await ask(
-      peer,
-      RequestCode.UPDATE_NAMESRV_CONFIG,
-      null,
-      'enableTopicList=maybe'
-    )
-    t.equal(settings.code, ResponseCode.SYSTEM_ERROR)
-    t.match(settings.remark, /enableTopicList/)
-    t.equal((await register({}, null)).code, 0)
+t.test('a name server stores nothing that is too long, and no more than its capacity', async t => {
+  const { connect } = await startNameServer(t)
+  const peer = await connect()
+  const fields = {
+    brokerName: 'b',
+    brokerAddr: '127.0.0.1:1',
+    clusterName: 'C',
+    haServerAddr: '127.0.0.1:2',
+    brokerId: '0',
+    compressed: 'false',
+    bodyCrc32: '0'
   }
-)
+  const register = (given: Record<string, string>, body: string | Buffer | null) =>
+    ask(peer, RequestCode.REGISTER_BROKER, { ...fields, ...given }, body)
+  const refusals: [string, Promise<RemotingCommand>, RegExp][] = [
+    ['id', register({ brokerId: '-1' }, null), /brokerId is -1/],
+    ['name', register({ brokerName: 'n'.repeat(256) }, null), /brokerName has 256 characters/],
+    ['no name', register({ clusterName: '' }, null), /clusterName has 0 characters/],
+    ['ha', register({ haServerAddr: 'h'.repeat(10_000) }, null), /haServerAddr has 10000/],
+    ['crc', register({ bodyCrc32: '17' }, '{}'), /^crc32 not match$/],
+    ['garbage', register({ compressed: 'true' }, Buffer.alloc(100, 1)), /./],
+    [
+      'bomb',
+      register(
+        { compressed: 'true' },
+        deflateSync(Buffer.alloc(300_000_000), { strategy: constants.Z_RLE })
+      ),
+      /^the zlib stream is corrupt or expands to over \d+ bytes$/
+    ],
+    ['no JSON', register({}, '{"topicConfigSerializeWrapper":'), /invalid JSON/],
+    [
+      'filter servers',
+      register({}, JSON.stringify({ filterServerList: Array(65).fill('f') })),
+      /more than 64 filter servers/
+    ]
+  ]
+  for (const [what, answer, remark] of refusals) {
+    const { code, remark: said } = await answer
+    t.equal(code, ResponseCode.SYSTEM_ERROR, what)
+    t.match(said, remark, what)
+  }
+  const kv = await ask(peer, RequestCode.PUT_KV_CONFIG, { namespace: 'n' })
+  t.equal(kv.remark, 'namespace or key is null')
+  const route = await ask(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, {})
+  t.match(route.remark, /the header field topic is missing/)
+  const settings = await ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, 'enableTopicList=maybe')
+  t.equal(settings.code, ResponseCode.SYSTEM_ERROR)
+  t.match(settings.remark, /enableTopicList/)
+  t.equal((await register({}, null)).code, 0)
+})
 
 t.test(
   'questions about all queues of a very wide topic keep nobody else waiting',
@@ -274,7 +266,7 @@ t.test(
       ['Wide', 20_000],
       ['Wider', 65_536]
     ] as const) {
-      // Requests make no topics as wide as this; stores that come from elsewhere may have them.
+      // Requests cannot create topics this wide; imported stores may contain them.
       await broker.store.execute({ type: 'putTopic', topic: newTopic(topic, queues) })
       const commit = { consumerGroup: 'G', topic, queueId: 0, commitOffset: 0 }
       t.equal((await curious.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
@@ -338,13 +330,15 @@ t.test(
     t.equal(await seen(peer, 'Before'), '0=a:1 / perm 6 queues 4')
     t.equal(await seen(peer, 'After'), '0=a:1 / perm 6 queues 4')
     t.equal(await seen(peer, tooLong), 'code 17')
-    const said = log.lines.filter(({ message }) => message === 'Topics of a registration ignored')
+    const said = log.lines.filter(
+      ({ message }) => message === 'LMQ7024: Topics of a registration ignored'
+    )
     t.equal(said.length, 1)
     t.match(said[0]!.fields, { brokerName: 'b', nameTooLong: 1 })
   }
 )
 
-t.test('a full name server takes a new broker without the topics that it has no room for', t => {
+t.test('a full name server accepts a new broker without the topics that exceed its capacity', t => {
   const table = new RouteTable({ deleteMissingTopics: () => false, topicsMax: 3 })
   t.equal(table.register(registrationOf('wide', ['topic-1', 'topic-2']), null, 0).withoutRoom, 0)
   const { outcome, withoutRoom } = table.register(

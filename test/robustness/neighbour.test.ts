@@ -16,7 +16,7 @@ const GROUPS = ['g'.repeat(255), 'g'.repeat(249), 'g'.repeat(248), '__proto__', 
 const TOPICS = ['t'.repeat(127), '__proto__', 'toString', '%RETRY%', '%RETRY%%RETRY%g', '|', '-']
 const LARGEST = String(Number.MAX_SAFE_INTEGER)
 
-t.test('what one client may do is not noticed by another', async t => {
+t.test("one client's permitted load does not affect another", async t => {
   const first = await startNameServer(t)
   const { port } = first.server
   const settings = {

@@ -8,7 +8,7 @@ const RETRIES = 7
 const QUEUES = 4
 const ROUTE_MS_MAX = 30_000
 
-/** Asks until there is an answer: a broker tells its name server in its own time. */
+/** Polls until there is a result: a broker registers with its name server asynchronously. */
 async function registered<T>(ask: () => Promise<T>): Promise<T> {
   const endMs = performance.now() + ROUTE_MS_MAX
   for (;;) {
@@ -42,7 +42,7 @@ export class Neighbour {
     this.#producer = new Producer({ nameServers: nameServer, group: `${name}-producers` })
   }
 
-  /** Makes what is looked for later. */
+  /** Creates the data that is queried later. */
   async start(): Promise<void> {
     const admin = this.#admin
     const broker = await registered(() => this.#broker())
@@ -70,7 +70,7 @@ export class Neighbour {
     await look('the change of a topic is in its route', queues, async () => {
       const settings = { topicName: this.#topic, readQueueNums: queues, writeQueueNums: queues }
       await topics.put(await this.#broker(), settings)
-      // At once, unless the machine is so busy that the broker answers before its name server.
+      // Immediate, unless the machine is so busy that the broker responds before its name server.
       const endMs = performance.now() + ROUTE_MS_MAX
       for (;;) {
         const found = (await this.#admin.route(this.#topic)).queues[0]?.writeQueueNums

@@ -9,8 +9,8 @@ import {
 } from '../../src/protocol/index.ts'
 
 /**
- * A crowd of clients in a process of their own: started by crowd.ts, which tells it what to be, and that it may go home. Says how many of
- * them stand, and when all have left.
+ * Many clients in a separate process. crowd.ts starts it, configures it and stops it. It reports
+ * how many clients are connected, and when all have left.
  */
 export type Role = 'idle' | 'neverReading' | 'holding' | 'halfFrames' | 'heartbeats'
 
@@ -24,7 +24,7 @@ export interface Order {
 /** Connections opened at a time, so that the listen queue does not overflow. */
 const OPENING_MAX = 200
 const PULLS_OF_ONE = 10_000
-/** Messages in queue 0 of the topic: pulls from behind them are held. */
+/** Messages in queue 0 of the topic: pulls after them are held. */
 export const FAT_MESSAGES = 10
 const GROUPS_OF_ONE = 20
 

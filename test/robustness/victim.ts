@@ -11,9 +11,9 @@ import {
 import type { VictimReport, VictimSettings } from './victimProcess.ts'
 
 /**
- * A process with a name server and a group of brokers, for tests that do their worst to it. Answers
- * each message of its parent with a report; ends with its parent. Errors are not caught here: a
- * rejection that nobody handles ends it, as it would in production.
+ * A process with a name server and a broker group, as the target of hostile tests. It responds to
+ * each message from its parent with a report, and exits with its parent. Errors are not caught: an
+ * unhandled rejection ends it, as it would in production.
  */
 const settings = JSON.parse(process.argv[2]!) as VictimSettings
 const KEPT_LINES_MAX = 40
@@ -30,7 +30,7 @@ function log(level: keyof typeof lines, message: string, fields: LogFields = {})
   if (level !== 'warn') return
   const reason = String(fields['reason'] ?? '').replaceAll(/\d+/g, 'N')
   const key =
-    message === 'Request handler failed'
+    message === 'LMQ7038: Request handler failed'
       ? `${message}: ${String(fields['error']).split('\n').slice(0, 3).join(' ')}`
       : `${message.replaceAll(/\d+/g, 'N')} ${reason}`.slice(0, 300)
   if (warnings.has(key) || warnings.size < KEPT_LINES_MAX)
@@ -66,7 +66,7 @@ const nameServer = new NameServer(
   logger
 )
 await nameServer.start()
-/** Members of a group have their elections at the usual pace; one alone is its own leader at once. */
+/** Members of a group use the usual election timing; a single member becomes leader immediately. */
 const quick = { raftTimings: { electionTimeoutMs: 300, electionJitterMs: 100, heartbeatMs: 50 } }
 const { raftPorts } = settings
 const dLegerPeers = raftPorts.map((port, n) => `n${n}-127.0.0.1:${port}`).join(';')
@@ -110,7 +110,7 @@ const loopDelay = monitorEventLoopDelay({ resolution: 10 })
 loopDelay.enable()
 
 function report(): VictimReport {
-  // Its own garbage collection is no stall.
+  // Its own garbage collection does not count as a stall.
   const longestStallMs = loopDelay.max / 1e6
   loopDelay.reset()
   global.gc?.()

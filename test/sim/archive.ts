@@ -35,7 +35,7 @@ export class Archive {
     this.#messages = null
   }
 
-  /** These were lost, and others came in their place. */
+  /** These were lost, and replaced by others. */
   forgetFrom(index: number): void {
     while (this.#entries.length > 0 && this.#entries.at(-1)!.index >= index) this.#entries.pop()
     this.#messages = null

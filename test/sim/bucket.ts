@@ -12,13 +12,16 @@ const LATE_MS_MAX = 20_000
 const TIMEOUT_MS = 15_000
 
 /**
- * An object store on simulated time. A request takes effect when it arrives, also if its sender has
+ * An object store on simulated time. A request takes effect when it arrives, even if its sender has
  * died or lost leadership since.
  *
- *   away    every request fails               slow   requests and answers take up to 20 s
- *   errors  half fail, with or without effect twice  changes take effect again, up to 20 s later
- *   full    writes are rejected                rot    half of the reads return a flipped bit
- *   busy    every request is answered with 503
+ *   away    every request fails
+ *   slow    requests and responses take up to 20 s
+ *   errors  half fail, with or without effect
+ *   twice   changes take effect again, up to 20 s later
+ *   full    writes are rejected
+ *   rot     half of the reads return a flipped bit
+ *   busy    every request gets a 503
  *   hangs   every request times out after 15 s
  *   stalls  half of the writes time out, and delete the object of their name up to 20 s later
  */

@@ -8,11 +8,13 @@ import { type RunResult, WHOLE_RUN } from './run.ts'
 import type { Answer, Task } from './worker.ts'
 
 const PROGRESS_MS = 5_000
-/** Core schedules a worker plays before it answers. */
+/** Number of core schedules that a worker runs before it reports. */
 const CORES_A_TASK = 50
 /** A run throws away what it allocates: 33.1 -> 29.2 s of CPU for ten clusters against V8's 16 MiB, no better with 128. */
 const YOUNG_SPACE = '--max-semi-space-size=64'
-/** A campaign of so many runs must have come to every rule and every kind of fault, or it proves little. */
+/**
+ * A campaign of this many runs must cover every rule and every kind of fault, or it proves little.
+ */
 const ALL_SEEN_FROM_RUNS = { cluster: 500, core: 5_000 } as const
 
 export type Depth = 'cluster' | 'core'
@@ -48,7 +50,10 @@ export class Campaign {
   readonly #sums = new Map<string, number>()
   #nextSeed: number
   #startedMs = 0
-  /** Counting rules costs a quarter of the speed: it ends when this many runs have come to all of them. */
+  /**
+   * Counting rules costs a quarter of the speed, so it stops when this many runs have covered all
+   * of them.
+   */
   #countedRuns: number
 
   constructor(options: CampaignOptions) {
@@ -57,7 +62,7 @@ export class Campaign {
     this.#countedRuns = ALL_SEEN_FROM_RUNS[options.depth]
   }
 
-  /** True when everything held, and a long campaign has come to everything. */
+  /** Returns true if all checks passed and, for a long campaign, coverage is complete. */
   async run(): Promise<boolean> {
     this.#startedMs = Date.now()
     const progress = setInterval(() => this.#o.print(this.#line()), PROGRESS_MS)

@@ -8,11 +8,11 @@ import type { TimedAcknowledged, Workload } from './workload.ts'
 export interface Losses {
   /** Acknowledgements of these times may be gone: ASYNC_FLUSH and a power loss of all. */
   readonly lossesMs: readonly { readonly fromMs: number; readonly toMs: number }[]
-  /** A consumer's one-way commit may have arrived behind a later one. */
+  /** A consumer's one-way commit may have arrived after a later one. */
   readonly mayOvertake: boolean
 }
 
-/** An answer that was on its way at the power loss arrives a little later. */
+/** A response that was in flight at the power loss arrives a little later. */
 const ANSWER_MS = 5_000
 
 function mayBeLost({ callMs, returnMs }: TimedAcknowledged, { lossesMs }: Losses): boolean {
@@ -56,7 +56,7 @@ export function checkQueues(
   for (const [queueId, ends] of workload.ends) queues.set(queueId, [...ends])
   for (const { queueId, queueOffset: offset, body } of stored) {
     const answer = answers.get(`${queueId}@${offset}`)
-    // A repeated send leaves copies of which nobody was told.
+    // A retried send leaves duplicates that were never acknowledged.
     const callMs = answer?.callMs ?? workload.triedMs.get(body) ?? 0
     const operations = queues.get(queueId) ?? []
     queues.set(queueId, operations)

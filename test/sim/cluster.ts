@@ -19,7 +19,7 @@ export const BROKER_PORT = 10911
 const RAFT_PORT = 40911
 const STORE = '/store'
 const FOUNDERS = 3
-/** A process that ended is started again after so long, unless a fault says otherwise. */
+/** A process that exited is restarted after this time, unless a fault overrides it. */
 const SUPERVISOR_MS = 500
 
 /** Machines, wires and the programs on them. */
@@ -30,7 +30,7 @@ export class SimCluster {
   readonly judge: Judge
   /** null: nothing goes from the log. */
   readonly archive: Archive | null
-  /** null: the group has no history. */
+  /** null if the group has no tiered storage. */
   readonly bucket: SimBucket | null
   readonly log: LogBook
   /** All that were ever started as members of the group. */
@@ -235,7 +235,7 @@ export class SimCluster {
       transactionCheckMax: '1000',
       shutdownGraceSeconds: '2',
       recallMessageEnable: 'true',
-      // Half a day from the time at which a run begins: the log is trimmed when a fault says so.
+      // Half a day from the start of a run, so that only a fault triggers a log trim.
       deleteWhen: '20'
     })
     const config = new LiveConfig(entries, {}, platform)

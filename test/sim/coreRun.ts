@@ -1,7 +1,9 @@
 import { Coverage, Simulation, USUAL_STEPS } from '../raft/core/simulate.ts'
 import { showRanges, shrinkCount, shrinkList } from './shrink.ts'
 
-/** Schedules of the bare cores as a campaign plays them: test/raft/core/simulate.ts says what one is. */
+/**
+ * Runs schedules of the bare cores for a campaign; test/raft/core/simulate.ts defines a schedule.
+ */
 
 const TRACE_LINES = 200
 

@@ -50,7 +50,7 @@ export class Dice implements Random {
     return list[this.below(list.length)]!
   }
 
-  /** Time to the next event of a kind that comes each `meanMs` on average. */
+  /** Returns the time to the next event of a kind that occurs every `meanMs` on average. */
   waitMs(meanMs: number): number {
     return -Math.log(1 - this.#next()) * meanMs
   }

@@ -32,8 +32,9 @@ export class Disks {
   }
 
   /**
-   * Writes a foreign file, mostly of such a size that deleting a part of the log would make room.
-   * Returns false before the store has seen its disk: the file would count as a part of that.
+   * Writes an unrelated file, usually sized so that deleting part of the log would free enough
+   * space. Returns false until the store has measured its disk, because the file would count as
+   * part of that baseline.
    */
   fill({ disk }: Machine, dice: Dice): boolean {
     if (!disk.paths().includes('/store/otherFiles')) return false

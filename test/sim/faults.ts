@@ -10,7 +10,7 @@ import type { FaultKind } from './plan.ts'
 /** Lines of a node's log. */
 const IN_ELECTION = /^(Started an election|Became leader|Leader is ready)/
 const WAS_OPENED = /^Opened the log$/
-/** Faults that come with such a line, not after a time. */
+/** Faults that are triggered by such a line, not by a timer. */
 const BY_LINES: readonly FaultKind[] = ['killInElection', 'rotAtStart']
 const HOUR_MS = 3_600_000
 const LOG_DATA = '/raft/data/'
@@ -18,7 +18,7 @@ const LOG_DATA = '/raft/data/'
 const IN_PLACE_SHARE = 0.5
 const ROT_AT_START_SHARE = 0.6
 
-/** Disturbs the cluster by the plan until it is told to stop; then `heal` leaves everything whole. */
+/** Injects faults according to the plan until it is stopped; `heal` then restores everything. */
 export class Faults {
   /** By kind and the role of whom it met. */
   readonly counts = new Map<string, number>()
@@ -316,7 +316,7 @@ export class Faults {
         cluster.mayEnd.add(this.#victim)
         disk.capacityBytes = disk.usedBytes() + dice.below(100_000)
         const spanMs = this.#spanMs()
-        // On a file system that writes nothing in place, zeros written before are no room.
+        // On a copy-on-write file system, preallocated zeros reserve no space.
         const unfill = dice.chance(IN_PLACE_SHARE) ? () => {} : this.#fillLog()
         this.#later(spanMs, () => {
           disk.capacityBytes = Number.MAX_SAFE_INTEGER
@@ -427,7 +427,9 @@ export class Faults {
     })
   }
 
-  /** The victim loses its disk for good, once, and comes back with an empty one under its name. */
+  /**
+   * The victim loses its disk permanently, once, and returns with an empty one under the same name.
+   */
   #wipe(): void {
     const cluster = this.#cluster
     const victim = this.#victim
@@ -474,7 +476,7 @@ export class Faults {
     })
   }
 
-  /** Returns what makes room again. */
+  /** Returns a function that frees the space again. */
   #fillLog(): () => void {
     const { disk } = this.#victim
     return disk.failNext('write', 'ENOSPC', { times: Number.MAX_SAFE_INTEGER, path: LOG_DATA })

@@ -41,7 +41,7 @@ export class HistoryJudge {
   readonly #bucket: SimBucket
   /** CRC of everything that was ever written to a part or its checksums. */
   readonly #written = new Map<string, number>()
-  /** Highest start of the history that any member has applied. */
+  /** Highest start of tiered storage that any member has applied. */
   #start = 0
 
   constructor(cluster: SimCluster, bucket: SimBucket) {

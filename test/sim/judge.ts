@@ -123,8 +123,8 @@ export class Judge {
   }
 
   /**
-   * ASYNC_FLUSH, and every machine is without power: entries that no disk has for good may be gone,
-   * and others come in their place. Entries on one disk survive: recovery takes the longest log.
+   * With ASYNC_FLUSH and a power loss on every machine, entries that are durable on no disk may be
+   * lost and replaced. Entries on one disk survive: recovery takes the longest log.
    */
   allLosePower(): void {
     const all = [...this.#members.values()]
@@ -144,7 +144,7 @@ export class Judge {
     return disk.crcAt(path, at, bytes, durable) === crc
   }
 
-  /** Another entry is committed where one was lost: what was there, and all behind it, never was. */
+  /** Another entry is committed where one was lost: the old entry and all after it are void. */
   #forgetFrom(index: number): void {
     this.#committed.length = index - 1
     this.#o.archive?.forgetFrom(index)
@@ -182,15 +182,15 @@ export class Judge {
     member.commitIndex = 0
     member.term = node.term
     const { lastIndex, trouble, commitIndex } = node.status()
-    // With a snapshot came a state of later than what it applied itself.
+    // A snapshot brought a state newer than what it applied itself.
     member.appliedEver = Math.max(member.appliedEver, commitIndex)
-    // A node that knows that something is gone says so, and does not vote by it (R-D6).
+    // A node that knows that it lost data reports that, and does not vote based on it (R-D6).
     if (lastIndex < member.syncedIndex && trouble === null) {
       this.#o.violation(
         `no silent cut: ${machine.name} had entries up to ${member.syncedIndex} on its disk and starts with ${lastIndex}`
       )
     }
-    // It may cut from now on; how far it has come is asked again before it is gone.
+    // It may truncate from now on; its progress is queried again before it exits.
     member.syncedIndex = 0
     if (member.recovering && trouble === null) {
       this.#o.violation(`${machine.name} was recovering and starts as if it were whole (R-D6)`)
@@ -205,7 +205,10 @@ export class Judge {
     }
   }
 
-  /** Before its process is gone: what its log has for good must be there, or be claimed, when it comes back, unless the log `mayLose` it. */
+  /**
+   * Called before its process exits. The log's durable entries must be present or claimed when it
+   * restarts, unless the log `mayLose` them.
+   */
   closing(machine: Machine, mayLose = false): void {
     const member = this.#member(machine)
     if (member.node === null) return

@@ -111,7 +111,7 @@ export class KeyClients {
 
   async #sendLane(producer: Producer, dice: Dice): Promise<void> {
     for (let sequence = 0; this.#working; ) {
-      // The producer takes the queues in turn, so each key is in both.
+      // The producer uses the queues round robin, so each key is in both.
       await this.#patiently(async () => {
         const key = `k${dice.below(KEYS)}`
         const body = `${key} ${sequence++}`

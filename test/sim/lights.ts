@@ -15,8 +15,9 @@ const BURST_MAX = 100
 const NOBODY = { stored() {}, storedLate() {}, failed() {} }
 
 /**
- * Uses light queues at the leader: messages, offsets, subscriptions and removals. Nothing that becomes of them is noted here: members
- * must agree, those that applied the log and those that were started from a checkpoint or a snapshot.
+ * Uses light message queues on the leader: messages, offsets, subscriptions and removals. Outcomes
+ * are not recorded here. Instead, all members must agree, whether they applied the log or started
+ * from a checkpoint or a snapshot.
  */
 export class LightWork {
   readonly #cluster: SimCluster

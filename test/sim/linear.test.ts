@@ -87,7 +87,7 @@ t.test('wrong histories of a register are found', t => {
   t.end()
 })
 
-t.test('a single changed answer in a long history of several clients is found', t => {
+t.test('a single changed response in a long history of several clients is found', t => {
   let state = 12_345
   const random = (below: number): number => {
     state = (Math.imul(state, 1_103_515_245) + 12_345) >>> 0
@@ -100,7 +100,7 @@ t.test('a single changed answer in a long history of several clients is found', 
     if (kind === 'write') value = next++
     const lost = kind === 'write' && random(8) === 0
     const returnMs = lost ? null : at + 2 + random(20)
-    // Its moment is `at`: it was called before and answered after.
+    // Its linearization point is `at`: it was invoked before and completed after.
     history.push({ callMs: at - random(20), returnMs, call: { kind, value } })
   }
   t.equal(checkRegister(history), 'linearizable')
@@ -159,7 +159,7 @@ t.test('sends and ends of a queue', t => {
   t.end()
 })
 
-t.test('what is not needed to fail is left out', async t => {
+t.test('operations that are not needed for the failure are omitted', async t => {
   t.equal(await shrinkCount(1000, async n => n >= 137), 137)
   const items = Array.from({ length: 100 }, (_, i) => i)
   let plays = 0

@@ -1,25 +1,26 @@
 /**
- * A small linearizability checker: each register by itself, by the search of Wing and Gong with Lowe's memory
- * of what was tried. An operation without an answer may have happened at any time after its call, or never.
+ * A small linearizability checker. It checks each register separately, using the Wing and Gong
+ * search with Lowe's memoization. An operation without a response may have happened at any time
+ * after its call, or never.
  */
 export interface Operation<Call> {
   /** Any clock that all callers share. */
   readonly callMs: number
-  /** null: never answered. */
+  /** null if there was no response. */
   readonly returnMs: number | null
   readonly call: Call
 }
 
 export interface Model<State, Call> {
   readonly initial: State
-  /** The state after it, or null when its answer could not have been given in this state. */
+  /** Returns the resulting state, or null if the response is impossible in this state. */
   step(state: State, call: Call, answered: boolean): State | null
   key(state: State): string
 }
 
 export type Verdict = 'linearizable' | 'not linearizable' | 'too hard'
 
-/** Beyond it a search gives up: no history of a working register comes near. */
+/** The search aborts beyond this; no history of a working register comes close. */
 const STEPS_MAX = 2_000_000
 
 interface Pending<Call> {
@@ -47,7 +48,7 @@ export function checkLinearizable<State, Call>(
     const memory = `${first}|${openDone(sorted, done, first)}|${model.key(state)}`
     if (tried.has(memory)) return false
     tried.add(memory)
-    // Whatever comes next was called before the first answer among those that are left.
+    // The next operation must have been called before the earliest remaining response.
     let limitMs = Number.POSITIVE_INFINITY
     for (let i = first; i < sorted.length; i++) {
       const { operation, at } = sorted[i]!
@@ -72,7 +73,7 @@ export function checkLinearizable<State, Call>(
   return steps > STEPS_MAX ? 'too hard' : 'not linearizable'
 }
 
-/** Which operations behind `first` are done already. */
+/** The operations after `first` that are already done. */
 function openDone<Call>(sorted: readonly Pending<Call>[], done: Uint8Array, first: number): string {
   const ids: number[] = []
   for (let i = first; i < sorted.length; i++) if (done[sorted[i]!.at] === 1) ids.push(i)
@@ -90,8 +91,8 @@ export const registerModel: Model<number, RegisterCall> = {
 }
 
 /**
- * Writes must have values of their own. A write without an answer whose value nobody ever read changes nothing for the
- * others: it is left out, so that many of them cost no search.
+ * Writes must have unique values. A write without a response whose value was never read affects no
+ * other operation, so it is omitted to keep the search small.
  */
 export function checkRegister(operations: readonly Operation<RegisterCall>[]): Verdict {
   const read = new Set<number>()
@@ -119,8 +120,9 @@ export const queueModel: Model<number, QueueCall> = {
 }
 
 /**
- * The same for a long queue of which everything that was stored is known, sends without an answer too: offsets say the
- * order then, and it only has to agree with the clock. Returns a contradiction, or null.
+ * The same for a long queue whose stored contents are fully known, including sends without a
+ * response. Offsets then define the order, which only has to agree with real time. Returns a
+ * contradiction, or null.
  */
 export function checkQueue(operations: readonly Operation<QueueCall>[]): string | null {
   const place = ({ call }: Operation<QueueCall>): number =>
@@ -129,7 +131,7 @@ export function checkQueue(operations: readonly Operation<QueueCall>[]): string 
   let sends = 0
   for (const { call } of sorted) if (call.kind === 'send') sends += 1
   let next = sends
-  /** The first answer of all operations that must come later. */
+  /** The earliest response among all operations that must be ordered later. */
   let earliest: Operation<QueueCall> | null = null
   for (let at = 0; at < sorted.length; ) {
     let end = at

@@ -7,7 +7,7 @@ import { StateDisk } from './stateDisk.ts'
 
 /** Shorter timers do not exist in Node.js. */
 const TIMER_MIN_MS = 1
-/** Far from any threshold: a full disk comes as a surprise, and nothing is deleted to make room. */
+/** Far from any threshold: a full disk is unexpected, and nothing is deleted to free space. */
 export const SHOWN_DISK_BYTES = 1024 ** 4
 const WALL_START_MS = 1_760_000_000_000
 
@@ -99,7 +99,7 @@ export class Machine {
     process.died()
   }
 
-  /** Without power nothing answers; what was not synced is kept or lost. */
+  /** Without power nothing responds; unsynced data is either kept or lost. */
   powerLoss(unsynced: Unsynced = 'random'): void {
     const { process } = this
     this.powered = false

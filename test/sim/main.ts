@@ -1,13 +1,14 @@
 /**
- * The simulations: the whole cluster in one thread, on simulated time, chance, disks and wires, and the bare
- * cores, of which there are far more schedules.
+ * Runs the simulations: the whole cluster in one thread, with simulated time, randomness, disks and
+ * network, and the bare cores, which cover far more schedules.
  *
  * `npm run sim -- --help` shows the options.
  *
- * Many seeds: a progress line, faults by kind and role, how often each rule decided something, and for each seed that fails
- * the command that plays it again. One seed: its plan, its log, and what came of it; the trace hash is the same each time.
- * `--minimize` leaves out what is not needed to fail and prints the command for the rest (--steps, --only-steps; --until,
- * --only-faults, --only-lanes). Ends with status 1 when something does not hold, or a long campaign never came to something.
+ * For many seeds, it prints a progress line, faults by kind and role, how often each rule was
+ * decisive, and the replay command for each failing seed. For one seed, it prints the plan, the log
+ * and the result; the trace hash is deterministic. `--minimize` removes what is not needed for the
+ * failure and prints the command for the rest (--steps, --only-steps; --until, --only-faults,
+ * --only-lanes). Exits with status 1 if a check fails, or a long campaign has incomplete coverage.
  */
 import process from 'node:process'
 import { Command, InvalidArgumentError, Option } from 'commander'

@@ -18,7 +18,10 @@ export function clusterCommand(
   return `npm run sim -- --seed ${seed}${asked}${flush}${until}${kept}${working}`
 }
 
-/** The shortest disturbed time, then the fewest faults, then the fewest clients that still break the same thing. */
+/**
+ * Finds the shortest fault period, then the fewest faults, then the fewest clients that still cause
+ * the same failure.
+ */
 export async function minimizeCluster(
   seed: number,
   failed: RunResult,
@@ -48,7 +51,7 @@ export async function minimizeCluster(
   return { ...few, lanes: new Set(keptLanes) }
 }
 
-/** Prints the run's plan, the end of its log and what came of it; true when it held. */
+/** Prints the run's plan, the end of its log and its result. Returns true if it passed. */
 export async function replayCluster(
   seed: number,
   cut: RunCut,

@@ -1,12 +1,13 @@
 /**
- * Bugs planted on purpose (docs/internals/durability.md): each changes one or two places of the compiled program, in a copy of it, and has to
- * be found. `with` are faults that every run of the hunt has, where a seed of the usual mix would meet them seldom; for the
- * fork simulation, the kinds of forks.
+ * Deliberately planted bugs (docs/internals/durability.md). Each changes one or two locations in a
+ * copy of the compiled program, and must be detected. `with` lists faults that every run includes,
+ * where the usual mix would rarely produce them; for the fork simulation, it lists the kinds of
+ * forks.
  */
 export interface Edit {
   /** Below build/src. */
   readonly file: string
-  /** Must stand there exactly once. */
+  /** Must occur there exactly once. */
   readonly from: string
   readonly to: string
 }

@@ -1,14 +1,15 @@
 /**
- * Plants the bugs of mutantList.ts, one at a time, in a copy of the build, and hunts each with the simulation that it is
- * meant for: the cores' schedules, the whole cluster's, the forks', or the golden scripts where a schedule cannot tell. One that is not
- * found is a hole in the simulation.
+ * Plants the bugs of mutantList.ts, one at a time, in a copy of the build, and searches for each
+ * with its intended simulation: core schedules, the whole cluster, forks, or the golden scripts
+ * where a schedule cannot detect it. An undetected bug is a gap in the simulation.
  *
- * A bug counts as found only if a checker reports it and the same seed or test passes without the bug. A crash, a
- * timeout, or an edit that no longer matches the code is reported as such and fails the run.
+ * A bug counts as found only if a checker reports it and the same seed or test passes without the
+ * bug. A crash, a timeout, or an edit that no longer matches the code is reported as such and fails
+ * the run.
  *
  *   npm run sim:mutants -- [--only M10,M12] [--seeds 1..100] [--core-seeds 1..20000] [--workers 2]
  *
- * Ends with a table in Markdown: bug, found by, seeds needed, what was broken.
+ * Ends with a Markdown table: bug, found by, seeds needed, what was broken.
  */
 import { spawn } from 'node:child_process'
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -4,7 +4,7 @@ import { Machine, SimProcess } from './machine.ts'
 import { SimNetwork } from './network.ts'
 import { Scheduler } from './scheduler.ts'
 
-t.test('a connection that is reset before its server takes it is told to be over', async t => {
+t.test('a connection that is reset before its server accepts it is reported as closed', async t => {
   const scheduler = new Scheduler()
   const dice = new Dice(1)
   const network = new SimNetwork(scheduler, dice, {

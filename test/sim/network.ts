@@ -13,7 +13,7 @@ import { Pipe } from './pipe.ts'
 import type { Scheduler } from './scheduler.ts'
 
 const FIRST_PORT = 40_000
-/** A connection request without an answer is sent again after so long. */
+/** A connection request without a response is retransmitted after this time. */
 const SYN_RETRY_MS = 1_000
 
 /** One direction between two machines. */
@@ -112,7 +112,7 @@ export class SimNetwork {
     return [...this.#pipes].filter(({ from, to }) => from.machine.ip === a && to.machine.ip === b)
   }
 
-  /** A machine without power: nobody is told. */
+  /** A machine without power: peers are not notified. */
   powerLost(machine: Machine): void {
     for (const [key, port] of this.#ports) {
       if (port.process.machine === machine) this.#ports.delete(key)
@@ -243,7 +243,7 @@ export class SimSocket implements Socket {
   resetOnDeath = false
   connecting: { run: (() => void) | null } | null = null
   /**
-   * Whether the process is gone: no callback runs any more, and the system answers with a reset.
+   * Whether the process has exited: no more callbacks run, and the system responds with a reset.
    */
   isOver = false
   readonly #network: SimNetwork
@@ -348,7 +348,7 @@ export class SimSocket implements Socket {
     this.#in = incoming
   }
 
-  /** The program has it now, and is told if it ended before. */
+  /** The program has it now, and is notified if it has already ended. */
   opened(): void {
     this.#open = true
     if (this.isOver) this.#onClose(this.#error)

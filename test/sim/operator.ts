@@ -4,14 +4,14 @@ import type { Dice } from './dice.ts'
 import type { Machine } from './machine.ts'
 
 const MEMBERS_MIN = 3
-/** Longer than an election timeout: for a member that answers everything is kept. */
+/** Longer than an election timeout: everything is retained for a responsive member. */
 const AWAY_MS_MIN = 2_000
 const AWAY_MS_MAX = 8_000
 const TRIM_EVERY_MS = 500
 const ASKED_MAX = 20
 const ASK_AGAIN_MS = 300
 
-/** Told of what was done, at whom. */
+/** Called with each action and its target. */
 type Done = (kind: string, machine: Machine, text: string) => void
 
 /** An operator's commands to a disturbed group. */
@@ -56,7 +56,10 @@ export class Operator {
       )
   }
 
-  /** One more, one less, or another to prefer as leader; who was removed may come back, with its disk or an empty one. */
+  /**
+   * Adds a member, removes one, or changes the preferred leader. A removed member may rejoin, with
+   * its disk or an empty one.
+   */
   changeMembers(dice: Dice, done: Done): void {
     const cluster = this.#cluster
     const leader = cluster.leader()

@@ -8,7 +8,10 @@ export function pause(process: SimProcess, ms: number): Promise<void> {
   })
 }
 
-/** Again and again with pauses, until it succeeds. The client's own errors are what a cluster in trouble may answer with; anything else is a bug. */
+/**
+ * Retries with pauses until it succeeds. Client errors are expected from a degraded cluster;
+ * anything else is a bug.
+ */
 export async function patiently<T>(
   process: SimProcess,
   retryMs: number,

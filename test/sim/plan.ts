@@ -59,7 +59,7 @@ export interface Plan {
   readonly diskMs: number
   readonly syncMs: number
   readonly clockDrift: boolean
-  /** Mean time between two faults of the kind, ms of virtual time; 0 for what comes with an event. */
+  /** Mean time between two faults of the kind, ms of virtual time; 0 for event-triggered faults. */
   readonly faults: ReadonlyMap<FaultKind, number>
   /** How long a fault lasts at most. */
   readonly spanMaxMs: number
@@ -153,7 +153,7 @@ export function drawPlan(seed: number, dice: Dice, wanted: Wanted = NOTHING_WANT
       faults.delete(kind)
     }
   }
-  // Each disk may lose what it had: nobody could tell what a majority of which members has left.
+  // Each disk may lose data, so it would be impossible to know which majority retains what.
   if (!syncFlush && faults.has('powerLossAll')) faults.delete('members')
   // Without fsync a power loss of all takes acknowledged messages: only what is left then has to agree, so no other harm.
   if (!syncFlush && faults.has('powerLossAll')) for (const kind of HARMS) faults.delete(kind)
@@ -191,9 +191,10 @@ export function drawPlan(seed: number, dice: Dice, wanted: Wanted = NOTHING_WANT
   return mayTrim(plan) ? { ...plan, ...trimmed(later), reservedMs: null } : plan
 }
 
-/** Only `--with bucket` gives a group a history, so that all other seeds keep their meaning. */
+/** Only `--with bucket` enables tiered storage, so that all other seeds keep their meaning. */
 function withHistory(plan: Plan, faults: Map<FaultKind, number>, dice: Dice): Plan {
-  // Full disks may leave gaps, which the clients' checks take for losses. test/history has them.
+  // Full disks may leave gaps, which the clients' checks would report as losses. test/tiered covers
+  // them.
   faults.delete('smallDisk')
   faults.delete('foreignFile')
   faults.set('bucket', dice.skewed(1_000, 10_000))

@@ -13,17 +13,20 @@ const WAIT_MS = 1_000
 /** Shortest and longest time for which a message is hidden, ms. */
 const INVISIBLE_MS = [2_000, 20_000] as const
 
-/** A message in its place: a retried one has another place. */
+/** A message at its position; a retried one has another position. */
 interface Place {
   readonly body: string
-  /** Calls of the pop that gave it out; a message that is acknowledged before the second is over in time. */
+  /**
+   * Calls of the pop that delivered it; a message acknowledged before the second one is finished in
+   * time.
+   */
   readonly calledMs: number
 }
 
 /**
- * Clients that consume by POP: they acknowledge, let go, or change the time of what they get. Whatever happens to the cluster, no place
- * of a message is given out twice (it comes back from a retry topic), what was acknowledged in time does not come again, and in the end
- * each has come.
+ * POP consumers that acknowledge or ignore their messages, or change their invisible time. Under
+ * any faults, no message position is delivered twice (redeliveries come from a retry topic), a
+ * message acknowledged in time is not redelivered, and every message is eventually delivered.
  */
 export class PopClients {
   readonly #cluster: SimCluster
@@ -38,7 +41,7 @@ export class PopClients {
   readonly #done = new Set<string>()
   #consumer: PopReader | null = null
   #working = true
-  /** Deliveries of messages that had come before. */
+  /** Redeliveries. */
   #again = 0
 
   constructor(cluster: SimCluster, dice: Dice, process: SimProcess) {
@@ -59,7 +62,7 @@ export class PopClients {
     const admin = new Admin(options)
     await this.#patiently(() => admin.createTopic(CLUSTER, POP_TOPIC, { queues: QUEUES }))
     await admin.close()
-    // No name is sent twice: a message may be stored although its sender was not told.
+    // No name is sent twice: a message may be stored without an acknowledgement.
     const producer = new Producer({
       ...options,
       group: 'sim_pop_producer',
@@ -83,7 +86,7 @@ export class PopClients {
     for (let i = 0; i < 2; i++) this.#begin(this.#popLane(consumer, this.#dice.fork(`pop${i}`)))
   }
 
-  /** The lanes end with what they are at. */
+  /** The client loops finish their current operation and stop. */
   async finish(): Promise<void> {
     this.#working = false
     await Promise.all(this.#lanes)
@@ -182,7 +185,7 @@ export class PopClients {
     }
   }
 
-  /** None also when the pop failed: what it took comes back. */
+  /** Also empty if the pop failed; its messages are redelivered. */
   async #receive(consumer: PopReader, invisibleMs: number): Promise<PoppedMessage[]> {
     const calledMs = this.#nowMs
     let messages: PoppedMessage[]

@@ -9,9 +9,9 @@ const LOG = 'raft/log'
 const NODE = 'raft/node'
 
 /**
- * Counts the protocol rules (docs/internals/raft-design.md) that a campaign has really reached: V8 counts the
- * blocks of the program under test, and each rule names a place in it that is reached only when the
- * rule decides something. The program itself contains no counters.
+ * Counts the protocol rules (docs/internals/raft-design.md) that a campaign has covered. V8 counts
+ * the blocks of the program under test, and each rule names a code location that is reached only
+ * when the rule is decisive. The program itself contains no counters.
  */
 export interface Rule {
   readonly rule: string
@@ -20,7 +20,7 @@ export interface Rule {
   readonly file: string
   /** Text of that branch as it is compiled; its last character is what is counted. */
   readonly at: string
-  /** Where it is to be come to: some are too rare for one of the two. */
+  /** The simulation that must cover it: some rules are too rare for one of the two. */
   readonly depths: readonly Depth[]
 }
 
@@ -239,9 +239,13 @@ export const RULES: readonly Rule[] = [
     'core'
   ]),
   rule('R-M4', 'a learner has caught up', `${CORE}/membership.js`, 'const old = s.voters.find('),
-  rule('R-M5', 'a leader does not remove itself', `${CORE}/membership.js`, "rejection: 'isLeader'", [
-    'core'
-  ]),
+  rule(
+    'R-M5',
+    'a leader does not remove itself',
+    `${CORE}/membership.js`,
+    "rejection: 'isLeader'",
+    ['core']
+  ),
   rule(
     'R-M6',
     'the old disk of a wiped member goes first',
@@ -359,10 +363,10 @@ export class RuleCounter {
     this.#session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true })
   }
 
-  /** For each rule's place, by `nameOf`, how often it was come to since the last call. */
+  /** Returns how often each rule's location, by `nameOf`, was reached since the last call. */
   take(): Map<string, number> {
     const scripts = new Map<string, Script>()
-    // The session answers before `post` returns.
+    // The session responds before `post` returns.
     this.#session.post('Profiler.takePreciseCoverage', (error, answer) => {
       if (error !== null) throw error
       for (const script of answer.result) scripts.set(script.url, script)
@@ -386,7 +390,7 @@ export function nameOf({ rule: name, what }: Rule): string {
   return `${name} ${what}`
 }
 
-/** Returns the reason why a rule's place is not found in its file, or null. */
+/** Returns the reason why a rule's location is not found in its file, or null. */
 export function placeTrouble(
   { file, at }: Rule,
   root = new URL('../../', import.meta.url)
@@ -401,7 +405,7 @@ function placeOf({ file, at }: Rule, text: string): number {
   return offset + at.length - 1
 }
 
-/** The count of the smallest block around the place. */
+/** The count of the smallest block around the location. */
 function countAt(script: Script, offset: number): number {
   let best: Range | null = null
   for (const { ranges } of script.functions) {

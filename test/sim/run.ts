@@ -18,7 +18,7 @@ const POP_SHARE = 0.4
 const STEPS_SHARE = 0.4
 /** In which messages name the time of their delivery. */
 const TIMED_SHARE = 0.3
-/** In which there are light queues. */
+/** Runs that use light message queues. */
 const LIGHT_SHARE = 0.3
 /** In which a topic is ordered by key. */
 const KEYS_SHARE = 0.25
@@ -42,7 +42,7 @@ export interface RunResult {
   readonly duplicates: number
   /** Messages that were gone by retention at the end. */
   readonly trimmed: number
-  /** Those of them that were acknowledged and not consumed; the operator was told of each. */
+  /** Those that were acknowledged and not consumed; each was reported to the operator. */
   readonly gone: number
   readonly committedEntries: number
   readonly statesCompared: number

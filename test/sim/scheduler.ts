@@ -28,12 +28,12 @@ const KIND_NUMBERS: Readonly<Record<EventKind, number>> = {
 
 /** Taken before a run replaces it by something that rejects. */
 const realSetImmediate = setImmediate
-/** So many events, then the real loop may turn once: a parent's message, a signal. */
+/** Yields to the real event loop after this many events, for a parent's message or a signal. */
 const EVENTS_A_TURN = 256
 
 /**
- * Runs all promises that can go on, and what was put off by `process.nextTick`, as Node.js does between two callbacks of
- * its loop: ten times cheaper than a turn of the loop for each event.
+ * Runs all ready promises and `process.nextTick` callbacks, as Node.js does between two event loop
+ * callbacks. This is ten times cheaper than one loop iteration per event.
  */
 const runMicrotasks = (process as unknown as { _tickCallback(): void })._tickCallback
 
@@ -109,7 +109,7 @@ export class Scheduler {
     })
   }
 
-  /** The owner's loop stands still for `ms`; then all that came meanwhile is there at once, timers first. */
+  /** Stalls the owner's event loop for `ms`; then all queued events fire at once, timers first. */
   stall(owner: Owner, ms: number): void {
     const untilMs = this.nowMs + ms
     if (untilMs <= owner.stalledUntilMs) return

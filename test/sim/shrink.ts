@@ -1,6 +1,6 @@
 /**
- * Makes a failing run small: `fails` plays what is given and says whether it still fails. Both look for a small answer,
- * not for the smallest, and give up on what does not shrink.
+ * Shrinks a failing run: `fails` executes a candidate and returns whether it still fails. Both
+ * functions search for a small result, not the smallest, and stop when it no longer shrinks.
  */
 export type Fails<T> = (value: T) => Promise<boolean>
 
@@ -39,7 +39,7 @@ export async function shrinkList<T>(items: readonly T[], fails: Fails<readonly T
   return kept
 }
 
-/** "1..3,7" for 1, 2, 3, 7: what a command line can carry. */
+/** Formats 1, 2, 3, 7 as "1..3,7", for a command line. */
 export function showRanges(numbers: readonly number[]): string {
   const sorted = [...numbers].sort((a, b) => a - b)
   const parts: string[] = []

@@ -14,7 +14,7 @@ import { NOTHING_WANTED, type Plan } from './plan.ts'
 import { nameOf, placeTrouble, RULES } from './rules.ts'
 import { runSeed } from './run.ts'
 
-/** A machine that does much else gives this one little. */
+/** A busy machine leaves this test little CPU. */
 t.setTimeout(600_000)
 
 /** Seeds of the campaign. CI plays more. */
@@ -26,7 +26,7 @@ const TRACED_SEED = 10
 const TRACED_MS = 1500
 /** With a good many faults. */
 const SHORT_SEED = 10
-/** With timed messages: one is sent before the brokers know that the clocks were put right. */
+/** With delayed messages: one is sent before the brokers know that the clocks were corrected. */
 const TIMED_SEED = 6
 /** With a client whose offset only grows. */
 const OPERATED_SEED = 64
@@ -45,7 +45,7 @@ async function traceInOtherProcess(seed: number): Promise<string> {
 }
 
 t.test(
-  'a seed gives the same run in each process, and another seed another one',
+  'a seed produces the same run in each process, and another seed a different one',
   thorough,
   async t => {
     const there = await traceInOtherProcess(TRACED_SEED)
@@ -58,7 +58,7 @@ t.test(
   }
 )
 
-t.test('every rule that is counted and every planted bug has its place in the program', async t => {
+t.test('every counted rule and every planted bug has its location in the program', async t => {
   for (const rule of RULES) t.equal(placeTrouble(rule), null, nameOf(rule))
   for (const { id, edits } of MUTANTS) {
     for (const { file, from } of edits) {
@@ -97,7 +97,7 @@ t.test('a run without faults is calm', thorough, async t => {
   t.ok(result.acknowledged > 100, `${result.acknowledged} acknowledged`)
 })
 
-t.test('messages come at their time soon after all clocks were put right', async t => {
+t.test('messages are delivered on time soon after all clocks were corrected', async t => {
   const timed = { untilMs: null, faults: null, lanes: new Set(['timed']) }
   const jumping = (plan: Plan): Plan => ({
     ...plan,
@@ -114,7 +114,7 @@ t.test('messages come at their time soon after all clocks were put right', async
   t.ok(faults['clocksJump all']! > 0 && faults['timed delivered']! > 0)
 })
 
-t.test('an orderly group that gives messages back keeps up with the senders', thorough, async t => {
+t.test('an orderly group that sends messages back keeps up with the senders', thorough, async t => {
   const result = await runSeed(1, plan => ({
     ...plan,
     faults: new Map(),
@@ -167,7 +167,7 @@ t.test('the checkers of stored offsets hold when a power loss begins an epoch', 
   t.ok(registerReads > 0)
 })
 
-t.test('messages that small disks cost are told to the operator', async t => {
+t.test('messages lost to small disks are reported to the operator', async t => {
   const cut = { untilMs: null, faults: null, lanes: new Set(['send0', 'batch0']) }
   const tight = (plan: Plan): Plan => ({
     ...plan,
@@ -194,7 +194,7 @@ t.test('messages that small disks cost are told to the operator', async t => {
   t.ok(gone > 0, `${gone} messages are acknowledged, not consumed and gone`)
 })
 
-t.test('what a log had on its disk is asked of the last process that had it', t => {
+t.test("a log's disk contents are queried from the last process that had it", t => {
   const { judge, machine, violations } = judgeOfOne()
   const process = (starts: number, ends: number, stopReason: string | null): void => {
     let status = { lastIndex: starts, durableIndex: starts, stopReason: null as string | null }
@@ -235,7 +235,7 @@ t.test('a member that recovered before the power went is not asked to recover st
   t.end()
 })
 
-t.test('whoever reaches the real clock or chance is found', t => {
+t.test('use of the real clock or real randomness is detected', t => {
   const reached: string[] = []
   const release = guardGlobals(what => reached.push(what))
   try {

@@ -4,8 +4,8 @@ import type { Dice } from './dice.ts'
 const BLOCK_PAIRS = 100
 
 /**
- * Stands in for LevelDB: batches are atomic and keep their order. A batch that was written with `sync` is durable, with
- * all before it; of the others a power loss leaves a first part.
+ * Simulates LevelDB: batches are atomic and ordered. A batch written with `sync` is durable, along
+ * with all earlier ones; a power loss keeps a prefix of the others.
  */
 export class StateDisk {
   readonly #dice: Dice

@@ -12,8 +12,9 @@ const CALL_MS = 3_000
 const BACK_OFF_MS = 50
 
 /**
- * A client whose offset only grows, and which commits it in every way that there is: answered or one-way, at any member of the group,
- * over connections that it closes now and then. Whatever is late on its way, the group's offset never goes back from what was told.
+ * A client whose offset only grows, and which commits it in every possible way: acknowledged or
+ * one-way, to any member of the group, over connections that it occasionally closes. Whatever is
+ * delayed in transit, the group's offset never falls below a reported value.
  */
 export class Steps {
   /** By the way that they took. */
@@ -50,7 +51,7 @@ export class Steps {
   }
 
   /**
-   * Checks that the stored offset is the last committed one, or a later one that was not answered.
+   * Checks that the stored offset is the last committed one, or a later one that got no response.
    */
   async settle(): Promise<void> {
     while (!(await this.#read())) await this.#pause(BACK_OFF_MS)
@@ -119,7 +120,7 @@ export class Steps {
     return `offset ${kind} ${isDirect ? 'leader' : 'follower'}`
   }
 
-  /** False: no answer. */
+  /** False if there was no response. */
   async #read(): Promise<boolean> {
     const sure = this.#sure
     const address = this.#address()

@@ -43,7 +43,7 @@ const OVERTAKING: readonly FaultKind[] = [
   'stallClient',
   'smallDisk'
 ]
-/** Virtual time for the cluster to come up, and after the faults for each step back to normal. */
+/** Virtual time for the cluster to start, and for each recovery step after the faults. */
 const START_MS = 60_000
 const CALM_MS = 90_000
 /** Longer than any stall and any request. */
@@ -89,7 +89,7 @@ export class Story {
   readonly #keys: KeyClients | null
   readonly #aside: Machine | null
 
-  /** `aside`: who stays down for a while when the faults are over. */
+  /** `aside` is the member that stays down for a while after the faults end. */
   constructor(
     cluster: SimCluster,
     faults: Faults,
@@ -140,7 +140,7 @@ export class Story {
       await this.#within(CALM_MS, 'every call for keys ends', this.#keys.finish())
     await this.#light?.finish()
     if (history !== null) await this.#indexed()
-    // A request that a client has given up may still be on its way through a member that stood still.
+    // A request that timed out at the client may still be in flight through a stalled member.
     if (this.#maySleep()) await cluster.scheduler.delay(SETTLE_MS)
     const losses: Losses = { lossesMs: cluster.judge.lossesMs, mayOvertake: this.#mayOvertake() }
     const lossless = losses.lossesMs.length === 0
@@ -151,7 +151,7 @@ export class Story {
       body: nameOf(body)
     }))
     const stored = [...trimmed, ...readable]
-    // A history expires by itself, also between two reads of a queue.
+    // Tiered storage expires data on its own, also between two reads of a queue.
     if (history !== null)
       stored.sort((a, b) => a.queueId - b.queueId || a.queueOffset - b.queueOffset)
     this.trimmed = trimmed.length
@@ -206,7 +206,7 @@ export class Story {
     if (history !== null) await this.#judgeHistory(history)
   }
 
-  /** Waits until all members have the state of the group, and have indexed its history. */
+  /** Waits until all members have the group's state, and have indexed its tiered storage. */
   async #indexed(): Promise<void> {
     await this.#until('the history is indexed everywhere', () => {
       const stores = this.#memberStores()
@@ -298,8 +298,9 @@ export class Story {
   }
 
   /**
-   * A consumer's one-way commit that hangs in a cut or slow connection may arrive behind a later one that took another
-   * way, and may go back by the protocol. Those that are answered are checked in every run (the register).
+   * A one-way commit delayed in a partitioned or slow connection may arrive after a later one that
+   * took another route, and the protocol allows it to rewind the offset. Acknowledged commits are
+   * checked in every run (the register).
    */
   #mayOvertake(): boolean {
     const { faults } = this.#cluster.plan
@@ -329,7 +330,9 @@ export class Story {
     }
   }
 
-  /** Whatever the clocks did: now they are right, and what is to come in some seconds comes then. */
+  /**
+   * The clocks are correct again, so a message delayed by a few seconds must be delivered on time.
+   */
   async #keepsTime(timed: TimedClient): Promise<void> {
     let lateMs = 0
     await this.#until(

@@ -11,7 +11,7 @@ const DELAY_MS = [10, 8_000] as const
 const PROMISED_MS = 8_000
 
 interface Timed {
-  /** The send was answered. */
+  /** The send was acknowledged. */
   acknowledged: boolean
   recall: 'none' | 'tried' | 'done'
 }
@@ -23,8 +23,8 @@ export interface Waited {
 }
 
 /**
- * A client whose messages name the time of their delivery, and which takes some of them back. Each is delivered once, not before its time,
- * and never when its recall was answered.
+ * A client that sends timer messages and recalls some of them. Each is delivered once, not early,
+ * and never if its recall was acknowledged.
  */
 export class TimedClient {
   readonly #cluster: SimCluster
@@ -35,7 +35,7 @@ export class TimedClient {
   readonly #lanes: Promise<void>[] = []
   #reader: QueueReader | null = null
   #producer: Producer | null = null
-  /** When they are to come, by clocks that are right. */
+  /** Their due times, by correct clocks. */
   readonly #promises = new Map<string, number>()
   #working = true
   recalled = 0
@@ -56,7 +56,7 @@ export class TimedClient {
     const admin = new Admin(options)
     await this.#patiently(() => admin.createTopic(CLUSTER, TIMED_TOPIC, { queues: 1 }))
     await admin.close()
-    // No name is sent twice, so waiting and delivered messages can be told apart.
+    // No name is sent twice, so pending and delivered messages can be distinguished.
     const producer = new Producer({
       ...options,
       group: 'sim_timed_producer',
@@ -86,7 +86,10 @@ export class TimedClient {
     await Promise.all(this.#closers.map(closer => closer.close()))
   }
 
-  /** Sends a message that is to come in eight seconds. Returns how many ms late it came; infinite: it was rejected, or did not come. */
+  /**
+   * Sends a message that is due in eight seconds. Returns how many ms late it was delivered, or
+   * infinity if it was rejected or never delivered.
+   */
   async lateness(): Promise<number> {
     const { scheduler } = this.#cluster
     const reader = this.#reader!

@@ -1,14 +1,17 @@
 /** Reads the output of a hunt for a planted bug: did a checker report it, or did something merely break? */
 
 export interface Verdict {
-  /** `broken`: the run failed, but no checker said so; that proves nothing about the checkers. */
+  /**
+   * `broken` means that the run failed without a checker's report, which proves nothing about the
+   * checkers.
+   */
   readonly kind: 'found' | 'missed' | 'broken'
   readonly report: string
   /** The first seed that failed; null for a test file. */
   readonly seed: number | null
 }
 
-/** What an edit causes that no longer fits the code around it. */
+/** Errors caused by an edit that no longer fits the surrounding code. */
 const BAD_EDIT = /\b(?:Type|Reference|Syntax)Error\b|is not (?:defined|a function)|Cannot read prop/
 /** The summaries of main.ts and forks/main.ts. */
 const HAS_ENDED = /^(?:faults|\d+ seeds, 0 failed): /m

@@ -28,7 +28,7 @@ export type Answer =
 const LINES_SHOWN = 200
 
 const rules = process.env['COUNT_RULES'] === undefined ? null : new RuleCounter()
-// Clients in trouble make errors all the time; a seed that fails is played again with its stacks.
+// Clients create errors constantly under faults; a failing seed is replayed with stack traces.
 Error.stackTraceLimit = 0
 const { runSeed } = await import('./run.ts')
 const { playCore, usualCore } = await import('./coreRun.ts')

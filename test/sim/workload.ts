@@ -36,7 +36,7 @@ const DELAY_LEVELS_MAX = 2
 const LATER_MS_MIN = 10
 const LATER_MS_MAX = 100
 
-/** A send that was answered, on the clock of the simulation. */
+/** An acknowledged send, in simulated time. */
 export interface TimedAcknowledged extends Acknowledged {
   readonly callMs: number
   readonly returnMs: number
@@ -82,7 +82,7 @@ export class Workload {
   #reader: QueueReader | null = null
   #queues: readonly MessageQueue[] = []
 
-  /** `only`: names of the lanes that work; null: all. */
+  /** `only` names the client loops that run; null means all. */
   constructor(cluster: SimCluster, dice: Dice, only: ReadonlySet<string> | null) {
     this.#cluster = cluster
     this.#only = only
@@ -162,7 +162,9 @@ export class Workload {
     this.#begin('sample', () => this.#sampleLane(admin))
   }
 
-  /** Each lane has chance of its own, so that one left out changes nothing for the others. */
+  /**
+   * Each client loop has its own random generator, so that omitting one does not affect the others.
+   */
   #begin(name: string, run: (dice: Dice) => Promise<void>): void {
     this.laneNames.push(name)
     if (this.#only?.has(name) === false) return
@@ -180,7 +182,7 @@ export class Workload {
     return this.#cluster.scheduler.nowMs
   }
 
-  /** The lanes end with what they are at; resolves when each has got its answer. */
+  /** Stops the client loops after their current operation; resolves when each has its response. */
   async finish(): Promise<void> {
     this.#working = false
     await Promise.all(this.#lanes)
@@ -210,8 +212,8 @@ export class Workload {
   }
 
   /**
-   * Returns stored messages that one of the two groups has not received yet, with their place and
-   * the group.
+   * Returns stored messages that one of the two groups has not received yet, with their position
+   * and the group.
    */
   undelivered(stored: readonly Seen[]): string[] {
     const seen = new Set(this.delivered.map(({ body }) => body))
@@ -233,7 +235,9 @@ export class Workload {
     return stored.filter(m => acknowledged.has(placeOf(m)) && !isConsumed(m.body)).length
   }
 
-  /** For the report of what was not delivered: the queues of each consumer, and the groups' places. */
+  /**
+   * For the report of undelivered messages: the queues of each consumer, and the groups' offsets.
+   */
   describeConsumers(): string {
     const leader = this.#cluster.leader()
     const tables = leader === null ? null : this.#cluster.running.get(leader)!.store.tables
@@ -283,7 +287,8 @@ export class Workload {
       listener: (messages, context) => {
         context.delayLevel = 1
         if (messages.every(message => saw(message))) return 'done'
-        // An orderly queue stands still so long: with the default, of 1 s, it would for most of the run.
+        // An orderly queue is suspended this long; with the default of 1 s, it would be for most of
+        // the run.
         context.suspendMs = LATER_MS_MIN + this.#dice.below(LATER_MS_MAX - LATER_MS_MIN)
         return 'later'
       }
@@ -319,7 +324,7 @@ export class Workload {
     return false
   }
 
-  /** The padding behind the name is known, so that a changed byte is seen. */
+  /** The padding after the name is known, so that a changed byte is detected. */
   #seen({ queue, queueOffset, body }: ReceivedMessage): Seen {
     return { queueId: queue.queueId, queueOffset, body: nameOf(body) }
   }
@@ -385,7 +390,10 @@ export class Workload {
     }
   }
 
-  /** The own part of each ends as was decided before; half of them say so only when the broker asks. */
+  /**
+   * Each local transaction has a predetermined outcome; half of them report it only when the broker
+   * checks.
+   */
   async #transactionLane(producer: TransactionProducer, lane: number, dice: Dice): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
       const body = `${lane}:${sequence}`
@@ -482,7 +490,7 @@ const PADDING = Array.from({ length: 65_536 }, (_, i) =>
   String.fromCharCode(97 + ((Math.imul(i + 1, 2_654_435_761) >>> 16) % 26))
 ).join('')
 
-/** Its own place in the padding for each name. */
+/** Each name has its own position in the padding. */
 function padded(name: string, length: number): string {
   let hash = name.length
   for (let i = 0; i < name.length; i++) hash = (hash * 31 + name.charCodeAt(i)) >>> 0

@@ -6,7 +6,7 @@ import { PENDING_SENDS_MAX, StoreError } from '../../src/store/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { bodies, HOST, message, openFake, openLeader, pull, send, Waiter } from './helpers.ts'
 
-t.test('a stored message decodes to what was sent, with its places filled in', async t => {
+t.test('a stored message decodes to what was sent, with its offsets filled in', async t => {
   const { store, log } = await openLeader(t.testdir())
   await send(store, message('Other', 3, 'before'))
   const input = {
@@ -40,7 +40,7 @@ t.test('a stored message decodes to what was sent, with its places filled in', a
   await store.stop()
 })
 
-t.test('an IPv6 born host moves what is behind it, and is stored whole', async t => {
+t.test('an IPv6 born host shifts the following fields, and is stored whole', async t => {
   const { store } = await openLeader(t.testdir())
   const bornHost = Buffer.concat([
     Buffer.from('20010db8000000000000000000000001', 'hex'),
@@ -55,34 +55,37 @@ t.test('an IPv6 born host moves what is behind it, and is stored whole', async t
   await store.stop()
 })
 
-t.test('messages of a turn become one entry, and are told only when it is applied', async t => {
-  const { store, node, log } = await openFake(t.testdir())
-  node.lead()
-  const entries = log.entries.length
-  const waiters = [0, 1, 2, 3, 4].map(() => new Waiter())
-  for (const [i, waiter] of waiters.entries()) {
-    t.equal(store.append(message('T', i % 2, `m${i}`), waiter), null)
+t.test(
+  'messages of one event loop tick form one entry, and are acknowledged only when it is applied',
+  async t => {
+    const { store, node, log } = await openFake(t.testdir())
+    node.lead()
+    const entries = log.entries.length
+    const waiters = [0, 1, 2, 3, 4].map(() => new Waiter())
+    for (const [i, waiter] of waiters.entries()) {
+      t.equal(store.append(message('T', i % 2, `m${i}`), waiter), null)
+    }
+    t.equal(node.propose(), 1)
+    t.equal(log.entries.length, entries + 1)
+    t.equal(log.entries.at(-1)?.count, 5)
+    t.ok(
+      waiters.every(waiter => waiter.result === null),
+      'nobody is told before the commit'
+    )
+    t.equal(store.queues.maxOffset('T', 0), 0, 'nothing is shown before the commit')
+    node.commit()
+    t.ok(waiters.every(waiter => waiter.result === 'stored'))
+    t.strictSame(
+      waiters.map(waiter => waiter.queueOffset),
+      [0, 0, 1, 1, 2]
+    )
+    t.strictSame(bodies(await pull(store, { queueId: 1 })), ['m1', 'm3'])
+    await store.stop()
   }
-  t.equal(node.propose(), 1)
-  t.equal(log.entries.length, entries + 1)
-  t.equal(log.entries.at(-1)?.count, 5)
-  t.ok(
-    waiters.every(waiter => waiter.result === null),
-    'nobody is told before the commit'
-  )
-  t.equal(store.queues.maxOffset('T', 0), 0, 'nothing is shown before the commit')
-  node.commit()
-  t.ok(waiters.every(waiter => waiter.result === 'stored'))
-  t.strictSame(
-    waiters.map(waiter => waiter.queueOffset),
-    [0, 0, 1, 1, 2]
-  )
-  t.strictSame(bodies(await pull(store, { queueId: 1 })), ['m1', 'm3'])
-  await store.stop()
-})
+)
 
 t.test(
-  'who was answered together shares the next entry, and waits a moment for the others',
+  'senders acknowledged together share the next entry, and linger briefly for each other',
   async t => {
     const clock = new FakeClock()
     const platform = { ...createRealPlatform(), clock }
@@ -136,7 +139,7 @@ t.test('an entry ends near 1 MiB, and a larger message has one of its own', asyn
   await store.stop()
 })
 
-t.test('what cannot be stored is rejected, and nothing of it is seen', async t => {
+t.test('a message that cannot be stored is rejected, and leaves no trace', async t => {
   const { store, node } = await openFake(t.testdir())
   const waiter = new Waiter()
   t.equal(store.append(message('T', 0, 'x'), waiter), 'notLeader', 'before it leads')
@@ -162,7 +165,7 @@ t.test('what cannot be stored is rejected, and nothing of it is seen', async t =
   t.equal(store.append(message('T', 0, 'x'), waiter), 'stopped')
 })
 
-t.test('more than 10 000 sends do not wait at once; commits make room', async t => {
+t.test('at most 10 000 sends are pending at once; commits free capacity', async t => {
   const { store, node } = await openFake(t.testdir())
   node.lead()
   for (let i = 0; i < PENDING_SENDS_MAX; i++) {
@@ -245,14 +248,14 @@ t.test('a stall of the process does not count against the 2.5 s', async t => {
 })
 
 t.test(
-  'offsets given are remembered while an entry may still come, also with many topics',
+  'assigned offsets are remembered while an entry may still commit, also with many topics',
   async t => {
     const clock = new FakeClock()
     const { store, node } = await openFake(t.testdir(), {
       platform: { ...createRealPlatform(), clock }
     })
     node.lead()
-    // Topics that are only looked at: nobody may send a message with a negative queue.
+    // Topics that are only looked up: a message with a negative queue is never accepted.
     for (let i = 0; i < 20_000; i++) store.append(message(`T${i}`, -1, ''), new Waiter())
     const slow = new Waiter()
     t.equal(store.append(message('T0', 0, 'slow'), slow), null)
@@ -266,7 +269,7 @@ t.test(
     t.equal(next.result, 'stored')
     t.equal(next.queueOffset, 1)
     t.equal(store.queues.maxOffset('T0', 0), 2)
-    // With nothing on its way they are looked up again, the topics of one entry all together.
+    // With nothing in flight they are looked up again, all topics of one entry together.
     const both = new Waiter()
     t.equal(store.appendBatch([message('T1', 0, 'a'), message('yet another', 0, 'b')], both), null)
     node.commit()
@@ -275,7 +278,7 @@ t.test(
   }
 )
 
-t.test('losing the leadership fails everything at once and forgets the offsets given', async t => {
+t.test('losing leadership fails everything at once and clears the assigned offsets', async t => {
   const { store, node } = await openFake(t.testdir())
   node.lead()
   await t.test('one message is committed', async t => {
@@ -310,7 +313,7 @@ t.test('losing the leadership fails everything at once and forgets the offsets g
 })
 
 t.test(
-  'a tail that another leader commits is applied, and the next leadership goes on behind it',
+  'a tail that another leader commits is applied, and the next leadership continues after it',
   async t => {
     const { store, node } = await openFake(t.testdir())
     node.lead()
@@ -343,7 +346,7 @@ t.test('a role report without a change leaves what is pending alone', async t =>
   await store.stop()
 })
 
-t.test('a batch has consecutive offsets and stands in one entry', async t => {
+t.test('a batch has consecutive offsets and is stored in one entry', async t => {
   const { store, node, log } = await openFake(t.testdir())
   node.lead()
   store.append(message('T', 0, 'single'), new Waiter())
@@ -378,7 +381,7 @@ t.test('messages and marks of one entry are applied together, or not at all', as
     waiter
   )
   t.equal(refusal, null)
-  // Joins the same entry: the trailer goes behind all messages.
+  // Joins the same entry: the trailer follows all messages.
   store.append(message('A', 0, 'three'), new Waiter())
   node.propose()
   t.equal(log.entries.length, 2)
@@ -407,7 +410,7 @@ t.test('messages and marks of one entry are applied together, or not at all', as
 })
 
 t.test(
-  'a trailer that does not fit behind the messages moves the entry, not its content',
+  'a trailer that does not fit after the messages moves the entry, not its content',
   async t => {
     const { store, node } = await openFake(t.testdir())
     node.lead()
@@ -511,7 +514,7 @@ t.test('a full disk rejects sends and takes commands', async t => {
     [20, null]
   ] as const) {
     freeBytes = free
-    // A look at the disk reads files, and one may be under way.
+    // A disk check reads files, and one may be in progress.
     for (const end = node.spaceLooks + 2; node.spaceLooks < end; ) {
       clock.advance(1_000)
       await new Promise(resolve => setImmediate(resolve))
@@ -525,7 +528,7 @@ t.test('a full disk rejects sends and takes commands', async t => {
   await store.stop()
 })
 
-t.test('one listener call tells all queues that got messages, with their tags', async t => {
+t.test('one listener call reports all queues that got messages, with their tags', async t => {
   const { store, node } = await openFake(t.testdir())
   const calls: unknown[] = []
   store.onApplied(({ arrivals }) =>
@@ -568,7 +571,7 @@ t.test('a command larger than an entry is rejected with a sentence', async t => 
   await store.stop()
 })
 
-t.test('what is sent behind a deletion is rejected, until the topic is made anew', async t => {
+t.test('sends after a deletion are rejected until the topic is recreated', async t => {
   const { store, node } = await openFake(t.testdir())
   node.lead()
   const settings = {

@@ -46,7 +46,7 @@ class Place implements BackupTarget {
   readonly files = new Map<string, Buffer>()
   /** Names that listings leave out. */
   hidden = /^$/
-  /** Runs in place of a write. */
+  /** Runs instead of a write. */
   store = (name: string, bytes: Buffer): void => void this.files.set(name, bytes)
 
   async list(folder: string): Promise<string[]> {

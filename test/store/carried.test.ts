@@ -12,7 +12,7 @@ const POPPED: PopCheckpointRef = {
   popTime: 1_000
 }
 
-/** A half message in doubt, and two messages of a queue that a pop gave out, one of them twice. */
+/** An in-doubt half message, and two popped messages of a queue, one of them delivered twice. */
 async function prepare(store: Store): Promise<{ half: number; popped: number[] }> {
   const topic = { topicName: 'T', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
   const settings = { topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false } as const
@@ -36,7 +36,7 @@ async function carry(store: Store, at: number, owner: PopCheckpointRef | null): 
 const checkpointsOf = (store: Store): unknown[] =>
   [...store.tables.pops.all()].map(checkpoint => checkpoint.record)
 
-t.test('a copy takes the place of what the log is to lose', async t => {
+t.test('a copy replaces a message that is about to be trimmed', async t => {
   const directory = t.testdir()
   const leader = await openLeader(join(directory, 'leader'))
   const { store, log, state } = leader
@@ -70,7 +70,7 @@ t.test('a copy takes the place of what the log is to lose', async t => {
   await again.stop()
 })
 
-t.test('a copy that comes late or twice changes nothing but the place', async t => {
+t.test('a late or duplicate copy changes only the position', async t => {
   const { store } = await openLeader(t.testdir())
   const { half, popped } = await prepare(store)
   await carry(store, half, null)

@@ -37,7 +37,7 @@ const offset = (queueId: number, value: number, name = 'G') => ({
   offset: value
 })
 
-t.test('topics and groups are kept as given, with a version that counts changes', async t => {
+t.test('topics and groups are stored unchanged, with a version that counts changes', async t => {
   const { store, log } = await openLeader(t.testdir())
   const changes: unknown[] = []
   store.onApplied(({ tables }) => {
@@ -135,7 +135,7 @@ t.test('a command of a type from the future stops the node with a sentence', asy
   await store.stop()
 })
 
-t.test('an entry that is not what it says stops the node', async t => {
+t.test('an entry that does not match its declared type stops the node', async t => {
   const { store, node, log } = await openFake(t.testdir())
   node.lead()
   log.append(EntryKind.messages, 0, 1, Buffer.alloc(ENTRY_HEADER_BYTES + 200))
@@ -198,7 +198,7 @@ t.test('an explicit commit may go back, one that rides on a pull does not', asyn
   await store.stop()
 })
 
-t.test('an offset whose entry took too long is not proposed again behind a newer one', async t => {
+t.test('an offset whose entry timed out is not proposed again after a newer one', async t => {
   const clock = new FakeClock()
   const { store, node } = await openFake(t.testdir(), {
     platform: { ...createRealPlatform(), clock }
@@ -213,7 +213,7 @@ t.test('an offset whose entry took too long is not proposed again behind a newer
   store.offsets.commit(offset(1, 7), { mayGoBack: true })
   clock.advance(100)
   node.propose()
-  // All of them time out, at one look; what is tried again is the newest value of each queue.
+  // All of them time out in one check; the retry contains the newest value of each queue.
   clock.advance(2_500)
   node.commit()
   clock.advance(200)
@@ -222,37 +222,34 @@ t.test('an offset whose entry took too long is not proposed again behind a newer
   await store.stop()
 })
 
-t.test(
-  'who asks for an offset waits for what was taken before, not for what comes later',
-  async t => {
-    const clock = new FakeClock()
-    const { store, node, log } = await openFake(t.testdir(), {
-      platform: { ...createRealPlatform(), clock }
-    })
-    node.lead()
-    store.offsets.commit(offset(0, 1))
-    let settled = false
-    const before = store.offsets.settle().then(() => {
-      settled = true
-    })
-    node.propose()
-    const firstIndex = log.entries.length
-    store.offsets.commit(offset(0, 2))
-    clock.advance(100)
-    node.propose()
-    await new Promise(resolve => setImmediate(resolve))
-    t.equal(settled, false)
-    t.ok(log.entries.length > firstIndex)
-    node.commit(firstIndex)
-    await new Promise(resolve => setImmediate(resolve))
-    t.equal(settled, true, 'an offset is always on its way somewhere')
-    node.commit()
-    await before
-    await store.stop()
-  }
-)
+t.test('an offset query waits for earlier commits, not for later ones', async t => {
+  const clock = new FakeClock()
+  const { store, node, log } = await openFake(t.testdir(), {
+    platform: { ...createRealPlatform(), clock }
+  })
+  node.lead()
+  store.offsets.commit(offset(0, 1))
+  let settled = false
+  const before = store.offsets.settle().then(() => {
+    settled = true
+  })
+  node.propose()
+  const firstIndex = log.entries.length
+  store.offsets.commit(offset(0, 2))
+  clock.advance(100)
+  node.propose()
+  await new Promise(resolve => setImmediate(resolve))
+  t.equal(settled, false)
+  t.ok(log.entries.length > firstIndex)
+  node.commit(firstIndex)
+  await new Promise(resolve => setImmediate(resolve))
+  t.equal(settled, true, 'an offset is always on its way somewhere')
+  node.commit()
+  await before
+  await store.stop()
+})
 
-t.test('who asks for an offset waits for what took too long and is tried again', async t => {
+t.test('an offset query waits for a commit that timed out and is retried', async t => {
   const clock = new FakeClock()
   const { store, node } = await openFake(t.testdir(), {
     platform: { ...createRealPlatform(), clock }
@@ -282,35 +279,33 @@ t.test('who asks for an offset waits for what took too long and is tried again',
   await store.stop()
 })
 
-t.test(
-  'what a forwarder has held since before the offset was moved back comes too late',
-  async t => {
-    const clock = new FakeClock()
-    const { store, node } = await openFake(t.testdir(), {
-      platform: { ...createRealPlatform(), clock }
-    })
-    node.lead()
-    clock.advance(5_000)
-    store.offsets.commit(offset(0, 50))
-    store.offsets.commit(offset(0, 30), { mayGoBack: true })
-    store.offsets.commit(offset(1, 30), { mayGoBack: true })
-    clock.advance(500)
-    t.equal(store.offsets.commit(offset(0, 99), { ageMs: 600 }), true)
-    // Held for longer than a smaller one is here, which says nothing of when they were asked for.
-    store.offsets.commit(offset(1, 99), { ageMs: 600 })
-    clock.advance(100)
-    node.commit()
-    t.strictSame(offsetsIn(store, 2), [30, 99])
-    store.offsets.commit(offset(0, 31), { ageMs: 50 })
-    clock.advance(100)
-    node.commit()
-    t.strictSame(offsetsIn(store, 1), [31])
-    await store.stop()
-  }
-)
+t.test('a commit that a forwarder has held since before a rewind is stale', async t => {
+  const clock = new FakeClock()
+  const { store, node } = await openFake(t.testdir(), {
+    platform: { ...createRealPlatform(), clock }
+  })
+  node.lead()
+  clock.advance(5_000)
+  store.offsets.commit(offset(0, 50))
+  store.offsets.commit(offset(0, 30), { mayGoBack: true })
+  store.offsets.commit(offset(1, 30), { mayGoBack: true })
+  clock.advance(500)
+  t.equal(store.offsets.commit(offset(0, 99), { ageMs: 600 }), true)
+  // Held for longer than a smaller one has been here, which does not reveal when they were
+  // requested.
+  store.offsets.commit(offset(1, 99), { ageMs: 600 })
+  clock.advance(100)
+  node.commit()
+  t.strictSame(offsetsIn(store, 2), [30, 99])
+  store.offsets.commit(offset(0, 31), { ageMs: 50 })
+  clock.advance(100)
+  node.commit()
+  t.strictSame(offsetsIn(store, 1), [31])
+  await store.stop()
+})
 
 t.test(
-  'of two that two members held and that only move forward the larger holds, whichever seems older',
+  'of two forward-only commits held by two members, the larger wins, whichever seems older',
   async t => {
     const clock = new FakeClock()
     const { store, node } = await openFake(t.testdir(), {
@@ -331,7 +326,7 @@ t.test(
 )
 
 t.test(
-  'who waits for an offset is told when it is applied, or when the leadership is lost',
+  'a caller waiting for an offset is notified when it is applied, or when leadership is lost',
   async t => {
     const clock = new FakeClock()
     const { store, node } = await openFake(t.testdir(), {

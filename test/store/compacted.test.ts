@@ -54,7 +54,7 @@ async function trim({ store, log }: Opened): Promise<void> {
     while (log.startPosition < store.tables.trim.position) await sleep(1)
 }
 
-/** Carries all last messages into a segment of their own, and deletes what lies before. */
+/** Relocates all latest messages into their own segment, and deletes everything before it. */
 async function turnOver(
   opened: Opened,
   meanwhile = async (): Promise<unknown> => 0
@@ -226,7 +226,7 @@ async function run(t: Test, directory: string, seed: number): Promise<void> {
   }
 }
 
-t.test('consumers get the last values, whatever comes between sends', async t => {
+t.test('consumers get the latest values, whatever happens between sends', async t => {
   t.setTimeout(300_000 + SEEDS * 10_000)
   const directory = t.testdir()
   for (let seed = 1; seed <= SEEDS; seed++) await run(t, join(directory, String(seed)), seed)
@@ -252,7 +252,7 @@ t.test('a consumer that reads a deleted value just before the trim gets the tomb
   t.equal((await cache.readAll(store)).size, 0)
 })
 
-t.test('a value that waits keeps its room through a restart', async t => {
+t.test('a pending value keeps its quota across a restart', async t => {
   const directory = t.testdir()
   const { store, log, state } = await openLeader(directory, OPTIONS)
   await store.execute({ type: 'putTopic', topic: T })

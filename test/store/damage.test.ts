@@ -40,7 +40,7 @@ const PUT_TOPIC = {
   }
 } as const
 
-/** Units come from the files after a restart only: an active queue stays in memory. */
+/** Units are read from the files only after a restart: an active queue stays in memory. */
 async function fill(opened: Opened, count: number, from = 0): Promise<void> {
   const { store } = opened
   let all: Promise<unknown>[] = []
@@ -265,7 +265,7 @@ async function goOn(stopped: Stopped, count: number, from: number): Promise<void
   await opened.store.stop()
 }
 
-t.test('a queue that came with a snapshot has checksums from its first unit on', async t => {
+t.test('a queue installed from a snapshot has checksums from its first unit on', async t => {
   const directory = t.testdir()
   for (const [what, count] of [
     ['a block that grows', 300],
@@ -323,7 +323,7 @@ t.test('a part of the log that cannot be read is waited for', async t => {
   await again.store.stop()
 })
 
-t.test('a pull with patience gets the messages of a damaged queue', async t => {
+t.test('a pull that waits gets the messages of a damaged queue', async t => {
   const directory = t.testdir()
   const first = await openLeader(directory, OPTIONS)
   await fill(first, 300)
@@ -339,7 +339,7 @@ t.test('a pull with patience gets the messages of a damaged queue', async t => {
   await again.store.stop()
 })
 
-t.test('what cannot be built again does not hold up the rest', async t => {
+t.test('data that cannot be rebuilt does not block the rest', async t => {
   const directory = t.testdir()
   const first = await openLeader(directory, OPTIONS)
   // In entries of its own.
@@ -373,7 +373,7 @@ t.test('what cannot be built again does not hold up the rest', async t => {
   await again.store.stop()
 })
 
-t.test('who reads what could not be built again is not kept waiting for the next try', async t => {
+t.test('a read of data that could not be rebuilt does not wait for the next attempt', async t => {
   const directory = t.testdir()
   const first = await openLeader(directory, OPTIONS)
   await fill(first, 300)
@@ -405,7 +405,7 @@ t.test('who reads what could not be built again is not kept waiting for the next
 })
 
 t.test(
-  'a query by key in a damaged run is rejected, and answered once it is built again',
+  'a query by key in a damaged run is rejected, and succeeds once the run is rebuilt',
   async t => {
     const directory = t.testdir()
     const first = await openLeader(directory, OPTIONS)
@@ -423,7 +423,7 @@ t.test(
   }
 )
 
-t.test('the scrubber gives way where much is written, on followers too', async t => {
+t.test('the scrubber yields under heavy writes, on followers too', async t => {
   const clock = new FakeClock()
   const platform = { ...createRealPlatform(), clock }
   const scrub = { scrubBytesPerSecond: 100_000, scrubIntervalMs: 3_600_000 }
@@ -500,7 +500,7 @@ t.test('the scrubber finds what nobody reads, repairs it, and knows where it was
   })
   t.match(third.store.runtime().damage, { rebuiltRuns: 1 })
   t.equal((await pullAgain(third, 0)).refused, 0)
-  // The next round comes when it is due.
+  // The next round runs when it is due.
   later.advance(3_600_000)
   await until('a new round', () => {
     later.advance(500)

@@ -15,7 +15,7 @@ async function opened(t: Test): Promise<{ state: KeyValueStore; directory: strin
 }
 
 t.test(
-  'packed changes are sorted by key in several turns, and keep their order within one',
+  'packed changes are sorted by key over several event loop ticks, and keep their order within one',
   async t => {
     const dice = new Dice(1)
     const changes = Array.from({ length: 5_000 }, (_, i) => ({

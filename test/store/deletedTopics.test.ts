@@ -5,7 +5,7 @@ import { DELETED_NAMES_MAX } from '../../src/store/history/history.ts'
 import type { Command } from '../../src/store/state/commands.ts'
 import { createTables } from '../../src/store/state/tables.ts'
 
-t.test('a history that never expires keeps a limited number of deleted names', async t => {
+t.test('tiered storage that never expires keeps a limited number of deleted names', async t => {
   const tables = createTables()
   const { history } = tables
   let position = 0
@@ -34,7 +34,7 @@ t.test('a history that never expires keeps a limited number of deleted names', a
   t.ok(history.bornAt('Gone') >= goneAt, 'the messages of a forgotten name stay deleted')
   const createdAt = create('Gone')
   t.ok(history.bornAt('Gone') >= goneAt, 'also when the name is used again')
-  // Stands for as many later deletions, which would take seconds.
+  // Simulates as many later deletions, which would take seconds.
   for (let number = 0; number < DELETED_NAMES_MAX; number++)
     tables.valueTable.put('historyDeleted', `T${number + 50}`, String(createdAt + 1))
   remove('Last')

@@ -7,7 +7,7 @@ import { message, type Opened, openFake, openLeader, send } from './helpers.ts'
 const LEVEL_2 = Capability.level1 | Capability.level2
 const LEVEL_3 = LEVEL_2 | Capability.level3
 
-/** Gives the node the peers n1, n2 and so on; null is one that it has not heard from. */
+/** Sets the node's peers n1, n2 and so on; null is a peer that has not reported yet. */
 function setPeers(node: FakeNode, ...peers: (number | null)[]): void {
   node.peerMatchIndexes = peers.map(() => 0)
   node.peerFacts = peers.map(capabilities => ({ capabilities }))

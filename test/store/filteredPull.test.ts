@@ -3,7 +3,7 @@ import { decodeStoredMessage } from '../../src/protocol/index.ts'
 import type { MessageFilter, Store } from '../../src/store/index.ts'
 import { bodies, message, openLeader, pull, Waiter } from './helpers.ts'
 
-/** Lets messages with certain bodies pass; each look costs `cost`. */
+/** Accepts messages with certain bodies; each evaluation costs `cost`. */
 class BodyFilter implements MessageFilter {
   work = 0
   looks = 0
@@ -34,40 +34,37 @@ async function fill(store: Store, count: number, from = 0): Promise<Waiter[]> {
   return waiters
 }
 
-t.test(
-  'only what passes is answered, and the next offset is behind what was looked at',
-  async t => {
-    const { store } = await openLeader(t.testdir())
-    await fill(store, 6)
-    await fill(store, 6, 6)
-    const result = await pull(store, { filter: new BodyFilter(even) })
-    t.match(result, { status: 'FOUND', messageCount: 6, nextBeginOffset: 12, maxOffset: 12 })
-    t.strictSame(bodies(result), ['m0', 'm2', 'm4', 'm6', 'm8', 'm10'])
-    t.equal(
-      result.bytes,
-      result.chunks.reduce((sum, chunk) => sum + chunk.length, 0)
-    )
-    const neighbours = await pull(store, { filter: new BodyFilter(body => body.length === 2) })
-    t.equal(neighbours.messageCount, 10)
-    t.equal(neighbours.chunks.length, 2, 'neighbours leave as one view')
-    t.match(await pull(store, { filter: new BodyFilter(() => false), offset: 3 }), {
-      status: 'NO_MATCHED_MESSAGE',
-      nextBeginOffset: 12,
-      chunks: []
-    })
-    t.match(await pull(store, { filter: new BodyFilter(even), offset: 12 }), {
-      status: 'OFFSET_OVERFLOW_ONE',
-      nextBeginOffset: 12
-    })
-    t.match(await pull(store, { filter: new BodyFilter(even), maxMessages: 2, offset: 1 }), {
-      messageCount: 2,
-      nextBeginOffset: 5
-    })
-    await store.stop()
-  }
-)
+t.test('only matches are returned, and the next offset follows the scanned range', async t => {
+  const { store } = await openLeader(t.testdir())
+  await fill(store, 6)
+  await fill(store, 6, 6)
+  const result = await pull(store, { filter: new BodyFilter(even) })
+  t.match(result, { status: 'FOUND', messageCount: 6, nextBeginOffset: 12, maxOffset: 12 })
+  t.strictSame(bodies(result), ['m0', 'm2', 'm4', 'm6', 'm8', 'm10'])
+  t.equal(
+    result.bytes,
+    result.chunks.reduce((sum, chunk) => sum + chunk.length, 0)
+  )
+  const neighbours = await pull(store, { filter: new BodyFilter(body => body.length === 2) })
+  t.equal(neighbours.messageCount, 10)
+  t.equal(neighbours.chunks.length, 2, 'neighbours leave as one view')
+  t.match(await pull(store, { filter: new BodyFilter(() => false), offset: 3 }), {
+    status: 'NO_MATCHED_MESSAGE',
+    nextBeginOffset: 12,
+    chunks: []
+  })
+  t.match(await pull(store, { filter: new BodyFilter(even), offset: 12 }), {
+    status: 'OFFSET_OVERFLOW_ONE',
+    nextBeginOffset: 12
+  })
+  t.match(await pull(store, { filter: new BodyFilter(even), maxMessages: 2, offset: 1 }), {
+    messageCount: 2,
+    nextBeginOffset: 5
+  })
+  await store.stop()
+})
 
-t.test('the answer ends at the limits of the store', async t => {
+t.test("the response ends at the store's limits", async t => {
   const { store } = await openLeader(t.testdir(), {
     pullLimits: { memoryCount: 3, memoryBytes: 100_000, filterUnits: 10 }
   })
@@ -88,7 +85,7 @@ t.test('the answer ends at the limits of the store', async t => {
   await store.stop()
 })
 
-t.test('what is not in memory comes from the files, and is the same', async t => {
+t.test('data that is not in memory is read from the files, with the same result', async t => {
   const directory = t.testdir()
   const { store, log, state } = await openLeader(directory, { consumeQueueFileBytes: 300 * 20 })
   for (let i = 0; i < 10; i++) await fill(store, 100, i * 100)
@@ -114,7 +111,7 @@ t.test('what is not in memory comes from the files, and is the same', async t =>
 })
 
 t.test(
-  'a trimmed place is passed, a damaged one an error, and what is before it is served',
+  'a trimmed position is skipped, a damaged one is an error, and earlier messages are served',
   async t => {
     const { store, log } = await openLeader(t.testdir())
     const first = await fill(store, 3)
@@ -140,7 +137,7 @@ t.test(
 )
 
 t.test(
-  'arrivals are compared with filters, and what cannot be looked at counts as a match',
+  'arrivals are matched against filters, and those that cannot be inspected count as a match',
   async t => {
     const { store, log } = await openLeader(t.testdir())
     const seen: boolean[] = []

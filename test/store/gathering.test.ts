@@ -11,21 +11,24 @@ function opened(): { clock: FakeClock; gathering: Gathering; completed: () => nu
   return { clock, gathering, completed: () => count }
 }
 
-t.test('a batch waits until as many are back as were open when the last answers went', async t => {
-  const { gathering, completed } = opened()
-  gathering.answering(20)
-  t.ok(gathering.holds(1))
-  for (let waiting = 2; waiting < 20; waiting += 1) gathering.joined(waiting)
-  t.equal(completed(), 0)
-  t.ok(gathering.holds(19), 'also when it is asked for again')
-  gathering.joined(20)
-  t.equal(completed(), 1)
-  t.notOk(gathering.holds(20), 'then it may go')
-  gathering.joined(21)
-  t.equal(completed(), 1, 'which is said once')
-})
+t.test(
+  'a batch waits until as many senders are back as were in flight at the last responses',
+  async t => {
+    const { gathering, completed } = opened()
+    gathering.answering(20)
+    t.ok(gathering.holds(1))
+    for (let waiting = 2; waiting < 20; waiting += 1) gathering.joined(waiting)
+    t.equal(completed(), 0)
+    t.ok(gathering.holds(19), 'also when it is asked for again')
+    gathering.joined(20)
+    t.equal(completed(), 1)
+    t.notOk(gathering.holds(20), 'then it may go')
+    gathering.joined(21)
+    t.equal(completed(), 1, 'which is said once')
+  }
+)
 
-t.test('those who do not come back are waited for a moment, and once', async t => {
+t.test('senders that do not return are awaited briefly, and only once', async t => {
   const { clock, gathering, completed } = opened()
   gathering.answering(20)
   t.ok(gathering.holds(3))
@@ -34,7 +37,7 @@ t.test('those who do not come back are waited for a moment, and once', async t =
   t.notOk(gathering.holds(3))
 })
 
-t.test('nobody waits for few, nor for those who were answered long ago', async t => {
+t.test('a batch does not wait for few senders, nor for those acknowledged long ago', async t => {
   const { clock, gathering } = opened()
   t.notOk(gathering.holds(1), 'nobody was answered')
   gathering.answering(3)
@@ -44,7 +47,7 @@ t.test('nobody waits for few, nor for those who were answered long ago', async t
   t.notOk(gathering.holds(1), 'long ago')
 })
 
-t.test('a batch goes when no sender can come any more', async t => {
+t.test('a batch is proposed when no more senders can arrive', async t => {
   const { clock, gathering, completed } = opened()
   gathering.answering(20)
   t.ok(gathering.holds(1))

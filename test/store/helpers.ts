@@ -21,7 +21,7 @@ import { FakeLog, FakeNode } from '../helpers/fakeRaft.ts'
 
 export const HOST = Buffer.from([127, 0, 0, 1, 0, 0, 0x2a, 0x9f])
 
-/** Survives the store that stands on it, as files survive a process. */
+/** Outlives the store that uses it, as files outlive a process. */
 export class MemoryState extends PairsInMemory {
   writes = 0
   syncs = 0
@@ -29,7 +29,7 @@ export class MemoryState extends PairsInMemory {
   readonly compacted: [string, string][] = []
   #gate: Promise<void> | null = null
 
-  /** Writes wait until what comes back is called. */
+  /** Writes block until the returned function is called. */
   hold(): () => void {
     let open = (): void => {}
     this.#gate = new Promise(resolve => {

@@ -37,7 +37,7 @@ t.test('every key is found, wherever it has got to, and only within its time', a
   const directory = join(t.testdir(), 'index')
   const state = new MemoryState()
   const index = await openIndex(directory, state)
-  // Some hashes come often, most once; 10 records to an entry.
+  // Some hashes occur often, most once; 10 records per entry.
   const hashOf = (i: number): number => (i % 7 === 0 ? 42 : Math.imul(i, 2_654_435_761) >>> 0)
   const count = CHUNK * 4 * 21 + 5
   for (let i = 0; i < count; i++) {
@@ -77,23 +77,26 @@ t.test('every key is found, wherever it has got to, and only within its time', a
   await again.close()
 })
 
-t.test('what a start indexes again is found once, and the runs say where to begin', async t => {
-  const directory = join(t.testdir(), 'index')
-  const state = new MemoryState()
-  const index = await openIndex(directory, state)
-  for (let i = 0; i < CHUNK * 5; i++) index.add(i, i, i, Math.floor(i / 10) + 1)
-  await settle(index, state, 1e9)
-  t.equal(index.runCount, 1)
-  // Four chunks: entry 26 (records 250 to 259) is cut by the last one's end.
-  t.equal(index.completeIndex(1_000), 25)
-  await index.close()
-  const again = await openIndex(directory, state)
-  for (let i = 250; i < CHUNK * 8; i++) again.add(i, i, i, Math.floor(i / 10) + 1)
-  await again.flush()
-  t.strictSame(await again.search(251, 0, 1e9, 9, 1e9), [251])
-  t.strictSame(await again.search(249, 0, 1e9, 9, 1e9), [249])
-  await again.close()
-})
+t.test(
+  'keys reindexed at startup are found once, and the runs determine where to begin',
+  async t => {
+    const directory = join(t.testdir(), 'index')
+    const state = new MemoryState()
+    const index = await openIndex(directory, state)
+    for (let i = 0; i < CHUNK * 5; i++) index.add(i, i, i, Math.floor(i / 10) + 1)
+    await settle(index, state, 1e9)
+    t.equal(index.runCount, 1)
+    // Four chunks: entry 26 (records 250 to 259) is cut by the last one's end.
+    t.equal(index.completeIndex(1_000), 25)
+    await index.close()
+    const again = await openIndex(directory, state)
+    for (let i = 250; i < CHUNK * 8; i++) again.add(i, i, i, Math.floor(i / 10) + 1)
+    await again.flush()
+    t.strictSame(await again.search(251, 0, 1e9, 9, 1e9), [251])
+    t.strictSame(await again.search(249, 0, 1e9, 9, 1e9), [249])
+    await again.close()
+  }
+)
 
 t.test('nothing is written of entries that are not durable (R-D5)', async t => {
   const state = new MemoryState()
@@ -154,7 +157,7 @@ t.test('a state database that fails delays runs, and loses no key', async t => {
 })
 
 t.test(
-  'a missing, cut or rotten run is told of, and put back with the keys of its messages',
+  'a missing, truncated or corrupted run is reported, and rebuilt from the keys of its messages',
   async t => {
     for (const kind of ['missing', 'cut', 'rotten', 'misplaced'] as const) {
       const directory = join(t.testdir(), 'index')
@@ -169,7 +172,7 @@ t.test(
       if (kind === 'missing') await disk.remove(path)
       else if (kind === 'cut') await disk.writeFileAtomic(path, bytes.subarray(0, bytes.length - 4))
       else if (kind === 'rotten') {
-        // In the key that is looked for, so that without a checksum it would just not be there.
+        // In the queried key, so that without a checksum it would simply be missing.
         bytes[0] = 0x40
         await disk.writeFileAtomic(path, bytes)
       } else await disk.writeFileAtomic(path, await disk.readFile(join(directory, second!.name)))

@@ -16,7 +16,7 @@ import {
 const A = '%LMQ%a'
 const B = '%LMQ%b'
 
-/** A message that names light queues. */
+/** A message that names light message queues. */
 function named(body: string, queues: string, topic = 'T'): MessageInput {
   const input = message(topic, 0, body, { INNER_MULTI_DISPATCH: queues, TAGS: body })
   return { ...input, lightAt: Buffer.from(input.properties).indexOf(queues) }
@@ -26,7 +26,7 @@ async function read(store: Store, topic: string, offset = 0): Promise<string[]> 
   return bodies(await pull(store, { topic, offset, maxMessages: 1_000 }))
 }
 
-t.test('light queues', async t => {
+t.test('light message queues', async t => {
   t.test('have the messages that name them, in order, without queues of their own', async t => {
     const { store } = await openLeader(t.testdir())
     t.teardown(() => store.stop())
@@ -120,7 +120,7 @@ t.test('light queues', async t => {
     t.strictSame(await read(store, A, 299), ['299', '300'])
   })
 
-  t.test('have messages that came after their records, also after a removal', async t => {
+  t.test('contain messages that arrived after their records, also after a removal', async t => {
     const log = new FakeLog()
     const state = new MemoryState()
     const directory = t.testdir()

@@ -10,8 +10,8 @@ function* numbers(): Generator<number, never> {
   }
 }
 
-t.test('light queues in memory', async t => {
-  t.test('are found by name, whatever came and went', async t => {
+t.test('light message queues in memory', async t => {
+  t.test('are found by name after any additions and removals', async t => {
     const table = new LightTable('a secret')
     const maxOffsets = new Map<string, number>()
     const chance = numbers()
@@ -38,7 +38,7 @@ t.test('light queues in memory', async t => {
     t.strictSame(new Set(below), new Set(expected))
   })
 
-  t.test('are empty for whoever holds one that was removed', async t => {
+  t.test('appear empty through a reference to a removed one', async t => {
     const table = new LightTable()
     const client = { group: 'G', clientId: 'c', remove: [], exclusive: false, offsets: [] }
     const message = { physicalOffset: 100, size: 100, storeTimestamp: 5_000 }

@@ -40,7 +40,7 @@ function contentOf(table: LightTable): unknown[] {
   }).sort((a, b) => (a[0]! < b[0]! ? -1 : 1))
 }
 
-t.test('the table of light queues', async t => {
+t.test('the table of light message queues', async t => {
   let position = 0
   const append = (table: LightTable, name: string): void => {
     const queue = table.obtain(name)
@@ -80,7 +80,7 @@ t.test('the table of light queues', async t => {
       append(table, name)
       await checkpoint(table, state)
     }
-    // A message that was cut off from the log keeps the queue's place in memory.
+    // A message that was truncated from the log keeps the queue's slot in memory.
     table.obtain(name).nextOffset = 5
     table.drop({ name, maxOffset: null })
     await checkpoint(table, state)

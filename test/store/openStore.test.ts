@@ -99,7 +99,7 @@ t.test('old segments go through the log, and a restart keeps the new beginning',
   await again.stop()
 })
 
-t.test('what fills a small segment is taken, what is larger is rejected', async t => {
+t.test('a message that fills a small segment is accepted, a larger one is rejected', async t => {
   const store = await open(t.testdir(), { raft: { ...raftOptions(0), segmentBytes: 64 * 1024 } })
   const fixed = message('T', 0, '').body.length + 91 + 1
   const room = 64 * 1024 - 8 - 64 - 4 - fixed
@@ -145,7 +145,7 @@ t.test('a state database whose write failed is opened anew by the next one that 
   const write = (number: number): Promise<void> =>
     state.write([{ key: Buffer.from([number]), value }], { sync: true })
   await write(0)
-  // LevelDB finds no place for its next files, and can't make one.
+  // LevelDB finds no directory for its next files, and can't create one.
   renameSync(directory, aside)
   writeFileSync(directory, '')
   let failed = 0

@@ -1,4 +1,7 @@
-/** The store of the running original (4.9.7), sent again into ours: the same queues, tags, due times and keys come out. */
+/**
+ * Replays the store of a real RocketMQ 4.9.7 into ours, which must yield the same queues, tags, due
+ * times and keys.
+ */
 import t from 'tap'
 import {
   decodeStoredMessage,
@@ -33,7 +36,7 @@ function messagesIn(files: Map<string, Buffer>): { stored: StoredMessage; bytes:
   return found
 }
 
-t.test('what the original stored comes out of our store the same', async t => {
+t.test('messages that RocketMQ stored read back the same from our store', async t => {
   const files = recordedFiles(RECORDED)
   const messages = messagesIn(files)
   t.ok(messages.length > 600, `${messages.length} messages`)
@@ -55,7 +58,7 @@ t.test('what the original stored comes out of our store the same', async t => {
       properties: bytes.subarray(propertiesAt)
     })
     const ours = Buffer.from((await store.lookups.messageAt(waiter.physicalOffset))!)
-    // Only the place in the log differs.
+    // Only the position in the log differs.
     ours.set(bytes.subarray(28, 36), 28)
     if (!ours.equals(bytes)) return t.fail(`message at ${stored.physicalOffset} is not the same`)
   }
@@ -75,7 +78,7 @@ t.test('what the original stored comes out of our store the same', async t => {
     }
   }
   t.ok(units >= 600, `${units} units`)
-  // test/vectors: what mqadmin topicStatus and queryMsgByKey said of that store.
+  // test/vectors: the output of mqadmin topicStatus and queryMsgByKey for that store.
   t.strictSame(
     [0, 1, 2, 3].map(queueId => store.queues.maxOffset('Fill0', queueId)),
     [48, 55, 50, 50]

@@ -32,7 +32,9 @@ async function prepare(store: Store): Promise<void> {
   await store.execute({ type: 'putGroup', group })
 }
 
-/** A take of these offsets; the group's offset goes from `expectedOffset` behind the last of them. */
+/**
+ * A take of these offsets; the group's offset moves from `expectedOffset` past the last of them.
+ */
 const take = (offsets: readonly number[], expectedOffset: number, more: Partial<PopTake> = {}) =>
   ({
     type: 'popTake',
@@ -123,7 +125,7 @@ t.test('a batch is in flight until all of it is acknowledged', async t => {
   await store.stop()
 })
 
-t.test('ranges tell what is in flight, in whatever order it was popped', async t => {
+t.test('ranges track messages in flight, in whatever order they were popped', async t => {
   const { store } = await openLeader(t.testdir())
   await prepare(store)
   await store.execute(take([4, 5, 6], -1))
@@ -141,7 +143,7 @@ t.test('ranges tell what is in flight, in whatever order it was popped', async t
   await store.stop()
 })
 
-t.test('an offset that somebody set in the meantime stands', async t => {
+t.test('an offset that was set in the meantime is kept', async t => {
   const { store } = await openLeader(t.testdir())
   await prepare(store)
   await store.execute({ type: 'setOffsets', offsets: [{ ...queue, offset: 7 }] })
@@ -309,7 +311,7 @@ t.test('every replica and every start has the same in flight', async t => {
   await rebuilt.store.stop()
 })
 
-t.test('what comes and goes between two checkpoints leaves no record', async t => {
+t.test('a pop completed between two checkpoints leaves no record', async t => {
   const { store, state } = await openLeader(t.testdir(), { checkpointIntervalMs: 20 })
   await prepare(store)
   const records = (): number =>
@@ -335,7 +337,7 @@ t.test('the log is not trimmed under what is in flight', async t => {
   await store.stop()
 })
 
-t.test('a batch in order is known however long its group says nothing', async t => {
+t.test('an ordered batch is remembered however long its group is silent', async t => {
   const directory = t.testdir()
   const { store, log, state } = await openLeader(directory)
   await prepare(store)

@@ -14,7 +14,7 @@ async function fill(store: Store, count: number, queueId = 0, tag = (i: number) 
   return waiters
 }
 
-t.test('a pull answers with the status and next offset of the original', async t => {
+t.test('a pull returns the same status and next offset as RocketMQ', async t => {
   const { store, node, log } = await openLeader(t.testdir())
   t.match(await pull(store, {}), { status: 'NO_MESSAGE_IN_QUEUE', nextBeginOffset: 0 })
   t.match(await pull(store, { offset: 5 }), { status: 'NO_MESSAGE_IN_QUEUE', nextBeginOffset: 0 })
@@ -54,7 +54,7 @@ t.test('a pull answers with the status and next offset of the original', async t
   await store.stop()
 })
 
-t.test('messages that lie side by side come as one view', async t => {
+t.test('adjacent messages are returned as one view', async t => {
   const { store } = await openLeader(t.testdir())
   await fill(store, 10)
   await fill(store, 5)
@@ -71,7 +71,7 @@ t.test('messages that lie side by side come as one view', async t => {
   await store.stop()
 })
 
-t.test('the answer ends at the number, the bytes and the limits of the store', async t => {
+t.test("the response ends at the count, the byte limit and the store's limits", async t => {
   const limits = { memoryCount: 12, memoryBytes: 3_000, diskBytes: 400, diskCount: 2 }
   const directory = t.testdir()
   const { store } = await openLeader(join(directory, 'near'), { pullLimits: limits })
@@ -92,7 +92,7 @@ t.test('the answer ends at the number, the bytes and the limits of the store', a
   await far.store.stop()
 })
 
-t.test('tags are compared by hash, and 800 units are looked at in one pull', async t => {
+t.test('tags are compared by hash, and one pull scans 800 units', async t => {
   const { store } = await openLeader(t.testdir())
   await fill(store, 1_000, 0, i => (i === 900 ? 'rare' : 'often'))
   const tagHashes = new Set([javaHash('rare')])
@@ -110,40 +110,43 @@ t.test('tags are compared by hash, and 800 units are looked at in one pull', asy
   await store.stop()
 })
 
-t.test('what is not in memory comes from the files by a promise, and is the same', async t => {
-  const directory = t.testdir()
-  const { store, log, state } = await openLeader(directory, { consumeQueueFileBytes: 300 * 20 })
-  for (let i = 0; i < 10; i++) await fill(store, 250)
-  const whole: string[] = []
-  for (let offset = 0; offset < 2_500; offset += 32)
-    whole.push(...bodies(await pull(store, { offset })))
-  await store.stop()
-  log.inMemory = false
-  const again = await openLeader(directory, { log, state, consumeQueueFileBytes: 300 * 20 })
-  t.equal(again.store.queues.maxOffset('T', 0), 2_500)
-  const answer = again.store.reader.pull({
-    topic: 'T',
-    queueId: 0,
-    offset: 0,
-    maxMessages: 32,
-    tagHashes: null
-  })
-  t.ok(answer instanceof Promise, 'nothing is in memory')
-  const cold: string[] = []
-  let offset = 0
-  while (offset < 2_500) {
-    const result = await pull(again.store, { offset })
-    t.equal(result.status, 'FOUND')
-    cold.push(...bodies(result))
-    offset = result.nextBeginOffset
+t.test(
+  'data that is not in memory is read asynchronously from the files, with the same result',
+  async t => {
+    const directory = t.testdir()
+    const { store, log, state } = await openLeader(directory, { consumeQueueFileBytes: 300 * 20 })
+    for (let i = 0; i < 10; i++) await fill(store, 250)
+    const whole: string[] = []
+    for (let offset = 0; offset < 2_500; offset += 32)
+      whole.push(...bodies(await pull(store, { offset })))
+    await store.stop()
+    log.inMemory = false
+    const again = await openLeader(directory, { log, state, consumeQueueFileBytes: 300 * 20 })
+    t.equal(again.store.queues.maxOffset('T', 0), 2_500)
+    const answer = again.store.reader.pull({
+      topic: 'T',
+      queueId: 0,
+      offset: 0,
+      maxMessages: 32,
+      tagHashes: null
+    })
+    t.ok(answer instanceof Promise, 'nothing is in memory')
+    const cold: string[] = []
+    let offset = 0
+    while (offset < 2_500) {
+      const result = await pull(again.store, { offset })
+      t.equal(result.status, 'FOUND')
+      cold.push(...bodies(result))
+      offset = result.nextBeginOffset
+    }
+    t.strictSame(cold, whole)
+    t.ok(again.store.counters.getFromDisk > 0)
+    await again.store.stop()
   }
-  t.strictSame(cold, whole)
-  t.ok(again.store.counters.getFromDisk > 0)
-  await again.store.stop()
-})
+)
 
 t.test(
-  'a topic made anew while its predecessor was read from the disk answers instead',
+  'a topic recreated during a disk read of its predecessor serves the pull instead',
   async t => {
     const directory = t.testdir()
     const consumeQueueFileBytes = 300 * 20
@@ -183,7 +186,7 @@ t.test(
 )
 
 t.test(
-  'a trimmed place answers MESSAGE_WAS_REMOVING, a damaged one an error, and what is before it is served',
+  'a trimmed position returns MESSAGE_WAS_REMOVING, a damaged one an error, and earlier messages are served',
   async t => {
     const { store, log } = await openLeader(t.testdir())
     const first = await fill(store, 3)
@@ -222,7 +225,7 @@ t.test(
   }
 )
 
-t.test('a message is found by its place, and any other number finds none', async t => {
+t.test('a message is found by its position, and any other number finds none', async t => {
   const { store, log } = await openLeader(t.testdir())
   const [one, two] = await fill(store, 2)
   const stored = (await store.lookups.messageAt(two!.physicalOffset))!
@@ -246,7 +249,7 @@ t.test('a message is found by its place, and any other number finds none', async
   await store.stop()
 })
 
-t.test('a message that is not committed is not shown by its place', async t => {
+t.test('an uncommitted message is not found by its position', async t => {
   const { store, node } = await openFake(t.testdir())
   node.lead()
   const waiter = new Waiter()
@@ -355,7 +358,7 @@ t.test(
   }
 )
 
-t.test('delayed messages carry their due time in the unit', async t => {
+t.test('delayed messages have their due time in the unit', async t => {
   const { store, log } = await openLeader(t.testdir())
   await send(store, message('SCHEDULE_TOPIC_XXXX', 2, 'x', { DELAY: '3', TAGS: 'A' }))
   await send(store, message('SCHEDULE_TOPIC_XXXX', 40, 'x', { DELAY: '41' }))

@@ -68,7 +68,7 @@ class Mortal {
   }
 }
 
-/** A store whose checkpoints come when the test says so. */
+/** A store whose checkpoints the test triggers. */
 class Life {
   readonly clock = new FakeClock()
   readonly directory: string
@@ -485,7 +485,7 @@ t.test('after a power loss the queues go back to what was synced, and are built 
 })
 
 t.test(
-  'what a killed process left to the page cache does not count as synced for the next',
+  'data that a killed process left in the page cache does not count as synced for the next',
   async t => {
     const directory = t.testdir()
     const life = new Life(join(directory, 'lived'))

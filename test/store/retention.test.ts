@@ -175,22 +175,25 @@ async function passes({ node, clock }: Opened & { clock: FakeClock }): Promise<v
   }
 }
 
-t.test('what a member still has to fetch stays, until the disk forces it', async t => {
-  const opened = await filled(t.testdir())
-  const { store, node } = opened
-  node.peerMatchIndexes = [100, 3]
-  t.equal(await store.cleanExpired(), true)
-  await trimmed(opened)
-  t.equal(store.queues.minOffset('T', 0), 1, 'the member needs entry 4, in the second segment')
-  node.peerFacts = [{}, { paused: true }]
-  t.equal(await store.cleanExpired(), true, 'a member with a full disk holds nothing back')
-  store.configure({ fileReservedMs: 1_000 * HOUR_MS })
-  const trimTo = node.log.committedPosition
-  node.peerFacts = [{ trimTo }, { trimTo }]
-  while (store.queues.minOffset('T', 0) < 9) await passes(opened)
-  t.ok(store.losses.of('early'), 'beyond age and members')
-  await store.stop()
-})
+t.test(
+  'segments that a member still has to fetch are kept, until disk pressure forces deletion',
+  async t => {
+    const opened = await filled(t.testdir())
+    const { store, node } = opened
+    node.peerMatchIndexes = [100, 3]
+    t.equal(await store.cleanExpired(), true)
+    await trimmed(opened)
+    t.equal(store.queues.minOffset('T', 0), 1, 'the member needs entry 4, in the second segment')
+    node.peerFacts = [{}, { paused: true }]
+    t.equal(await store.cleanExpired(), true, 'a member with a full disk holds nothing back')
+    store.configure({ fileReservedMs: 1_000 * HOUR_MS })
+    const trimTo = node.log.committedPosition
+    node.peerFacts = [{ trimTo }, { trimTo }]
+    while (store.queues.minOffset('T', 0) < 9) await passes(opened)
+    t.ok(store.losses.of('early'), 'beyond age and members')
+    await store.stop()
+  }
+)
 
 t.test('files of other programs cost no message, also after a restart', async t => {
   const directory = t.testdir()
@@ -219,7 +222,7 @@ t.test('files of other programs cost no message, also after a restart', async t 
   await again.store.stop()
 })
 
-t.test('only a majority of the voters has messages deleted early, and it is told', async t => {
+t.test('only a majority of the voters triggers early deletion, and it is reported', async t => {
   const logger = new RecordingLogger()
   const opened = await filled(t.testdir(), { fileReservedMs: 1_000 * HOUR_MS, logger })
   const { store, node, log, clock } = opened
@@ -250,7 +253,7 @@ t.test('only a majority of the voters has messages deleted early, and it is told
   await store.stop()
 })
 
-t.test('each member tells how much of the log its disk cannot keep', async t => {
+t.test('each member reports how much of the log its disk cannot keep', async t => {
   const directory = t.testdir()
   const { use, platform } = smallDisk(directory)
   const logger = new RecordingLogger()
@@ -276,7 +279,7 @@ t.test('each member tells how much of the log its disk cannot keep', async t => 
   await store.stop()
 })
 
-t.test('nothing goes outside of the hours of deleteWhen while there is room', async t => {
+t.test('nothing is deleted outside the deleteWhen hours while there is space', async t => {
   const directory = t.testdir()
   const nowMs = new FakeClock().wallMs() + 10 * HOUR_MS
   const hour = new Date(nowMs).getHours()
@@ -342,7 +345,7 @@ t.test('a delayed message that was not delivered keeps its part of the log', asy
   await store.stop()
 })
 
-t.test('what is in the way is told, up to the end of the segments that would go', async t => {
+t.test('blockers are reported, up to the end of the segments that would be deleted', async t => {
   const opened = await filled(t.testdir(), { fileReservedMs: 3 * HOUR_MS })
   const { store, node, log, clock } = opened
   const pinned: number[] = []

@@ -108,7 +108,7 @@ class Group {
           },
           consumeQueueFileBytes: 2000,
           checkpointIntervalMs: 50,
-          // Everything is old enough to go when somebody says so.
+          // Everything is old enough to be deleted on request.
           fileReservedMs: -3_600_000,
           deleteWhenHours: [],
           diskForcePercent: 100,
@@ -240,7 +240,7 @@ function replaceKey(i: number): Command {
 }
 
 t.test(
-  'a member that was away over several trims comes back by itself, is equal to the others, and leads',
+  'a member that was down over several trims catches up automatically, matches the others, and leads',
   async t => {
     const group = await Group.of(t)
     await group.leader()
@@ -315,7 +315,7 @@ t.test(
 )
 
 t.test(
-  'a member whose disk was wiped comes back by itself, is equal to the others, and leads',
+  'a member whose disk was wiped catches up automatically, matches the others, and leads',
   thorough,
   async t => {
     const group = await Group.of(t)
@@ -429,7 +429,7 @@ t.test('queues and keys that are built again go on where a stop left them', asyn
   await again.store.stop()
 })
 
-t.test('a snapshot says by its version that it names copies of messages', async t => {
+t.test("a snapshot's version indicates that it references copies of messages", async t => {
   const directory = t.testdir()
   const { disk, host } = createRealPlatform()
   const statePath = join(directory, 'dump')

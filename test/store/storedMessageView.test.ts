@@ -26,7 +26,7 @@ function stored(properties: string): Buffer {
 }
 
 t.test(
-  'finds tags, keys, the unique key and light queues wherever they stand, and of several the last',
+  'finds tags, keys, the unique key and light message queues at any position, and the last of duplicates',
   async t => {
     const random = generator(11)
     const below = (limit: number): number => Math.floor(random() * limit)
@@ -84,7 +84,7 @@ t.test(
   }
 )
 
-t.test('what is cut off or damaged is said, and never read beyond its end', async t => {
+t.test('truncated or damaged data is reported, and never read beyond its end', async t => {
   const view = new StoredMessageView()
   const whole = stored('TAGS\u0001A\u0002')
   const size = whole.length - 1

@@ -49,7 +49,7 @@ t.test('messages of the timer topic wait, in the order of their times', async t 
   await store.stop()
 })
 
-t.test('what lies in the state database and what is newer are one list', async t => {
+t.test('timers in the state database and newer ones form one list', async t => {
   const clock = new FakeClock()
   const state = new MemoryState()
   const opened = await openFake(t.testdir(), {
@@ -130,7 +130,7 @@ t.test('what lies in the state database and what is newer are one list', async t
   })
 })
 
-t.test('of thousands that no checkpoint has written the first are found', async t => {
+t.test('the earliest of thousands of timers are found before any checkpoint', async t => {
   const { store } = await openLeader(t.testdir())
   const due = Array.from({ length: 3_000 }, (_, i) => 1_000 + ((i * 7_919) % 3_001))
   const waiter = new Waiter()
@@ -191,7 +191,7 @@ t.test('the log keeps what waits, even when the disk is full', async t => {
   const clock = new FakeClock()
   const real = createRealPlatform()
   const disk = Object.create(real.disk) as typeof real.disk
-  // The log must give up 5 MB.
+  // The log must trim 5 MB.
   disk.space = async () => ({ totalBytes: 1e9, freeBytes: 145e6 })
   const { store, node, log } = await openFake(t.testdir(), {
     platform: { ...real, clock, disk },
@@ -212,7 +212,7 @@ t.test('the log keeps what waits, even when the disk is full', async t => {
   append(topic, { TIMER_DELIVER_MS: '1' })
   for (let i = 0; i < 4; i++) append('T')
   node.automatic = true
-  // The second look finds out how much of the log must go.
+  // The second check determines how much of the log must be trimmed.
   while (node.spaceLooks < 2) await turn()
   while (await store.cleanExpired()) await turn()
   const [waiting] = await store.lookups.timers(start, far, 1)

@@ -25,7 +25,7 @@ t.test('a message sent to a new cluster is received', async t => {
   t.strictSame(await got.reach(1), ['hello'])
 })
 
-t.test('what falls due when the clock is moved is delivered at once', async t => {
+t.test('messages that fall due when the clock is advanced are delivered immediately', async t => {
   await using cluster = await startCluster()
   await using mq = await connect(cluster.address)
   const got = new Collector<unknown>()
@@ -43,7 +43,7 @@ t.test('what falls due when the clock is moved is delivered at once', async t =>
   t.throws(() => cluster.advance(-1), /not negative/)
 })
 
-t.test('the reminder comes three days later', async t => {
+t.test('the reminder is delivered three days later', async t => {
   await using cluster = await startCluster()
   await using mq = await connect(cluster.address)
   const reminded = new Promise(resolve => {
@@ -54,7 +54,7 @@ t.test('the reminder comes three days later', async t => {
   t.equal(await reminded, 'renew the passport')
 })
 
-t.test('retries come when their time is there', async t => {
+t.test('retries are delivered when they are due', async t => {
   await using cluster = await startCluster()
   await using mq = await connect(cluster.address, { onError: () => {} })
   const attempts = new Collector<number>()
@@ -98,7 +98,7 @@ t.test('the clock does not jump while a client is at work', async t => {
   const read = () => admin.messages.maxOffset({ topic: 'Later', brokerName: 'test', queueId: 0 })
   await read()
   const advances = t.capture(cluster, 'advance', cluster.advance)
-  // Reads add nothing to the log. They take more turns than the clock waits for in silence.
+  // Reads add nothing to the log. They take more event loop ticks than the clock waits when idle.
   const work = async (): Promise<void> => {
     for (let i = 0; i < 12; i++) {
       await read()
@@ -109,7 +109,7 @@ t.test('the clock does not jump while a client is at work', async t => {
   t.equal(advances().length, 0)
 })
 
-t.test('a popped message comes back, and an open transaction is checked', async t => {
+t.test('a popped message is redelivered, and an open transaction is checked', async t => {
   await using cluster = await startCluster()
   const nameServers = cluster.address
   await using producer = new Producer({ nameServers, group: 'p' })

@@ -91,7 +91,7 @@ t.test('topics', async t => {
     t.equal((await client.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'None' })).code, 17)
   })
 
-  t.test('what cannot be is rejected with the code of the client’s time', async t => {
+  t.test('invalid requests are rejected with the code for the client’s version', async t => {
     const refusals: [
       topic: string,
       given: Record<string, string | number | boolean>,
@@ -326,7 +326,7 @@ t.test('groups', async t => {
       Buffer.from(JSON.stringify(group))
     )
 
-  t.test('what a request leaves out has the original’s defaults', async t => {
+  t.test('omitted fields get RocketMQ’s defaults', async t => {
     t.equal((await put({ groupName: 'G', retryMaxTimes: 3 })).code, 0)
     t.equal(broker.topics.find('%RETRY%G'), undefined, 'the first heartbeat makes it')
     const shown = await client.ask(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'G' })
@@ -343,7 +343,7 @@ t.test('groups', async t => {
     })
   })
 
-  t.test('all that a group of 5.x can be told is kept, its retry policy too', async t => {
+  t.test('all 5.x group settings are stored, including the retry policy', async t => {
     const groupRetryPolicy = {
       type: 'EXPONENTIAL' as const,
       exponentialRetryPolicy: { initial: 1_000, max: 9_000, multiplier: 3 }
@@ -460,7 +460,7 @@ t.test('groups', async t => {
   })
 })
 
-t.test('messages are found by place, by key, by unique key and in their queue', async t => {
+t.test('messages are found by position, by key, by unique key and in their queue', async t => {
   const { client } = await started(t)
   await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('T'))
   for (let i = 0; i < 5; i++)
@@ -551,7 +551,7 @@ t.test('settings', async t => {
     t.equal(broker.config.values.defaultQueryMaxNum, 33)
   })
 
-  t.test('the answer says what is not in effect, and why', async t => {
+  t.test('the response lists the settings that are not in effect, and why', async t => {
     const remark = async (lines: string): Promise<string | null> => {
       const answer = await change(lines)
       t.equal(answer.code, ResponseCode.SUCCESS)
@@ -570,7 +570,7 @@ t.test('settings', async t => {
     t.match(await remark('commercialBaseCount=4\n'), /no effect/)
   })
 
-  t.test('what a pull takes changes at once', async t => {
+  t.test('pull limits change immediately', async t => {
     await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('Pulled'))
     for (let i = 0; i < 4; i++) await client.send('Pulled', 'x')
     t.equal((await client.read('Pulled', 0)).length, 4)
@@ -631,7 +631,7 @@ t.test('figures', async t => {
     for (let i = 0; i < 10; i++) await client.send('T', 'x')
     await client.send('T', 'later', { props: { DELAY: '18' } })
     await client.read('T', 0)
-    // Looking at messages is no consumption.
+    // Viewing messages does not consume them.
     await client.pull('T', 0, 0, { group: 'TOOLS_CONSUMER' })
     broker.rates.sample()
     const answer = await client.ask(RequestCode.GET_BROKER_RUNTIME_INFO)

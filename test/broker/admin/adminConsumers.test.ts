@@ -63,7 +63,7 @@ t.test('progress of groups', async t => {
     ...new Set(table.offsetTable.map(([queue]) => queue.topic))
   ]
 
-  t.test('of a group: every queue of its topics', async t => {
+  t.test('for a group: every queue of its topics', async t => {
     const all = await stats({})
     t.strictSame(new Set(topicsIn(all)), new Set(['Other', 'T']))
     const [, first] = all.offsetTable.find(([queue]) => queue.topic === 'T')!
@@ -86,7 +86,7 @@ t.test('progress of groups', async t => {
     await until(() => broker.consumers.find('G') === undefined)
   })
 
-  t.test('what was given out and is not committed yet is in flight', async t => {
+  t.test('delivered but uncommitted messages are in flight', async t => {
     const first = async (): Promise<Partial<OffsetWrapper>> => {
       const { offsetTable } = await stats({ topic: 'T' })
       return offsetTable.find(([queue]) => queue.queueId === 0)![1]
@@ -103,7 +103,7 @@ t.test('progress of groups', async t => {
     t.match(await first(), { consumerOffset: 2, pullOffset: 2 })
   })
 
-  t.test('of all groups, with the total they are behind', async t => {
+  t.test('for all groups, with their total lag', async t => {
     const answer = await client.ask(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
     const list = ConsumeStatsList.decode(answer.body)
     t.equal(list.brokerAddr, broker.address)
@@ -350,7 +350,7 @@ t.test('offsets are reset', async t => {
     tool.version = 409
   })
 
-  t.test('of one queue of a group that is not online: in the log', async t => {
+  t.test('for one queue of an offline group: in the log', async t => {
     t.strictSame(offsets(await reset({ queueId: 1, offset: 2 })), [2])
     t.equal(broker.store.tables.consumerOffset('G', 'T', 1), 2)
     t.match(await reset({ queueId: 1, offset: 9 }), {
@@ -361,7 +361,7 @@ t.test('offsets are reset', async t => {
     t.equal((await reset({ group: 'No', queueId: 1, offset: 0 })).code, 26)
   })
 
-  t.test('members are told, each in the form of its language', async t => {
+  t.test('members are notified, each in the format of its language', async t => {
     const told = new Map<string, Buffer>()
     const join = async (id: string): Promise<TestClient> => {
       const member = new TestClient(t, broker.address, id)
@@ -427,7 +427,7 @@ t.test('offsets are reset at the broker', async t => {
     t.strictSame(first, [{ brokerName: 'b', queueId: 0, topic: 'T' }, 6])
     t.equal(broker.store.tables.consumerOffset('G', 'T', 0), 6)
   })
-  t.test('a pull that waits is told at once, again and again until it follows', async t => {
+  t.test('a held pull is notified immediately, and repeatedly until it follows', async t => {
     const held = tool.pull('T', 0, 6, { sysFlag: 2, suspendMs: 20_000 })
     await until(() => broker.store.tables.values('resetOffsets').get('T@G@0') === undefined)
     await until(() => broker.holds.size === 1)
@@ -458,7 +458,7 @@ t.test('offsets are reset at the broker', async t => {
   })
 })
 
-t.test('members of a group answer alike', async t => {
+t.test('all members of a group respond the same', async t => {
   const { brokers } = await Group.start(t)
   const leader = await leaderOf(brokers)
   const follower = brokers.find(broker => broker !== leader)!

@@ -39,7 +39,7 @@ const settings: Settings = {
 let isFull = false
 /** Size of a disk on which only the share limit takes effect. */
 const TOTAL_BYTES = 1e13
-/** Bytes beyond diskSpaceCleanForciblyRatio: the log must give up two segments. */
+/** Bytes beyond diskSpaceCleanForciblyRatio: the log must trim two segments. */
 const MISSING_BYTES = 2 * SEGMENT_BYTES
 /** The disk shrinks: nothing is deleted for files that appear on it. */
 async function space(): Promise<{ totalBytes: number; freeBytes: number }> {
@@ -88,7 +88,7 @@ async function wait(client: PopClient, broker: Broker): Promise<Waiting> {
   return { half, popped, recallHandle: recallHandle!, end: broker.store.runtime().logEndPosition }
 }
 
-/** All that was promised about them, with the names that were given out before. */
+/** Checks all guarantees for them, using the identifiers issued earlier. */
 async function check(
   t: Parameters<typeof startBroker>[0],
   client: PopClient,
@@ -170,30 +170,26 @@ t.test('no message that waits keeps a full disk from losing old ones', async t =
   await check(t, client, waiting)
 })
 
-t.test(
-  'a leader that goes while messages are carried on loses and doubles none',
-  thorough,
-  async t => {
-    const group = await Group.start(t, settings, { platform })
-    const { leader, followers } = await group.settled()
-    const client = new PopClient(t, leader.address)
-    client.version = Version.V5_0_0
-    const waiting = await wait(client, leader)
-    await fill(client, 4)
-    const isMoving = new Promise<void>(resolve => leader.store.onPinned(() => resolve()))
-    isFull = true
-    t.teardown(() => {
-      isFull = false
-    })
-    await isMoving
-    await group.kill(leader)
-    const { leader: next } = await group.settled()
-    await until(
-      () => followers.every(({ store }) => store.runtime().logStartPosition >= waiting.end),
-      PATIENCE_MS
-    )
+t.test('a leader failure during relocation loses and duplicates no message', thorough, async t => {
+  const group = await Group.start(t, settings, { platform })
+  const { leader, followers } = await group.settled()
+  const client = new PopClient(t, leader.address)
+  client.version = Version.V5_0_0
+  const waiting = await wait(client, leader)
+  await fill(client, 4)
+  const isMoving = new Promise<void>(resolve => leader.store.onPinned(() => resolve()))
+  isFull = true
+  t.teardown(() => {
     isFull = false
-    client.address = next.address
-    await check(t, client, waiting)
-  }
-)
+  })
+  await isMoving
+  await group.kill(leader)
+  const { leader: next } = await group.settled()
+  await until(
+    () => followers.every(({ store }) => store.runtime().logStartPosition >= waiting.end),
+    PATIENCE_MS
+  )
+  isFull = false
+  client.address = next.address
+  await check(t, client, waiting)
+})

@@ -1,4 +1,7 @@
-/** What an operator has to know reaches log, `mqadmin check`, metrics, alerts and documents. */
+/**
+ * Conditions that operators must know of reach the log, `mqadmin check`, metrics, alerts and
+ * documentation.
+ */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { runMqadmin } from '../../../src/admin/index.ts'

@@ -43,7 +43,7 @@ function commit({ store }: Broker, topic: string, offsets: Record<string, number
   return store.execute({ type: 'setOffsets', offsets: all.map(o => ({ ...o, topic, queueId: 0 })) })
 }
 
-t.test('messages that expire unconsumed are told, also after a restart', async t => {
+t.test('messages that expire unconsumed are reported, also after a restart', async t => {
   const logger = new RecordingLogger()
   const settings = { ...expiring, storePathRootDir: newDirectory() }
   const broker = await startBroker(t, settings, logger)
@@ -135,7 +135,7 @@ t.test('a deleted topic is counted, and raises no warning in check', async t => 
   t.strictSame(await lossFindings(broker), [])
 })
 
-t.test('transactions that are given up are added up', async t => {
+t.test('discarded transactions are counted', async t => {
   const broker = await startBroker(t, {
     transactionTimeOut: '1',
     transactionCheckInterval: '10',

@@ -8,7 +8,7 @@ import { PopClient } from '../popClient.ts'
 const on = { metricsExporterType: 'PROM', metricsLabel: 'zone:a,nonsense,te-am:b' }
 const common = { zone: 'a', te_am: 'b', cluster: 'C', node_type: 'broker', node_id: 'b' }
 
-/** Those that the recorded broker had no reason to give, or gives by topic. */
+/** Metrics that the recorded broker had no reason to export, or exports per topic. */
 const NOT_RECORDED = [
   // Since 5.5.1.
   'rocketmq_lmq_number',
@@ -34,7 +34,7 @@ function valueWith(
   return found.length === 1 ? found[0]!.value : undefined
 }
 
-/** Names of metrics with those of their labels, as RocketMQ 5.3.3 gave them to Prometheus. */
+/** Metric and label names as RocketMQ 5.3.3 exported them to Prometheus. */
 function recorded(): Map<string, Set<string>> {
   const names = new Map<string, Set<string>>()
   for (const line of readFileSync('test/vectors/metrics/5.3.3.txt', 'utf8').trim().split('\n')) {
@@ -69,14 +69,14 @@ t.test('metrics have the names and labels of RocketMQ 5.3', async t => {
   t.ok(compared > 20, `${compared} values were compared`)
 })
 
-t.test('what comes in, goes out and waits is counted by topic and group', async t => {
+t.test('incoming, outgoing and pending messages are counted by topic and group', async t => {
   const broker = await startBroker(t, on)
   await serving(broker)
   const client = new TestClient(t, broker.address)
   await client.heartbeat('G', { T: {} }, { producers: ['PG', 'PG2'] })
   for (const body of ['a', 'b', 'x'.repeat(2_000)]) await client.send('T', body)
   await client.send('Later', 'c', { props: { DELAY: '18' } })
-  // One is consumed, a second one given out.
+  // One is consumed, a second one is in flight.
   const updated = { consumerGroup: 'G', topic: 'T', queueId: 0, commitOffset: 1 }
   await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, updated)
   await client.pull('T', 0, 1, { max: 1 })

@@ -75,7 +75,7 @@ t.test('a broker that is still starting lives, and is not ready', async t => {
   t.strictSame(await Promise.all(paths.map(path => statusOf(null, path))), [200, 503, 503])
 })
 
-t.test('clients are told leaderAddress for the leader, tools the members', async t => {
+t.test('clients get leaderAddress for the leader, tools get the members', async t => {
   const { server } = await startNameServer(t)
   const leaderAddress = '127.0.0.1:9'
   const group = await Group.start(t, { leaderAddress, namesrvAddr: `127.0.0.1:${server.port}` })

@@ -42,39 +42,42 @@ class SetClock {
   }
 }
 
-t.test('what is to come in a second comes in a second, however the wall clock was set', async t => {
-  const set = new SetClock()
-  const { broker, client } = await set.start(t)
-  let storedMs = 0
-  for (const jumpMs of [0, 24 * HOUR_MS, -24 * HOUR_MS, 8 * HOUR_MS, -28 * HOUR_MS]) {
-    set.aheadMs += jumpMs
-    const beganMs = set.host.clock.wallMs()
-    const props = [
-      { TIMER_DELAY_MS: '1000' },
-      { TIMER_DELIVER_MS: String(set.host.clock.wallMs() + 1_000) },
-      { DELAY: '1' }
-    ]
-    await Promise.all(
-      props.map(async (wish, queueId) => {
-        const offset = broker.store.queues.maxOffset('T', queueId)
-        await client.send('T', 'later', { queueId, props: wish })
-        const held = await client.pull('T', queueId, offset, { sysFlag: 2, suspendMs: 20_000 })
-        t.equal(held.code, 0)
-        const tookMs = set.host.clock.wallMs() - beganMs
-        const wished = `${JSON.stringify(wish)} after a jump of ${jumpMs / HOUR_MS} h`
-        t.ok(tookMs >= 990, `${wished} took ${tookMs} ms`)
-      })
-    )
-    const lastMs = await broker.store.lookups.storeTimeAt(
-      'T',
-      0,
-      broker.store.queues.maxOffset('T', 0) - 1
-    )
-    t.ok(lastMs >= storedMs, 'store times never go back')
-    t.ok(lastMs >= beganMs, 'nor do they lag')
-    storedMs = lastMs
+t.test(
+  'a message delayed by a second is delivered in a second, however the wall clock was set',
+  async t => {
+    const set = new SetClock()
+    const { broker, client } = await set.start(t)
+    let storedMs = 0
+    for (const jumpMs of [0, 24 * HOUR_MS, -24 * HOUR_MS, 8 * HOUR_MS, -28 * HOUR_MS]) {
+      set.aheadMs += jumpMs
+      const beganMs = set.host.clock.wallMs()
+      const props = [
+        { TIMER_DELAY_MS: '1000' },
+        { TIMER_DELIVER_MS: String(set.host.clock.wallMs() + 1_000) },
+        { DELAY: '1' }
+      ]
+      await Promise.all(
+        props.map(async (wish, queueId) => {
+          const offset = broker.store.queues.maxOffset('T', queueId)
+          await client.send('T', 'later', { queueId, props: wish })
+          const held = await client.pull('T', queueId, offset, { sysFlag: 2, suspendMs: 20_000 })
+          t.equal(held.code, 0)
+          const tookMs = set.host.clock.wallMs() - beganMs
+          const wished = `${JSON.stringify(wish)} after a jump of ${jumpMs / HOUR_MS} h`
+          t.ok(tookMs >= 990, `${wished} took ${tookMs} ms`)
+        })
+      )
+      const lastMs = await broker.store.lookups.storeTimeAt(
+        'T',
+        0,
+        broker.store.queues.maxOffset('T', 0) - 1
+      )
+      t.ok(lastMs >= storedMs, 'store times never go back')
+      t.ok(lastMs >= beganMs, 'nor do they lag')
+      storedMs = lastMs
+    }
   }
-})
+)
 
 t.test('a wall clock that jumps lets nothing expire', async t => {
   const set = new SetClock()

@@ -130,7 +130,7 @@ t.test('transactions in the middle of which the leader is killed', async t => {
   const leader = await next(a)
   t.equal((await end(a.far, sent, COMMIT)).code, 0)
   t.equal((await end(a.far, undone, ROLLBACK)).code, 0)
-  // Carried out before the end, or now: once.
+  // Executed once, either before the crash or now.
   const again = await end(a.far, racing, COMMIT)
   t.ok(again.code === 0 || again.code === ResponseCode.SYSTEM_ERROR, again.remark ?? '')
   t.equal((await end(a.far, committed, COMMIT)).code, ResponseCode.SYSTEM_ERROR, 'it is over')
@@ -169,7 +169,7 @@ t.test('a transaction that was asked about is not asked the same again', async t
   )
   const leader = await next(a)
   t.equal([...leader.store.tables.transactions.values()][0]?.checks, 1)
-  // The next is an interval later: a younger transaction has its turn before.
+  // The next check is an interval later, so a younger transaction is checked first.
   const direct = new TestClient(t, leader.address, 'direct')
   producer(direct)
   await direct.heartbeat('CG', {}, { producers: ['PG'] })
@@ -178,14 +178,14 @@ t.test('a transaction that was asked about is not asked the same again', async t
   t.strictSame(questions, ['U', 'V'])
 })
 
-t.test('what waits when the leader is killed', async t => {
+t.test('pending work when the leader is killed', async t => {
   const a = await scene(t)
   const { near, far } = a
   const delayed = 150
   const queue = { consumerGroup: 'G', topic: 'T', queueId: 3 }
   await far.heartbeat('G', { T: {} })
 
-  // A failed message, to come again after a second.
+  // A failed message, to be redelivered after a second.
   const failed = await near.send('T', 'failed', { queueId: 2 })
   const { physicalOffset } = parseOffsetMessageId(failed.extFields!['msgId']!)!
   const back = await near.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
@@ -210,7 +210,7 @@ t.test('what waits when the leader is killed', async t => {
   }
   t.equal(await lock(near, 'owner'), 2)
 
-  // Offsets: one answered, one on its way with it.
+  // Offsets: one acknowledged, one in flight with it.
   for (let i = 0; i < 10; i++) await near.send('T', `o${i}`, { queueId: 3 })
   const commit = (client: TestClient, commitOffset: number): Promise<RemotingCommand> =>
     client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset })
@@ -274,7 +274,7 @@ t.test('what waits when the leader is killed', async t => {
   t.equal(retried[0]?.reconsumeTimes, 1)
 })
 
-t.test('a commit from before the failover that comes behind it lowers no offset', async t => {
+t.test('a commit from before the failover that arrives after it lowers no offset', async t => {
   const start = await scene(t)
   const update = { consumerGroup: 'G', topic: 'T', queueId: 0 }
   const code = RequestCode.UPDATE_CONSUMER_OFFSET
@@ -295,7 +295,7 @@ t.test('a commit from before the failover that comes behind it lowers no offset'
   t.equal(stored(), 28)
 })
 
-t.test('a bit that flips on the disk of the leader is no concern of consumers', async t => {
+t.test("a bit flip on the leader's disk does not affect consumers", async t => {
   const { leader, near } = await scene(t, { flushDiskType: 'SYNC_FLUSH' })
   const marker = 'the message whose bit flips'
   const sent = await near.send('T', marker, { queueId: 1 })

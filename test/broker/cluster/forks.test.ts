@@ -181,7 +181,7 @@ t.test('a recovery election begins an epoch, and a restart does not', async t =>
   t.strictSame(await reader.read(), NEW)
 })
 
-t.test('offsets ascend whatever the clock says', async t => {
+t.test('offsets increase regardless of the clock', async t => {
   const nowMs = Date.UTC(2030, 0)
   const highest = nextEpoch(nowMs, 0).firstOffset + 10
   for (const timeMs of [0, nowMs - 60_000, nowMs + 1_000, Date.UTC(2400, 0)]) {
@@ -283,7 +283,7 @@ for (const [kind, attributes, order] of [
     )
   })
 
-t.test('a message of the lost log is not sent back in place of a new one', async t => {
+t.test('a message of the lost log is not sent back instead of a new one', async t => {
   const site = await Forking.start(t)
   await site.topic('T')
   const copy = await site.backUp()
@@ -300,7 +300,7 @@ t.test('a message of the lost log is not sent back in place of a new one', async
   for (const id of ['NEW', offsetIdOf(message!)]) t.equal(await sendBack(id), ResponseCode.SUCCESS)
 })
 
-t.test('light queues', async t => {
+t.test('light message queues', async t => {
   const site = await Forking.start(t, { enableLmq: 'true', enableMultiDispatch: 'true' })
   const both = { INNER_MULTI_DISPATCH: '%LMQ%old,%LMQ%lost' }
   await site.topic('T')

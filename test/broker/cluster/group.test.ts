@@ -49,13 +49,13 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     t.equal(decodeStoredMessages((await held).body!)[0]?.body.toString(), 'm3')
   })
 
-  t.test('a follower that is behind never sends a client back', async t => {
+  t.test('a lagging follower never rewinds a client', async t => {
     const answer = await client.pull('Fwd', 0, 100)
     t.equal(answer.code, ResponseCode.PULL_RETRY_IMMEDIATELY)
     t.equal(answer.extFields?.['nextBeginOffset'], '100')
   })
 
-  t.test('offsets go to the leader and come from it', async t => {
+  t.test('offsets are written to and read from the leader', async t => {
     const update = { consumerGroup: 'G', topic: 'Fwd', queueId: 0 }
     await client.oneway(RequestCode.UPDATE_CONSUMER_OFFSET, { ...update, commitOffset: 2 })
     await until(() => leader.store.tables.consumerOffset('G', 'Fwd', 0) === 2)
@@ -63,7 +63,7 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     t.equal(answer.extFields?.['offset'], '2')
   })
 
-  t.test('one that came by way of a follower may be old: it only raises', async t => {
+  t.test('a commit forwarded by a follower may be stale: it only raises the offset', async t => {
     const update = { consumerGroup: 'G', topic: 'Fwd', queueId: 0 }
     const code = RequestCode.UPDATE_CONSUMER_OFFSET
     const stored = (): number => leader.store.tables.consumerOffset('G', 'Fwd', 0)
@@ -86,7 +86,7 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     t.equal(stored(), 2)
   })
 
-  t.test('a reset may go back by whatever way its commit comes', async t => {
+  t.test('a reset may rewind, whichever route its commit takes', async t => {
     const queue = { consumerGroup: 'R', topic: 'Fwd', queueId: 0 }
     const code = RequestCode.UPDATE_CONSUMER_OFFSET
     const consumer = new TestClient(t, follower.address, 'reset')
@@ -117,7 +117,7 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     t.strictSame(consumerIdList.sort(), ['one', 'three', 'two'])
   })
 
-  t.test('errors of the leader come back as they are', async t => {
+  t.test("the leader's errors are returned unchanged", async t => {
     const answer = await client.send('Fwd', 'x', { queueId: 50 })
     t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
     t.match(answer.remark, /queueId\[50\]/)
@@ -138,84 +138,81 @@ t.test('a follower does what it may and forwards what only the leader may do', a
   })
 })
 
-t.test(
-  'without a leader requests wait, and are rejected or left unanswered when their time is over',
-  async t => {
-    const group = await Group.start(t, { forwardHoldMillis: '700', forwardHoldMaxRequests: '6' })
-    const { leader, followers } = await group.settled()
-    const survivor = followers[0]!
-    const lost = [leader, followers[1]!].map(broker => group.brokers.indexOf(broker))
-    const client = new TestClient(t, survivor.address)
-    t.equal((await client.send('W', 'before')).code, 0)
-    await Promise.all(lost.map(at => halt(group.brokers[at]!)))
-    await until(() => survivor.store.raft.status().leaderId === null)
+t.test('without a leader, requests wait, and are rejected or dropped on timeout', async t => {
+  const group = await Group.start(t, { forwardHoldMillis: '700', forwardHoldMaxRequests: '6' })
+  const { leader, followers } = await group.settled()
+  const survivor = followers[0]!
+  const lost = [leader, followers[1]!].map(broker => group.brokers.indexOf(broker))
+  const client = new TestClient(t, survivor.address)
+  t.equal((await client.send('W', 'before')).code, 0)
+  await Promise.all(lost.map(at => halt(group.brokers[at]!)))
+  await until(() => survivor.store.raft.status().leaderId === null)
 
-    t.test('sends get 14 after the hold', async t => {
-      const startMs = platform.clock.monotonicMs()
-      const answer = await client.send('W', 'refused')
-      t.equal(answer.code, ResponseCode.SERVICE_NOT_AVAILABLE)
-      const tookMs = platform.clock.monotonicMs() - startMs
-      t.ok(tookMs >= 650, `after ${tookMs} ms`)
-    })
+  t.test('sends get 14 after the hold', async t => {
+    const startMs = platform.clock.monotonicMs()
+    const answer = await client.send('W', 'refused')
+    t.equal(answer.code, ResponseCode.SERVICE_NOT_AVAILABLE)
+    const tookMs = platform.clock.monotonicMs() - startMs
+    t.ok(tookMs >= 650, `after ${tookMs} ms`)
+  })
 
-    t.test('offset queries get nothing', async t => {
-      const fields = { consumerGroup: 'G', topic: 'W', queueId: 0 }
-      await t.rejects(client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields, null, 1_200), {
-        code: 'LMQ_REQUEST_TIMEOUT'
-      })
+  t.test('offset queries get nothing', async t => {
+    const fields = { consumerGroup: 'G', topic: 'W', queueId: 0 }
+    await t.rejects(client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields, null, 1_200), {
+      code: 'LMQ_REQUEST_TIMEOUT'
     })
+  })
 
-    t.test('properties count for the bytes that may wait', async t => {
-      survivor.config.update([
-        ['forwardHoldMaxBytes', '20000'],
-        ['forwardHoldMillis', '10000']
-      ])
-      const order: string[] = []
-      const send = async (body: string, props: Record<string, string>): Promise<void> => {
-        t.equal((await client.send('W', body, { props })).code, ResponseCode.SERVICE_NOT_AVAILABLE)
-        order.push(body)
-      }
-      const waiting = send('small', {})
-      await send('large', { p: 'x'.repeat(30_000) })
-      survivor.config.update([
-        ['forwardHoldMaxBytes', '33554432'],
-        ['forwardHoldMillis', '700']
-      ])
-      await waiting
-      t.strictSame(order, ['large', 'small'])
-    })
+  t.test('properties count for the bytes that may wait', async t => {
+    survivor.config.update([
+      ['forwardHoldMaxBytes', '20000'],
+      ['forwardHoldMillis', '10000']
+    ])
+    const order: string[] = []
+    const send = async (body: string, props: Record<string, string>): Promise<void> => {
+      t.equal((await client.send('W', body, { props })).code, ResponseCode.SERVICE_NOT_AVAILABLE)
+      order.push(body)
+    }
+    const waiting = send('small', {})
+    await send('large', { p: 'x'.repeat(30_000) })
+    survivor.config.update([
+      ['forwardHoldMaxBytes', '33554432'],
+      ['forwardHoldMillis', '700']
+    ])
+    await waiting
+    t.strictSame(order, ['large', 'small'])
+  })
 
-    t.test('what does not fit is rejected at once', async t => {
-      survivor.config.update([['forwardHoldMillis', '10000']])
-      const order: number[] = []
-      const sends = Array.from({ length: 5 }, async (_, i) => {
-        t.equal((await client.send('W', `m${i}`)).code, ResponseCode.SERVICE_NOT_AVAILABLE)
-        order.push(i)
-      })
-      await until(() => order.length > 0)
-      survivor.config.update([['forwardHoldMillis', '700']])
-      await Promise.all(sends)
-      t.strictSame(order, [3, 4, 0, 1, 2])
+  t.test('requests over the limit are rejected immediately', async t => {
+    survivor.config.update([['forwardHoldMillis', '10000']])
+    const order: number[] = []
+    const sends = Array.from({ length: 5 }, async (_, i) => {
+      t.equal((await client.send('W', `m${i}`)).code, ResponseCode.SERVICE_NOT_AVAILABLE)
+      order.push(i)
     })
+    await until(() => order.length > 0)
+    survivor.config.update([['forwardHoldMillis', '700']])
+    await Promise.all(sends)
+    t.strictSame(order, [3, 4, 0, 1, 2])
+  })
 
-    t.test('what was read before is still read', async t => {
-      t.equal((await client.read('W', 0))[0]?.body.toString(), 'before')
-    })
+  t.test('previously readable messages stay readable', async t => {
+    t.equal((await client.read('W', 0))[0]?.body.toString(), 'before')
+  })
 
-    t.test('what waits is stored once when a leader comes', async t => {
-      survivor.config.update([['forwardHoldMillis', '10000']])
-      const held = client.send('W', 'held')
-      await Promise.all(lost.map(at => group.open(at)))
-      t.equal((await held).code, 0)
-      await group.settled()
-      await until(() => survivor.store.queues.maxOffset('W', 0) === 2)
-      t.strictSame(
-        (await client.read('W', 0)).map(m => m.body.toString()),
-        ['before', 'held']
-      )
-    })
-  }
-)
+  t.test('pending sends are stored once when a leader is elected', async t => {
+    survivor.config.update([['forwardHoldMillis', '10000']])
+    const held = client.send('W', 'held')
+    await Promise.all(lost.map(at => group.open(at)))
+    t.equal((await held).code, 0)
+    await group.settled()
+    await until(() => survivor.store.queues.maxOffset('W', 0) === 2)
+    t.strictSame(
+      (await client.read('W', 0)).map(m => m.body.toString()),
+      ['before', 'held']
+    )
+  })
+})
 
 t.test('a transfer of the leadership fails no write before or during it', async t => {
   // A transfer waits only a quarter of a second for the last commit.
@@ -275,7 +272,7 @@ t.test('a graceful stop of the leader costs no send and doubles none', async t =
 })
 
 t.test(
-  'delayed messages come exactly once when the leader changes before they are due',
+  'delayed messages are delivered exactly once when the leader changes before they are due',
   thorough,
   async t => {
     const group = await Group.start(t, { messageDelayLevel: '1s' })

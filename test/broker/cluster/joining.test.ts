@@ -22,7 +22,7 @@ const voters = ({ store }: Broker): string =>
     .sort()
     .join()
 
-t.test('members with raftJoin come and go by themselves', async t => {
+t.test('members with raftJoin join and leave automatically', async t => {
   const { server } = await startNameServer(t)
   const ports = await freePorts(3)
   const directory = newDirectory()

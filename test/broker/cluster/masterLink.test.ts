@@ -23,7 +23,7 @@ t.test('a slave reaches its master at haMasterAddress, and signs its requests', 
   t.ok(slave.topics.find('TBW102'))
 })
 
-t.test('a slave that has what its master lost puts it aside, and follows again', async t => {
+t.test('a slave quarantines entries that its master lost, and follows again', async t => {
   const pair = await Pair.of(t)
   const master = await pair.open(0)
   const slave = await pair.open(1)

@@ -62,7 +62,7 @@ t.test('the key of the members proves membership, once and to one broker', async
     t.ok(leader.topics.find('Signed'))
   })
 
-  t.test('who knows the key gets no account by it', async t => {
+  t.test('knowing the key does not grant an account', async t => {
     const link = client.open(leader.address)
     const number = challengeOf(await link.invoke(request(CHALLENGE), PATIENCE_MS))
     const proof = membershipProof(key, leader.address, number, null)

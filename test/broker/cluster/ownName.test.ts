@@ -56,7 +56,7 @@ t.test('an empty broker that reaches the name server later stays out for good', 
   t.strictSame(await names(second), [`nameHeldByOther: ${first.address}`])
 })
 
-t.test('after the first has gone, only a broker that is no replica takes its name', async t => {
+t.test('after the first broker is gone, only a non-replica takes its name', async t => {
   const { settings, first } = await withFirst(t)
   await halt(first)
   const replica = await startBroker(t, { ...settings, enableControllerMode: 'true' })

@@ -43,7 +43,7 @@ class Routes {
 }
 
 t.test(
-  'a name server that was restarted is told of the broker at once, not with the next period',
+  'the broker registers with a restarted name server immediately, not in the next period',
   async t => {
     const first = await startNameServer(t)
     const { port } = first.server
@@ -64,7 +64,7 @@ t.test(
 )
 
 t.test('registration', async t => {
-  // A new topic would cost the others their routes if it came as a table of its own.
+  // Registering a new topic as a full table would remove the routes of the others.
   const settings = { deleteTopicWithBrokerRegistration: 'true' }
   const { server } = await startNameServer(t, { settings })
   const broker = await startBroker(t, { namesrvAddr: `127.0.0.1:${server.port}` })
@@ -72,7 +72,7 @@ t.test('registration', async t => {
   const routes = new Routes(t, server.port)
   const client = new TestClient(t, broker.address)
 
-  t.test('the topics that clients look for first have a route at once', async t => {
+  t.test('the topics that clients look up first have a route immediately', async t => {
     const template = await routes.wait('TBW102')
     t.match(template.queueDatas[0], { brokerName: 'b', perm: 7, writeQueueNums: 8 })
     t.strictSame([...template.brokerDatas[0]!.brokerAddrs.values()], [broker.address])
@@ -81,7 +81,7 @@ t.test('registration', async t => {
     t.match((await routes.find('C_REPLY_TOPIC'))?.queueDatas[0], { perm: 6 })
   })
 
-  t.test('whoever sent the first message to a topic finds its route', async t => {
+  t.test("the sender of a topic's first message finds its route", async t => {
     for (let n = 0; n < 10; n++) {
       const topic = `Brand-${n}`
       // The second sender meets a topic that is there, but not yet registered.
@@ -131,24 +131,27 @@ t.test('registration', async t => {
   })
 })
 
-t.test('a second broker of a name leaves the first its clients, and is told so', async t => {
-  const { server } = await startNameServer(t)
-  const settings = { namesrvAddr: `127.0.0.1:${server.port}` }
-  const routes = new Routes(t, server.port)
-  const first = await startBroker(t, settings)
-  await serving(first)
-  await routes.wait('TBW102')
-  const logger = new RecordingLogger()
-  // An empty one would be rejected: ownName.test.ts.
-  const second = await startBroker(t, {}, logger)
-  await serving(second)
-  await new TestClient(t, second.address).send('Orders', 'm')
-  second.config.update([['namesrvAddr', settings.namesrvAddr]])
-  await until(() => logger.messages('warn').some(text => text.includes('the same brokerName')))
-  t.equal(second.registration.rival, first.address)
-  const route = await routes.wait('TBW102')
-  t.strictSame([...route.brokerDatas[0]!.brokerAddrs.values()], [first.address])
-})
+t.test(
+  "a second broker with the same name does not take the first one's clients, and is notified",
+  async t => {
+    const { server } = await startNameServer(t)
+    const settings = { namesrvAddr: `127.0.0.1:${server.port}` }
+    const routes = new Routes(t, server.port)
+    const first = await startBroker(t, settings)
+    await serving(first)
+    await routes.wait('TBW102')
+    const logger = new RecordingLogger()
+    // An empty one would be rejected: ownName.test.ts.
+    const second = await startBroker(t, {}, logger)
+    await serving(second)
+    await new TestClient(t, second.address).send('Orders', 'm')
+    second.config.update([['namesrvAddr', settings.namesrvAddr]])
+    await until(() => logger.messages('warn').some(text => text.includes('the same brokerName')))
+    t.equal(second.registration.rival, first.address)
+    const route = await routes.wait('TBW102')
+    t.strictSame([...route.brokerDatas[0]!.brokerAddrs.values()], [first.address])
+  }
+)
 
 const tableOf = ({ body, version }: RemotingCommand) =>
   decodeRegisterBrokerBody(body, version, false).topicConfigSerializeWrapper
@@ -159,7 +162,10 @@ t.test('a new topic is registered without the others', async t => {
   for (const name of ['Old', 'New', 'Newer'])
     await store.execute({ type: 'putTopic', topic: newTopic(name, 4) })
 
-  /** Returns what a name server of this version is told of two new topics, and regularly then. */
+  /**
+   * Returns the registrations that a name server of this version receives for two new topics, and
+   * periodically afterwards.
+   */
   const told = async (version: number): Promise<RemotingCommand[]> => {
     const commands: RemotingCommand[] = []
     const invoke = async (_: string, command: RemotingCommand): Promise<RemotingCommand> => {
@@ -216,7 +222,7 @@ t.test('a follower registers itself, and no topics', async t => {
   t.equal(tableOf(command).topicConfigTable.size, 0)
 })
 
-t.test('a name server that does not answer holds up one new topic, not the next', async t => {
+t.test('an unresponsive name server delays one new topic, not the next', async t => {
   const silent = createServer(socket => socket.on('error', () => {}))
   await new Promise<void>(resolve => silent.listen(0, '127.0.0.1', resolve))
   t.teardown(() => silent.close())
@@ -239,7 +245,7 @@ t.test('a name server that does not answer holds up one new topic, not the next'
   const routes = new Routes(t, server.port)
   t.equal((await client.send('First', 'x')).code, ResponseCode.SUCCESS)
   await routes.wait('First')
-  // A send that waits for the silent one gets no answer from now on.
+  // A send that waits for the unresponsive one gets no response from now on.
   isPatient = false
   t.equal((await client.send('Next', 'x')).code, ResponseCode.SUCCESS)
   await routes.wait('Next')
@@ -254,7 +260,7 @@ t.test('names that are too long for a route cost the other topics nothing', asyn
   const group = 'g'.repeat(255)
   await client.send('Before', 'x')
 
-  t.test('of a group that a client may have', async t => {
+  t.test('for a group that a client may have', async t => {
     t.equal((await client.heartbeat(group, { Before: {} })).code, ResponseCode.SUCCESS)
     t.equal((await client.pull('Before', 0, 0, { group })).code, ResponseCode.SUCCESS)
     t.equal(broker.topics.find(`%RETRY%${group}`), undefined)
@@ -269,7 +275,7 @@ t.test('names that are too long for a route cost the other topics nothing', asyn
     t.ok(await routes.find('After'))
   })
 
-  t.test('of a log that was written before they were rejected', async t => {
+  t.test('for a log that was written before they were rejected', async t => {
     const topic = newTopic(`%RETRY%${group}`, 1)
     await broker.store.execute({ type: 'putTopic', topic })
     await client.send('Later', 'x')

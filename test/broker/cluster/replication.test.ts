@@ -24,7 +24,7 @@ async function epochs(client: TestClient): Promise<EpochEntryCache> {
   return EpochEntryCache.decode((await client.ask(RequestCode.GET_BROKER_EPOCH_CACHE)).body)
 }
 
-/** Asks until the answer is as wanted. */
+/** Polls until the response is as expected. */
 async function eventually<T>(ask: () => Promise<T>, wanted: (answer: T) => boolean): Promise<T> {
   const endMs = platform.clock.monotonicMs() + 30_000
   for (;;) {
@@ -74,7 +74,7 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
     t.ok(isReceived)
   })
 
-  t.test('a follower tells its own side', async t => {
+  t.test('a follower reports its own state', async t => {
     const { masterCommitLogMaxOffset: end } = await haStatus(master)
     const beganMs = platform.clock.wallMs()
     const info = await eventually(
@@ -88,7 +88,7 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
     t.ok(lastReadTimestamp <= platform.clock.wallMs() + 1)
   })
 
-  t.test('who is further behind than haMaxGapNotInSync is not in sync', async t => {
+  t.test('a member that lags by more than haMaxGapNotInSync is not in sync', async t => {
     const set = (value: string): ReturnType<TestClient['ask']> =>
       master.ask(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from(`haMaxGapNotInSync=${value}`))
     await set('0')
@@ -122,7 +122,7 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
     t.strictSame(same.epochList, after.epochList)
   })
 
-  t.test('a member that is gone is no slave any more', async t => {
+  t.test('a member that is down is no longer listed as a slave', async t => {
     const heir = followers.findIndex(broker => broker.isLeader())
     const info = await haStatus(slaves[heir]!)
     t.strictSame(

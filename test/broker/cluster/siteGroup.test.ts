@@ -25,7 +25,7 @@ t.test('three members and a slave in another site', async t => {
   await leaderOf(FIRST.map(id => sites.of(id)))
   await copied()
 
-  t.test('change places and back without a failed send', async t => {
+  t.test('switch over and back without a failed send', async t => {
     const producer = sites.client(leader())
     let isDone = false
     let sent = 0
@@ -48,26 +48,29 @@ t.test('three members and a slave in another site', async t => {
     t.equal(sites.of(leader()).store.queues.maxOffset('Meanwhile', 0), sent)
   })
 
-  t.test('a site that comes back takes no write, and says what only it has', async t => {
-    await sites.client(leader()).send('T', 'both')
-    await copied()
-    await sites.stop(SLAVE)
-    await sites.client(leader()).send('T', 'first site only')
-    await Promise.all(FIRST.map(id => sites.stop(id)))
-    const { address } = await sites.open(SLAVE)
-    await eventually(async () => (await sites.mqadmin('clusterList')).text.includes(address))
-    t.match(await takeOver('-y'), { status: 0, text: /no siteWitness.*s10 leads, alone/s })
-    await until(() => sites.of(SLAVE).member.acceptsWrites())
-    await sites.client(SLAVE).send('T', 'second site')
-    const old = await Promise.all(FIRST.map(id => sites.open(id)))
-    await until(() => {
-      if (leader() !== '') throw new Error(`${leader()} takes writes`)
-      return old.every(broker => broker.member.refusalReason === 'this broker is stopping')
-    })
-    t.match(await leadBack(), { status: 0, text: /n\d has set aside 1 messages \(T 1\)/ })
-    await copied()
-    t.strictSame(await sites.bodies(leader()), ['both', 'second site'])
-  })
+  t.test(
+    'a returning site accepts no writes, and reports the messages that only it has',
+    async t => {
+      await sites.client(leader()).send('T', 'both')
+      await copied()
+      await sites.stop(SLAVE)
+      await sites.client(leader()).send('T', 'first site only')
+      await Promise.all(FIRST.map(id => sites.stop(id)))
+      const { address } = await sites.open(SLAVE)
+      await eventually(async () => (await sites.mqadmin('clusterList')).text.includes(address))
+      t.match(await takeOver('-y'), { status: 0, text: /no siteWitness.*s10 leads, alone/s })
+      await until(() => sites.of(SLAVE).member.acceptsWrites())
+      await sites.client(SLAVE).send('T', 'second site')
+      const old = await Promise.all(FIRST.map(id => sites.open(id)))
+      await until(() => {
+        if (leader() !== '') throw new Error(`${leader()} takes writes`)
+        return old.every(broker => broker.member.refusalReason === 'this broker is stopping')
+      })
+      t.match(await leadBack(), { status: 0, text: /n\d has set aside 1 messages \(T 1\)/ })
+      await copied()
+      t.strictSame(await sites.bodies(leader()), ['both', 'second site'])
+    }
+  )
 
   t.test('a slave that is only cut off from a running site does not take over', async t => {
     await sites.stop(SLAVE)

@@ -60,7 +60,7 @@ t.test('a slave that starts before its master finds it, and copies all that it h
     await halt(second)
   })
 
-  t.test('a slave comes back after an absence, with an empty disk too', async t => {
+  t.test('a slave catches up after downtime, also with an empty disk', async t => {
     await halt(slave)
     await client.send('T', 'third')
     const again = await pair.open(1)
@@ -101,7 +101,7 @@ t.test('a master whose port for slaves is taken starts without them', async t =>
   t.equal((await new TestClient(t, second.address).send('T', 'x')).code, ResponseCode.SUCCESS)
 })
 
-t.test('what a group read at the slave of a dead master does not come again', async t => {
+t.test('messages read from the slave of a dead master are not redelivered', async t => {
   const pair = await Pair.of(t)
   const master = await pair.open(0)
   const slave = await pair.open(1)

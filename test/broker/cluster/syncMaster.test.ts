@@ -32,12 +32,12 @@ t.test('a SYNC_MASTER acknowledges what a slave has, as RocketMQ 4.9', async t =
     master.config.update([['inSyncReplicas', '0']])
   })
 
-  t.test('a slave that does not answer costs slaveTimeout', async t => {
+  t.test('an unresponsive slave costs slaveTimeout', async t => {
     const { copies } = master.store.raft
     master.store.raft.copies = () => [1]
     t.equal(await sent(), ResponseCode.FLUSH_SLAVE_TIMEOUT)
     master.store.raft.copies = copies
-    // A slave that answers may be slow.
+    // A responsive slave may be slow.
     master.config.update([['slaveTimeout', '30000']])
     t.equal(await sent(), ResponseCode.SUCCESS)
   })

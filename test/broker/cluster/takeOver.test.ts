@@ -18,7 +18,7 @@ async function mqadmin(...line: string[]): Promise<string> {
   return text
 }
 
-t.test('a slave with another brokerRole takes the place of a master that is lost', async t => {
+t.test('a slave with a changed brokerRole replaces a lost master', async t => {
   const pair = await Pair.of(t)
   const master = await pair.open(0)
   const slave = await pair.open(1)

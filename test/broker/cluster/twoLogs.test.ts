@@ -82,7 +82,7 @@ async function conditionsOf(broker: Broker): Promise<string[]> {
   return (await findings(broker)).map(({ condition }) => condition.name)
 }
 
-t.test('a restored store waits for its members, and gives way if they have a log', async t => {
+t.test('a restored store waits for its members, and yields if they have a log', async t => {
   const { old, brokers, moved, start, restore, send } = await release(t)
   await halt(old)
   t.match(await restore('--ifNeeded', '--members', '3'), { status: 0, text: /Restored into/ })

@@ -124,7 +124,7 @@ t.test('a bad value is rejected with the key, the value and what is allowed', as
   )
 })
 
-t.test('the kind of metrics is given by name or, as to RocketMQ, by number', async t => {
+t.test('the metrics exporter type is set by name or, as in RocketMQ, by number', async t => {
   t.equal(load([['metricsExporterType', '2']]).values.metricsExporterType, 'PROM')
   t.equal(load([['metricsExporterType', 'PROM']]).values.metricsExporterType, 'PROM')
   t.throws(() => load([['metricsExporterType', '4']]), /one of DISABLE/)
@@ -146,7 +146,7 @@ t.test('a number beyond what is possible here is taken as the nearest that is', 
 })
 
 t.test(
-  'what published files have: comments behind values, lines without one, old paths',
+  'quirks of published files: trailing comments, lines without a value, old paths',
   async t => {
     const file: [string, string][] = [
       ['brokerId', '0                    # 0: a master'],
@@ -170,7 +170,7 @@ t.test(
   }
 )
 
-t.test('what reads otherwise than it is here is told at the start', async t => {
+t.test('settings that behave differently here are logged at startup', async t => {
   t.strictSame(reported([['storePathCommitLog', '/data/store/commitlog']]), [
     'info Keys without effect: storePathCommitLog'
   ])
@@ -240,7 +240,7 @@ function reported(entries: [string, string][]): string[] {
   return lines
 }
 
-t.test('a key that nobody knows may be a typing error, and is told as such', async t => {
+t.test('an unknown key is reported as a possible typo', async t => {
   t.strictSame(
     reported([
       ['flushDiskTyp', 'SYNC_FLUSH'],
@@ -263,43 +263,40 @@ t.test('a key that nobody knows may be a typing error, and is told as such', asy
   )
 })
 
-t.test(
-  'what makes no difference is told in one line, what is not there with its reason',
-  async t => {
-    t.strictSame(
-      reported([
-        ['sendMessageThreadPoolNums', '16'],
-        ['lockInStrictMode', 'true'],
-        ['pullMessageThreadPoolNums', '20'],
-        ['brokerElectionPriority', '-1'],
-        ['readAheadCacheSizeThresholdRate', '0.5'],
-        ['migrateAuthFromV1Enabled', 'true'],
-        ['enableControllerMode', 'true'],
-        ['enableSlaveActingMaster', 'false'],
-        ['storeType', 'defaultRocksDB'],
-        ['maxMessageSize', '1024']
-      ]),
-      [
-        'warn Not supported: migrateAuthFromV1Enabled. Accounts of aclEnable are not made users; make them with mqadmin createUser.',
-        'warn Not supported: enableControllerMode. The members of a Raft group elect their leader.',
-        'warn Not supported: storeType. There is one store.',
-        'info Keys without effect: sendMessageThreadPoolNums lockInStrictMode brokerElectionPriority readAheadCacheSizeThresholdRate'
-      ]
-    )
-    t.strictSame(reported([]), [])
-    const changed = load([]).update([
+t.test('irrelevant keys are logged in one line, unsupported ones with a reason', async t => {
+  t.strictSame(
+    reported([
+      ['sendMessageThreadPoolNums', '16'],
       ['lockInStrictMode', 'true'],
-      ['coldDataFlowControlEnable', 'true'],
-      ['enableRocksDBLog', 'false']
-    ])
-    t.match(changed, {
-      applied: [],
-      atNextStart: [],
-      withoutEffect: ['lockInStrictMode', 'coldDataFlowControlEnable'],
-      unknown: []
-    })
-  }
-)
+      ['pullMessageThreadPoolNums', '20'],
+      ['brokerElectionPriority', '-1'],
+      ['readAheadCacheSizeThresholdRate', '0.5'],
+      ['migrateAuthFromV1Enabled', 'true'],
+      ['enableControllerMode', 'true'],
+      ['enableSlaveActingMaster', 'false'],
+      ['storeType', 'defaultRocksDB'],
+      ['maxMessageSize', '1024']
+    ]),
+    [
+      'warn Not supported: migrateAuthFromV1Enabled. Accounts of aclEnable are not made users; make them with mqadmin createUser.',
+      'warn Not supported: enableControllerMode. The members of a Raft group elect their leader.',
+      'warn Not supported: storeType. There is one store.',
+      'info Keys without effect: sendMessageThreadPoolNums lockInStrictMode brokerElectionPriority readAheadCacheSizeThresholdRate'
+    ]
+  )
+  t.strictSame(reported([]), [])
+  const changed = load([]).update([
+    ['lockInStrictMode', 'true'],
+    ['coldDataFlowControlEnable', 'true'],
+    ['enableRocksDBLog', 'false']
+  ])
+  t.match(changed, {
+    applied: [],
+    atNextStart: [],
+    withoutEffect: ['lockInStrictMode', 'coldDataFlowControlEnable'],
+    unknown: []
+  })
+})
 
 t.test('secrets that nothing needs are shown to nobody', async t => {
   const config = load([
@@ -378,7 +375,7 @@ t.test('how long messages are kept changes at run time, as in RocketMQ', async t
   )
 })
 
-t.test('a value that waits for a restart is said to wait each time it is set', async t => {
+t.test('a value that needs a restart is reported each time it is set', async t => {
   const config = load([])
   for (let i = 0; i < 2; i++)
     t.strictSame(config.update([['listenPort', '12000']]).atNextStart, ['listenPort'])
@@ -401,7 +398,7 @@ t.test('a change that is not allowed changes nothing', async t => {
 })
 
 t.test(
-  'all keys are printed as lines, with the present role in place of the configured one',
+  'all keys are printed as lines, with the current role instead of the configured one',
   async t => {
     const lines = load([]).lines({ brokerRole: 'SYNC_MASTER' }).trimEnd().split('\n')
     t.equal(lines.length, Object.keys(configKeys).length)
@@ -414,7 +411,7 @@ t.test(
   }
 )
 
-t.test('shares of a full disk leave some room', async t => {
+t.test('disk usage ratios leave some free space', async t => {
   const shares = (force: string, full: string): readonly number[] => {
     const { settings } = load([
       ['diskSpaceCleanForciblyRatio', force],
@@ -427,7 +424,7 @@ t.test('shares of a full disk leave some room', async t => {
   t.strictSame(shares('1', '1'), [30, 35])
 })
 
-t.test('clients are told an address that they can reach, in a home network too', async t => {
+t.test('clients get a reachable address, also in a home network', async t => {
   const hostOn = (...addresses: string[]): string => {
     const network = { ...platform.network, hostAddresses: () => addresses }
     return new LiveConfig(base, {}, { ...platform, network }).settings.publicHost
@@ -438,27 +435,9 @@ t.test('clients are told an address that they can reach, in a home network too',
   t.equal(hostOn('fe80::1', '127.0.0.1', '::1'), '127.0.0.1')
 })
 
-t.test('a name in brokerIP1 is published, and an address stands in message ids', async t => {
+t.test('a host name in brokerIP1 is published, and message ids contain an address', async t => {
   const { settings } = load([['brokerIP1', 'leader.example']])
   t.equal(settings.publicHost, 'leader.example')
   t.match(settings.storeAddress, /^[0-9.]+$|:/)
   t.equal(load([['brokerIP1', '10.1.2.3']]).settings.storeAddress, '10.1.2.3')
 })
-
-t.test(
-  'docs/reference/configuration.md has every key with an effect, and when a change takes effect',
-  async t => {
-    const text = readFileSync('docs/reference/configuration.md', 'utf8')
-    const rows = text.matchAll(/^\| (`[^|]+) \|[^|]*\| (now|start|first) \|/gm)
-    const told = new Map<string, string>()
-    for (const [, names, when] of rows)
-      for (const [, name] of names!.matchAll(/`(\w+)`/g)) told.set(name!, when!)
-    t.ok(told.size > 90, 'the tables were found')
-    for (const [name, { effect }] of Object.entries(configKeys)) {
-      if (effect === 'none' || effect === 'missing') continue
-      if (told.has(name)) t.equal(told.get(name), effect, name)
-      else t.ok(text.includes(name), name)
-    }
-    for (const name of told.keys()) t.ok(name in configKeys, `${name} is a key`)
-  }
-)

@@ -56,7 +56,7 @@ t.test('a changed properties file', async t => {
     )
   })
 
-  t.test('what a line cannot hold is escaped, and read back as it was', async t => {
+  t.test('special characters are escaped, and read back unchanged', async t => {
     const values: [string, string][] = [
       ['blank', '  two'],
       ['lines', 'a\nb\\c'],
@@ -108,7 +108,7 @@ t.test('settings changed at run time', async t => {
     t.equal(text(), '# mine\nlistenPort=10911\nmaxMessageSize=1000\n')
   })
 
-  t.test('what a person wrote into the file meanwhile stays', async t => {
+  t.test('concurrent manual edits of the file are preserved', async t => {
     const { config, disk, text } = await configured('listenPort=10911\n')
     await disk.writeFileAtomic(file, Buffer.from('listenPort=10911\nbrokerName=later\n'))
     await config.file!.save(config.update([['maxMessageSize', '1000']]).changed)
@@ -124,7 +124,7 @@ t.test('settings changed at run time', async t => {
     t.equal(text(), 'maxMessageSize=1019\n')
   })
 
-  t.test('a file that no other can take the place of, as a mount, is written over', async t => {
+  t.test('a file that cannot be replaced, such as a mount, is overwritten', async t => {
     const { config, memory, text } = await configured(
       '# long comment of a person\nbrokerIP1=10.0.0.1\n'
     )
@@ -133,7 +133,7 @@ t.test('settings changed at run time', async t => {
     t.equal(text(), '# long comment of a person\nbrokerIP1=1.2.3.4\n')
   })
 
-  t.test('a file that cannot be written is said, and made up for by the next change', async t => {
+  t.test('a failed write is reported, and repaired by the next change', async t => {
     const { config, memory, text } = await configured('listenPort=10911\n')
     memory.failNext('write', 'ENOSPC')
     await t.rejects(config.file!.save(config.update([['maxMessageSize', '1000']]).changed), {
@@ -161,7 +161,7 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
     return { client: new TestClient(t, broker.address), logger, directory }
   }
 
-  t.test('writes the file given with -c', async t => {
+  t.test('writes the file specified with -c', async t => {
     const path = `${t.testdir({ 'broker.conf': '# mine\n' })}/broker.conf`
     const { client } = await started(path)
     const answer = await client.ask(
@@ -180,7 +180,7 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
     t.equal((await platform.disk.readFile(path)).toString(), '# mine\ndefaultQueryMaxNum=33\n')
   })
 
-  t.test('says when the file cannot be written', async t => {
+  t.test('reports when the file cannot be written', async t => {
     const path = `${t.testdir()}/missing/broker.conf`
     const { client } = await started(path)
     const answer = await client.ask(
@@ -192,7 +192,7 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
     t.equal(answer.remark, `Changed until the next start only: ${path} cannot be written (ENOENT).`)
   })
 
-  t.test('without a file lasts until the next start, and says so in the log', async t => {
+  t.test('without a file, lasts until the next start and logs that', async t => {
     const { client, logger } = await started(null)
     const answer = await client.ask(
       RequestCode.UPDATE_BROKER_CONFIG,

@@ -70,7 +70,7 @@ t.test('consumers whose heartbeat is missing', async t => {
   })
 
   t.test(
-    'a group that may not broadcast is rejected until its heartbeat tells how it reads',
+    'a group that may not broadcast is rejected until its heartbeat states its message model',
     async t => {
       const client = new TestClient(t, broker.address, 'java')
       await client.heartbeat('B', { T: { version: 5 } })

@@ -26,7 +26,7 @@ interface Delivery {
   readonly fields: Fields
 }
 
-/** A consumer of a topic with one queue. Its heartbeat doesn't say that it pops. */
+/** A consumer of a topic with one queue. Its heartbeat does not declare POP. */
 abstract class Consumer {
   readonly client: PopClient
   readonly topic: string

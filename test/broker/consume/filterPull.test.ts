@@ -78,7 +78,7 @@ t.test('expressions in pulls and of groups', async t => {
     t.strictSame(numbers(lite), ['m7'])
   })
 
-  t.test('what does not compile is rejected, not let through', async t => {
+  t.test('an expression that does not compile is rejected, not ignored', async t => {
     const code = async (subscription: string, expressionType = SQL92) =>
       (await client.pull('F', 0, 0, { subscription, expressionType })).code
     t.equal(await code('n >'), ResponseCode.SUBSCRIPTION_PARSE_FAILED)
@@ -117,7 +117,7 @@ t.test('expressions in pulls and of groups', async t => {
     t.equal(gone.code, ResponseCode.SUBSCRIPTION_NOT_EXIST, 'nothing is kept of a group that went')
   })
 
-  t.test('a consumer is told at its start whether its expression compiles', async t => {
+  t.test('a consumer learns at startup whether its expression compiles', async t => {
     t.equal((await check(client, 'a > 1')).code, ResponseCode.SUCCESS)
     t.equal((await check(client, 'x', 'TAG')).code, ResponseCode.SUCCESS)
     const refused = await check(client, 'a BETWEEN 8 AND 5')
@@ -235,38 +235,35 @@ t.test('a pull that waits is woken by a message that matches, and by no other', 
   t.strictSame(numbers(await other), ['none'])
 })
 
-t.test(
-  'filters that would hold up an arrival are asked no more, their pulls look again soon',
-  async t => {
-    const { broker, client } = await filtering(t)
-    await fill(client, 'H', 1)
-    const large = 'x'.repeat(30_000)
-    const waits = (id: number) => {
-      const searches = Array.from({ length: 300 }, (_, i) => `large CONTAINS 'y${id}-${i}'`)
-      return client.pull('H', 0, 1, {
-        subscription: searches.join(' OR '),
-        expressionType: SQL92,
-        sysFlag: suspendFlag,
-        suspendMs: 60_000
-      })
-    }
-    const answers: RemotingCommand[] = []
-    for (let id = 0; id < 8; id++)
-      waits(id).then(
-        answer => answers.push(answer),
-        () => {}
-      )
-    await until(() => broker.holds.size === 8)
-    await client.send('H', 'large', { props: { large } })
-    await until(() => answers.length > 0)
-    const left = broker.holds.size
-    t.ok(left >= 3, `${left} were asked and wait on`)
-    await until(() => answers.length === 8 - left)
-    for (const answer of answers) t.strictSame(head(answer), [20, 'NO_MATCHED_MESSAGE', 2])
+t.test('filters that would delay an arrival are skipped, and their pulls recheck soon', async t => {
+  const { broker, client } = await filtering(t)
+  await fill(client, 'H', 1)
+  const large = 'x'.repeat(30_000)
+  const waits = (id: number) => {
+    const searches = Array.from({ length: 300 }, (_, i) => `large CONTAINS 'y${id}-${i}'`)
+    return client.pull('H', 0, 1, {
+      subscription: searches.join(' OR '),
+      expressionType: SQL92,
+      sysFlag: suspendFlag,
+      suspendMs: 60_000
+    })
   }
-)
+  const answers: RemotingCommand[] = []
+  for (let id = 0; id < 8; id++)
+    waits(id).then(
+      answer => answers.push(answer),
+      () => {}
+    )
+  await until(() => broker.holds.size === 8)
+  await client.send('H', 'large', { props: { large } })
+  await until(() => answers.length > 0)
+  const left = broker.holds.size
+  t.ok(left >= 3, `${left} were asked and wait on`)
+  await until(() => answers.length === 8 - left)
+  for (const answer of answers) t.strictSame(head(answer), [20, 'NO_MATCHED_MESSAGE', 2])
+})
 
-t.test('at the end of its time a pull that waited says how far it looked', async t => {
+t.test('a held pull that times out reports how far it scanned', async t => {
   const moved = movedPlatform()
   const broker = await startBroker(t, { enablePropertyFilter: 'true' }, { platform: moved })
   await serving(broker)
@@ -284,7 +281,7 @@ t.test('at the end of its time a pull that waited says how far it looked', async
   t.strictSame(head(await waiting), [20, 'NO_MATCHED_MESSAGE', 2])
 })
 
-t.test('one pull looks at so many units only', async t => {
+t.test('one pull scans a limited number of units', async t => {
   const { client } = await filtering(t, { maxFilterMessageSize: '100' })
   await fill(client, 'L', 12)
   const at = async (offset: number) =>
@@ -317,7 +314,7 @@ t.test('an expensive expression ends its pull early, and none is lost', async t 
   t.strictSame(seen, ['m7'])
 })
 
-t.test('retried messages pass, or are filtered like the topic from which they came', async t => {
+t.test('retried messages pass, or are filtered like their original topic', async t => {
   const { broker, client } = await filtering(t)
   await client.heartbeat('GR', {
     R: { expression: 'n > 5', type: SQL92 },

@@ -15,7 +15,7 @@ import { setValue } from '../values.ts'
 const picture = 'x'.repeat(4 * 1024 * 1024)
 
 t.test(
-  'retained messages of a topic, of other topics, and sessions have rooms of their own',
+  'retained messages of a topic, of other topics, and sessions have separate quotas',
   async t => {
     const { tables } = (await startBroker(t, {})).store
     const set = setValue.bind(null, tables)

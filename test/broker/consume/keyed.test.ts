@@ -53,7 +53,7 @@ class KeyClient extends PopClient {
     if (answer.code !== 0) throw new Error(answer.remark ?? '')
   }
 
-  /** Sends to the queues in turn, or to one. Bodies that begin with `-` have no key. */
+  /** Sends to the queues round robin, or to one. Bodies that begin with `-` have no key. */
   async put(text: string, queueId?: number): Promise<void> {
     const sends = text.split(' ').map((body, i) =>
       this.send(this.name, body, {
@@ -169,7 +169,7 @@ t.test('order by key at one broker', async t => {
     t.strictSame([...tables.offsets.get('Plain@Plain')!.values()], [4, 3])
   })
 
-  await t.test('a key with thousands of messages behind it holds up no other', async t => {
+  await t.test('a key with a backlog of thousands of messages blocks no other key', async t => {
     await client.use('Stuck')
     await client.put(Array.from({ length: 1_100 }, (_, i) => `a${i}`).join(' '), 0)
     await client.put('b1', 0)
@@ -194,36 +194,33 @@ t.test('order by key at one broker', async t => {
     )
   })
 
-  await t.test(
-    'a failed message comes again after its pause, then it is a dead letter',
-    async t => {
-      await client.use('Retry', {}, 1)
-      await client.put('a1 a2')
-      const [first] = await client.take()
-      await client.change(first!, 100_000, 'Retry')
-      t.strictSame(await client.take(), [])
-      platform.advance(100_000)
-      const [second] = await client.take()
-      t.match(second, { body: 'a1', orderCount: 1 })
-      await client.done(first!)
-      t.strictSame(await client.take(), [], 'the handle of the first delivery is void')
-      await t.rejects(client.change(first!, 1, 'Retry', true), /no longer in flight/)
-      platform.advance(31_000)
-      await client.change(second!, 100_000, 'Retry', true)
-      platform.advance(60_000)
-      t.strictSame(await client.take(), [], 'it was renewed')
-      platform.advance(40_000)
-      t.strictSame(await client.all(), ['a2'])
-      t.strictSame(await client.dead(), ['a1'])
-    }
-  )
+  await t.test('a failed message is redelivered after its backoff, then dead-lettered', async t => {
+    await client.use('Retry', {}, 1)
+    await client.put('a1 a2')
+    const [first] = await client.take()
+    await client.change(first!, 100_000, 'Retry')
+    t.strictSame(await client.take(), [])
+    platform.advance(100_000)
+    const [second] = await client.take()
+    t.match(second, { body: 'a1', orderCount: 1 })
+    await client.done(first!)
+    t.strictSame(await client.take(), [], 'the handle of the first delivery is void')
+    await t.rejects(client.change(first!, 1, 'Retry', true), /no longer in flight/)
+    platform.advance(31_000)
+    await client.change(second!, 100_000, 'Retry', true)
+    platform.advance(60_000)
+    t.strictSame(await client.take(), [], 'it was renewed')
+    platform.advance(40_000)
+    t.strictSame(await client.all(), ['a2'])
+    t.strictSame(await client.dead(), ['a1'])
+  })
 
   await t.test('with HOLD a key stops until an operator retries or skips', async t => {
     await client.use('Hold', { 'key.on.exhausted': 'HOLD' }, 0)
     await client.put('a1 a2 b1 b2')
     const [a1, b1] = await client.take()
     await client.change(a1!, 0, 'Hold')
-    // As the proxy does for a client that gives up.
+    // As the proxy does for a client that cancels.
     const back = { offset: b1!.message.physicalOffset, group: 'Hold', delayLevel: -1 }
     t.equal((await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)).code, 0)
     await client.done(b1!)
@@ -269,7 +266,7 @@ t.test('order by key at one broker', async t => {
   await t.test('a group limits the messages of a key: under way, and per second', async t => {
     await client.use('Limits', { 'key.max.inflight': '3', 'key.max.rate': '2' })
     await client.put('a1 a2 a3 a4 a5 b1')
-    // The key must still rest when the third pop comes.
+    // The key must still be paused when the third pop arrives.
     const stopped = (['wallMs', 'monotonicMs'] as const).map(name => {
       const nowMs = platform.clock[name]()
       return t.capture(platform.clock, name, () => nowMs)
@@ -408,7 +405,7 @@ t.test('order by key at one broker', async t => {
     t.strictSame(await client.take(), [])
   })
 
-  await t.test('messages behind a failed one do not count as delivered', async t => {
+  await t.test('messages after a failed one do not count as delivered', async t => {
     for (const order of ['0', '012', '210', '0120']) {
       await client.use(`Lane${order}`, { 'key.max.inflight': '3' }, 0)
       await client.put('a1 a2 a3')
@@ -421,7 +418,7 @@ t.test('order by key at one broker', async t => {
   })
 
   await t.test(
-    'only the consumer that has a key gives it up, and needs no retry queue',
+    'only the consumer that owns a key releases it, and needs no retry queue',
     async t => {
       await client.use('GiveUp')
       await client.group({ 'key.on.exhausted': 'HOLD' }, 16, { retryQueueNums: 0 })
@@ -442,28 +439,31 @@ t.test('order by key at one broker', async t => {
     }
   )
 
-  await t.test('a timed or transactional message takes its turn when it appears', async t => {
-    await client.use('Later')
-    const send = (body: string, props: Record<string, string>) =>
-      client.send('Later', body, { props: { __SHARDINGKEY: 'a', UNIQ_KEY: body, ...props } })
-    await send('timed', { TIMER_DELAY_SEC: '100' })
-    const half = (await send('half', { TRAN_MSG: 'true', PGROUP: 'PG' })).extFields!
-    await client.put('a1')
-    const batch = await client.take({ invisibleMs: 600_000 })
-    await client.ask(RequestCode.END_TRANSACTION, {
-      producerGroup: 'PG',
-      tranStateTableOffset: half['queueOffset']!,
-      commitLogOffset: parseOffsetMessageId(half['msgId']!)!.physicalOffset,
-      commitOrRollback: MessageSysFlag.transactionCommit,
-      fromTransactionCheck: false,
-      msgId: 'half'
-    })
-    platform.advance(101_000)
-    await until(() => broker.store.tables.timers.count === 0)
-    t.strictSame(await client.take(), [])
-    await client.done(...batch)
-    t.strictSame(await client.all(), ['half', 'timed'])
-  })
+  await t.test(
+    'a delayed or transactional message is ordered by when it becomes visible',
+    async t => {
+      await client.use('Later')
+      const send = (body: string, props: Record<string, string>) =>
+        client.send('Later', body, { props: { __SHARDINGKEY: 'a', UNIQ_KEY: body, ...props } })
+      await send('timed', { TIMER_DELAY_SEC: '100' })
+      const half = (await send('half', { TRAN_MSG: 'true', PGROUP: 'PG' })).extFields!
+      await client.put('a1')
+      const batch = await client.take({ invisibleMs: 600_000 })
+      await client.ask(RequestCode.END_TRANSACTION, {
+        producerGroup: 'PG',
+        tranStateTableOffset: half['queueOffset']!,
+        commitLogOffset: parseOffsetMessageId(half['msgId']!)!.physicalOffset,
+        commitOrRollback: MessageSysFlag.transactionCommit,
+        fromTransactionCheck: false,
+        msgId: 'half'
+      })
+      platform.advance(101_000)
+      await until(() => broker.store.tables.timers.count === 0)
+      t.strictSame(await client.take(), [])
+      await client.done(...batch)
+      t.strictSame(await client.all(), ['half', 'timed'])
+    }
+  )
 
   await t.test('a group at the limit of keys stops no other, and is counted', async t => {
     const shares = broker.store.tables.keyed.shares as Shares
@@ -535,7 +535,7 @@ function popTime(batch: readonly Popped[]): number {
   return Number(batch[0]!.handle.split(' ')[1])
 }
 
-t.test('the next leader knows which keys are taken, and repeats a lost answer', async t => {
+t.test('the next leader knows which keys are locked, and repeats a lost response', async t => {
   const group = await Group.start(t)
   const { leader, followers } = await group.settled()
   const client = new KeyClient(t, followers[0]!.address)

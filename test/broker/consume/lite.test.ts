@@ -27,7 +27,7 @@ t.test('lite topics', async t => {
     return member
   }
 
-  t.test('are given to whoever subscribes, from their start and in order', async t => {
+  t.test('are delivered to subscribers from their start and in order', async t => {
     const one = await join()
     await one.sendLite('a', 'a0', 'a1', 'a2')
     await one.sendLite('b', 'b0')
@@ -64,7 +64,7 @@ t.test('lite topics', async t => {
     t.equal((await other)[0]?.body, 'before', 'a new subscription too')
   })
 
-  t.test('come again at the time that their client asks for', async t => {
+  t.test('are redelivered at the time that their client requests', async t => {
     const one = await join()
     await one.sendLite('r', 'r0')
     await one.subscribe(['r'])
@@ -80,7 +80,7 @@ t.test('lite topics', async t => {
     t.equal(third?.before, 1, 'a suspension does not count')
   })
 
-  t.test('begin where the subscription says', async t => {
+  t.test('start where the subscription specifies', async t => {
     await client.sendLite('o', '0', '1', '2', '3')
     const begin = async (type: string, value: number): Promise<string> => {
       const one = await join()
@@ -199,7 +199,7 @@ t.test('lite topics', async t => {
     broker.config.update([['enableLmqQuota', 'false']])
   })
 
-  t.test('of a delayed message are there when it is', async t => {
+  t.test('of a delayed message exist once it is delivered', async t => {
     const one = await join()
     await one.subscribe(['d'])
     await client.send('P', 'later', { props: { __LITE_TOPIC: 'd', DELAY: '1' } })
@@ -207,7 +207,7 @@ t.test('lite topics', async t => {
   })
 })
 
-t.test('light queues are pulled, and hold offsets, like topics', async t => {
+t.test('light message queues support pulls and offsets like topics', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const client = new LiteClient(t, broker.address)
@@ -263,7 +263,7 @@ t.test('lite topics expire when nobody needs them', async t => {
   expiry.lead(term)
   const left = async (minutes: number): Promise<string> => {
     clock.advance(minutes * 60_000)
-    // The expiry runs in later turns and writes to the log.
+    // The expiry runs in later event loop ticks and writes to the log.
     await one.sendLite('other', 'x')
     await store.execute({ type: 'lightDrop', drops: [] })
     return Array.from(store.tables.light.all(), ({ name }) => name.split('$').at(-1))

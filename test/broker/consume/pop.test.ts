@@ -91,10 +91,10 @@ async function untilPolled(
 
 const bodies = (batch: readonly { body: string }[]): string[] => batch.map(({ body }) => body)
 
-t.test('pop, acknowledge, and what comes back', async t => {
+t.test('pop, acknowledgement and redelivery', async t => {
   const { broker, client } = await start(t)
 
-  t.test('a pop gives messages out once, with handles that acknowledge them', async t => {
+  t.test('a pop delivers messages once, with receipt handles that acknowledge them', async t => {
     await topic(client, 'A', 2)
     await sendAll(client, 'A', ['a0', 'a1', 'a2'], 0)
     await sendAll(client, 'A', ['b0'], 1)
@@ -135,7 +135,7 @@ t.test('pop, acknowledge, and what comes back', async t => {
     t.strictSame(bodies(await client.popped('Part')), ['m1'])
   })
 
-  t.test('the number of messages is kept, and what is left is told', async t => {
+  t.test('the message limit is respected, and the remainder is reported', async t => {
     await topic(client, 'Rest')
     await sendAll(client, 'Rest', ['0', '1', '2', '3', '4'])
     const first = await client.pop('Rest', { max: 2, queueId: 0 })
@@ -147,7 +147,7 @@ t.test('pop, acknowledge, and what comes back', async t => {
     t.match(nothing.extFields, { restNum: '1', startOffsetInfo: '', msgOffsetInfo: '' })
   })
 
-  t.test('of two pops at the same time neither misses what is there', async t => {
+  t.test('two concurrent pops both find the available messages', async t => {
     await topic(client, 'Both')
     await sendAll(client, 'Both', ['0', '1'])
     const other = new PopClient(t, broker.address, 'client-2')
@@ -157,7 +157,7 @@ t.test('pop, acknowledge, and what comes back', async t => {
     t.equal((await client.ask(code)).code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   })
 
-  t.test('what is acknowledged does not come back, what is not comes back once', async t => {
+  t.test('acknowledged messages are not redelivered, others are redelivered once', async t => {
     const { broker, client, moved } = await startMoved(t)
     await topic(client, 'Back')
     await sendAll(client, 'Back', ['0', '1', '2'])
@@ -339,24 +339,27 @@ t.test('pop, acknowledge, and what comes back', async t => {
     t.ok(clock.monotonicMs() - startedMs >= 200)
   })
 
-  t.test('a poll is woken by what comes back, and by what another pop leaves', async t => {
-    await topic(client, 'Wake')
-    await sendAll(client, 'Wake', ['0'])
-    const [first] = await client.popped('Wake', { invisibleMs: 300 })
-    const [again] = await client.popped('Wake', { pollMs: 30_000, invisibleMs: LONG })
-    t.equal(again?.body, '0')
-    t.equal(first?.message.reconsumeTimes, 0)
-    await client.ack(again!)
-    const two = [client, new PopClient(t, broker.address, 'client-2')].map(each =>
-      each.popped('Wake', { pollMs: 30_000, max: 1 })
-    )
-    await untilPolled(client, 'Wake', 'G', 2)
-    await client.send('Wake', 'x')
-    await client.send('Wake', 'y')
-    t.strictSame((await Promise.all(two)).flatMap(bodies).sort(), ['x', 'y'])
-  })
+  t.test(
+    'a long poll is woken by redeliveries, and by messages that another pop leaves',
+    async t => {
+      await topic(client, 'Wake')
+      await sendAll(client, 'Wake', ['0'])
+      const [first] = await client.popped('Wake', { invisibleMs: 300 })
+      const [again] = await client.popped('Wake', { pollMs: 30_000, invisibleMs: LONG })
+      t.equal(again?.body, '0')
+      t.equal(first?.message.reconsumeTimes, 0)
+      await client.ack(again!)
+      const two = [client, new PopClient(t, broker.address, 'client-2')].map(each =>
+        each.popped('Wake', { pollMs: 30_000, max: 1 })
+      )
+      await untilPolled(client, 'Wake', 'G', 2)
+      await client.send('Wake', 'x')
+      await client.send('Wake', 'y')
+      t.strictSame((await Promise.all(two)).flatMap(bodies).sort(), ['x', 'y'])
+    }
+  )
 
-  t.test('notifications tell whether there is something, and take nothing', async t => {
+  t.test('notifications report whether messages are available, and consume nothing', async t => {
     await topic(client, 'Note')
     const asked = { consumerGroup: 'G', topic: 'Note', queueId: -1, bornTime: 0 }
     const none = await client.ask(RequestCode.NOTIFICATION, { ...asked, pollTime: 0 })
@@ -385,7 +388,7 @@ t.test('pop, acknowledge, and what comes back', async t => {
     t.equal((await client.popped('Peek')).length, 3)
   })
 
-  t.test('what is not as it should be is rejected with the original’s codes', async t => {
+  t.test('invalid requests are rejected with RocketMQ’s codes', async t => {
     await topic(client, 'Bad')
     await sendAll(client, 'Bad', ['0'])
     const code = async (given: Parameters<PopClient['pop']>[1], name = 'Bad'): Promise<number> =>
@@ -426,7 +429,7 @@ t.test('pop, acknowledge, and what comes back', async t => {
     t.equal((await client.pop('Gone')).code, ResponseCode.TOPIC_NOT_EXIST)
   })
 
-  t.test('no more is in flight than the limits say', async t => {
+  t.test('messages in flight stay within the limits', async t => {
     await topic(client, 'Limit')
     await sendAll(client, 'Limit', ['0', '1', '2'])
     set(broker, { enablePopMessageThreshold: 'true', popInflightMessageThreshold: '0' })
@@ -452,7 +455,7 @@ t.test('pops in order', async t => {
   const { broker, client } = await start(t)
   const order = { order: true, queueId: 0 }
 
-  t.test('a queue is blocked until its batch is acknowledged, and goes on behind it', async t => {
+  t.test('a queue is blocked until its batch is acknowledged, and continues after it', async t => {
     await topic(client, 'O')
     await sendAll(client, 'O', ['0', '1', '2'])
     const answer = await client.pop('O', { ...order, max: 2 })
@@ -471,27 +474,30 @@ t.test('pops in order', async t => {
     t.equal(broker.store.tables.consumerOffset('G', 'O', 0), 2)
   })
 
-  t.test('what is not acknowledged in time comes again from the same queue, counted', async t => {
-    const { broker, client, moved } = await startMoved(t)
-    await topic(client, 'Again')
-    await sendAll(client, 'Again', ['0', '1', '2'])
-    const batch = await client.popped('Again', { ...order, invisibleMs: TIME_TO_ACK })
-    await client.ack(batch[1]!)
-    moved.advance(NEARLY)
-    const answer = await client.pop('Again', { ...order, invisibleMs: LONG, pollMs: 30_000 })
-    const again = messagesOf(answer, 'Again', 'G')
-    t.strictSame(bodies(again), ['0', '1', '2'], 'from the first that is not acknowledged on')
-    t.strictSame(
-      again.map(each => each.orderCount),
-      [1, 1, 1]
-    )
-    t.equal(answer.extFields?.['orderCountInfo'], '0 qo0%0 1;0 qo0%1 1;0 qo0%2 1;0 0 1')
-    t.equal((await client.ack(batch[0]!)).code, 0, 'of the former batch: no effect')
-    t.equal(broker.store.tables.consumerOffset('G', 'Again', 0), 0)
-    t.equal((await client.ackAll('Again', again)).code, 0)
-    t.equal(broker.store.tables.consumerOffset('G', 'Again', 0), 3)
-    t.equal(broker.store.queues.maxOffset('%RETRY%G_Again', 0), 0)
-  })
+  t.test(
+    'messages not acknowledged in time are redelivered from the same queue, and counted',
+    async t => {
+      const { broker, client, moved } = await startMoved(t)
+      await topic(client, 'Again')
+      await sendAll(client, 'Again', ['0', '1', '2'])
+      const batch = await client.popped('Again', { ...order, invisibleMs: TIME_TO_ACK })
+      await client.ack(batch[1]!)
+      moved.advance(NEARLY)
+      const answer = await client.pop('Again', { ...order, invisibleMs: LONG, pollMs: 30_000 })
+      const again = messagesOf(answer, 'Again', 'G')
+      t.strictSame(bodies(again), ['0', '1', '2'], 'from the first that is not acknowledged on')
+      t.strictSame(
+        again.map(each => each.orderCount),
+        [1, 1, 1]
+      )
+      t.equal(answer.extFields?.['orderCountInfo'], '0 qo0%0 1;0 qo0%1 1;0 qo0%2 1;0 0 1')
+      t.equal((await client.ack(batch[0]!)).code, 0, 'of the former batch: no effect')
+      t.equal(broker.store.tables.consumerOffset('G', 'Again', 0), 0)
+      t.equal((await client.ackAll('Again', again)).code, 0)
+      t.equal(broker.store.tables.consumerOffset('G', 'Again', 0), 3)
+      t.equal(broker.store.queues.maxOffset('%RETRY%G_Again', 0), 0)
+    }
+  )
 
   t.test('the same attempt gets the same batch again, uncounted', async t => {
     await topic(client, 'Attempt')
@@ -596,7 +602,7 @@ t.test('keys of other ways to keep what is in flight change nothing', async t =>
   t.strictSame(bodies(again), ['1'], 'before the interval of a minute is over')
 })
 
-t.test('a restart keeps what is in flight, and what is over comes back', async t => {
+t.test('a restart keeps messages in flight, and expired ones are redelivered', async t => {
   const directory = newDirectory()
   const { broker, client } = await start(t, { storePathRootDir: directory })
   await topic(client, 'R')
@@ -668,7 +674,7 @@ t.test('a reset of offsets holds for pops, whether their clients are online or n
   t.strictSame(await client.popped('Rs'), [])
 })
 
-t.test('an offset that is set while a pop looks is not missed', async t => {
+t.test("an offset that is set during a pop's scan is not missed", async t => {
   const store = { onApplied: () => {} }
   const holds = new PopHolds({ platform: { clock }, store } as never, null as never, () => {})
   const pop = { topic: 'W', group: 'G', queueId: -1 } as PopRequest

@@ -56,7 +56,7 @@ async function nextLeader(followers: readonly Broker[]): Promise<Broker> {
   return find()!
 }
 
-t.test('what is in flight when the leader goes is in flight at the next one', async t => {
+t.test('messages in flight stay in flight after a leader change', async t => {
   const moved = movedPlatform()
   const group = await Group.start(t, {}, { platform: moved })
   const { leader, followers } = await group.settled()
@@ -116,7 +116,7 @@ t.test('what is in flight when the leader goes is in flight at the next one', as
 })
 
 t.test(
-  'a pop whose leader died before it answered gets its messages from the next one',
+  'a pop whose leader died before responding gets its messages from the next leader',
   async t => {
     const group = await Group.start(t)
     const { leader, followers } = await group.settled()
@@ -184,12 +184,12 @@ t.test(
     await topic(first, 'Flow', 4)
     const count = 400
     await sendAll(first, 'Flow', count, 4)
-    /** Deliveries from the topic itself, and those that came back. */
+    /** Deliveries from the topic itself, and redeliveries. */
     const fresh = new Map<string, number>()
     const retried = new Map<string, number>()
-    /** When the answer to an acknowledgement is lost, the message may be done with all the same. */
+    /** An acknowledgement may have taken effect even if its response is lost. */
     const consumed = new Set<string>()
-    /** Before its time was over: only then a message must not come again. */
+    /** Within the invisible time: only then is redelivery ruled out. */
     const inTime = new Set<string>()
     const afterAck: string[] = []
     let stop = false
@@ -216,7 +216,7 @@ t.test(
             if (clock.wallMs() < popTime! + invisibleMs!) inTime.add(popped.body)
           }
         } catch {
-          // The answer is lost with its connection: what it held comes back.
+          // The response is lost with its connection, so its messages are redelivered.
           client.address = followers[0]!.address
           await new Promise<void>(resolve => clock.after(20, resolve))
         }

@@ -57,7 +57,7 @@ interface Append {
   waiter: BatchAppendWaiter
 }
 
-/** The broker as a leader's service sees it. Appends and commands end when the test says so. */
+/** The broker as a leader service sees it. The test decides when appends and commands complete. */
 class Stage {
   readonly clock = new FakeClock()
   readonly pops = new PopTable()
@@ -144,7 +144,7 @@ class Stage {
     )
   }
 
-  /** Messages that come back after `invisibleMs`; told as the store tells. */
+  /** Messages that are redelivered after `invisibleMs`; notifies as the store does. */
   take(offsets: readonly number[], invisibleMs: number, gateway?: string): void {
     const take: PopTake = {
       ...queue,
@@ -203,7 +203,7 @@ async function settled(): Promise<void> {
 }
 
 t.test(
-  'what is not acknowledged is given out anew at its time, with its mark in the same entry',
+  'unacknowledged messages are redelivered on time, with their marker in the same entry',
   async t => {
     const stage = new Stage()
     stage.take([0, 1, 2], 1_000)
@@ -235,13 +235,13 @@ t.test(
   }
 )
 
-t.test('an acknowledgement before the time counts, one after it comes too late', async t => {
+t.test('an acknowledgement counts before the invisible time expires, but not after', async t => {
   const stage = new Stage()
   stage.take([0, 1, 2], 1_000)
   await stage.start()
   const { popTime } = [...stage.pops.all()][0]!
   stage.clock.advance(999)
-  // In the turn in which its time will be over, and not yet in the log.
+  // In the tick in which its invisible time expires, and not yet in the log.
   const early = stage.ack(0, 0, popTime)
   stage.clock.advance(1)
   const late = stage.ack(1, 0, popTime)
@@ -260,7 +260,7 @@ t.test('an acknowledgement before the time counts, one after it comes too late',
   stage.term.end()
 })
 
-t.test('messages that come back unseen have not failed', async t => {
+t.test('messages that are requeued unseen do not count as failed', async t => {
   const stage = new Stage()
   stage.deliveries = 2
   stage.take([0, 1, 2], 60_000)
@@ -281,7 +281,7 @@ t.test('messages that come back unseen have not failed', async t => {
   stage.term.end()
 })
 
-t.test('an entry whose fate is open is not sent again', async t => {
+t.test('an entry with an unknown outcome is not resent', async t => {
   const stage = new Stage()
   stage.take([0], 1_000)
   await stage.start()
@@ -301,7 +301,7 @@ t.test('an entry whose fate is open is not sent again', async t => {
   stage.term.end()
 })
 
-t.test('one that cannot be given out now does not hold up the others', async t => {
+t.test('a message that cannot be redelivered now does not block the others', async t => {
   const stage = new Stage()
   stage.unreadable = 0
   stage.gone = 1
@@ -327,7 +327,7 @@ t.test('one that cannot be given out now does not hold up the others', async t =
 })
 
 t.test(
-  'what the log does not take goes message by message, and what it never takes goes away',
+  'a batch that the log rejects is retried message by message, and permanent failures are dropped',
   async t => {
     const stage = new Stage()
     stage.take([0, 1], 1_000)
@@ -354,7 +354,7 @@ t.test('the last delivery ends in the dead letters', async t => {
   stage.term.end()
 })
 
-t.test('a leader that comes takes over what is in flight, one that goes leaves it', async t => {
+t.test('a new leader takes over messages in flight, and the old one leaves them', async t => {
   const stage = new Stage()
   stage.take([0], 1_000)
   stage.take([1], 2_000)
@@ -369,7 +369,7 @@ t.test('a leader that comes takes over what is in flight, one that goes leaves i
   t.equal(stage.pops.count, 2)
 })
 
-t.test('what a dead gateway has popped is given out again at once', async t => {
+t.test('messages popped by a dead gateway are redelivered immediately', async t => {
   const stage = new Stage()
   const connection = { closed: false } as Connection
   stage.take([0], 60_000)

@@ -54,7 +54,7 @@ t.test('priorities', async t => {
     t.equal(message?.message.properties.has('_SYS_MSG_PRIORITY_'), false)
   })
 
-  t.test('come first, the highest before all others', async t => {
+  t.test('are delivered first, highest priority first', async t => {
     await topic('Urgent', '+message.type=PRIORITY')
     for (const priority of '031203120312') await send('Urgent', priority)
     t.equal(await receive('Urgent', 'G1'), '333222111000')

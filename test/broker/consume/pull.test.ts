@@ -84,7 +84,7 @@ t.test('pulls', async t => {
       decodeStoredMessages((await pull(6)).body!).map(m => m.body.toString()),
       ['m3']
     )
-    // Its heartbeat was lost, and the pull says what it would have said.
+    // Its heartbeat was lost, and the pull contains the same information.
     const newer = await member.ask(RequestCode.PULL_MESSAGE, {
       consumerGroup: 'GS',
       topic: 'P',
@@ -104,7 +104,7 @@ t.test('pulls', async t => {
     )
   })
 
-  t.test('a pull at the end is held until a message of its tags comes', async t => {
+  t.test('a pull at the end is held until a message with its tags arrives', async t => {
     const held = client.pull('P', 2, 0, { sysFlag: 2, suspendMs: 20_000, subscription: 'want' })
     await until(() => broker.holds.size === 1)
     const other = new TestClient(t, broker.address)
@@ -121,7 +121,7 @@ t.test('pulls', async t => {
     t.equal(broker.holds.size, 0)
   })
 
-  t.test('a client that reads slower than it pulls is told to come again', async t => {
+  t.test('a client that reads slower than it pulls gets a retry response', async t => {
     await client.send('PM', 'first')
     const peer = await RawPeer.connect(broker.server.port)
     t.teardown(() => peer.destroy())
@@ -175,7 +175,7 @@ t.test('pulls', async t => {
   })
 })
 
-t.test('what its group allows a pull', async t => {
+t.test('group settings restrict pulls', async t => {
   let memoryBytes = platform.host.memoryBytes()
   const machine = { ...platform, host: { ...platform.host, memoryBytes: () => memoryBytes } }
   const settings = { maxFilterMessageSize: '20', accessMessageInMemoryMaxRatio: '50' }
@@ -231,7 +231,7 @@ t.test('what its group allows a pull', async t => {
     broker.config.update([['rejectPullConsumerEnable', 'false']])
     t.equal(await code('Pulling'), 0)
   })
-  t.test('where to pull next: with slaveReadEnable, by how far behind it is', async t => {
+  t.test('with slaveReadEnable, the suggested broker depends on the lag', async t => {
     await group({ brokerId: 0, whichBrokerWhenConsumeSlowly: 3 })
     const suggested = async (offset: number, subscription = '*'): Promise<string | undefined> =>
       (await client.pull('T', 0, offset, { max: 1, subscription })).extFields?.[

@@ -23,7 +23,7 @@ function turnsOf(tookMs: number) {
   return { clock, done, turns, take }
 }
 
-t.test('pulls take their share of a turn, the rest follows in order', async t => {
+t.test('pulls use their budget per event loop tick, and the rest follow in order', async t => {
   const { clock, done, take } = turnsOf(0.02)
   for (let offset = 0; offset < 8; offset++) take(offset)
   t.strictSame(done, [0, 1, 2], 'sends of this turn are next')
@@ -47,7 +47,7 @@ t.test('a pull that takes longer than the share does not keep the next ones for 
   t.equal(done.length, 3)
 })
 
-t.test('at the end all that wait are evaluated, and all that still come', async t => {
+t.test('on shutdown, all pending and later pulls are evaluated', async t => {
   const { done, turns, take } = turnsOf(1)
   for (let offset = 0; offset < 5; offset++) take(offset)
   turns.end()
@@ -56,7 +56,7 @@ t.test('at the end all that wait are evaluated, and all that still come', async 
   t.equal(done.length, 6)
 })
 
-t.test('what waits is bounded by its number and by its size', async t => {
+t.test('pending pulls are bounded by count and by size', async t => {
   const { clock, done, take } = turnsOf(1)
   for (let offset = 0; offset < 16_388; offset++) take(offset)
   t.strictSame(done, [0, 16_385, 16_386, 16_387])

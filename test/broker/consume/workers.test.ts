@@ -16,7 +16,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import { nextTerm } from '../fakeTerm.ts'
 
-/** The parts of a leader that the services use, on a clock that stands still until `pass`. */
+/** The parts of a leader that the services use, on a clock that only `pass` advances. */
 function leader(mayReadGroups = true) {
   let nowMs = 1_000_000
   const timers = new Set<{ dueMs: number; periodMs: number; run(): void }>()
@@ -57,7 +57,7 @@ function leader(mayReadGroups = true) {
   return { broker, limits, pass, unstored, caller: { connection } as unknown as Caller }
 }
 
-t.test('a pace keeps its rate, and saves up 50 ms at most', async t => {
+t.test('a rate limiter keeps its rate, with a burst of at most 50 ms', async t => {
   for (const rate of [0.5, 7, 100, 20_000]) {
     const pace = new Pace(0, 1_000 / rate)
     let permits = 0
@@ -68,7 +68,7 @@ t.test('a pace keeps its rate, and saves up 50 ms at most', async t => {
 })
 
 t.test(
-  'a backlog is told times at its rate, and an early comer is not sent to the end',
+  'a backlog is scheduled at its rate, and an early request is not moved to the end',
   async t => {
     const pace = new Pace(0, 400)
     pace.take(1, 400, 0)

@@ -2,7 +2,7 @@ import t from 'tap'
 import { DueQueue } from '../../../src/broker/core/due/index.ts'
 import { createRealPlatform } from '../../../src/platform/index.ts'
 
-t.test('the queue of what falls due gives the earliest first', async t => {
+t.test('the due queue returns the earliest item first', async t => {
   const { random } = createRealPlatform()
   const queue = new DueQueue()
   const expected: number[] = []

@@ -4,7 +4,7 @@ import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { serving, startBroker, TestClient, until } from '../helpers.ts'
 import { PopClient } from '../popClient.ts'
 
-t.test('a group that acknowledges nothing leaves room for the pops of others', async t => {
+t.test("a group that acknowledges nothing leaves capacity for other groups' pops", async t => {
   const logger = new RecordingLogger()
   const broker = await startBroker(t, { popCkMaxBufferSize: '20' }, logger)
   await serving(broker)
@@ -16,7 +16,7 @@ t.test('a group that acknowledges nothing leaves room for the pops of others', a
   t.equal(taken, 10, 'half of the limit')
   t.equal((await client.popped('T', { ...one, group: 'Other' })).length, 1)
 
-  t.test('the log and the metrics say who fills the limit', async t => {
+  t.test('the log and the metrics name the top user of a limit', async t => {
     const said = logger.lines.filter(({ message }) => message.startsWith('Limit reached'))
     t.equal(said.length, 1, 'once a minute')
     t.match(said[0]?.fields, {
@@ -37,7 +37,7 @@ t.test('a group that acknowledges nothing leaves room for the pops of others', a
   })
 })
 
-t.test('a service that decides nothing leaves room for the transactions of others', async t => {
+t.test("a service that never decides leaves capacity for other services' transactions", async t => {
   const broker = await startBroker(t, { maxTransactionsInDoubt: '10' })
   await serving(broker)
   const client = new TestClient(t, broker.address)
@@ -64,7 +64,7 @@ t.test('a client that uses up its topics', async t => {
   await client.send('T', 'first')
   for (let n = 0; n < 40; n++) await client.send(`Order-${n}`, 'x')
 
-  t.test('is rejected, and there is room for others', async t => {
+  t.test('is rejected, and capacity remains for others', async t => {
     t.match(await client.send('One-more', 'x'), { code: 1, remark: /maxTopics is 40/ })
     const { topics, groupTopics } = broker.store.tables
     t.ok(topics.size - groupTopics < 30, `${topics.size}`)
@@ -82,7 +82,7 @@ t.test('a client that uses up its topics', async t => {
     t.equal(broker.store.tables.transactions.size, 0)
   })
 
-  t.test('gets room back when its topics are deleted', async t => {
+  t.test('regains capacity when its topics are deleted', async t => {
     broker.config.update([['maxTopics', '40']])
     await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Order-0' })
     await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Order-1' })
@@ -90,7 +90,7 @@ t.test('a client that uses up its topics', async t => {
   })
 })
 
-t.test('groups that nobody uses make room for new ones', async t => {
+t.test('unused groups are evicted for new ones', async t => {
   const broker = await startBroker(t, { maxGroups: '16' })
   await serving(broker)
   const client = new PopClient(t, broker.address)
@@ -134,7 +134,7 @@ t.test('groups that nobody uses make room for new ones', async t => {
   })
 })
 
-t.test('groups make room with their offsets when there are too many of these', async t => {
+t.test('groups are evicted with their offsets when there are too many offsets', async t => {
   const broker = await startBroker(t, { maxGroups: '16' })
   await serving(broker)
   const client = new TestClient(t, broker.address)

@@ -24,7 +24,7 @@ t.test('statistics show a minute, an hour and a day as the original samples them
   stats.stop()
 })
 
-t.test('items that nobody moved for a day make room', async t => {
+t.test('items that are idle for a day are evicted', async t => {
   const clock = new FakeClock()
   const stats = new BrokerStats(clock, 'C')
   stats.start()
@@ -46,7 +46,7 @@ t.test('items that nobody moved for a day make room', async t => {
   stats.stop()
 })
 
-t.test('the items of many queues leave room for topics and groups', async t => {
+t.test('the items of many queues leave capacity for topics and groups', async t => {
   const stats = new BrokerStats(new FakeClock(), 'C')
   for (let queueId = 0; queueId < 60_000; queueId++) stats.put('Wide', queueId, 1, 10)
   stats.put('Late', 0, 3, 10)

@@ -4,7 +4,7 @@ import { PollRoom } from '../../../src/broker/core/waiting/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 
-t.test('waiting requests of one client leave room for those of others', async t => {
+t.test("one client's pending requests leave capacity for other clients", async t => {
   const room = new PollRoom(new FairLimits(new FakeClock(), silentLogger), 'waiting', () => 10)
   const poll = (host: string, id: number) =>
     ({

@@ -23,7 +23,7 @@ t.test('tag expressions', async t => {
   t.throws(() => tagSubscription('T', ' || ', 1), { name: 'SubscriptionSyntaxError' })
 })
 
-t.test('a host that registers group after group leaves room for others', async t => {
+t.test('a host that keeps registering groups leaves capacity for others', async t => {
   const clock = new FakeClock()
   const logger = new RecordingLogger()
   const limits = {

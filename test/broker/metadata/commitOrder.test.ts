@@ -3,12 +3,12 @@ import type { Caller } from '../../../src/broker/core/handler.ts'
 import { CommitOrder } from '../../../src/broker/metadata/offsets/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 
-t.test('a commit is sure to be in order when nothing older could come behind it', async t => {
+t.test('a commit is known to be in order when no older one can arrive after it', async t => {
   const clock = new FakeClock()
   const order = new CommitOrder(clock, () => 120_000)
   const by = (forwarded: boolean, openedMs: number): boolean =>
     order.isSure({ forwarded, heldMs: 0, connection: { openedMs } } as unknown as Caller, 'T@G@0')
-  /** The turn of the loop ends. */
+  /** The event loop tick ends. */
   const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
   const first = clock.monotonicMs()
   clock.advance(1_000)

@@ -22,7 +22,7 @@ t.test('groups of clients', async t => {
     return GetConsumerListByGroupResponseBody.decode(answer.body).consumerIdList.sort()
   }
 
-  t.test('a heartbeat registers, makes the retry topic and tells the members', async t => {
+  t.test('a heartbeat registers, creates the retry topic and notifies the members', async t => {
     const one = new TestClient(t, broker.address, 'one')
     const two = new TestClient(t, broker.address, 'two')
     let notices = 0
@@ -82,7 +82,7 @@ t.test('groups of clients', async t => {
     broker.config.update([['maxClientsPerGroup', '100']])
   })
 
-  t.test('a full table of groups is said once, not at each pull', async t => {
+  t.test('a full group table is logged once, not on each pull', async t => {
     const logger = new RecordingLogger()
     const full = await startBroker(t, { maxGroups: '16' }, logger)
     await serving(full)
@@ -127,17 +127,14 @@ t.test('consumer offsets', async t => {
   const query = (more: Record<string, string | number | boolean> = {}) =>
     client.ask(RequestCode.QUERY_CONSUMER_OFFSET, { ...update, ...more })
 
-  t.test(
-    'a new group on a young queue starts at 0, and elsewhere is told that there is none',
-    async t => {
-      t.equal((await query()).extFields?.['offset'], '0')
-      t.equal((await query({ queueId: 1 })).extFields?.['offset'], '0', 'of an empty one too')
-      t.equal((await query({ setZeroIfNotFound: false })).code, ResponseCode.QUERY_NOT_FOUND)
-    }
-  )
+  t.test('a new group starts at 0 on a recent queue, and otherwise gets "no offset"', async t => {
+    t.equal((await query()).extFields?.['offset'], '0')
+    t.equal((await query({ queueId: 1 })).extFields?.['offset'], '0', 'of an empty one too')
+    t.equal((await query({ setZeroIfNotFound: false })).code, ResponseCode.QUERY_NOT_FOUND)
+  })
 
   t.test(
-    'a new group is told nothing while the units are damaged: an error would send it to the end',
+    'a new group gets no response while the units are damaged: an error would move it to the end',
     async t => {
       const { lookups } = broker.store
       const { isInDisk } = lookups
@@ -198,7 +195,7 @@ t.test('consumer offsets', async t => {
   })
 })
 
-t.test('what hung in a connection that its client has replaced moves no offset back', async t => {
+t.test('a commit delayed in a replaced connection rewinds no offset', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const old = new TestClient(t, broker.address, 'same')
@@ -229,7 +226,7 @@ t.test('what hung in a connection that its client has replaced moves no offset b
   t.equal(await stored(old), '21', 'forward it may still go')
 })
 
-t.test('order locks: a queue has one owner until it gives it back', async t => {
+t.test('order locks: a queue has one owner until it is released', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const client = new TestClient(t, broker.address)

@@ -324,7 +324,7 @@ t.test('expressions that do not compile are rejected with the words of the origi
   }
 })
 
-t.test('the recorded rejection comes out byte for byte', async t => {
+t.test('the recorded rejection is reproduced byte for byte', async t => {
   const recorded = JSON.parse(
     readFileSync('test/vectors/remoting/0046-CHECK_CLIENT_CONFIG.json', 'utf8')
   ) as { request: { bodyText: string }; response: { header: { code: number; remark?: string } } }[]
@@ -337,7 +337,7 @@ t.test('the recorded rejection comes out byte for byte', async t => {
   t.equal(refused, 2)
 })
 
-t.test('2000 random expressions give what rocketmq-filter 5.3.3 gave', async t => {
+t.test('2000 random expressions evaluate as in rocketmq-filter 5.3.3', async t => {
   type Recorded = [string, Properties, 'true' | 'false' | 'null' | 'failed' | { error: string }]
   const rows = JSON.parse(
     readFileSync('test/vectors/filter/evaluations.json', 'utf8')
@@ -464,7 +464,7 @@ t.test('the search finds what Java finds, and takes linear time', async t => {
 
 const operators: readonly OrderOperator[] = ['<', '<=', '>', '>=']
 
-t.test('the short ways give what the general way gives', async t => {
+t.test('the fast paths agree with the general path', async t => {
   const dice = new Dice(92)
   const texts = [
     '5',
@@ -641,7 +641,7 @@ t.test('NOT of a condition never matches together with it', async t => {
   let compared = 0
   for (let i = 0; i < 5_000; i++) {
     const expression = randomExpression(dice, 3)
-    // Text behind a complete expression is ignored, and would not stand within parentheses.
+    // Text after a complete expression is ignored, and would be invalid within parentheses.
     if (refusal(`(${expression})`) !== 'compiles') continue
     compared += 1
     const properties = { a: dice.pick(['5', 'x', '1.5']), b: dice.pick(['5', '-3', 'true']) }
@@ -668,7 +668,7 @@ t.test('compiled expressions are kept within limits, rejections are logged once'
   t.not(cache.compile(`a = '${'x'.repeat(60_000)}'`), long, 'the sum of the texts is limited')
 })
 
-t.test('work grows with what an evaluation looks at', async t => {
+t.test('the cost grows with the data that an evaluation reads', async t => {
   const work = (expression: string, properties: Properties): number => {
     const filter = new SqlFilter(expression)
     const bytes = encodeProperties(Object.entries(properties))

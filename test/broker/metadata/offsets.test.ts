@@ -3,7 +3,7 @@ import { RequestCode } from '../../../src/protocol/index.ts'
 import { NotLeaderError } from '../../../src/raft/index.ts'
 import { platform, serving, startBroker, TestClient, until } from '../helpers.ts'
 
-t.test('consumer offsets in trouble', async t => {
+t.test('consumer offsets under failures', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const client = new TestClient(t, broker.address)
@@ -11,7 +11,7 @@ t.test('consumer offsets in trouble', async t => {
   const queue = { consumerGroup: 'G', topic: 'O', queueId: 0 }
 
   t.test(
-    'a question that cannot be asked now is not answered: any error means "no offset"',
+    'a query that cannot be served now gets no response: any error means "no offset"',
     async t => {
       const { store } = broker
       const { readIndex } = store.raft
@@ -24,23 +24,27 @@ t.test('consumer offsets in trouble', async t => {
     }
   )
 
-  t.test('what waited for a lost leadership is that old at the next leader', async t => {
-    const { store } = broker
-    const { commitAndWait } = store.offsets
-    const agesMs: number[] = []
-    store.offsets.commitAndWait = async (offset, options) => {
-      agesMs.push(options?.ageMs ?? 0)
-      if (agesMs.length > 1) return await commitAndWait.call(store.offsets, offset, options)
-      // Timers count from the start of the turn, which may be long ago on a busy machine.
-      const untilMs = platform.clock.monotonicMs() + 200
-      await until(() => platform.clock.monotonicMs() >= untilMs)
-      throw new NotLeaderError(null)
+  t.test(
+    'a commit that waited through a leadership loss keeps its age at the next leader',
+    async t => {
+      const { store } = broker
+      const { commitAndWait } = store.offsets
+      const agesMs: number[] = []
+      store.offsets.commitAndWait = async (offset, options) => {
+        agesMs.push(options?.ageMs ?? 0)
+        if (agesMs.length > 1) return await commitAndWait.call(store.offsets, offset, options)
+        // Timers count from the start of the event loop tick, which may be long ago on a busy
+        // machine.
+        const untilMs = platform.clock.monotonicMs() + 200
+        await until(() => platform.clock.monotonicMs() >= untilMs)
+        throw new NotLeaderError(null)
+      }
+      const update = { ...queue, commitOffset: 1 }
+      t.equal((await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, update)).code, 0)
+      store.offsets.commitAndWait = commitAndWait
+      t.equal(agesMs.length, 2)
+      t.equal(agesMs[0], 0)
+      t.ok(agesMs[1]! >= 190, `${agesMs[1]} ms`)
     }
-    const update = { ...queue, commitOffset: 1 }
-    t.equal((await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, update)).code, 0)
-    store.offsets.commitAndWait = commitAndWait
-    t.equal(agesMs.length, 2)
-    t.equal(agesMs[0], 0)
-    t.ok(agesMs[1]! >= 190, `${agesMs[1]} ms`)
-  })
+  )
 })

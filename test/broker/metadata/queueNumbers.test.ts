@@ -29,7 +29,7 @@ t.test('a topic gets more or fewer queues', async t => {
   const commit = (consumerGroup: string, topic: string, queueId: number, commitOffset: number) =>
     client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { consumerGroup, topic, queueId, commitOffset })
   const begin = async (consumerGroup: string, topic: string, queueId: number): Promise<number> => {
-    // With `setZeroIfNotFound` the broker says what is stored, and nothing else.
+    // With `setZeroIfNotFound` the broker returns only what is stored.
     const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false }
     const answer = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
     return answer.code === ResponseCode.SUCCESS ? Number(answer.extFields!['offset']) : -1
@@ -46,7 +46,7 @@ t.test('a topic gets more or fewer queues', async t => {
     t.equal(await begin('new', 'More', 2), -1)
   })
 
-  t.test('a queue that comes back brings what a group has not read', async t => {
+  t.test('a restored queue delivers the messages that a group has not read', async t => {
     await resize('Back', 2, 2)
     await client.send('Back', 'old', { queueId: 1 })
     await commit('stays', 'Back', 1, 0)
@@ -57,7 +57,7 @@ t.test('a topic gets more or fewer queues', async t => {
     t.equal(await begin('stays', 'Back', 1), 0, 'what it had not read waits for it')
   })
 
-  t.test('what was on its way to a queue that went comes into one that there is', async t => {
+  t.test('messages bound for a removed queue go to an existing one', async t => {
     await resize('Fewer', 8, 8)
     const soon = String(broker.store.raft.timeMs() + 60_000)
     await client.send('Fewer', 'by level', { queueId: 7, props: { DELAY: '1' } })

@@ -193,7 +193,7 @@ t.test('offsets go on where a queue moved', async t => {
   t.match(await mqadmin(t, a, 'topicStatus -t Offsets'), /^__syslo__global__ +0 +0 +5 /m)
 })
 
-t.test('brokers that divide the queues give out the logical ones', async t => {
+t.test('brokers that share the queues expose the logical ones', async t => {
   const { a } = await twoGroups(t)
   t.testdir()
   await mqadmin(t, a, 'updateStaticTopic -b a,b -t Divided -qn 4')
@@ -339,7 +339,7 @@ t.test('a late message is stored once although its leader dies before it notes t
 })
 
 t.test(
-  'a late message is stored once although its queue has come back meanwhile',
+  'a late message is stored once although its queue has moved back meanwhile',
   thorough,
   async t => {
     const { a, second, commit } = await sentOnByDyingLeader(t)

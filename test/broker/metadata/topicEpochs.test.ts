@@ -179,7 +179,7 @@ t.test('waiting messages, retries and keys of a deleted topic stay out of the ne
   t.equal((await store.lookups.query({ topic: 'T', key: 'k', ...query })).messages.length, 1)
 })
 
-t.test('a deleted topic does not come back with a delayed message', async t => {
+t.test('a delayed message does not recreate a deleted topic', async t => {
   const { broker, client, platform } = await start(t, { messageDelayLevel: '1h' })
   await client.send('T', 'o', { props: { DELAY: '1' } })
   await client.must(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' })
@@ -232,7 +232,7 @@ t.test('the next leader continues the offsets of a deleted topic', async t => {
   t.ok(await eventually(async () => (await client.bodies('T', 2)) === 'wxyz'))
 })
 
-t.test('groups read a queue from its start when it is given back', async t => {
+t.test('groups read a restored queue from its start', async t => {
   const client = await startWithoutYoungQueues(t)
   for (const [topic, writeQueues] of [
     ['Cut', 1],

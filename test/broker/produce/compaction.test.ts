@@ -81,7 +81,7 @@ t.test('compacted topics', async t => {
     t.notOk(broker.store.losses.of('expired')?.topics.some(({ topic }) => topic === 'Prices'))
   })
 
-  await t.test('delete keys, and tell the groups that lag (RocketMQ issue 5779)', async t => {
+  await t.test('delete keys, and notify lagging groups (RocketMQ issue 5779)', async t => {
     await client.create('Users')
     await client.put('Users', 'a=1 b=1 c=1 a= never=')
     await client.put('Users', 'b=-', { TOMBSTONE: 'true' })
@@ -169,7 +169,7 @@ t.test('compacted topics', async t => {
     t.match(await client.create('%DLQ%X'), { remark: /not for retry/ })
   })
 
-  await t.test('share their room, and take deletions when it is used up', async t => {
+  await t.test('share their quota, and accept deletions when it is exhausted', async t => {
     broker.config.update([['maxCompactedBytes', '40000']])
     await client.create('Greedy')
     const big = 'x'.repeat(9_000)
@@ -244,7 +244,7 @@ t.test('compacted topics', async t => {
       await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
   })
 
-  await t.test('keep tombstones only within their room, and say so', async t => {
+  await t.test('keep tombstones only within their quota, and report it', async t => {
     const { shares } = broker.store.tables.compacted
     const max = shares.total + 20_000
     broker.config.update([['maxCompactedBytes', String(max)]])
@@ -265,7 +265,7 @@ t.test('compacted topics', async t => {
     broker.config.update([['maxCompactedBytes', '0']])
   })
 
-  await t.test('give up a tombstone after a week, and say so', async t => {
+  await t.test('drop a tombstone after a week, and report it', async t => {
     platform.advance(8 * DAY_MS)
     await client.turnOver(broker)
     t.equal(await client.table('Users'), '2:c=1')
@@ -273,25 +273,28 @@ t.test('compacted topics', async t => {
     t.match(lost, { groups: ['Slow'], messages: 1 })
   })
 
-  await t.test('stay where they are if they fill the disk, and sends are told why', async t => {
-    await client.create('Huge')
-    for (let i = 0; i < 12; i++) await client.put('Huge', `k${i}=${'x'.repeat(30_000)}`)
-    await broker.store.checkpoint()
-    const isPinned = new Promise(resolve => broker.store.onPinned(resolve))
-    await expire(broker)
-    await isPinned
-    await broker.store.checkpoint()
-    freeBytes = 0
-    platform.advance(1_000)
-    await until(() => broker.store.runtime().diskFull)
-    t.match(await client.send('Filler', 'x'), { code: 14, remark: /full of last values/ })
-    t.equal((await client.table('Huge')).split(' ').length, 12)
-    const copies = await broker.store.lookups.lastMessages.carried(
-      { topic: 'Huge', queueId: 0 },
-      0,
-      12,
-      12
-    )
-    t.strictSame(copies, [])
-  })
+  await t.test(
+    'are not relocated if they fill the disk, and sends are rejected with the reason',
+    async t => {
+      await client.create('Huge')
+      for (let i = 0; i < 12; i++) await client.put('Huge', `k${i}=${'x'.repeat(30_000)}`)
+      await broker.store.checkpoint()
+      const isPinned = new Promise(resolve => broker.store.onPinned(resolve))
+      await expire(broker)
+      await isPinned
+      await broker.store.checkpoint()
+      freeBytes = 0
+      platform.advance(1_000)
+      await until(() => broker.store.runtime().diskFull)
+      t.match(await client.send('Filler', 'x'), { code: 14, remark: /full of last values/ })
+      t.equal((await client.table('Huge')).split(' ').length, 12)
+      const copies = await broker.store.lookups.lastMessages.carried(
+        { topic: 'Huge', queueId: 0 },
+        0,
+        12,
+        12
+      )
+      t.strictSame(copies, [])
+    }
+  )
 })

@@ -20,7 +20,7 @@ import {
 } from '../helpers.ts'
 import { Group } from '../threeMembers.ts'
 
-t.test('last values survive a snapshot, and a leader that dies while it carries', async t => {
+t.test('latest values survive a snapshot, and a leader crash during relocation', async t => {
   const moved = movedPlatform()
   const group = await Group.start(t, smallSegments, { platform: moved })
   const { leader, followers } = await group.settled()

@@ -11,7 +11,7 @@ import { serving, startBroker, TestClient, until } from '../helpers.ts'
 
 const REPLY_TO = { REPLY_TO_CLIENT: 'nobody' }
 
-/** Sends a message in each way that clients have, and returns the answers by way. */
+/** Sends a message through each path that clients have, and returns the responses by path. */
 async function inAllWays(
   client: TestClient,
   topic: string,

@@ -26,7 +26,7 @@ t.test('properties of a send', async t => {
   })
 
   t.test(
-    'what is appended follows as pairs of their own, also behind a text without end mark',
+    'appended properties form separate pairs, also after text without a terminator',
     async t => {
       take('TAGS=a')
       t.equal(scan.append(encodePair('CLUSTER', 'c')), true)

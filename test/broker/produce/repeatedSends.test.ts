@@ -27,7 +27,7 @@ interface Stage {
   client(): TestClient
 }
 
-/** A broker on a log that commits when the test says so. */
+/** A broker on a log whose commits the test controls. */
 async function stage(t: Test, more: Record<string, string> = {}, host = platform): Promise<Stage> {
   let node!: FakeNode
   const broker = await startBroker(t, more, {
@@ -77,7 +77,7 @@ const place = (answer: RemotingCommand): unknown => {
 t.test('a second send of the same message is stored', async t => {
   const a = await stage(t)
   const client = a.client()
-  t.test('after the answer to the first', async t => {
+  t.test('after the response to the first', async t => {
     a.node.automatic = true
     const first = await client.send('T', 'x', keyed('K1'))
     const second = await client.send('T', 'x', keyed('K1'))
@@ -98,7 +98,7 @@ t.test('a second send of the same message is stored', async t => {
   })
 })
 
-t.test('a send whose connection was closed before its answer is repeated', async t => {
+t.test('a send whose connection closed before its response is retried', async t => {
   const a = await stage(t)
   t.test('and waits for the first, which is still on its way', async t => {
     const first = a.client()
@@ -120,7 +120,7 @@ t.test('a send whose connection was closed before its answer is repeated', async
     t.equal(wanted.extFields?.['queueOffset'], String(before + 2), 'answered: no repetition')
     a.node.automatic = false
   })
-  t.test('or gets what came of it', async t => {
+  t.test('or gets its outcome', async t => {
     const first = a.client()
     const before = a.broker.store.queues.maxOffset('T', 0)
     first.send('T', 'stored', keyed('K4')).catch(() => {})
@@ -230,7 +230,7 @@ t.test('a send that took too long is repeated', async t => {
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 2)
 })
 
-t.test('a new leader knows what its predecessor may not have answered', async t => {
+t.test('a new leader knows which sends its predecessor may not have acknowledged', async t => {
   const a = await stage(t)
   const client = a.client()
   a.node.automatic = true
@@ -265,7 +265,7 @@ t.test('a new leader knows what its predecessor may not have answered', async t 
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 4)
 })
 
-t.test('a second failover forgets nothing that is still unanswered', async t => {
+t.test('a second failover keeps all sends that are still pending', async t => {
   const a = await stage(t)
   const client = a.client()
   const leftBehind = async (key: string): Promise<number> => {
@@ -297,7 +297,7 @@ t.test('a second failover forgets nothing that is still unanswered', async t => 
     a.node.lead()
     await repeated('K2', before)
   })
-  t.test('but what another leader answered is no repetition', async t => {
+  t.test('but a send that another leader acknowledged is not a retry', async t => {
     a.node.automatic = true
     const first = await client.send('T', 'answered', keyed('K3'))
     a.node.automatic = false
@@ -308,7 +308,7 @@ t.test('a second failover forgets nothing that is still unanswered', async t => 
   })
 })
 
-t.test('what is remembered is bounded, and can be switched off', async t => {
+t.test('the deduplication state is bounded, and can be disabled', async t => {
   t.test('by time', async t => {
     const a = await stage(t, { sendRetryWindowMillis: '300' })
     const first = a.client()
@@ -346,33 +346,30 @@ t.test('after a stall, attempts and closed connections are read in any order', a
     moved.advance(1_000)
     return client.send('T', key, keyed(key))
   }
-  t.test(
-    'repetitions come before the first attempt is stored or known to be abandoned',
-    async t => {
-      const before = stored()
-      const sends = [send(a.client(), 'S1')]
-      await inLog(a, 1)
-      sends.push(send(a.client(), 'S1'), send(a.client(), 'S1'))
-      a.node.automatic = true
-      a.node.commit()
-      const [first, ...repeated] = (await Promise.all(sends)).map(place)
-      t.strictSame(repeated, [first, first])
-      t.equal(stored(), before + 1)
-    }
-  )
-  t.test('the answer went into a connection that turns out to be closed', async t => {
+  t.test('retries arrive before the first attempt is stored or known to be abandoned', async t => {
+    const before = stored()
+    const sends = [send(a.client(), 'S1')]
+    await inLog(a, 1)
+    sends.push(send(a.client(), 'S1'), send(a.client(), 'S1'))
+    a.node.automatic = true
+    a.node.commit()
+    const [first, ...repeated] = (await Promise.all(sends)).map(place)
+    t.strictSame(repeated, [first, first])
+    t.equal(stored(), before + 1)
+  })
+  t.test('the response was written to a connection that turns out to be closed', async t => {
     const client = a.client()
     const first = await send(client, 'S2')
     const received = await send(a.client(), 'S3')
     await cut(a, client)
-    // The end of the backlog shows in that the send whose answer was received is forgotten.
+    // The backlog has ended once the send whose response was received is evicted.
     await eventually(async () => {
       const again = await a.client().send('T', 'S3', keyed('S3'))
       return again.extFields?.['msgId'] !== received.extFields?.['msgId']
     })
     t.strictSame(place(await a.client().send('T', 'S2', keyed('S2'))), place(first))
   })
-  t.test('a second send over the same connection is no repetition', async t => {
+  t.test('a second send over the same connection is not a retry', async t => {
     const client = a.client()
     t.strictNotSame(place(await send(client, 'S4')), place(await send(client, 'S4')))
   })

@@ -26,7 +26,7 @@ async function registered(client: TestClient, group = 'askers'): Promise<void> {
   if (answer.code !== 0) throw new Error(answer.remark ?? 'heartbeat rejected')
 }
 
-/** Notes what is pushed to the client, and answers it with `code`. */
+/** Records pushes to the client, and responds with `code`. */
 function pushes(client: TestClient, code = 0): RemotingCommand[] {
   const received: RemotingCommand[] = []
   client.remoting.onRequest(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, push => {
@@ -119,7 +119,7 @@ t.test('a reply is pushed to the client that asked', async t => {
     t.equal(received.pop()?.body?.toString(), 'long')
   })
 
-  t.test('without storing, the answer names no message', async t => {
+  t.test('without storing, the response names no message', async t => {
     const before = broker.store.queues.maxOffset(replyTopic, 0)
     broker.config.update([['storeReplyMessageEnable', 'false']])
     const answer = await reply(replier, asker.id)
@@ -241,7 +241,7 @@ t.test('in a group the reply finds the member that has the asker', async t => {
     t.equal(leader.store.queues.maxOffset(replyTopic, 0), 3)
   })
 
-  t.test('a rejection of the client comes back through the member', async t => {
+  t.test("the client's rejection is returned through the member", async t => {
     const asker = new TestClient(t, near.address, 'asker@grumpy')
     pushes(asker, 1)
     await registered(asker)

@@ -24,7 +24,7 @@ t.test('sends', async t => {
   })
 
   t.test(
-    'a send to an unknown topic makes it with four queues, and the message comes back whole',
+    'a send to an unknown topic creates it with four queues, and the message is read back intact',
     async t => {
       const sent = await client.send('Fresh', 'hello', {
         queueId: 2,
@@ -57,7 +57,7 @@ t.test('sends', async t => {
     }
   )
 
-  t.test('binary headers are answered in kind', async t => {
+  t.test('binary headers get binary responses', async t => {
     const binary = new TestClient(t, broker.address)
     binary.serializeType = 1
     const sent = await binary.send('Binary', 'x')
@@ -97,52 +97,55 @@ t.test('sends', async t => {
     t.equal((await client.read('Fresh', 1))[0]?.body.toString(), 'long')
   })
 
-  t.test('a batch is stored whole, with the properties of its header behind its own', async t => {
-    const body = encodeBatch(
-      ['one', 'two', 'three'].map((text, i) => ({
-        flag: i,
-        body: Buffer.from(text),
-        properties: encodeProperties([
-          ['UNIQ_KEY', `K${i}`],
-          ['WAIT', 'false']
-        ])
-      }))
-    )
-    await client.send('Batched', 'makes the topic')
-    const sent = await client.ask(
-      RequestCode.SEND_BATCH_MESSAGE,
-      client.sendFields('Batched', {
-        queueId: 3,
-        batch: true,
-        props: { TRACE: 'x', UNIQ_KEY: 'BATCH' }
-      }),
-      body
-    )
-    t.equal(sent.code, 0, sent.remark ?? '')
-    t.equal(sent.extFields?.['msgId']?.split(',').length, 3)
-    const messages = await client.read('Batched', 3)
-    t.strictSame(
-      messages.map(m => [m.queueOffset, m.flag, m.body.toString()]),
-      [
-        [0, 0, 'one'],
-        [1, 1, 'two'],
-        [2, 2, 'three']
-      ]
-    )
-    t.strictSame(Object.fromEntries(messages[1]!.properties), {
-      UNIQ_KEY: 'K1',
-      WAIT: 'false',
-      TRACE: 'x',
-      ...ofBroker
-    })
-    const broken = await client.ask(
-      RequestCode.SEND_BATCH_MESSAGE,
-      client.sendFields('Batched', { queueId: 3, batch: true }),
-      body.subarray(0, body.length - 1)
-    )
-    t.equal(broken.code, ResponseCode.MESSAGE_ILLEGAL)
-    t.equal((await client.read('Batched', 3)).length, 3, 'nothing of it is stored')
-  })
+  t.test(
+    "a batch is stored whole, with its header's properties after each message's own",
+    async t => {
+      const body = encodeBatch(
+        ['one', 'two', 'three'].map((text, i) => ({
+          flag: i,
+          body: Buffer.from(text),
+          properties: encodeProperties([
+            ['UNIQ_KEY', `K${i}`],
+            ['WAIT', 'false']
+          ])
+        }))
+      )
+      await client.send('Batched', 'makes the topic')
+      const sent = await client.ask(
+        RequestCode.SEND_BATCH_MESSAGE,
+        client.sendFields('Batched', {
+          queueId: 3,
+          batch: true,
+          props: { TRACE: 'x', UNIQ_KEY: 'BATCH' }
+        }),
+        body
+      )
+      t.equal(sent.code, 0, sent.remark ?? '')
+      t.equal(sent.extFields?.['msgId']?.split(',').length, 3)
+      const messages = await client.read('Batched', 3)
+      t.strictSame(
+        messages.map(m => [m.queueOffset, m.flag, m.body.toString()]),
+        [
+          [0, 0, 'one'],
+          [1, 1, 'two'],
+          [2, 2, 'three']
+        ]
+      )
+      t.strictSame(Object.fromEntries(messages[1]!.properties), {
+        UNIQ_KEY: 'K1',
+        WAIT: 'false',
+        TRACE: 'x',
+        ...ofBroker
+      })
+      const broken = await client.ask(
+        RequestCode.SEND_BATCH_MESSAGE,
+        client.sendFields('Batched', { queueId: 3, batch: true }),
+        body.subarray(0, body.length - 1)
+      )
+      t.equal(broken.code, ResponseCode.MESSAGE_ILLEGAL)
+      t.equal((await client.read('Batched', 3)).length, 3, 'nothing of it is stored')
+    }
+  )
 
   t.test('the handle of a received message is not stored with one that is sent on', async t => {
     const props = { A: '1', POP_CK: '0 1 2 0 0 b 0 0', POP_CKS: 'kept', PGROUP: 'PG' }
@@ -152,18 +155,21 @@ t.test('sends', async t => {
     t.strictSame(Object.fromEntries(message!.properties), { ...kept, ...ofBroker })
   })
 
-  t.test('a body that its client compressed is stored as it came, and said to be so', async t => {
-    // Bits of zlib, LZ4 and zstd.
-    for (const [i, sysFlag] of [0x301, 0x101, 0x201].entries()) {
-      const body = Buffer.from(`packed ${i}`)
-      await client.send('Packed', body, { sysFlag })
-      const [message] = await client.read('Packed', 0, i)
-      t.equal(message?.sysFlag, sysFlag)
-      t.strictSame(message?.body, body)
+  t.test(
+    'a body compressed by the client is stored unchanged, and flagged as compressed',
+    async t => {
+      // Bits of zlib, LZ4 and zstd.
+      for (const [i, sysFlag] of [0x301, 0x101, 0x201].entries()) {
+        const body = Buffer.from(`packed ${i}`)
+        await client.send('Packed', body, { sysFlag })
+        const [message] = await client.read('Packed', 0, i)
+        t.equal(message?.sysFlag, sysFlag)
+        t.strictSame(message?.body, body)
+      }
     }
-  })
+  )
 
-  t.test('a one-way send is stored and not answered', async t => {
+  t.test('a one-way send is stored and gets no response', async t => {
     await client.send('OneWay', 'first')
     const fields = client.sendFields('OneWay')
     const command = client.command(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('second'))
@@ -205,7 +211,7 @@ t.test('sends', async t => {
     t.equal(broker.store.queues.maxOffset('Known', 0), 1, 'none of them is stored')
   })
 
-  t.test('a request that nobody handles is answered with 3', async t => {
+  t.test('a request without a handler gets code 3', async t => {
     for (const code of [RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, 31_999]) {
       const answer = await client.ask(code, {})
       t.equal(answer.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)

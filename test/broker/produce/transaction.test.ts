@@ -26,7 +26,7 @@ import { Group } from '../threeMembers.ts'
 const HALF = 'RMQ_SYS_TRANS_HALF_TOPIC'
 const COMMIT = MessageSysFlag.transactionCommit
 const ROLLBACK = MessageSysFlag.transactionRollback
-/** No transaction is checked before a test says so. */
+/** The test decides when transactions are checked. */
 const patient: Settings = { transactionTimeOut: '3600000', transactionCheckInterval: '3600000' }
 /** A new leader asks nothing while ends may be on their way from other members: here there are none. */
 const alone: Settings = { ...patient, forwardHoldMillis: '0', forwardTimeoutMillis: '100' }
@@ -120,7 +120,7 @@ t.test('half messages and their ends', async t => {
   const client = new TransactionClient(t, broker.address)
   await client.send('Tx', 'plain', { queueId: 3 })
 
-  t.test('a half message is stored apart, and answered like a send', async t => {
+  t.test('a half message is stored separately, and acknowledged like a send', async t => {
     const half = await client.half('Tx', 'U-1', { KEYS: 'k' }, 2)
     t.equal(half.answer.extFields?.['queueId'], '2', 'the queue that the client meant')
     t.equal(half.answer.extFields?.['queueOffset'], '0', 'its place among the half messages')
@@ -164,7 +164,7 @@ t.test('half messages and their ends', async t => {
     t.equal(inDoubt(broker), 0)
   })
 
-  t.test('of many ends at the same time one counts', async t => {
+  t.test('only one of many concurrent END_TRANSACTION requests takes effect', async t => {
     const half = await client.half('Many', 'U-3')
     const clients = [client, new TransactionClient(t, broker.address, 'other')]
     const answers = await Promise.all(
@@ -174,7 +174,7 @@ t.test('half messages and their ends', async t => {
     t.strictSame(await client.bodies('Many'), ['U-3'])
   })
 
-  t.test('a one-way end, as clients send it, is carried out', async t => {
+  t.test('a one-way END_TRANSACTION, as clients send it, is executed', async t => {
     const half = await client.half('OneWay', 'U-4')
     await client.oneway(RequestCode.END_TRANSACTION, client.fieldsOf(half, COMMIT))
     await until(() => inDoubt(broker) === 0)
@@ -208,7 +208,7 @@ t.test('half messages and their ends', async t => {
     await client.end(half, ROLLBACK)
   })
 
-  t.test('no decision: no answer, and nothing is done', async t => {
+  t.test('no decision: no response, and no effect', async t => {
     const half = await client.half('Tx', 'U-6')
     let answered = false
     const undecided = client.end(half, 0).finally(() => {
@@ -241,7 +241,7 @@ t.test('half messages and their ends', async t => {
     t.equal((await client.end(none, COMMIT)).code, ResponseCode.SUCCESS)
   })
 
-  t.test('what is no half message, and what can be none', async t => {
+  t.test('messages that are not half messages, or cannot be', async t => {
     const sent = await client.send('Back', 'again', {
       reconsumeTimes: 1,
       props: { TRAN_MSG: 'true', PGROUP: 'PG', DELAY: '1' }
@@ -342,7 +342,7 @@ t.test('questions about transactions in doubt', async t => {
   })
 
   t.test(
-    'questions are numbered; after the last one it is given up, and can be resumed',
+    'checks are counted; after the last one the transaction is discarded, and can be resumed',
     async t => {
       const broker = await startBroker(t, { ...alone, transactionCheckMax: '3' })
       await serving(broker)
@@ -390,7 +390,7 @@ t.test('questions about transactions in doubt', async t => {
     }
   )
 
-  t.test('the living producers of the group are asked in turn', async t => {
+  t.test("the group's live producers are checked round robin", async t => {
     const broker = await startBroker(t, alone)
     await serving(broker)
     const producers = ['a', 'b', 'c'].map(id => new TransactionClient(t, broker.address, id))
@@ -429,24 +429,27 @@ t.test('questions about transactions in doubt', async t => {
     t.equal(back.questions[0]!.fields['msgId'], 'U-1')
   })
 
-  t.test('a group that does not come back is given up after the time of its checks', async t => {
-    const broker = await startBroker(t, { ...alone, transactionCheckMax: '4' })
-    await serving(broker)
-    const client = new TransactionClient(t, broker.address)
-    const half = await client.half('Tx', 'U-1')
-    const { storedMs } = broker.store.tables.transactions.get(half.physicalOffset)!
-    broker.config.update([['transactionCheckInterval', '50']])
-    ask(broker)
-    const given = 'TRANS_CHECK_MAX_TIME_TOPIC'
-    await until(() => broker.store.queues.maxOffset(given, 0) === 1)
-    const [copy] = await client.read(given, 0)
-    t.equal(copy!.properties.get('TRANSACTION_CHECK_TIMES'), '0')
-    t.equal(copy!.body.toString(), 'U-1')
-    t.ok(broker.store.raft.timeMs() - storedMs >= 200)
-    t.equal(inDoubt(broker), 0)
-  })
+  t.test(
+    'transactions of a group that stays offline are discarded after the check period',
+    async t => {
+      const broker = await startBroker(t, { ...alone, transactionCheckMax: '4' })
+      await serving(broker)
+      const client = new TransactionClient(t, broker.address)
+      const half = await client.half('Tx', 'U-1')
+      const { storedMs } = broker.store.tables.transactions.get(half.physicalOffset)!
+      broker.config.update([['transactionCheckInterval', '50']])
+      ask(broker)
+      const given = 'TRANS_CHECK_MAX_TIME_TOPIC'
+      await until(() => broker.store.queues.maxOffset(given, 0) === 1)
+      const [copy] = await client.read(given, 0)
+      t.equal(copy!.properties.get('TRANSACTION_CHECK_TIMES'), '0')
+      t.equal(copy!.body.toString(), 'U-1')
+      t.ok(broker.store.raft.timeMs() - storedMs >= 200)
+      t.equal(inDoubt(broker), 0)
+    }
+  )
 
-  t.test('what is ended is not asked about', async t => {
+  t.test('completed transactions are not checked', async t => {
     const broker = await startBroker(t, alone)
     await serving(broker)
     const client = new TransactionClient(t, broker.address)
@@ -514,31 +517,34 @@ async function startGroup(t: Test, more: Settings = {}): ReturnType<Group['settl
   return (await Group.start(t, { ...patient, ...more })).settled()
 }
 
-t.test('an end after the leader changed is honoured, once, whoever gets it', async t => {
-  const { leader, followers } = await startGroup(t)
-  const client = new TransactionClient(t, leader.address)
-  const committed = await client.half('Tx', 'U-1')
-  const rolledBack = await client.half('Tx', 'U-2')
-  const held = await client.half('Tx', 'U-3')
-  await until(() => followers.every(broker => inDoubt(broker) === 3))
-  await halt(leader)
-  // Nobody leads yet, or somebody just does: the end waits for it.
-  const [a, b] = followers.map(
-    (broker, i) => new TransactionClient(t, broker.address, `after-${i}`)
-  )
-  await a!.oneway(RequestCode.END_TRANSACTION, a!.fieldsOf(held, COMMIT))
-  const next = await leaderOf(followers)
-  const follower = followers.find(broker => broker !== next)!
-  client.address = follower.address
-  t.equal((await client.end(committed, COMMIT)).code, 0, 'forwarded to the leader')
-  t.equal((await client.end(rolledBack, ROLLBACK)).code, 0)
-  await until(() => followers.every(broker => inDoubt(broker) === 0))
-  for (const again of [a!, b!])
-    t.equal((await again.end(committed, COMMIT)).code, ResponseCode.SYSTEM_ERROR)
-  t.strictSame((await a!.bodies('Tx')).sort(), ['U-1', 'U-3'])
-  const [message] = await a!.read('Tx', 0)
-  t.equal(`${message!.storeHost.address}:${message!.storeHost.port}`, next.address)
-})
+t.test(
+  'a decision after a leader change is applied once, whichever member receives it',
+  async t => {
+    const { leader, followers } = await startGroup(t)
+    const client = new TransactionClient(t, leader.address)
+    const committed = await client.half('Tx', 'U-1')
+    const rolledBack = await client.half('Tx', 'U-2')
+    const held = await client.half('Tx', 'U-3')
+    await until(() => followers.every(broker => inDoubt(broker) === 3))
+    await halt(leader)
+    // Nobody leads yet, or somebody just does: the end waits for it.
+    const [a, b] = followers.map(
+      (broker, i) => new TransactionClient(t, broker.address, `after-${i}`)
+    )
+    await a!.oneway(RequestCode.END_TRANSACTION, a!.fieldsOf(held, COMMIT))
+    const next = await leaderOf(followers)
+    const follower = followers.find(broker => broker !== next)!
+    client.address = follower.address
+    t.equal((await client.end(committed, COMMIT)).code, 0, 'forwarded to the leader')
+    t.equal((await client.end(rolledBack, ROLLBACK)).code, 0)
+    await until(() => followers.every(broker => inDoubt(broker) === 0))
+    for (const again of [a!, b!])
+      t.equal((await again.end(committed, COMMIT)).code, ResponseCode.SYSTEM_ERROR)
+    t.strictSame((await a!.bodies('Tx')).sort(), ['U-1', 'U-3'])
+    const [message] = await a!.read('Tx', 0)
+    t.equal(`${message!.storeHost.address}:${message!.storeHost.port}`, next.address)
+  }
+)
 
 t.test('a leader change between question and commit asks nothing twice', thorough, async t => {
   const { leader, followers } = await startGroup(t, {

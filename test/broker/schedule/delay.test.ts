@@ -14,7 +14,7 @@ t.test('delays and retries', async t => {
   await serving(broker)
   const client = new TestClient(t, broker.address)
 
-  t.test('a delayed message comes at its time, with its marks, and not before', async t => {
+  t.test('a delayed message is delivered on time, with its properties, and not before', async t => {
     const startMs = platform.clock.monotonicMs()
     await client.send('D', 'makes the topic', { queueId: 1 })
     const sent = await client.send('D', 'later', { queueId: 1, props: { DELAY: '1', KEYS: 'k' } })
@@ -34,7 +34,7 @@ t.test('delays and retries', async t => {
     t.equal(broker.store.tables.delayProgress(1), 1)
   })
 
-  t.test('what cannot be read at its time is repaired first, not dropped', async t => {
+  t.test('a message that is unreadable when due is repaired first, not dropped', async t => {
     const offset = broker.store.queues.maxOffset('D', 1)
     const messageAt = broker.store.lookups.messageAt
     let reads = 0
@@ -54,7 +54,7 @@ t.test('delays and retries', async t => {
     t.equal(broker.store.queues.maxOffset('SCHEDULE_TOPIC_XXXX', 3), 1)
   })
 
-  t.test('a level that is no number is rejected, not delivered at once', async t => {
+  t.test('a non-numeric level is rejected, not delivered immediately', async t => {
     const before = broker.store.queues.maxOffset('D', 3)
     for (const DELAY of ['5s', '1.5', '2147483648']) {
       const refused = await client.send('D', 'x', { queueId: 3, props: { DELAY } })
@@ -65,38 +65,41 @@ t.test('delays and retries', async t => {
     t.equal((await client.send('D', 'x', { queueId: 3, props: { DELAY: '0' } })).code, 0)
   })
 
-  t.test('a message that was sent back comes again in %RETRY%, and at last in %DLQ%', async t => {
-    const sent = await client.send('R', 'failing', { tags: 'x' })
-    const offset = parseOffsetMessageId(sent.extFields!['msgId']!)!.physicalOffset
-    const back = (at: number, more: Record<string, string | number> = {}) =>
-      client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
-        offset: at,
-        group: 'RG',
-        delayLevel: 1,
-        originTopic: 'R',
-        ...more
-      })
-    t.equal((await back(offset)).code, 0)
-    t.equal(broker.topics.find('%RETRY%RG')?.writeQueueNums, 1)
-    const again = await client.pull('%RETRY%RG', 0, 0, { sysFlag: 2, suspendMs: 10_000 })
-    const [message] = decodeStoredMessages(again.body!)
-    t.equal(message?.reconsumeTimes, 1)
-    t.equal(message?.properties.get(MessageProperty.RETRY_TOPIC), 'R')
-    t.equal(message?.properties.get(MessageProperty.ORIGIN_MESSAGE_ID), sent.extFields!['msgId'])
-    t.equal(message?.properties.get('TAGS'), 'x')
-    t.equal((await back(message!.physicalOffset, { maxReconsumeTimes: 1 })).code, 0)
-    const [dead] = await client.read('%DLQ%RG', 0)
-    t.equal(dead?.body.toString(), 'failing')
-    t.equal(dead?.reconsumeTimes, 2)
-    t.equal(dead?.properties.get(MessageProperty.ORIGIN_MESSAGE_ID), sent.extFields!['msgId'])
-    const missing = await back(offset + 1)
-    t.equal(missing.code, ResponseCode.SYSTEM_ERROR)
-    t.equal(missing.remark, `look message by offset failed, ${offset + 1}`)
-    t.equal((await back(offset, { delayLevel: -1 })).code, 0)
-    t.equal(broker.store.queues.maxOffset('%DLQ%RG', 0), 2, 'at once with level -1')
-  })
+  t.test(
+    'a message that was sent back is redelivered in %RETRY%, and finally in %DLQ%',
+    async t => {
+      const sent = await client.send('R', 'failing', { tags: 'x' })
+      const offset = parseOffsetMessageId(sent.extFields!['msgId']!)!.physicalOffset
+      const back = (at: number, more: Record<string, string | number> = {}) =>
+        client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
+          offset: at,
+          group: 'RG',
+          delayLevel: 1,
+          originTopic: 'R',
+          ...more
+        })
+      t.equal((await back(offset)).code, 0)
+      t.equal(broker.topics.find('%RETRY%RG')?.writeQueueNums, 1)
+      const again = await client.pull('%RETRY%RG', 0, 0, { sysFlag: 2, suspendMs: 10_000 })
+      const [message] = decodeStoredMessages(again.body!)
+      t.equal(message?.reconsumeTimes, 1)
+      t.equal(message?.properties.get(MessageProperty.RETRY_TOPIC), 'R')
+      t.equal(message?.properties.get(MessageProperty.ORIGIN_MESSAGE_ID), sent.extFields!['msgId'])
+      t.equal(message?.properties.get('TAGS'), 'x')
+      t.equal((await back(message!.physicalOffset, { maxReconsumeTimes: 1 })).code, 0)
+      const [dead] = await client.read('%DLQ%RG', 0)
+      t.equal(dead?.body.toString(), 'failing')
+      t.equal(dead?.reconsumeTimes, 2)
+      t.equal(dead?.properties.get(MessageProperty.ORIGIN_MESSAGE_ID), sent.extFields!['msgId'])
+      const missing = await back(offset + 1)
+      t.equal(missing.code, ResponseCode.SYSTEM_ERROR)
+      t.equal(missing.remark, `look message by offset failed, ${offset + 1}`)
+      t.equal((await back(offset, { delayLevel: -1 })).code, 0)
+      t.equal(broker.store.queues.maxOffset('%DLQ%RG', 0), 2, 'at once with level -1')
+    }
+  )
 
-  t.test('what is sent back is counted as in the original: as such, not as a put', async t => {
+  t.test('send-backs are counted as in RocketMQ: separately, not as puts', async t => {
     const sent = await client.send('BT', 'failing')
     const offset = parseOffsetMessageId(sent.extFields!['msgId']!)!.physicalOffset
     const puts = broker.stats.find('BROKER_PUT_NUMS', broker.stats.clusterName)!
@@ -145,7 +148,7 @@ t.test('delays and retries', async t => {
     client.version = 409
   })
 
-  t.test('the group says how often and where to it is tried again', async t => {
+  t.test('the group determines the retry count and the retry queue', async t => {
     const group = (more: Record<string, unknown>) =>
       client.ask(
         RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
@@ -185,7 +188,7 @@ t.test('delays and retries', async t => {
   })
 })
 
-t.test('delayed messages that are larger together than an entry come one by one', async t => {
+t.test('delayed messages that together exceed an entry are delivered one by one', async t => {
   const broker = await startBroker(t, {
     messageDelayLevel: '1s',
     mappedFileSizeCommitLog: '524288',

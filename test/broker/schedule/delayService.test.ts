@@ -15,7 +15,7 @@ class Stage {
   readonly postponed = new Map<string, string>()
   /** The next entries do not reach the log. */
   failing = false
-  /** Only messages that make room are taken. */
+  /** Only messages that free capacity are accepted. */
   diskFull = false
   readonly topics: string[] = []
   count = 0
@@ -114,7 +114,7 @@ t.test('a delayed message that cannot be read holds up its level for a second on
   next.term.end()
 })
 
-t.test('and comes once, although its level goes back to it', async t => {
+t.test('and is delivered once, although its level rewinds to it', async t => {
   const stage = new Stage()
   stage.count = 2
   stage.damaged.add(1_000)

@@ -45,7 +45,7 @@ t.test('a line for every hour goes on by real time', async t => {
     )
 })
 
-t.test('what is no schedule is rejected with the reason', async t => {
+t.test('an invalid schedule is rejected with the reason', async t => {
   for (const cron of ['', '* * *', '61 * * * *', '2030-01-01T00:00:00', '0 0 0 1 1 * 2030'])
     t.throws(() => scheduleOf(cron, 'UTC'), /is no cron line/, cron)
   t.throws(() => scheduleOf('* * * * *', 'Mars/Olympus'), /is no time zone/)

@@ -75,7 +75,7 @@ t.test('recall handles', async t => {
   t.ok(Number.isNaN(parseRecallHandle(coded('v1 T b soon K'))!.dueMs))
 })
 
-t.test('a message comes at the time that it names', async t => {
+t.test('a message is delivered at its specified time', async t => {
   const moved = movedPlatform()
   const { clock } = moved
   const broker = await startBroker(t, {}, { platform: moved })
@@ -176,16 +176,19 @@ t.test('a message comes at the time that it names', async t => {
     t.equal(KVTable.decode(answer.body).table.get('timerCongestNum'), '1')
   })
 
-  t.test('what is past goes at once, and a level wins', async t => {
-    const at = broker.store.queues.maxOffset('T', 0)
-    await client.send('T', 'past', { props: { TIMER_DELIVER_MS: '5' } })
-    await client.send('T', 'timed before', {
-      props: { TIMER_DELAY_MS: '50000', TIMER_OUT_MS: '5' }
-    })
-    t.strictSame(bodies(await client.read('T', 0, at)), ['past', 'timed before'])
-    await client.send('T', 'level', { props: { TIMER_DELAY_MS: '50000', DELAY: '1' } })
-    t.equal(broker.store.queues.maxOffset('SCHEDULE_TOPIC_XXXX', 0), 1)
-  })
+  t.test(
+    'a time in the past is delivered immediately, and a delay level takes precedence',
+    async t => {
+      const at = broker.store.queues.maxOffset('T', 0)
+      await client.send('T', 'past', { props: { TIMER_DELIVER_MS: '5' } })
+      await client.send('T', 'timed before', {
+        props: { TIMER_DELAY_MS: '50000', TIMER_OUT_MS: '5' }
+      })
+      t.strictSame(bodies(await client.read('T', 0, at)), ['past', 'timed before'])
+      await client.send('T', 'level', { props: { TIMER_DELAY_MS: '50000', DELAY: '1' } })
+      t.equal(broker.store.queues.maxOffset('SCHEDULE_TOPIC_XXXX', 0), 1)
+    }
+  )
 
   t.test('refusals', async t => {
     const refused = async (
@@ -246,7 +249,7 @@ t.test('a message that waits can be taken back', async t => {
   const recall = (recallHandle: string, topic = 'R') =>
     client.ask(RequestCode.RECALL_MESSAGE, { producerGroup: 'PG', topic, recallHandle })
 
-  t.test('by the handle of its answer, any number of times', async t => {
+  t.test('by the handle in its response, any number of times', async t => {
     const handle = await timed('gone', 'K1', 30_000)
     const stays = await timed('stays', 'K2', 30_000)
     t.not(handle, stays)
@@ -309,7 +312,7 @@ t.test('a message that waits can be taken back', async t => {
   })
 })
 
-t.test('what waits survives a restart, and what came does not come again', async t => {
+t.test('scheduled messages survive a restart, and delivered ones are not redelivered', async t => {
   const storePathRootDir = newDirectory()
   const broker = await startBroker(t, { storePathRootDir })
   await serving(broker)
@@ -393,7 +396,7 @@ t.test(
         if (dueMs > servingMs) lateMs.push(storeTimestamp - dueMs)
       }
     }
-    // A service that missed a time would look again only after seconds.
+    // A service that missed a due time would recheck only after seconds.
     const middle = lateMs.sort((a, b) => a - b)[lateMs.length >> 1] ?? 0
     t.ok(middle < 2_000, `half of them ${middle} ms late or more`)
   }

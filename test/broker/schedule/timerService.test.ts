@@ -27,7 +27,7 @@ interface Append {
   waiter: BatchAppendWaiter
 }
 
-/** The broker as a leader's service sees it. Appends end when the test says so. */
+/** The broker as a leader service sees it. The test decides when appends complete. */
 class Stage {
   readonly clock = new FakeClock()
   waiting: TimerRef[] = []
@@ -112,7 +112,7 @@ class Stage {
     this.service.lead(this.term)
   }
 
-  /** A message that waits; told as the store tells. */
+  /** A scheduled message; notifies as the store does. */
   add(inMs: number): TimerRef {
     const timer = { dueMs: this.clock.wallMs() + inMs, position: 1_000 + this.#added++ }
     this.waiting.push(timer)
@@ -152,7 +152,7 @@ async function leading(): Promise<Stage> {
   return stage
 }
 
-t.test('a delivery goes out when its time has come, not before', async t => {
+t.test('a message is delivered when it is due, not before', async t => {
   const stage = await leading()
   stage.add(20_000)
   stage.add(500)
@@ -170,7 +170,7 @@ t.test('a delivery goes out when its time has come, not before', async t => {
   t.equal(stage.appends.length, 2)
 })
 
-t.test('a look at what waits serves many, and what arrives is not missed', async t => {
+t.test('one scan serves many scheduled messages, and new arrivals are not missed', async t => {
   const stage = await leading()
   for (let ms = 1; ms <= 600; ms++) stage.add(ms)
   const looks = stage.looks
@@ -182,7 +182,7 @@ t.test('a look at what waits serves many, and what arrives is not missed', async
   for (let ms = 1; ms <= 300; ms++) await step()
   t.equal(sent().length, 300)
   t.ok(stage.looks - looks < 10, `${stage.looks - looks} looks`)
-  // Between two that were read ahead, before all of them, and behind them.
+  // Between two that were read ahead, before all of them, and after them.
   for (const ms of [150, 0, 900]) stage.add(ms)
   for (let ms = 301; ms <= 600; ms++) await step()
   t.equal(sent().length, 602)
@@ -193,7 +193,7 @@ t.test('a look at what waits serves many, and what arrives is not missed', async
   t.equal(sent().length, 603, 'each once')
 })
 
-t.test('one whose fate is open is not sent again before that is known', async t => {
+t.test('a delivery is not resent while its outcome is unknown', async t => {
   const stage = await leading()
   const timer = stage.add(10)
   await stage.pass(10)
@@ -215,7 +215,7 @@ t.test('the next goes out before the one before is committed, each once', async 
     stage.appends.map(({ bodies }) => bodies),
     [['m1000'], ['m1001'], ['m1002']]
   )
-  // One that arrives late with an early time leads back before those on their way.
+  // A late arrival with an early due time rewinds the cursor to before those in flight.
   const early = { dueMs: stage.waiting[0]!.dueMs, position: 2_000 }
   stage.waiting.push(early)
   stage.waiting.sort((a, b) => a.dueMs - b.dueMs || a.position - b.position)
@@ -304,7 +304,7 @@ t.test('a recall waits for the delivery under way', async t => {
   await t.rejects(stage.service.recall([later]), { name: 'NotLeaderError' })
 })
 
-t.test('messages change their place between deliveries, and a recall finds them', async t => {
+t.test('messages are relocated between deliveries, and a recall finds them', async t => {
   const stage = await leading()
   const going = stage.add(10)
   const later = stage.add(5_000)
@@ -329,7 +329,7 @@ t.test('messages change their place between deliveries, and a recall finds them'
   t.strictSame(stage.appends[2]?.timers, [moved])
 })
 
-t.test('a recall is not answered as done while a message of its key cannot be read', async t => {
+t.test('a recall does not report success while a message with its key is unreadable', async t => {
   const { service, clock } = new Stage()
   const found = { messages: [] as Buffer[], unreadable: 1 }
   const broker = {
@@ -362,23 +362,26 @@ t.test('a recall is not answered as done while a message of its key cannot be re
   )
 })
 
-t.test('what cannot be read now is read later, what is gone for good is passed', async t => {
-  const stage = await leading()
-  stage.unreadable = true
-  stage.add(10)
-  await stage.pass(10)
-  await stage.pass(1_000)
-  t.equal(stage.appends.length + stage.marked.length, 0)
-  stage.unreadable = false
-  await stage.pass(1_000)
-  t.strictSame(stage.appends[0]?.bodies, ['m1000'])
-  await stage.commit()
-  const gone = stage.add(10)
-  stage.logStartPosition = 5_000
-  await stage.pass(10)
-  t.strictSame(stage.marked, [gone])
-  t.equal(stage.appends.length, 1)
-})
+t.test(
+  'temporarily unreadable messages are read later, permanently lost ones are skipped',
+  async t => {
+    const stage = await leading()
+    stage.unreadable = true
+    stage.add(10)
+    await stage.pass(10)
+    await stage.pass(1_000)
+    t.equal(stage.appends.length + stage.marked.length, 0)
+    stage.unreadable = false
+    await stage.pass(1_000)
+    t.strictSame(stage.appends[0]?.bodies, ['m1000'])
+    await stage.commit()
+    const gone = stage.add(10)
+    stage.logStartPosition = 5_000
+    await stage.pass(10)
+    t.strictSame(stage.marked, [gone])
+    t.equal(stage.appends.length, 1)
+  }
+)
 
 t.test('one that cannot be read holds up nobody', async t => {
   const stage = await leading()

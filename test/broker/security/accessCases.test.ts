@@ -113,7 +113,7 @@ t.test('a waiting message belongs to the topic to which it was sent', async t =>
   t.equal(await levels('all'), NO_PERMISSION)
 })
 
-t.test('a body that looks like a message is none', async t => {
+t.test('a body that resembles a message is not treated as one', async t => {
   const { shop } = await teams(t)
   const first = await shop.put('Orders', 'm')
   const { body: stored } = await shop.ask(VIEW_MESSAGE_BY_ID, { offset: first.offset })
@@ -148,7 +148,7 @@ t.test('properties lead a message only where its sender may publish', async t =>
   )
 })
 
-t.test('a retry comes from the topic that its message was sent to', async t => {
+t.test('a retry belongs to the topic that its message was sent to', async t => {
   const { shop, operator } = await teams(t)
   const retry = (RETRY_TOPIC: string) =>
     codeOf(shop.send('%RETRY%shop', 'm', { props: { RETRY_TOPIC } }))

@@ -181,7 +181,7 @@ t.test('a broker decides each request for each user and each kind of name', asyn
         const answer = await client.ask(code, fields.get(kind)!, bodyOf(code, named))
         const isRefused =
           answer.code === ResponseCode.NO_PERMISSION &&
-          logger.lines.some(({ message }) => message === 'Access denied')
+          logger.lines.some(({ message }) => message === 'LMQ7001: Access denied')
         cells += 1
         if (isRefused !== (!reaches(level, least) || isForeign))
           wrong.push(`${name}, ${level}, ${kind}: ${answer.code} ${answer.remark}`)
@@ -227,7 +227,7 @@ const BY_CLIENT_ID: readonly number[] = [
 ]
 
 t.test(
-  'a name server with accounts tells routes to all, and lets only them change any',
+  'a name server with accounts serves routes to all, and lets only accounts change them',
   async t => {
     const handled = handledCodes(t)
     const inner = JSON.stringify({ accessKey: 'brokers', secretKey: secretOf('brokers') })

@@ -49,13 +49,14 @@ export const CODES: Readonly<Record<string, number>> = {
 }
 
 /**
- * The least user that may send a request for things of its own: anybody, a user without policy, one
- * with Pub and Sub on a topic and a group, one with all actions on them, or an operator.
+ * The least privileged user that may send a request for its own resources: anybody, a user without
+ * a policy, one with Pub and Sub on a topic and a group, one with all actions on them, or an
+ * operator.
  */
 export const LEVELS = ['anybody', 'user', 'client', 'owner', 'operator'] as const
 export type Level = (typeof LEVELS)[number]
 
-/** The thing that a request touches: a topic, a group, a message or client by its id. */
+/** The resource that a request accesses: a topic, a group, or a message or client by its id. */
 export type Touched = 'topic' | 'group' | 'id'
 
 type Expected = readonly [level: Level, touches: readonly Touched[], codes: string]

@@ -66,7 +66,7 @@ t.test('properties are checked when only a proxy demands it', async t => {
   t.equal(await codeOf(answer), NO_PERMISSION)
 })
 
-t.test('a dead letter comes from the topic that its message was sent to', async t => {
+t.test('a dead letter belongs to the topic that its message was sent to', async t => {
   const { broker, count, shop, operator } = await teams(t)
   const props = { RETRY_TOPIC: 'Payments' }
   const last = shop.send('%RETRY%shop', 'm', { props, reconsumeTimes: 99 })
@@ -87,7 +87,7 @@ t.test('no template creates a topic if that is switched off', async t => {
   t.equal(await codeOf(answer), ResponseCode.TOPIC_NOT_EXIST)
 })
 
-t.test('a team that names the producer group of another takes none of its room', async t => {
+t.test("a team that names another team's producer group uses none of its quota", async t => {
   const limits = { maxTransactionsInDoubt: '10', maxClientsPerGroup: '1' }
   const { broker, shop, bank } = await teams(t, { ...withUsers, ...limits })
   for (let i = 0; i < 10; i++)
@@ -99,7 +99,7 @@ t.test('a team that names the producer group of another takes none of its room',
   t.not(await codeOf(new UserClient(t, broker.address, 'shop', 'second').produce()), SUCCESS)
 })
 
-t.test('replies that wait for one team leave room for those of another', async t => {
+t.test("one team's pending replies leave capacity for another team", async t => {
   const { shop, bank } = await teams(t)
   await Promise.all([shop.produce(), bank.produce()])
   let release = (): void => {}
@@ -163,7 +163,7 @@ t.test('retries with made-up origins create no topics', async t => {
   t.equal(broker.topics.find('%RETRY%shop_%LMQ%$Orders$a'), undefined)
 })
 
-t.test('lite topics of another parent are neither given out nor named', async t => {
+t.test('lite topics of another parent are neither delivered nor listed', async t => {
   const { broker, shop, operator } = await teams(t)
   await operator.parent()
   const { offset } = await operator.put('P', 'theirs', { __LITE_TOPIC: 'secret' })

@@ -282,7 +282,7 @@ class Member {
     return gateOf(this.control).refusal(command, placeOf('10.0.0.1'))?.remark ?? null
   }
 
-  /** Looks at the files until this holds. */
+  /** Reloads the files until the condition is true. */
   async until(holds: () => boolean): Promise<void> {
     for (let i = 0; i < 6_000 && !holds(); i++) {
       this.clock.advance(5_000)

@@ -60,7 +60,7 @@ t.test('the entry that names a resource most exactly decides', async t => {
   t.equal(decide(undefined, { type: 'Group', name: 'g' }, ['Sub'], host('10.1.2.3')), null)
 })
 
-t.test('source addresses are given one by one or by their first bits', async t => {
+t.test('source addresses are specified individually or by prefix', async t => {
   for (const [range, inside, outside] of [
     ['10.0.0.1', '10.0.0.1', '10.0.0.2'],
     ['10.0.0.0/8', '10.255.0.1', '11.0.0.0'],
@@ -122,7 +122,7 @@ t.test('a request without a rule is for operators only', async t => {
   ])
 })
 
-t.test('users are made before they count, whoever the tools say they are', async t => {
+t.test('users are created before they are enforced, whatever identity the tools claim', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const admin = new Admin({ nameServers: '127.0.0.1:1', accessKey: 'nobody', secretKey: 'x' })
@@ -141,7 +141,7 @@ t.test('a broker does not start with a first user that cannot be read', async t 
 
 t.test('users and policies of a broker', async t => {
   const broker = await startBroker(t, {
-    // As in files that were carried over from 4.x; there are no accounts.
+    // As in files that were migrated from 4.x; there are no accounts.
     aclEnable: 'true',
     rocketmqHome: '/nowhere',
     authenticationEnabled: 'true',
@@ -240,7 +240,7 @@ t.test('users and policies of a broker', async t => {
     /User:nobody is not exist/
   )
 
-  // Tools tell each member of another password, and sign with the old one.
+  // Tools send the new password to each member, and sign with the old one.
   const renewed = { username: 'worker', password: 'w2' }
   await worker().auth.updateUser(address, renewed)
   await worker().auth.updateUser(address, renewed)

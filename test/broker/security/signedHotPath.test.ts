@@ -25,7 +25,7 @@ t.test('signed sends and pulls are decided without decoding them', async t => {
   await admin.auth.createAcl(address, 'User:app', { policies: [{ entries }] })
 
   const decoded = t.capture(gate, 'refusal', gate.refusal)
-  /** Returns the answer's code, and whether the general path was taken. */
+  /** Returns the response code, and whether the general path was taken. */
   const ask = async (
     code: number,
     names: Record<string, string>,

@@ -54,7 +54,7 @@ t.test('with one broker', async t => {
     t.equal(errors.items.length, 0)
   })
 
-  t.test('a member that gets no queue says so once, with the remedy', async t => {
+  t.test('a member without a queue logs that once, with the remedy', async t => {
     await cluster.topic('Narrow', 1)
     const warnings = new Collector<Error>()
     await using own = await connect(cluster.nameServer, { onError: error => warnings.add(error) })
@@ -109,7 +109,7 @@ t.test('with one broker', async t => {
     }
   })
 
-  t.test('what cannot be read, and what will never succeed, is a dead letter at once', async t => {
+  t.test('undecodable messages and permanent failures are dead-lettered immediately', async t => {
     const letters = new Collector<ClientEvents['deadLetter']>()
     const got = new Collector<number>()
     await using consumer = await mq.consume(topic('Dead', Order), { group: 'dead' }, order => {
@@ -175,7 +175,7 @@ t.test('with one broker', async t => {
     t.match(got.items[0], { value: { any: 'thing' }, attempt: 1 })
   })
 
-  t.test('a question gets the answer of a handler, or the reason of its failure', async t => {
+  t.test("a request gets the handler's reply, or the reason for its failure", async t => {
     const PriceAsked = topic('PriceAsked', z.object({ id: z.number() }))
     const Price = z.object({ price: z.number() })
     errors.items.length = 0
@@ -211,7 +211,7 @@ t.test('with one broker', async t => {
     await t.rejects(silent, { code: 'TIMEOUT' })
   })
 
-  t.test('a question without an answer in time is not handled later', async t => {
+  t.test('a request that timed out is not handled later', async t => {
     await using _ = await mq.consume('Late', { group: 'makes_the_topic' }, () => {})
     await mq.send('Late', 'first')
     const ask = (): Promise<Error> =>
@@ -221,7 +221,7 @@ t.test('with one broker', async t => {
       )
     let error = await ask()
     // A busy broker may not even store the question in time.
-    while (error.message.includes('did not answer')) error = await ask()
+    while (error.message.includes('did not respond')) error = await ask()
     t.match(error, { code: 'TIMEOUT', message: /request to Late within 100 ms: / })
     t.match(error.stack, /client\.test\./, 'leads to the caller')
     await new Promise(resolve => setTimeout(resolve, 1_200))
@@ -291,27 +291,30 @@ t.test('with one broker', async t => {
     t.strictSame(asked.items, [], 'this process knows that it is working')
   })
 
-  t.test('a check of another process can wait; if it says no, the sender learns it', async t => {
-    const got = new Collector<unknown>()
-    const said = new Map<unknown, boolean | undefined>([['refused', false]])
-    const asked = new Collector<unknown>()
-    const other = await connect(cluster.nameServer)
-    const check = (value: unknown): boolean | undefined => {
-      asked.add(value)
-      return said.get(value)
+  t.test(
+    'a check by another process can wait; if it rolls back, the sender is notified',
+    async t => {
+      const got = new Collector<unknown>()
+      const said = new Map<unknown, boolean | undefined>([['refused', false]])
+      const asked = new Collector<unknown>()
+      const other = await connect(cluster.nameServer)
+      const check = (value: unknown): boolean | undefined => {
+        asked.add(value)
+        return said.get(value)
+      }
+      const sendSlowly = other.transactional('Shared', check, { group: 'sharing' })
+      await using _ = await mq.consume('Shared', { group: 'shared' }, value => got.add(value))
+      // The broker checks the members round robin, and the sender does not know yet.
+      mq.transactional('Shared', check, { group: 'sharing' })
+      const { transactions } = cluster.leader().store.tables
+      await sendSlowly('unknown', () => asked.reach(1))
+      t.strictSame(await got.reach(1), ['unknown'])
+      const late = sendSlowly('refused', () => until(() => transactions.size === 0))
+      await t.rejects(late, { code: 'REFUSED', message: /the check of another process/ })
+      await other.close()
+      t.equal(got.items.length, 1)
     }
-    const sendSlowly = other.transactional('Shared', check, { group: 'sharing' })
-    await using _ = await mq.consume('Shared', { group: 'shared' }, value => got.add(value))
-    // The broker asks the members in turn, and the sender does not know yet.
-    mq.transactional('Shared', check, { group: 'sharing' })
-    const { transactions } = cluster.leader().store.tables
-    await sendSlowly('unknown', () => asked.reach(1))
-    t.strictSame(await got.reach(1), ['unknown'])
-    const late = sendSlowly('refused', () => until(() => transactions.size === 0))
-    await t.rejects(late, { code: 'REFUSED', message: /the check of another process/ })
-    await other.close()
-    t.equal(got.items.length, 1)
-  })
+  )
 
   t.test('a program discards no transaction of another one in its group', async t => {
     const booked = new Set<unknown>(['shop'])
@@ -330,7 +333,7 @@ t.test('with one broker', async t => {
     importer.transactional('Mixed', other, { group: 'mixed' })
     const got = new Collector<unknown>()
     await using _ = await mq.consume('Mixed', { group: 'mixed-readers' }, value => got.add(value))
-    // The process dies after its work: only the importer is left to answer.
+    // The process dies after its work: only the importer is left to respond.
     void send('shop', () => new Promise(() => {})).catch(() => {})
     const { transactions } = cluster.leader().store.tables
     await until(() => transactions.size === 1)
@@ -460,7 +463,7 @@ t.test('with one broker', async t => {
     t.strictSame([await read(), await read(other)], [['d'], ['d']])
   })
 
-  t.test('a loop takes messages one after the other, and gives the last one back', async t => {
+  t.test('a loop receives messages sequentially, and releases the last one', async t => {
     await mq.send('Looped', 1)
     await mq.send('Looped', 2)
     await mq.send('Looped', 3)
@@ -496,26 +499,29 @@ t.test('with one broker', async t => {
     }
   })
 
-  t.test('close says how many messages come again because their handlers did not end', async t => {
-    const said = new Collector<LogFields>()
-    const other = await connect(cluster.nameServer, { onError: (_, fields) => said.add(fields) })
-    const begun = new Collector<unknown>()
-    await other.consume('Endless', { group: 'endless', closeTimeoutMs: 10 }, value => {
-      begun.add(value)
-      return new Promise(() => {})
-    })
-    await Promise.all([mq.send('Endless', 1), mq.send('Endless', 2)])
-    await begun.reach(2)
-    await other.close()
-    t.match(await said.reach(1), [
-      {
-        problem: /did not end within closeTimeoutMs/,
-        group: 'endless',
-        topic: 'Endless',
-        messages: 2
-      }
-    ])
-  })
+  t.test(
+    'close reports how many messages will be redelivered because their handlers did not finish',
+    async t => {
+      const said = new Collector<LogFields>()
+      const other = await connect(cluster.nameServer, { onError: (_, fields) => said.add(fields) })
+      const begun = new Collector<unknown>()
+      await other.consume('Endless', { group: 'endless', closeTimeoutMs: 10 }, value => {
+        begun.add(value)
+        return new Promise(() => {})
+      })
+      await Promise.all([mq.send('Endless', 1), mq.send('Endless', 2)])
+      await begun.reach(2)
+      await other.close()
+      t.match(await said.reach(1), [
+        {
+          problem: /did not end within closeTimeoutMs/,
+          group: 'endless',
+          topic: 'Endless',
+          messages: 2
+        }
+      ])
+    }
+  )
 
   t.test('the members of a group share one topic', async t => {
     await using _ = await mq.consume('One', { group: 'same' }, () => {})
@@ -543,7 +549,7 @@ t.test('with one broker', async t => {
       await t.rejects(async () => call(), { code: 'BAD_ARGUMENT', message })
   })
 
-  t.test('what was forgotten or confused is said before anything happens', async t => {
+  t.test('missing or mixed-up arguments are reported before anything happens', async t => {
     const wrong: ((client: never) => unknown)[] = [
       (client: typeof mq) => client.send(undefined as never, 1 as never),
       (client: typeof mq) => client.consume('T', undefined as never, () => {}),

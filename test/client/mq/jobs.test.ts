@@ -79,7 +79,7 @@ t.test('jobs in the cluster for tests', async t => {
     await eventually(async () => (await mq.repeatingJobs()).length === 0)
   })
 
-  t.test('jobs are rejected with the reason, and one topic leaves room for others', async t => {
+  t.test('jobs are rejected with the reason, and one topic leaves capacity for others', async t => {
     await t.rejects(mq.every('0 25 * * *', 'Bad', 1), { code: 'REFUSED', message: /no cron line/ })
     await t.rejects(mq.every('@daily', 'Bad', 1, { timeZone: 'Nowhere' }), /no time zone/)
     await t.rejects(mq.every('@daily', 'Bad', 'x'.repeat(65_536)), /takes 65536/)
@@ -163,7 +163,7 @@ t.test('jobs in the cluster for tests', async t => {
     t.strictSame(got.items.slice(8), ['bad', 'bad again'])
   })
 
-  t.test('a retry shares the concurrency with messages that come by priority', async t => {
+  t.test('a retry shares the concurrency limit with priority messages', async t => {
     await create('Narrow', 2, { 'message.type': 'PRIORITY' })
     const got = new Collector<string>()
     const release = new Collector<true>()
@@ -178,13 +178,13 @@ t.test('jobs in the cluster for tests', async t => {
     await mq.send('Narrow', 'slow')
     await got.reach(2)
     await admin.jobs.retryNow('Narrow', 'narrow', messageId)
-    // The waiting pull was answered before this request, so the consumer has the retry.
+    // The held pull completed before this request, so the consumer has the retry.
     await admin.jobs.waiting('Narrow', { messageId })
     release.add(true)
     t.strictSame(await got.reach(4), ['failing 1', 'slow 1', 'released true', 'failing 2'])
   })
 
-  t.test('a message that a closed consumer gave back is retried under its topic', async t => {
+  t.test('a message released by a closed consumer is retried under its topic', async t => {
     await create('Handed', 2, { 'message.type': 'PRIORITY' })
     const got = new Collector<string>()
     const first = await mq.consume('Handed', { group: 'handed', closeTimeoutMs: 1 }, () => {
@@ -266,7 +266,7 @@ t.test('jobs in the cluster for tests', async t => {
     t.teardown(() => large.close())
     const { messageId } = await large.send('Large', 'x'.repeat(4_000_000))
     for (let number = 1; number <= 5; number++) {
-      // Each look for the retry reads all copies.
+      // Each search for the retry reads all copies.
       await calls.reach(number)
       await retryOf('Large', messageId, number)
       if (number < 5) await admin.jobs.retryNow('Large', 'large', messageId)

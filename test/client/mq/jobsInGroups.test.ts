@@ -46,7 +46,7 @@ t.test('jobs hold over the death of a leader', async t => {
   await pull(follower)
   t.equal(await outcomeOf(fetched), 'uncertain', 'a follower has given it out')
   const unread = await mq.send('Queued', 'unread')
-  // A follower that answers late makes it uncertain.
+  // A follower that responds late makes it uncertain.
   while ((await outcomeOf(unread)) !== 'cancelled');
   const timed = await mq.send('Queued', 'timed', { delayMs: HOUR_MS })
   const other = await mq.send('Queued', 'other')
@@ -201,7 +201,7 @@ t.test('accounts see and change their own jobs, and share the limit', async t =>
   t.match((await shop.cancel('Orders', { messageId })).messages, [{ group: 'shop' }])
 })
 
-t.test('topics that fill the room for cancellations leave some for another one', async t => {
+t.test('topics that exhaust the cancellation quota leave capacity for another topic', async t => {
   const cluster = await startCluster(t, 1)
   const { store } = await cluster.settled()
   const value = 'x'.repeat(500_000)

@@ -117,7 +117,7 @@ t.test('a topic that orders by key, with one queue', async t => {
     released.add(null)
   })
 
-  t.test('handles the messages of one MQTT topic in turn', async t => {
+  t.test('handles the messages of one MQTT topic sequentially', async t => {
     const message = (originMqttTopic: string) =>
       ({ properties: new Map(Object.entries({ originMqttTopic })) }) as unknown as PoppedMessage
     const lanes = lanesOf(['a', 'b', 'a'].map(message), false)

@@ -28,7 +28,7 @@ t.test('lite topics', async t => {
     return { got, consumer }
   }
 
-  t.test('come in order to whoever subscribes, from where it says', async t => {
+  t.test('are delivered in order to subscribers, from the requested position', async t => {
     await bind(cluster, 'readers')
     await say(mq, 'a', '1', '2')
     await say(mq, 'b', '1', '2', '3')
@@ -60,7 +60,7 @@ t.test('lite topics', async t => {
     t.match(letter, { value: 'poison', reason: 'no good' })
   })
 
-  t.test('of an exclusive group go to the last subscriber, and the first is told', async t => {
+  t.test('of an exclusive group go to the last subscriber, and the first is notified', async t => {
     await bind(cluster, 'screens', [['+lite.sub.model', 'Exclusive']])
     const lost = new Collector<ClientEvents['liteTopicLost']>()
     mq.on('liteTopicLost', event => lost.add(event))
@@ -79,7 +79,7 @@ t.test('lite topics', async t => {
     await t.rejects(say(mq, 'a.b', '1'), { code: 'BAD_ARGUMENT' })
   })
 
-  t.test('go on at the next leader, and are given up by close', async t => {
+  t.test('continue on the next leader, and are unsubscribed by close', async t => {
     await bind(cluster, 'steady')
     const { got, consumer } = await listen('steady', ['long'])
     await say(mq, 'long', '1')

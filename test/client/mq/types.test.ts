@@ -9,8 +9,8 @@ import {
 } from '../../../src/client/index.ts'
 
 /**
- * Forms that users write. The compiler is the test: it rejects a form that does not compile, and an
- * expected error that does not come.
+ * Code that users write. The compiler is the test: it fails on code that does not compile, and on
+ * an expected error that does not occur.
  */
 interface Order {
   id: number
@@ -33,7 +33,7 @@ export async function sends(mq: Client): Promise<void> {
   await mq.send('Anything', [order, 'text', null])
   // @ts-expect-error the total is missing
   await mq.send(Orders, { id: 1 })
-  // @ts-expect-error a text is no number
+  // @ts-expect-error a string is not a number
   await mq.send(Unchecked, { id: '1', total: 2 })
 }
 

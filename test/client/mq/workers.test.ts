@@ -129,7 +129,7 @@ t.test('workers of the test cluster', async t => {
       t.strictSame(early, [])
     })
 
-  t.test('a message that waits for its key is no duplicate of itself', async t => {
+  t.test('a message that waits for its key is not a duplicate of itself', async t => {
     const { work } = await scene('Once', 'concurrent')
     const { got, handler } = calls()
     await using _ = await work({ rateByKey: RATE }, handler)
@@ -155,7 +155,7 @@ t.test('workers of the test cluster', async t => {
     const limited = { group: 'Urgent', ratePerSecond: RATE }
     await using _ = await mq.consume('Urgent', limited, handler as Handler<unknown>)
     const lines = await pass(got.reach(4))
-    // The second one goes back, and may lose its place.
+    // The second one is requeued, and may lose its position.
     t.strictSame(
       lines.filter(line => line !== 'p2 #1'),
       ['p3 #1', 'p1 #1', 'p0 #1']
@@ -250,7 +250,7 @@ t.test('workers of the test cluster', async t => {
     t.notOk(got.items[3]!.has('FAILURE_STACK'))
   })
 
-  t.test('a message whose properties leave no room for the reason is still retried', async t => {
+  t.test('a message whose properties leave no space for the reason is still retried', async t => {
     const { work } = await scene('Full', 'concurrent')
     const got = new Collector<number>()
     await using _ = await work({}, (_, { attempt }) => {

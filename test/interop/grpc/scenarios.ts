@@ -25,7 +25,7 @@ import { until } from '../../broker/helpers.ts'
 const CLUSTER = 'RaftCluster'
 const PATIENCE_MS = 60_000
 const QUIET_MS = 1_500
-/** Time after which messages come again whose delivery a dead leader did not finish. */
+/** Time after which messages are redelivered if a dead leader did not finish their delivery. */
 const HIDDEN_MS = 60_000
 const GREETING = 'hello'
 /** For all languages together. */
@@ -98,7 +98,7 @@ class Client {
 
 const pause = (ms: number): Promise<void> => new Promise(resolve => setTimeout(resolve, ms))
 
-/** Sends until a message arrives: a group begins with what comes after its first call. */
+/** Sends until a message arrives: a group starts with the messages sent after its first call. */
 async function greet(producer: Client, receiver: Client, options = ''): Promise<void> {
   for (let i = 0; receiver.all('got').length === 0; i++) {
     await producer.send(`${GREETING}${i}${options}`)
@@ -106,7 +106,7 @@ async function greet(producer: Client, receiver: Client, options = ''): Promise<
   }
 }
 
-/** Takes the first message of a topic, as a consumer does that never answers. */
+/** Receives the first message of a topic, like a consumer that never acknowledges. */
 async function takeAndHang(admin: Admin, group: string, topic: string): Promise<void> {
   const membership = { producerGroups: [], consumer: null }
   const instance = new ClientInstance(resolveOptions({ nameServers }), membership)

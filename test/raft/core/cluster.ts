@@ -23,12 +23,12 @@ export interface Packet {
   readonly entries: readonly TestEntry[]
 }
 
-/** A connection that `dialer` opened: its requests flow one way, the answers the other. */
+/** A connection that `dialer` opened: its requests flow one way, the responses the other. */
 export interface Connection {
   readonly dialer: NodeId
   readonly acceptor: NodeId
   up: boolean
-  /** A rejected node comes again after a while. */
+  /** A rejected node reconnects after a while. */
   attemptsToSkip: number
   dialerHello: HelloFacts | null
   acceptorHello: HelloFacts | null
@@ -61,7 +61,7 @@ export class Cluster implements World {
     this.#seed = seed
   }
 
-  /** `founded`: the group's first start lies behind it, no entry was written yet. */
+  /** With `founded`, the group is already bootstrapped, but no entry has been written. */
   /** `spares`: further nodes that are no members and list the founders and themselves. */
   addNodes(
     count: number,
@@ -133,7 +133,7 @@ export class Cluster implements World {
     return this.blocked.has(a < b ? `${a} ${b}` : `${b} ${a}`)
   }
 
-  /** Connects and says Hello; does nothing when it stands or cannot. */
+  /** Connects and sends Hello; does nothing if it is already connected or cannot connect. */
   connect(c: Connection): boolean {
     const dialer = this.node(c.dialer)
     const acceptor = this.node(c.acceptor)
@@ -263,8 +263,8 @@ export class Cluster implements World {
   }
 
   /**
-   * Forgets committed entries that no disk has any more. Their loss is allowed where the
-   * documentation says so.
+   * Removes committed entries that no disk has any more. The documentation states when their loss
+   * is allowed.
    */
   forgetLost(without: readonly NodeId[] = []): void {
     const { committed } = this.book

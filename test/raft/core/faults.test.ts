@@ -25,7 +25,7 @@ t.test('faults are kept by rising index, one for each entry', async t => {
   t.same(faults.keys(), [5])
 })
 
-t.test('a repaired entry tells the header CRC of a damaged one before it', async t => {
+t.test('a repaired entry reveals the header CRC of a damaged one before it', async t => {
   const faults = new Faults([4, 5, 6, 8].map(index => fault(index, WITHOUT_HEADER)))
   t.ok(faults.heal(5, 44))
   t.notOk(faults.heal(5, 44), 'it is whole already')
@@ -39,7 +39,7 @@ t.test('a repaired entry tells the header CRC of a damaged one before it', async
   )
 })
 
-t.test('a known header CRC is not replaced by what a neighbour says', async t => {
+t.test("a known header CRC is not replaced by a neighbour's value", async t => {
   const faults = new Faults([fault(4), fault(5)])
   faults.heal(5, 99)
   t.equal(faults.first?.headerCrc, 4)

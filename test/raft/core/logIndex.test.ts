@@ -11,7 +11,7 @@ function filled(): LogIndex {
 
 const LOST_HEADER = { sizeBytes: null, term: null, headerCrc: null }
 
-t.test('a cut keeps its facts when other entries have taken the place', async t => {
+t.test('a truncation keeps its details when other entries have replaced the old ones', async t => {
   const index = filled()
   index.addFault({ index: 4, position: 300, ...LOST_HEADER })
   const cut = index.cutFrom(3)
@@ -36,7 +36,7 @@ t.test('an own entry gets its header CRC once it is sealed', async t => {
   t.same([index.lastIndex, index.endPosition], [7, 628], 'without a core it is added')
 })
 
-t.test('damage and its repair count once, whoever tells of them', async t => {
+t.test('damage and its repair count once, regardless of who reports them', async t => {
   const index = filled()
   const fault = { index: 3, position: 190, ...LOST_HEADER }
   t.ok(index.addFault(fault))

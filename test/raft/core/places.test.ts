@@ -27,7 +27,7 @@ t.test('the newest entries are recent, within the limits', async t => {
 })
 
 t.test(
-  'a cut says where the removed entries stood, and the next one takes their index',
+  'a truncation reports where the removed entries were, and the next entry takes their index',
   async t => {
     const known = places(1000, 2)
     for (let at = 0; at < 4; at++) known.add(100 + at * 100, 100, at)

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { Coverage, Simulation } from './simulate.ts'
 
-t.test('the same events give the same effects', async t => {
+t.test('the same events produce the same effects', async t => {
   const run = (): string => {
     const simulation = new Simulation({ seed: 4711, steps: 3000, traced: true }, new Coverage())
     simulation.run()

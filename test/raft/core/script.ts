@@ -10,9 +10,9 @@ import { isKeyEffect, showEffect, showMessage } from './show.ts'
 import type { NodeSettings, TestNode, TestSnapshot } from './testNode.ts'
 
 /**
- * The commands of the golden scripts. Every step is explicit: `tick`, `deliver`, `save`, `write`
- * move one thing and show all that comes of it; `run` moves everything but time until nothing
- * moves, `elapse` time too; both show key lines only.
+ * The commands of the golden scripts. Every step is explicit. `tick`, `deliver`, `save` and `write`
+ * perform one action and show all its effects. `run` advances everything except time until the
+ * cluster is quiescent, and `elapse` also advances time; both show only key lines.
  */
 export class Script {
   #cluster = new Cluster(1)

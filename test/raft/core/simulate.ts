@@ -39,7 +39,7 @@ export class Chance {
 }
 
 const FORCE_AFTER_TICKS = 120
-/** Effects that are counted by what they say, or of which there are any number. */
+/** Effects that are counted by their content, or that occur in any number. */
 const uncounted: ReadonlySet<string> = new Set([
   'roleChanged',
   'readReady',
@@ -53,7 +53,7 @@ const uncounted: ReadonlySet<string> = new Set([
 /** Cases seen over many schedules: a simulation that never met a case proves nothing about it. */
 export class Coverage {
   readonly counts = new Map<string, number>()
-  /** Number of events given to the cores. */
+  /** Number of events passed to the cores. */
   events = 0
 
   saw(what: string): void {
@@ -89,10 +89,13 @@ export class Simulation {
   /** Damage is allowed on one node of a schedule only, or an entry may be whole nowhere; so is the loss of a disk. */
   readonly #damaged: NodeId
   readonly #diskSpeeds: Map<NodeId, number>
-  /** A node whose clock nearly stands leads on long after the others took it for dead. */
+  /** A node whose clock has nearly stopped keeps leading long after the others consider it dead. */
   readonly #clockSpeeds: Map<NodeId, number>
   readonly #copySpeed: number
-  /** Messages and saves need less than a tick; else a campaign hardly ever gets its answers in time. */
+  /**
+   * Messages and saves take less than a tick; otherwise a campaign rarely gets its responses in
+   * time.
+   */
   readonly #quick: boolean
   #token = 0
   #readId = 0
@@ -107,7 +110,9 @@ export class Simulation {
   #elected: TestNode | null = null
   /** Begins to copy a snapshot. */
   #copier: TestNode | null = null
-  /** Its clock stands while it is cut off: a leader that was put to sleep goes on to believe in itself. */
+  /**
+   * Its clock is paused while it is partitioned: a suspended leader still believes that it leads.
+   */
   #asleep: NodeId | null = null
   /** Has just called itself whole again. */
   #recovered: TestNode | null = null
@@ -276,7 +281,7 @@ export class Simulation {
     this.#cutOff(leader)
   }
 
-  /** Linearizable: not below what was committed anywhere when the question came. */
+  /** Linearizable: not below what was committed anywhere when the read started. */
   #checkRead(id: number, index: number): void {
     const floor = this.#readFloor.get(id) ?? 0
     if (index < floor)
@@ -545,7 +550,8 @@ export class Simulation {
       // The others need time to elect one of them.
       if (this.#asleep !== null && this.#chance.below(4) > 0) return false
       for (const { id } of this.#nodes) if (id !== this.#alone) cluster.unblock(this.#alone, id)
-      // Often just when the one dies who led meanwhile: what was written alone then stands against what was committed.
+      // Often just as the interim leader dies, so that unreplicated entries conflict with committed
+      // ones.
       const next = this.#nodes.find(n => n.core?.role === 'leader' && n.id !== this.#alone)
       if (next !== undefined && this.#chance.below(2) === 0) {
         next.kill(0, 0)
@@ -568,7 +574,10 @@ export class Simulation {
     for (const { id } of this.#nodes) if (id !== node.id) this.#cluster.block(node.id, id)
   }
 
-  /** A write or fsync fails: the node ends, what was not synced may be gone, and the next start says so (R-D8). */
+  /**
+   * A write or fsync fails: the node exits, unsynced data may be lost, and the next start reports
+   * that (R-D8).
+   */
   #failStorage(node: TestNode): boolean {
     if (node.core === null || node.core.role === 'stopped' || !this.#mayLose()) return false
     node.step({ kind: 'storageFailed', reason: 'EIO: fsync' })
@@ -590,7 +599,7 @@ export class Simulation {
     const entry = node.written[at]
     if (entry === undefined || entry.index <= node.startIndex || node.bad.has(entry.index))
       return false
-    // Being cut at this moment: no read would come to it.
+    // It is being truncated right now, so no read would reach it.
     if (node.log[entry.index - 1] !== entry) return false
     node.findDamage(entry)
     return true
@@ -605,7 +614,7 @@ export class Simulation {
     return this.#change({ op: 'update', id, raftAddress: null, priority })
   }
 
-  /** Every node that believes to lead is asked: a deposed one must not carry it through. */
+  /** Every node that believes it leads is asked: a deposed leader must not complete the request. */
   #change(change: MembershipChange): boolean {
     const leaders = this.#nodes.filter(n => n.core?.role === 'leader')
     for (const leader of leaders)
@@ -614,8 +623,9 @@ export class Simulation {
   }
 
   /**
-   * A disk is gone for good, the node comes back with an empty one. One at a time: by every configuration that anyone may
-   * go by, all other voters have theirs, and are a majority; with ASYNC none of them has lost something either.
+   * A disk is lost permanently, and the node returns with an empty one. One at a time: in every
+   * configuration that any node may use, all other voters have their disks and form a majority;
+   * with ASYNC, none of them has lost data either.
    */
   #wipe(node: TestNode): boolean {
     const uids = new Set(this.#nodes.filter(n => n !== node).map(n => n.uid))
@@ -641,7 +651,7 @@ export class Simulation {
     return Math.min(...counts)
   }
 
-  /** An offer that its leader made before in this term comes once more. */
+  /** An earlier offer from its leader in this term is delivered again. */
   #offerAgain(to: TestNode): boolean {
     const offers = [...this.#cluster.snapshots].flatMap(([id, { facts, term }]) => {
       const leader = this.#nodes.find(n => n.core?.role === 'leader' && n.core.term === term)
@@ -714,13 +724,13 @@ export class Simulation {
       if (leader.core?.term !== proposedTerm) proposedAt = -1
       if (proposedAt < 0) {
         proposedTerm = leader.core?.term ?? 0
-        // Rejected while a transfer runs, or until the leader has heard that the disks have room again.
+        // Rejected during a transfer, or until the leader learns that the disks have space again.
         const before = leader.core?.lastIndex ?? 0
         this.#propose()
         if ((leader.core?.lastIndex ?? 0) > before) proposedAt = before + 1
       }
       if (this.#isQuiet(proposedAt)) {
-        // A preferred leader may be given the lead after any number of doubled waits.
+        // Leadership may move to a preferred leader after any number of backoff doublings.
         const members = leader.core?.configuration?.members ?? []
         const isPreferred =
           leader.settings.preferredLeaderId !== null || members.some(m => m.priority > 0)
@@ -776,7 +786,10 @@ export class Simulation {
     for (const node of this.#nodes) node.step({ kind: 'forceRecover', without })
   }
 
-  /** Learners become voters unless they are slaves, disks that are gone are replaced, whoever is out knows it. */
+  /**
+   * Learners become voters unless they are slaves, lost disks are replaced, and removed members
+   * know that they are removed.
+   */
   #isQuiet(proposedAt: number): boolean {
     const leader = this.#nodes.find(n => n.core?.ready === true)
     const members = leader?.core?.configuration?.members

@@ -16,7 +16,7 @@ const replay = process.env['RAFT_CORE_SEED']
  */
 const REGRESSION_SEEDS = [1_101_917, 1_126_666, 1_267_679]
 
-/** Seconds of work; a machine that does much else gives it a small share. */
+/** Seconds of CPU time, which take much longer on a busy machine. */
 t.setTimeout(600_000)
 
 t.test('no schedule of faults breaks an invariant, and health brings progress back', async t => {

@@ -19,7 +19,7 @@ t.test('the terms of a log', async t => {
   })
 
   t.test(
-    'a search finds the greatest index not behind the one asked with a term not above',
+    'a search finds the greatest index at or before the requested one whose term is not higher',
     async t => {
       const terms = filled()
       t.equal(terms.findAtMost(20, 7), 20)
@@ -39,7 +39,8 @@ t.test('the terms of a log', async t => {
     async t => {
       const seen = (terms: TermMap): number[] =>
         Array.from({ length: 10 }, (_, at) => terms.termAt(11 + at))
-      // 13 to 15 are known to be of term 4; what stands at 17 to 18 was lost, and taken for term 4 like the ones before.
+      // 13 to 15 are known to be of term 4; the terms of 17 to 18 were lost, and are assumed to be
+      // 4 like the ones before.
       const terms = filled()
       terms.cutFrom(16)
       terms.append(18, 4)

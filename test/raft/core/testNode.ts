@@ -61,7 +61,7 @@ export const defaultSettings: NodeSettings = {
   forceRecoverWithout: []
 }
 
-/** Services that the environment gives a node. */
+/** Services that the environment provides to a node. */
 export interface World {
   readonly book: Book
   /** Everything that was ever offered, by its id. */
@@ -124,7 +124,7 @@ export class TestNode {
   snapshotRequests: NodeId[] = []
   /** The copy under way. */
   copying: SnapshotFacts | null = null
-  /** The core has ended: the copy takes the place of the log. */
+  /** The core has stopped: the copy replaces the log. */
   switching: SnapshotFacts | null = null
   /** Found while replies waited for the hard state: those may still speak of them as whole. */
   readonly #badSinceReply = new Set<number>()
@@ -177,7 +177,7 @@ export class TestNode {
       headerCrc: before?.headerCrc ?? 0
     })
     for (const { index, term, positionBytes, sizeBytes, headerCrc } of log.slice(this.startIndex)) {
-      // An unknown term is assumed to be the one before, and the place is uncertain.
+      // An unknown term is assumed to be the previous one, and the position is uncertain.
       const isKnown = !this.headless.has(index)
       terms.append(index, isKnown || index === this.startIndex + 1 ? term : terms.lastTerm)
       places.addFound(positionBytes, isKnown ? sizeBytes : 0, isKnown ? headerCrc : 0)
@@ -189,7 +189,8 @@ export class TestNode {
         const fault = this.faultOf(log[index - 1] as TestEntry)
         if (!this.headless.has(index)) return fault
         const named = !this.bad.has(index + 1) || !this.headless.has(index + 1)
-        // Only the first of a row has a known place, which the scan assumes for all of them.
+        // Only the first of a sequence has a known position, which the scan assumes for all of
+        // them.
         if (!this.headless.has(index - 1)) position = fault.position
         return { ...fault, position, term: null, headerCrc: named ? fault.headerCrc : null }
       })
@@ -371,7 +372,7 @@ export class TestNode {
     }
   }
 
-  /** The index has moved on, so the effect itself says what is to be cut. */
+  /** The index has moved on, so the effect itself specifies what to truncate. */
   #checkCut({ fromIndex, end, lastTerm, lastHeaderCrc, positions }: Cut): void {
     const last = this.log[fromIndex - 2]
     const isRight =
@@ -505,7 +506,7 @@ export class TestNode {
     this.#take(write)
     apply(this.written, write)
     if (write.kind === 'rewrite') this.bad.delete(write.entry.index)
-    // A cut is always synced before anything is written behind it (R-L5).
+    // A truncation is always synced before anything is written after it (R-L5).
     if (this.settings.flush === 'sync' || write.kind !== 'append') this.synced = [...this.written]
     if (write.kind === 'rewrite') this.step({ kind: 'repaired', index: write.entry.index })
     else this.step({ kind: 'storageDone', writeSeq: write.seq })
@@ -711,7 +712,7 @@ export class TestNode {
     this.#backup = { hard, written: [...written], taken: [...taken], savedCommit }
   }
 
-  /** An older copy of its disk takes the disk's place, and is known for one (R-D7). */
+  /** An older copy replaces its disk, and is known to be one (R-D7). */
   putBack(): void {
     if (this.#backup === null) throw new Error(`${this.id} has no backup`)
     const { hard, written, taken, savedCommit } = this.#backup

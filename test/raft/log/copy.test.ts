@@ -154,27 +154,24 @@ async function checkInstalled(
   return left.length === 0 ? null : 'the copy is still there'
 }
 
-t.test(
-  'a whole copy takes the place of the log, with its start, term, commit and members',
-  async t => {
-    const from = await source(60, 55)
-    const disk = new MemoryDisk({ seed: 2 })
-    await follower(disk, from, 12)
-    const copy = await openCopy(disk.mount(), from.manifest)
-    t.ok(await fetch(from, copy))
-    t.equal(copy.doneBytes, copy.totalBytes)
-    await copy.close()
-    t.equal(await pendingInstall(disk.mount(), new FakeClock(), DIRECTORY), null)
-    await change(disk.mount(), from.manifest, null)
-    const pending = await pendingInstall(disk.mount(), new FakeClock(), DIRECTORY)
-    t.match(pending, { snapshotId: 's1', index: 55, firstIndex: from.manifest.start.index + 1 })
-    t.strictSame(await disk.mount().readFile(pending!.statePath), STATE)
-    t.equal(await checkInstalled(disk, from, 55), null)
-  }
-)
+t.test('a complete copy replaces the log, with its start, term, commit and members', async t => {
+  const from = await source(60, 55)
+  const disk = new MemoryDisk({ seed: 2 })
+  await follower(disk, from, 12)
+  const copy = await openCopy(disk.mount(), from.manifest)
+  t.ok(await fetch(from, copy))
+  t.equal(copy.doneBytes, copy.totalBytes)
+  await copy.close()
+  t.equal(await pendingInstall(disk.mount(), new FakeClock(), DIRECTORY), null)
+  await change(disk.mount(), from.manifest, null)
+  const pending = await pendingInstall(disk.mount(), new FakeClock(), DIRECTORY)
+  t.match(pending, { snapshotId: 's1', index: 55, firstIndex: from.manifest.start.index + 1 })
+  t.strictSame(await disk.mount().readFile(pending!.statePath), STATE)
+  t.equal(await checkInstalled(disk, from, 55), null)
+})
 
 t.test(
-  'what the old log has behind the entry of the snapshot stays: it may be acknowledged',
+  "entries of the old log after the snapshot's entry are kept: they may be acknowledged",
   async t => {
     const from = await source(60, 40)
     const disk = new MemoryDisk({ seed: 3 })
@@ -264,7 +261,7 @@ t.test('a manifest that contradicts itself, or is damaged, is none', async t => 
   t.equal(decodeManifest(Buffer.alloc(3)), null)
 })
 
-t.test('what is left of a copy that brings nothing any more goes at a start', async t => {
+t.test('the remains of an obsolete copy are deleted at startup', async t => {
   const from = await source(60, 30)
   const disk = new MemoryDisk({ seed: 7 })
   await follower(disk, from, 12)
@@ -283,7 +280,10 @@ t.test('what is left of a copy that brings nothing any more goes at a start', as
   await again.stop()
 })
 
-/** Dies at some operation, starts again, goes on, until the copy is in place. The log is the old one or the new one, never less. */
+/**
+ * Crashes at some operation, restarts and continues until the copy is installed. The log is always
+ * either the old one or the new one.
+ */
 async function dieOnTheWay(seed: number, power: boolean): Promise<string | null> {
   const dice = generator(seed)
   const index = 30 + Math.floor(dice() * 25)

@@ -34,7 +34,10 @@ class Book {
 
 const key = (entry: Entry): string => `${entry.index}/${entryHeaderCrc(entry.bytes)}`
 
-/** Appends, cuts, commits, releases, trims and waits as the dice say, until the disk dies or `steps` are done. */
+/**
+ * Randomly appends, truncates, commits, releases, trims and waits, until the disk dies or `steps`
+ * are done.
+ */
 async function live(
   process: Process,
   book: Book,
@@ -88,7 +91,7 @@ async function live(
 }
 
 const committed = (process: Process): number => {
-  // The door tells the position only; the index is kept by whoever commits.
+  // The interface reports only the position; the committer tracks the index.
   const { log } = process
   let index = log.lastIndex
   while (index >= log.firstIndex) {
@@ -136,7 +139,7 @@ async function run(seed: number, flushMode: FlushMode, power: boolean): Promise<
   const dice = generator(seed)
   const disk = new MemoryDisk({ seed, killedAt: 'page' })
   const book = new Book()
-  // In larger ones there is room for what a trimmed segment held.
+  // Larger ones have space for the contents of a trimmed segment.
   const segmentBytes = seed % 2 === 0 ? SEGMENT_BYTES : 4 * SEGMENT_BYTES
   let boot = 1
   for (let life = 0; life < LIVES; life++) {

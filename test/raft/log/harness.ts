@@ -204,13 +204,16 @@ export function place(
   return { path: `${DATA}/${fileName(position - at)}`, at }
 }
 
-/** Flips a bit of an entry, `byte` bytes behind its beginning. */
+/** Flips a bit of an entry, `byte` bytes after its start. */
 export function flip(disk: MemoryDisk, entry: Entry, byte: number): void {
   const { path, at } = place(entry.position)
   disk.corrupt(path, at + byte)
 }
 
-/** Whether nothing behind `position` could ever be taken for an entry, and zeros follow as far as recovery trusts in them. */
+/**
+ * Whether nothing after `position` could be mistaken for an entry, and zeros follow as far as
+ * recovery relies on them.
+ */
 export function isClearBehind(
   disk: MemoryDisk,
   position: number,
@@ -222,7 +225,7 @@ export function isClearBehind(
   return clearance.every(byte => byte === 0) && findHeader(file, position - at, at) === -1
 }
 
-/** As if the process had been killed before anybody was told of what lies behind `index`. */
+/** As if the process had been killed before any entry after `index` was acknowledged. */
 export async function notTold(disk: MemoryDisk, index: number): Promise<void> {
   const mark = await AcknowledgedMark.open(disk.mount(), DIRECTORY, false)
   await mark.set(index)

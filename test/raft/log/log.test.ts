@@ -26,7 +26,7 @@ t.test('positions follow from end, size and segment size alone', async t => {
   t.equal(entryBytesMax(4096), 4088)
 })
 
-t.test('what was appended is read back after an orderly stop', async t => {
+t.test('appended entries are read back after a clean shutdown', async t => {
   const disk = new MemoryDisk()
   const a = await Process.start(disk)
   t.equal(a.log.recovery.fresh, true)
@@ -88,7 +88,7 @@ t.test(
   }
 )
 
-t.test('what is written during a slow flush is flushed too, also when nothing follows', async t => {
+t.test('data written during a slow flush is flushed too, even if nothing follows', async t => {
   const disk = new MemoryDisk()
   const a = await Process.start(disk, { flushMode: 'async', flushIntervalMs: 50 })
   await a.rest()
@@ -239,61 +239,58 @@ t.test('a read here and there takes little, one that goes on reads ahead', async
   await a.stop()
 })
 
-t.test(
-  'a backlog is read into memory that is used again, and not while somebody looks at it',
-  async t => {
-    const disk = new MemoryDisk()
-    const segmentBytes = 64 * 1024
-    let spoilt = 0
-    const blocks = new ReusedBlocks(segmentBytes, memory => {
-      memory.fill(0xdb)
-      spoilt += 1
-    })
-    const a = await Process.start(disk, {
-      segmentBytes,
-      blocks,
-      tailCacheBytes: 10_000,
-      readCacheBytes: 3 * segmentBytes
-    })
-    const made: Entry[] = []
-    for (let i = 0; i < 200; i++) {
-      const entry = a.make(5_000, { fill: i })
-      made.push(decodeEntry(Buffer.from(entry.bytes)))
-      a.append(5_000, { fill: i })
-      await a.written()
-    }
-    a.log.commitTo(200)
-    a.log.release(200)
-    await a.rest()
-    const view = async (i: number, hold: boolean): Promise<Buffer> => {
-      const { position, bytes } = made[i]!
-      return (
-        a.log.peek(position, bytes.length, hold) ??
-        (await a.wait(a.log.read(position, bytes.length, hold)))
-      )
-    }
-    const held = await view(3, true)
-    const kept = await view(60, false)
-    const before = spoilt
-    for (let round = 0; round < 2; round++) {
-      for (let i = 0; i < 180; i++) {
-        const bytes = await view(i, true)
-        t.ok(bytes.equals(made[i]!.bytes), `entry ${i}`)
-        blocks.release(bytes)
-      }
-    }
-    t.ok(spoilt - before > 20, 'blocks were let go')
-    t.ok(held.equals(made[3]!.bytes), 'held')
-    t.ok(kept.equals(made[60]!.bytes), 'not said to be let go')
-    blocks.release(held)
-    const several = await a.wait(Promise.all([10, 40, 70, 100, 130, 160].map(i => view(i, true))))
-    t.ok(
-      several.every((bytes, n) => bytes.equals(made[10 + 30 * n]!.bytes)),
-      'more at once than the cache takes'
-    )
-    await a.stop()
+t.test('a backlog is read into reused memory, but not while a reader references it', async t => {
+  const disk = new MemoryDisk()
+  const segmentBytes = 64 * 1024
+  let spoilt = 0
+  const blocks = new ReusedBlocks(segmentBytes, memory => {
+    memory.fill(0xdb)
+    spoilt += 1
+  })
+  const a = await Process.start(disk, {
+    segmentBytes,
+    blocks,
+    tailCacheBytes: 10_000,
+    readCacheBytes: 3 * segmentBytes
+  })
+  const made: Entry[] = []
+  for (let i = 0; i < 200; i++) {
+    const entry = a.make(5_000, { fill: i })
+    made.push(decodeEntry(Buffer.from(entry.bytes)))
+    a.append(5_000, { fill: i })
+    await a.written()
   }
-)
+  a.log.commitTo(200)
+  a.log.release(200)
+  await a.rest()
+  const view = async (i: number, hold: boolean): Promise<Buffer> => {
+    const { position, bytes } = made[i]!
+    return (
+      a.log.peek(position, bytes.length, hold) ??
+      (await a.wait(a.log.read(position, bytes.length, hold)))
+    )
+  }
+  const held = await view(3, true)
+  const kept = await view(60, false)
+  const before = spoilt
+  for (let round = 0; round < 2; round++) {
+    for (let i = 0; i < 180; i++) {
+      const bytes = await view(i, true)
+      t.ok(bytes.equals(made[i]!.bytes), `entry ${i}`)
+      blocks.release(bytes)
+    }
+  }
+  t.ok(spoilt - before > 20, 'blocks were let go')
+  t.ok(held.equals(made[3]!.bytes), 'held')
+  t.ok(kept.equals(made[60]!.bytes), 'not said to be let go')
+  blocks.release(held)
+  const several = await a.wait(Promise.all([10, 40, 70, 100, 130, 160].map(i => view(i, true))))
+  t.ok(
+    several.every((bytes, n) => bytes.equals(made[10 + 30 * n]!.bytes)),
+    'more at once than the cache takes'
+  )
+  await a.stop()
+})
 
 /** A log of 30 entries, of which `commit` are committed and may leave the memory. */
 async function withCommitted(
@@ -328,81 +325,75 @@ t.test('a damaged entry is found when it is read, and repaired in place', async 
   await a.stop()
 })
 
-t.test(
-  'a patient reader waits for a damaged entry until it is back, or its time is over',
-  async t => {
-    const { disk, a, made } = await withCommitted(30)
-    for (const entry of [made[11]!, made[12]!]) flip(disk, entry, 300)
-    const patient = (position: number, lengthBytes: number, patienceMs: number): Promise<Buffer> =>
-      a.log.patiently(() => a.log.read(position, lengthBytes), patienceMs)
-    const at = made[11]!.position + 64
-    const other = made[12]!.position + 64
-    const waiting = [patient(at, 10, 1e6), patient(at, 20, 1e6)]
-    let others = ''
-    const tooLong = patient(other, 10, 100).catch((error: Error) => {
-      others = error.name
-    })
-    await a.rest(50)
-    t.equal(others, '', 'it waits')
-    await a.wait(a.log.writeRepair(12, made[11]!.bytes))
-    for (const [i, bytes] of (await a.wait(Promise.all(waiting))).entries())
-      t.ok(bytes.equals(made[11]!.bytes.subarray(64, 74 + i * 10)))
-    t.equal(others, '', 'the other one is not back')
-    await a.wait(tooLong)
-    t.equal(others, 'DamagedEntryError')
-    await t.rejects(a.wait(patient(other, 10, 0)), DamagedEntryError, 'no patience')
-    await t.rejects(a.wait(patient(1e9, 10, 1e6)), { code: 'LMQ_LOG_NOT_THERE' })
-    const last = patient(other, 10, 1e6)
-    last.catch(() => {})
-    await a.rest(20)
-    await a.stop()
-    await t.rejects(last, DamagedEntryError, 'nobody waits for a closed log')
+t.test('a waiting reader blocks on a damaged entry until it is repaired, or times out', async t => {
+  const { disk, a, made } = await withCommitted(30)
+  for (const entry of [made[11]!, made[12]!]) flip(disk, entry, 300)
+  const patient = (position: number, lengthBytes: number, patienceMs: number): Promise<Buffer> =>
+    a.log.patiently(() => a.log.read(position, lengthBytes), patienceMs)
+  const at = made[11]!.position + 64
+  const other = made[12]!.position + 64
+  const waiting = [patient(at, 10, 1e6), patient(at, 20, 1e6)]
+  let others = ''
+  const tooLong = patient(other, 10, 100).catch((error: Error) => {
+    others = error.name
+  })
+  await a.rest(50)
+  t.equal(others, '', 'it waits')
+  await a.wait(a.log.writeRepair(12, made[11]!.bytes))
+  for (const [i, bytes] of (await a.wait(Promise.all(waiting))).entries())
+    t.ok(bytes.equals(made[11]!.bytes.subarray(64, 74 + i * 10)))
+  t.equal(others, '', 'the other one is not back')
+  await a.wait(tooLong)
+  t.equal(others, 'DamagedEntryError')
+  await t.rejects(a.wait(patient(other, 10, 0)), DamagedEntryError, 'no patience')
+  await t.rejects(a.wait(patient(1e9, 10, 1e6)), { code: 'LMQ_LOG_NOT_THERE' })
+  const last = patient(other, 10, 1e6)
+  last.catch(() => {})
+  await a.rest(20)
+  await a.stop()
+  await t.rejects(last, DamagedEntryError, 'nobody waits for a closed log')
+})
+
+t.test('a repair waits for disk space; truncating its entry or stopping ends the wait', async t => {
+  const damaged = async (): Promise<{ disk: MemoryDisk; a: Process; made: Entry[] }> => {
+    const disk = new MemoryDisk()
+    const before = await Process.start(disk)
+    const made = Array.from({ length: 30 }, () => before.append(500))
+    await before.written()
+    await before.rest()
+    disk.kill()
+    const { position } = made[11]!
+    flip(disk, made[11]!, 300)
+    const a = await Process.start(disk)
+    await t.rejects(a.wait(a.log.read(position + 64, 10)), DamagedEntryError)
+    disk.failNext('write', 'ENOSPC', { times: Number.MAX_SAFE_INTEGER, path: DATA })
+    return { disk, a, made }
   }
-)
+  const one = await damaged()
+  const back = one.a.log.writeRepair(12, one.made[11]!.bytes)
+  await one.a.rest(1_000)
+  t.equal(one.a.log.faults.size, 1)
+  one.disk.failNoMore()
+  await one.a.wait(back)
+  t.equal(one.a.log.faults.size, 0)
+  t.strictSame(one.a.told.failures, [])
+  await one.a.stop()
 
-t.test(
-  'a repair waits for room on the disk; a cut of its entry or a stop ends the waiting',
-  async t => {
-    const damaged = async (): Promise<{ disk: MemoryDisk; a: Process; made: Entry[] }> => {
-      const disk = new MemoryDisk()
-      const before = await Process.start(disk)
-      const made = Array.from({ length: 30 }, () => before.append(500))
-      await before.written()
-      await before.rest()
-      disk.kill()
-      const { position } = made[11]!
-      flip(disk, made[11]!, 300)
-      const a = await Process.start(disk)
-      await t.rejects(a.wait(a.log.read(position + 64, 10)), DamagedEntryError)
-      disk.failNext('write', 'ENOSPC', { times: Number.MAX_SAFE_INTEGER, path: DATA })
-      return { disk, a, made }
-    }
-    const one = await damaged()
-    const back = one.a.log.writeRepair(12, one.made[11]!.bytes)
-    await one.a.rest(1_000)
-    t.equal(one.a.log.faults.size, 1)
-    one.disk.failNoMore()
-    await one.a.wait(back)
-    t.equal(one.a.log.faults.size, 0)
-    t.strictSame(one.a.told.failures, [])
-    await one.a.stop()
+  const two = await damaged()
+  const cut = two.a.log.writeRepair(12, two.made[11]!.bytes)
+  await two.a.rest(300)
+  two.a.cut(12)
+  await two.a.wait(cut)
+  two.disk.failNoMore()
+  await two.a.stop()
 
-    const two = await damaged()
-    const cut = two.a.log.writeRepair(12, two.made[11]!.bytes)
-    await two.a.rest(300)
-    two.a.cut(12)
-    await two.a.wait(cut)
-    two.disk.failNoMore()
-    await two.a.stop()
-
-    const three = await damaged()
-    const stopped = three.a.log.writeRepair(12, three.made[11]!.bytes)
-    stopped.catch(() => {})
-    await three.a.rest(300)
-    await three.a.stop()
-    await t.rejects(stopped, { message: /closed/ })
-  }
-)
+  const three = await damaged()
+  const stopped = three.a.log.writeRepair(12, three.made[11]!.bytes)
+  stopped.catch(() => {})
+  await three.a.rest(300)
+  await three.a.stop()
+  await t.rejects(stopped, { message: /closed/ })
+})
 
 t.test('a repair that waits for another is left out when its entry is cut meanwhile', async t => {
   const { disk, a, made } = await withCommitted(5)
@@ -469,7 +460,7 @@ t.test(
   }
 )
 
-t.test('a damaged index unit is mended from the entries', async t => {
+t.test('a damaged index unit is repaired from the entries', async t => {
   const { disk, a, made } = await withCommitted(30)
   for (const index of [7, 8, 9])
     disk.corrupt(`${DIRECTORY}/index/${'0'.repeat(20)}`, index * 32 + 3)
@@ -479,7 +470,7 @@ t.test('a damaged index unit is mended from the entries', async t => {
   await a.stop()
 })
 
-t.test('after a cut the log goes on, and nothing of the old tail comes back', async t => {
+t.test('after a truncation the log continues, and nothing of the old tail reappears', async t => {
   const disk = new MemoryDisk()
   const a = await Process.start(disk)
   for (let i = 0; i < 40; i++) a.append(400)
@@ -489,7 +480,7 @@ t.test('after a cut the log goes on, and nothing of the old tail comes back', as
   t.throws(() => a.cut(10), /committed up to 10/)
   a.cut(21)
   t.match(a.log, { lastIndex: 20, writtenIndex: 20, syncedIndex: 20 })
-  // The same sizes again, so that what was there before would fit behind them.
+  // The same sizes again, so that the old entries would line up after them.
   for (let i = 0; i < 5; i++) a.append(400, { term: 2, fill: 99 })
   t.equal(a.log.termAt(20), 1)
   t.equal(a.log.termAt(21), 2)
@@ -754,7 +745,7 @@ t.test('warm segments are zeros to their end, the spare too, also under load', a
   await b.stop()
 })
 
-t.test('warm zeros come as fast as the log grows, and fast when it rests', async t => {
+t.test('warm zeros are written as fast as the log grows, and quickly when it is idle', async t => {
   const disk = new MemoryDisk()
   const a = await Process.start(disk, {
     segmentBytes: 16 * 1024 * 1024,
@@ -868,5 +859,8 @@ t.test('another segment size is rejected with both figures', async t => {
   const a = await Process.start(disk)
   await a.stop()
   await t.rejects(Process.start(disk, { segmentBytes: 16_384 }), UnusableLogError)
-  await t.rejects(Process.start(disk, { segmentBytes: 16_384 }), /8192 bytes, configured are 16384/)
+  await t.rejects(
+    Process.start(disk, { segmentBytes: 16_384 }),
+    /8192 bytes, but 16384 are configured/
+  )
 })

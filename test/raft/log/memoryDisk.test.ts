@@ -82,7 +82,7 @@ t.test('after a failed sync the pages are clean and not on the disk', async t =>
   t.not(disk.contents('/d/f')[0], 1)
 })
 
-t.test('a full disk takes what fits and says ENOSPC', async t => {
+t.test('a full disk accepts what fits and returns ENOSPC', async t => {
   const disk = new MemoryDisk({ capacityBytes: 1000 })
   const { file } = await fileOn(disk)
   await t.rejects(file.write([Buffer.alloc(1500, 1)], 0), { code: 'ENOSPC' })
@@ -90,7 +90,7 @@ t.test('a full disk takes what fits and says ENOSPC', async t => {
   await file.write([Buffer.alloc(1000, 2)], 0)
 })
 
-t.test('what a dead process had asked for is never answered', async t => {
+t.test('the operations of a dead process never complete', async t => {
   const disk = new MemoryDisk()
   const { file } = await fileOn(disk)
   let answered = false

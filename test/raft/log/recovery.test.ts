@@ -55,7 +55,7 @@ function dropIndex(disk: MemoryDisk): void {
   for (const path of disk.paths()) if (path.startsWith(INDEX)) disk.delete(path)
 }
 
-/** Gives back every fault, from the last one downwards, as a peer would. */
+/** Repairs every fault, from the last one downwards, as a peer would. */
 async function repairAll(process: Process, made: readonly Entry[]): Promise<void> {
   for (const index of [...process.log.faults.keys()].sort((a, b) => b - a)) {
     await process.wait(process.log.writeRepair(index, made[index - 1]!.bytes))
@@ -350,7 +350,7 @@ t.test(
 )
 
 t.test(
-  'nobody is told of an entry before the mark says so: one that finds no room waits for it',
+  'no entry is acknowledged before the mark covers it, even if it must wait for space',
   async t => {
     const disk = new MemoryDisk()
     const a = await Process.start(disk)
@@ -379,7 +379,7 @@ t.test(
         const { recovering } = b.log.recovery
         t.match(b.log.recovery, { faults: [], cutFrom: 0 })
         if (orderly) t.equal(recovering, null, harm)
-        else t.match(recovering, /is damaged or gone/, harm)
+        else t.match(recovering, /is damaged or missing/, harm)
         await same(t, b, made)
         await b.wait(b.log.markWhole())
         disk.kill()
@@ -391,20 +391,23 @@ t.test(
   }
 )
 
-t.test('a cut that a kill stopped left headers of zeros with bodies behind: no damage', async t => {
-  const { disk, made } = await dead(NO_WITNESS)
-  await notTold(disk, ENTRIES - 2)
-  for (const { position } of made.slice(-2)) {
-    const { path, at } = place(position)
-    disk.overwrite(path, at, Buffer.alloc(ENTRY_HEADER_BYTES))
+t.test(
+  'a truncation interrupted by a kill leaves zeroed headers followed by bodies: no damage',
+  async t => {
+    const { disk, made } = await dead(NO_WITNESS)
+    await notTold(disk, ENTRIES - 2)
+    for (const { position } of made.slice(-2)) {
+      const { path, at } = place(position)
+      disk.overwrite(path, at, Buffer.alloc(ENTRY_HEADER_BYTES))
+    }
+    const b = await Process.start(disk)
+    t.equal(b.log.lastIndex, ENTRIES - 2)
+    t.match(b.log.recovery, { recovering: null, faults: [], cutFrom: ENTRIES - 1 })
+    t.ok(isClearBehind(disk, b.log.endPosition))
+    await same(t, b, made)
+    await b.stop()
   }
-  const b = await Process.start(disk)
-  t.equal(b.log.lastIndex, ENTRIES - 2)
-  t.match(b.log.recovery, { recovering: null, faults: [], cutFrom: ENTRIES - 1 })
-  t.ok(isClearBehind(disk, b.log.endPosition))
-  await same(t, b, made)
-  await b.stop()
-})
+)
 
 t.test('a last entry without any identity is dropped, and the node is recovering', async t => {
   const { disk, made } = await dead()
@@ -509,33 +512,30 @@ t.test('the index is rebuilt when it is missing, cut short or damaged', async t 
   }
 })
 
-t.test(
-  'a segment that is cut short or missing is damage, and comes back from the peers',
-  async t => {
-    for (const harm of ['short', 'missing'] as const) {
-      const { disk, made } = await dead()
-      const path = `${DATA}/${String(SEGMENT_BYTES).padStart(20, '0')}`
-      if (harm === 'short') disk.shorten(path, 1000)
-      else disk.delete(path)
-      const b = await Process.start(disk)
-      t.match(b.log, { lastIndex: ENTRIES })
-      const later = await b.wait(b.log.readEntries(ENTRIES - 5, 1_000_000))
-      t.equal(later.at(-1)!.index, ENTRIES)
-      const lost = made.filter(({ position }) => Math.floor(position / SEGMENT_BYTES) === 1)
-      for (const entry of lost) {
-        await b.wait(b.log.read(entry.position, 64)).catch(() => {})
-      }
-      t.equal(b.log.faults.size, lost.length - (harm === 'short' ? 1 : 0), harm)
-      await repairAll(b, made)
-      await same(t, b, made)
-      await b.stop()
-      const c = await Process.start(disk)
-      t.match(c.log.recovery, { faults: [], recovering: null })
-      await same(t, c, made)
-      await c.stop()
+t.test('a truncated or missing segment is damage, and is restored from the peers', async t => {
+  for (const harm of ['short', 'missing'] as const) {
+    const { disk, made } = await dead()
+    const path = `${DATA}/${String(SEGMENT_BYTES).padStart(20, '0')}`
+    if (harm === 'short') disk.shorten(path, 1000)
+    else disk.delete(path)
+    const b = await Process.start(disk)
+    t.match(b.log, { lastIndex: ENTRIES })
+    const later = await b.wait(b.log.readEntries(ENTRIES - 5, 1_000_000))
+    t.equal(later.at(-1)!.index, ENTRIES)
+    const lost = made.filter(({ position }) => Math.floor(position / SEGMENT_BYTES) === 1)
+    for (const entry of lost) {
+      await b.wait(b.log.read(entry.position, 64)).catch(() => {})
     }
+    t.equal(b.log.faults.size, lost.length - (harm === 'short' ? 1 : 0), harm)
+    await repairAll(b, made)
+    await same(t, b, made)
+    await b.stop()
+    const c = await Process.start(disk)
+    t.match(c.log.recovery, { faults: [], recovering: null })
+    await same(t, c, made)
+    await c.stop()
   }
-)
+})
 
 t.test('a lost write under a good one is found by the chain', async t => {
   const { disk, made } = await dead(NO_WATERMARK)
@@ -571,7 +571,7 @@ t.test(
         if (damage === 'newest slot' || damage === 'both slots') disk.corrupt(harmed, newest + 30)
         if (damage === 'both slots') disk.corrupt(harmed, 4096 - newest + 30)
         if (damage === 'zeros') disk.overwrite(harmed, 0, Buffer.alloc(8192))
-        // As a write that never came down would leave it.
+        // As left by a write that never reached the disk.
         if (damage === 'other slot') {
           disk.overwrite(harmed, newest, slots.subarray(4096 - newest, 8192 - newest))
         }
@@ -598,7 +598,7 @@ t.test(
 )
 
 t.test(
-  'a power loss during the start after a kill: what was only in the page cache is no damage',
+  'a power loss during the start after a kill: losing data that was only in the page cache is not damage',
   async t => {
     const isData = (path: string): boolean => path.startsWith(`${DATA}/0`)
     for (let seed = 1; seed <= sized(15, 40); seed++) {
@@ -613,7 +613,7 @@ t.test(
       first.append(2000)
       await first.rest()
       disk.kill()
-      // The start that follows does not come to its end either.
+      // The following start does not complete either.
       const reached = new Promise<void>(resolve => {
         disk.hook = ({ kind, path }) => {
           if (kind !== 'sync' || !isData(path)) return undefined
@@ -656,19 +656,22 @@ t.test('a power loss before the first entry takes nothing that was acknowledged'
   await d.stop()
 })
 
-t.test('a power loss in async mode is recovering even when nothing looks wrong', async t => {
-  const { disk } = await dead({ flushMode: 'async' })
-  const b = await Process.start(disk, { bootId: 'boot-2', flushMode: 'sync' })
-  t.match(b.log.recovery, { powerLoss: true, recovering: /page cache/, faults: [] })
-  await b.wait(b.log.markWhole())
-  disk.kill()
-  const c = await Process.start(disk, { bootId: 'boot-3', flushMode: 'sync' })
-  t.match(c.log.recovery, { powerLoss: true, recovering: null }, 'all since was synced')
-  await c.stop()
-  const d = await Process.start(disk, { bootId: 'boot-4', flushMode: 'sync' })
-  t.match(d.log.recovery, { powerLoss: false, recovering: null }, 'an orderly stop')
-  await d.stop()
-})
+t.test(
+  'after a power loss in async mode the log is recovering, even if it appears intact',
+  async t => {
+    const { disk } = await dead({ flushMode: 'async' })
+    const b = await Process.start(disk, { bootId: 'boot-2', flushMode: 'sync' })
+    t.match(b.log.recovery, { powerLoss: true, recovering: /page cache/, faults: [] })
+    await b.wait(b.log.markWhole())
+    disk.kill()
+    const c = await Process.start(disk, { bootId: 'boot-3', flushMode: 'sync' })
+    t.match(c.log.recovery, { powerLoss: true, recovering: null }, 'all since was synced')
+    await c.stop()
+    const d = await Process.start(disk, { bootId: 'boot-4', flushMode: 'sync' })
+    t.match(d.log.recovery, { powerLoss: false, recovering: null }, 'an orderly stop')
+    await d.stop()
+  }
+)
 
 t.test(
   'only the segment of the watermark is scanned; older damage is found when it is read',
@@ -688,7 +691,7 @@ t.test(
   }
 )
 
-t.test('a full disk is no obstacle to a start, even when the index is lost', async t => {
+t.test('a full disk does not prevent a start, even if the index is lost', async t => {
   const { disk, made } = await dead()
   dropIndex(disk)
   disk.capacityBytes = disk.usedBytes()

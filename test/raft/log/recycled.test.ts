@@ -3,7 +3,7 @@ import type { Entry } from '../../../src/raft/log/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
 import { DATA, isClearBehind, notTold, Process, place } from './harness.ts'
 
-/** Room for many old entries behind the new ones. */
+/** Space for many old entries after the new ones. */
 const ROUND_BYTES = 65_536
 
 /** A log whose last segment is one that was trimmed, with `entries` in it, and no index unit of them; and what it has. */
@@ -33,7 +33,7 @@ async function inRecycled(entries: number): Promise<{ disk: MemoryDisk; made: En
   return { disk, made }
 }
 
-t.test('a trimmed segment is used again as it is, and nothing that it held comes back', async t => {
+t.test('a trimmed segment is reused as is, and none of its old entries reappears', async t => {
   for (const loss of ['keep', 'drop', 'random', null] as const) {
     const { disk, made } = await inRecycled(5)
     const { position } = made.at(-5)!

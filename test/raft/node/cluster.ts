@@ -110,7 +110,7 @@ export class TestNode {
   #nextIndex = 1
   /** Indexes of the entries that contained the texts. */
   #textIndexes: number[] = []
-  /** Times that a snapshot took the place of its log. */
+  /** Number of times that a snapshot replaced its log. */
   installs = 0
   #installing: Promise<void> = Promise.resolve()
   readonly #options: () => RaftOptions
@@ -195,7 +195,7 @@ export class TestNode {
     return { index, bytes: json.length, crc: crc32(json) }
   }
 
-  /** The state machine loads what came with the snapshot, and the node is opened again. */
+  /** The state machine loads the snapshot's state, and the node is reopened. */
   async #install(changes: Partial<RaftOptions>): Promise<void> {
     if (this.dead) return
     const { disk, clock } = this.platform
@@ -392,7 +392,7 @@ export class Cluster {
     return this.nodes.filter(node => node !== leader)
   }
 
-  /** All given nodes (default: all) have applied these texts and nothing else. */
+  /** The specified nodes (default: all) have applied these texts and nothing else. */
   async agreeOn(texts: readonly string[], nodes = this.nodes): Promise<void> {
     await until(
       () => nodes.every(node => node.texts.length >= texts.length),

@@ -22,7 +22,7 @@ function news(commit: number): AppendMessage {
   }
 }
 
-t.test('news of a commit waits for an append that says the same', async t => {
+t.test('a commit notice waits to piggyback on an append', async t => {
   const clock = new FakeClock()
   const sent: string[] = []
   const waiting = new CommitNotices(clock, (to, { commit }) => sent.push(`${to} ${commit}`))

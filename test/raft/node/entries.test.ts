@@ -8,7 +8,7 @@ t.test('entries of a frame', async t => {
   const entries = chain(4)
   const payload = Buffer.concat(entries.map(entry => entry.bytes))
 
-  t.test('come back as they were sent, as views', async t => {
+  t.test('are decoded as they were sent, as views', async t => {
     const received = receiveEntries(payload, 5, 4)
     t.strictSame(
       received.entries.map(({ index, position }) => ({ index, position })),
@@ -40,15 +40,15 @@ t.test('entries of a frame', async t => {
       const cut = payload.subarray(0, length)
       t.throws(() => receiveEntries(cut, 5, 4), WireError, `${length} bytes`)
     }
-    t.throws(() => receiveEntries(payload, 6, 4), { message: /entry 5 came where 6 belongs/ })
-    t.throws(() => receiveEntries(payload, 5, 3), { message: /4 entries came where 3/ })
+    t.throws(() => receiveEntries(payload, 6, 4), { message: /entry 5 arrived, expected 6/ })
+    t.throws(() => receiveEntries(payload, 5, 3), { message: /4 entries arrived, expected 3/ })
     t.throws(() => receiveEntries(Buffer.alloc(0), 5, 1), WireError)
     const other = chain(2)[1]!
     const swapped = Buffer.concat([chain(1, 4)[0]!.bytes, chain(2, 4)[1]!.bytes, other.bytes])
     t.throws(() => receiveEntries(swapped, 4, 3), WireError)
   })
 
-  t.test('of kind configuration bring it decoded', async t => {
+  t.test('of kind configuration include it decoded', async t => {
     const configuration = {
       version: 1,
       clusterId: 'c1',

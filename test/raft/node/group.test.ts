@@ -66,7 +66,7 @@ t.test('three nodes found the group, elect one leader and apply the same sequenc
   t.ok(status.counters.commits > 0 && status.counters.writes > 0)
 })
 
-t.test('the first start waits for all members and says for whom', async t => {
+t.test('the first start waits for all members and reports which are missing', async t => {
   const cluster = await Cluster.of(t, 3)
   const [n0, n1, n2] = cluster.nodes as [TestNode, TestNode, TestNode]
   await Promise.all([n0.start(), n1.start()])
@@ -116,7 +116,7 @@ t.test('leaders are killed in a row: nothing that was applied is lost or doubled
   t.comment(`ms without a leader: ${gapsMs.join(' ')}`)
 })
 
-t.test('all nodes killed at once come back with everything', async t => {
+t.test('all nodes killed at once recover everything', async t => {
   const cluster = await running(t, 3)
   const leader = await cluster.leader()
   const texts = numbered('k', 50)
@@ -176,7 +176,7 @@ t.test('the preferred leader gets the lead when it is well', async t => {
   t.strictSame(n1.texts, ['accepted before'])
 })
 
-t.test('reads of a turn share a confirmation and see what was committed before', async t => {
+t.test('reads of one event loop tick share a confirmation and see earlier commits', async t => {
   const cluster = await running(t, 3)
   const leader = await cluster.leader()
   await send(leader, ['a', 'b'])
@@ -189,7 +189,7 @@ t.test('reads of a turn share a confirmation and see what was committed before',
   for (const index of answers) t.ok(index >= before && leader.raft.appliedIndex >= index)
 })
 
-t.test('a leader that is cut off answers no read and steps down', async t => {
+t.test('a partitioned leader serves no read and steps down', async t => {
   const cluster = await running(t, 3)
   const leader = await cluster.leader()
   await Promise.all(cluster.followersOf(leader).map(node => node.kill()))

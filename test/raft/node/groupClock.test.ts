@@ -84,14 +84,17 @@ t.test('when most clocks step, the time does, both ways', async t => {
   }
 })
 
-t.test('of two clocks the one that did not jump is believed, and two that jump are', async t => {
-  const group = new Group(0, null)
-  group.ahead(0)
-  group.aheadMs = [HOUR_MS, null]
-  t.ok(Math.abs(group.later()) <= NEAR_MS)
-  group.clock.wall += HOUR_MS
-  t.ok(Math.abs(group.later() - HOUR_MS) <= NEAR_MS)
-})
+t.test(
+  'of two clocks, the one that did not jump is trusted, and a jump of both is accepted',
+  async t => {
+    const group = new Group(0, null)
+    group.ahead(0)
+    group.aheadMs = [HOUR_MS, null]
+    t.ok(Math.abs(group.later()) <= NEAR_MS)
+    group.clock.wall += HOUR_MS
+    t.ok(Math.abs(group.later() - HOUR_MS) <= NEAR_MS)
+  }
+)
 
 t.test('at the start', async t => {
   t.equal(new Group(null, null).ahead(-700), -700, 'nobody was heard: the time of the log')

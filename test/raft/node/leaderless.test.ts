@@ -26,7 +26,7 @@ function member(id: string, changes: Partial<MemberStatus> = {}): MemberStatus {
 
 t.test('why nobody leads', async t => {
   t.equal(whyLeaderless([]), null)
-  t.equal(whyLeaderless(['n0', 'n1', 'n2'].map(id => member(id))), 'an election is under way')
+  t.equal(whyLeaderless(['n0', 'n1', 'n2'].map(id => member(id))), 'an election is in progress')
   const gone = { connected: false, problem: 'certificate has expired' }
   t.equal(
     whyLeaderless([
@@ -35,11 +35,11 @@ t.test('why nobody leads', async t => {
       member('n2', gone),
       member('n2', { uid: 'new disk', role: 'learner' })
     ]),
-    '2 of 3 voters are needed: n0 is not connected (certificate has expired); n2 has a new disk, which has no vote before a leader gives it one'
+    '2 of 3 voters are needed: n0 is not connected (certificate has expired); n2 has a new disk, which cannot vote until a leader promotes it'
   )
 })
 
-t.test('the last of three says whom it misses', async t => {
+t.test('the last of three members reports which ones are unreachable', async t => {
   const cluster = await Cluster.of(t, 3)
   await cluster.start()
   const leader = await cluster.leader()

@@ -9,7 +9,7 @@ async function running(t: Test, size: number, options: ClusterOptions = {}): Pro
   return cluster
 }
 
-/** As an operator does it: goes to the leader, and tries again what only came at a bad moment. */
+/** Acts like an operator: goes to the leader, and retries transient failures. */
 async function change(cluster: Cluster, what: MembershipChange): Promise<ChangeAnswer> {
   const deadline = performance.now() + 120_000
   for (;;) {
@@ -43,7 +43,7 @@ async function haveMembers(nodes: readonly TestNode[], ids: readonly string[]): 
   )
 }
 
-/** Sends without a pause to whoever leads, and again what got no place in a committed log. */
+/** Sends continuously to the current leader, and resends entries that were not committed. */
 class Load {
   sent = 0
   readonly #cluster: Cluster
@@ -68,8 +68,7 @@ class Load {
         () => leader.texts.at(-1) === text || !leader.raft.ready,
         () => `${text} on ${leader.id}`
       )
-      // Entries that a failed leader had not applied may be there or not: look before sending
-      // again.
+      // Entries that a failed leader had not applied may or may not exist: check before resending.
       if (leader.texts.at(-1) !== text) {
         const next = await this.#cluster.leader()
         if (next.texts.at(-1) !== text) continue
@@ -126,7 +125,7 @@ t.test('a group grows from three to five and shrinks to three under load', async
   t.equal(left[0]!.raft.term, term, 'those that are out start no election')
 })
 
-t.test('a node whose disk was wiped comes back by itself and serves again', async t => {
+t.test('a node whose disk was wiped recovers automatically and serves again', async t => {
   const cluster = await running(t, 3)
   const leader = await cluster.leader()
   leader.propose('a')
@@ -186,10 +185,10 @@ t.test(
     await cluster.leader()
     await haveMembers(founders, ['n0', 'n1', 'n2', 'n3'])
     t.ok(
-      founders.every(node => node.logged('dLegerPeers names other members')),
+      founders.every(node => node.logged('dLegerPeers lists different members')),
       'a file that says otherwise is told of'
     )
-    // It comes back elsewhere: the others hear of the new address from an operator.
+    // It returns at another address, which an operator announces to the others.
     const [spare] = (await Cluster.create(`${t.testdirName}-ports`, 1)).peers
     const peers = [...cluster.peers, { id: 'n3', host: '127.0.0.1', port: spare!.port }]
     await further.start({ appliedIndex: 0, peers })
@@ -206,7 +205,7 @@ t.test(
   }
 )
 
-t.test('what cannot be done is rejected with a reason', async t => {
+t.test('invalid changes are rejected with a reason', async t => {
   const cluster = await running(t, 3)
   const leader = await cluster.leader()
   const [follower, other] = cluster.followersOf(leader) as [TestNode, TestNode]

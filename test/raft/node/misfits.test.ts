@@ -53,8 +53,8 @@ t.test('of two processes with one identity the younger is rejected', async t => 
   t.teardown(() => copy.raft?.stop({ transfer: false }))
   await original.start(original.kept())
   await until(() => leader.raft.status().peers.every(peer => peer.connected), 'the original')
-  // Processes that began within a second of each other are told apart by chance. A Hello that
-  // is read late makes its sender seem younger.
+  // Processes that started within a second of each other are ordered at random. A Hello that is
+  // read late makes its sender seem younger.
   await cluster.pass(1_400)
   const breaks = linesOf(leader, /Lost connection/)
   await copy.start()
@@ -83,7 +83,7 @@ t.test('a member of another group with the same id harms no connection', async t
   const stranger = await cluster.copyOf(member)
   t.teardown(() => stranger.raft?.stop({ transfer: false }))
   await stranger.start({ group: 'other' })
-  await until(() => leader.logged(`${member.id} is of group other`), 'the rejection')
+  await until(() => leader.logged(`${member.id} belongs to group other`), 'the rejection')
   // The older one of two processes would be kept.
   await new Promise(resolve => setTimeout(resolve, 1_100))
   await member.start(member.kept())

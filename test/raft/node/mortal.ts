@@ -18,8 +18,9 @@ const never = new Promise<never>(() => {})
 const NO_TIMER: Timer = { cancel() {} }
 
 /**
- * A platform that can die as a process does at `kill -9`: sockets and listeners are gone, no timer
- * fires, no answer of the disk comes; what the operating system had taken stays written.
+ * A platform that can die like a process at `kill -9`: sockets and listeners are closed, no timer
+ * fires, and no disk operation completes. Data that the operating system had accepted stays
+ * written.
  */
 export class Mortal implements Platform {
   readonly clock: Clock
@@ -47,7 +48,7 @@ export class Mortal implements Platform {
     this.network = this.#mortalNetwork(real.network)
   }
 
-  /** Resolves when the operating system is done with what it had been given. */
+  /** Resolves when the operating system has completed the submitted operations. */
   async kill(): Promise<void> {
     this.#dead = true
     for (const timer of this.#timers) timer.cancel()

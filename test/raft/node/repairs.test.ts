@@ -4,7 +4,7 @@ import type { Entry } from '../../../src/raft/log/index.ts'
 import { answerRepair } from '../../../src/raft/node/repairs.ts'
 import { chain } from '../log/chain.ts'
 
-t.test('a leader gives its entry for a damaged one only as long as it leads', async t => {
+t.test('a leader supplies its entry for a damaged one only while it leads', async t => {
   const [entry] = chain(1) as [Entry]
   const headerCrc = entry.bytes.readUInt32BE(60)
   const ask = async (crc: number, asLeader: boolean, leads: boolean): Promise<unknown[]> => {

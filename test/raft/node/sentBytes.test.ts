@@ -2,7 +2,7 @@ import t from 'tap'
 import { ReusedBlocks } from '../../../src/platform/index.ts'
 import { SentBytes } from '../../../src/raft/node/sentBytes.ts'
 
-t.test('what a socket was given is held until the socket has taken it', async t => {
+t.test('bytes passed to a socket are retained until the socket has written them', async t => {
   const blocks = new ReusedBlocks()
   const sent = new SentBytes(blocks)
   const views = [1, 2, 3].map(() => blocks.take(1000))

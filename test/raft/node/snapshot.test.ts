@@ -54,7 +54,7 @@ t.test(
     await away.start(kept)
     await cluster.agreeOn(texts)
     await until(() => away.installs === 1, 'it is opened again')
-    t.ok(away.logged('Copies snapshot'), 'says that it copies')
+    t.ok(away.logged('Started copying snapshot'), 'says that it copies')
     t.ok(away.logged('copied and verified'), 'says that all was verified')
     t.ok(leader.logged('Snapshot ready'))
     await propose(leader, texts, 10)
@@ -73,40 +73,43 @@ t.test(
   }
 )
 
-t.test('a wiped founder takes its snapshot from a leader that its file does not name', async t => {
-  const cluster = await Cluster.of(t, 3, SMALL)
-  await cluster.start()
-  const texts: string[] = []
-  const founder = await cluster.leader()
-  const [wiped] = cluster.followersOf(founder) as [TestNode]
-  const added = await cluster.further()
-  await added.start()
-  await until(() => added.logged('waits until it is added'), 'it waits')
-  const change = { op: 'add', id: added.id, raftAddress: null, priority: null } as const
-  let answer = await founder.raft.changeMembership(change)
-  // It may have reached only followers so far.
-  while (answer.refusal === 'notAsked') {
-    await cluster.pass(20)
-    answer = await founder.raft.changeMembership(change)
+t.test(
+  'a wiped bootstrap member gets its snapshot from a leader that its file does not name',
+  async t => {
+    const cluster = await Cluster.of(t, 3, SMALL)
+    await cluster.start()
+    const texts: string[] = []
+    const founder = await cluster.leader()
+    const [wiped] = cluster.followersOf(founder) as [TestNode]
+    const added = await cluster.further()
+    await added.start()
+    await until(() => added.logged('waits until it is added'), 'it waits')
+    const change = { op: 'add', id: added.id, raftAddress: null, priority: null } as const
+    let answer = await founder.raft.changeMembership(change)
+    // It may have reached only followers so far.
+    while (answer.refusal === 'notAsked') {
+      await cluster.pass(20)
+      answer = await founder.raft.changeMembership(change)
+    }
+    t.match(answer, { refusal: null })
+    await until(() => added.raft.status().membership === 'voter', 'it is a voter')
+    await propose(founder, texts, 60)
+    await cluster.agreeOn(texts)
+    t.ok(await founder.raft.transferLeadership(added.id))
+    await until(() => added.raft.ready, 'it leads')
+    await trim(cluster.nodes)
+    await wiped.kill()
+    await rm(wiped.directory, { recursive: true })
+    await wiped.start({ appliedIndex: 0 })
+    await until(() => wiped.installs === 1, 'the snapshot is there')
+    t.ok(added.logged('Snapshot ready'), 'of this leader')
+    await propose(added, texts, 10)
+    await cluster.agreeOn(texts)
   }
-  t.match(answer, { refusal: null })
-  await until(() => added.raft.status().membership === 'voter', 'it is a voter')
-  await propose(founder, texts, 60)
-  await cluster.agreeOn(texts)
-  t.ok(await founder.raft.transferLeadership(added.id))
-  await until(() => added.raft.ready, 'it leads')
-  await trim(cluster.nodes)
-  await wiped.kill()
-  await rm(wiped.directory, { recursive: true })
-  await wiped.start({ appliedIndex: 0 })
-  await until(() => wiped.installs === 1, 'the snapshot is there')
-  t.ok(added.logged('Snapshot ready'), 'of this leader')
-  await propose(added, texts, 10)
-  await cluster.agreeOn(texts)
-})
+)
 
 t.test(
-  'who is wiped after a snapshot gets another one when the log lost its beginning since',
+  'a member wiped after a snapshot gets another one if the log was trimmed since',
   thorough,
   async t => {
     const { cluster, texts, leader, away, other } = await threeOf(t)
@@ -117,7 +120,8 @@ t.test(
     }
     for (let life = 1; life <= 2; life++) {
       await away.raft.stop()
-      // The second time a segment: the snapshot of the first life ends behind where the log begins.
+      // The second time, a segment: the first incarnation's snapshot ends after the start of the
+      // log.
       await goOn(life === 1 ? 60 : 18)
       await rm(away.directory, { recursive: true })
       await away.start({ appliedIndex: 0 })
@@ -127,32 +131,35 @@ t.test(
   }
 )
 
-t.test('a copy that finds no room is given up, said so, and made when there is room', async t => {
-  const timings = { ...TIMINGS, offerRetryMs: 300 }
-  const { cluster, texts, leader, away, other } = await threeOf(t, {
-    snapshotBytesPerSecond: 100_000,
-    timings
-  })
-  await propose(leader, texts, 20)
-  await cluster.agreeOn(texts)
-  await away.raft.stop()
-  await propose(leader, texts, 150)
-  await cluster.agreeOn(texts, [leader, other])
-  await trim([leader, other])
-  await away.start(away.kept())
-  let full = true
-  away.platform.trouble = async (operation, path) =>
-    full && operation === 'write' && path.includes('/copy/')
-      ? Object.assign(new Error('ENOSPC: planted'), { code: 'ENOSPC' })
-      : null
-  await until(() => away.logged('failed: ENOSPC'), 'the copy to be given up')
-  await until(() => leader.logged('does not take snapshot'), 'the leader to hear it')
-  await propose(leader, texts, 5)
-  t.same(away.fatals, [], 'its log goes on')
-  full = false
-  await cluster.agreeOn(texts)
-  await until(() => away.installs === 1, 'it is opened again')
-})
+t.test(
+  'a copy that runs out of space is abandoned, logged, and retried when there is space',
+  async t => {
+    const timings = { ...TIMINGS, offerRetryMs: 300 }
+    const { cluster, texts, leader, away, other } = await threeOf(t, {
+      snapshotBytesPerSecond: 100_000,
+      timings
+    })
+    await propose(leader, texts, 20)
+    await cluster.agreeOn(texts)
+    await away.raft.stop()
+    await propose(leader, texts, 150)
+    await cluster.agreeOn(texts, [leader, other])
+    await trim([leader, other])
+    await away.start(away.kept())
+    let full = true
+    away.platform.trouble = async (operation, path) =>
+      full && operation === 'write' && path.includes('/copy/')
+        ? Object.assign(new Error('ENOSPC: planted'), { code: 'ENOSPC' })
+        : null
+    await until(() => away.logged('failed: ENOSPC'), 'the copy to be given up')
+    await until(() => leader.logged('rejected snapshot'), 'the leader to hear it')
+    await propose(leader, texts, 5)
+    t.same(away.fatals, [], 'its log goes on')
+    full = false
+    await cluster.agreeOn(texts)
+    await until(() => away.installs === 1, 'it is opened again')
+  }
+)
 
 /** Flips a byte of an entry on a node's disk; 12 lies in its header. */
 async function flip({ directory }: TestNode, position: number, byte: number): Promise<void> {

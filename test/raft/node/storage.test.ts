@@ -20,7 +20,7 @@ function systemError(code: string): Error {
 }
 
 t.test(
-  'a leader whose disk is full hands over, and is a follower like others when there is room',
+  'a leader whose disk is full hands over, and is a normal follower once there is space',
   async t => {
     const { cluster, leader } = await three(t)
     let full = true
@@ -83,7 +83,7 @@ for (const which of ['leader', 'follower']) {
   )
 }
 
-t.test('the end of a node is told although its disk hangs', async t => {
+t.test("a node's shutdown is reported although its disk hangs", async t => {
   const { cluster, leader } = await three(t)
   let letGo = (): void => {}
   const hang = new Promise<null>(resolve => {
@@ -121,68 +121,68 @@ t.test('a state machine that throws ends its node, not the group', async t => {
   t.equal(broken.texts.join(), 'a')
 })
 
-t.test('the log is trimmed by whole segments, and who needs what is gone is told', async t => {
-  const { cluster, leader } = await three(t)
-  const [away] = cluster.followersOf(leader) as [TestNode]
-  const texts = Array.from({ length: 60 }, (_, at) => `x${at}`)
-  for (const text of texts) leader.propose(text, 60_000)
-  await cluster.agreeOn(['a', ...texts])
-  // Entries applied only from memory would be gone with the process.
-  await until(
-    () => away.raft.status().durableIndex === away.raft.status().appliedIndex,
-    'its own disk to have it'
-  )
-  await away.kill()
-  const segment = await leader.trimTo(2)
-  const first = leader.applied.find(({ index }) => index === segment.firstIndex)!
-  t.equal(leader.raft.log.startPosition, first.position)
-  t.equal(leader.raft.segments()[0]?.firstIndex, first.index)
-  await t.rejects(leader.raft.log.read(0, 10), { code: 'LMQ_LOG_TRIMMED' })
-  await t.rejects(leader.raft.trimPrefix(first.index + 10_000, 0), { message: /not applied/ })
-  leader.propose('y')
-  await away.start()
-  await cluster.agreeOn(['a', ...texts, 'y'])
-  await leader.raft.stop()
-  await leader.start({ appliedIndex: first.index + 3 })
-  const next = await cluster.leader()
-  next.propose('z')
-  await until(() => leader.texts.at(-1) === 'z', 'the node to follow again')
-})
-
 t.test(
-  'a node that lost its state behind a trimmed log gets it back, and counts meanwhile',
+  'the log is trimmed by whole segments, and a member that needs trimmed entries is notified',
   async t => {
-    const cluster = await Cluster.of(t, 3, { snapshotBytesPerSecond: 1_500_000 })
-    await cluster.start()
-    const leader = await cluster.leader()
-    const [lost, other] = cluster.followersOf(leader) as [TestNode, TestNode]
+    const { cluster, leader } = await three(t)
+    const [away] = cluster.followersOf(leader) as [TestNode]
     const texts = Array.from({ length: 60 }, (_, at) => `x${at}`)
     for (const text of texts) leader.propose(text, 60_000)
-    await cluster.agreeOn(texts)
-    for (const node of cluster.nodes) await node.trimTo(2)
-    await lost.kill()
-    await lost.start({ appliedIndex: 0 })
-    t.match(lost.raft.status(), { lacksState: true, trouble: /waits for a snapshot/ })
-    await until(() => lost.logged('Copies snapshot'), 'the copy to begin')
-    await other.kill()
+    await cluster.agreeOn(['a', ...texts])
+    // Entries applied only from memory would be gone with the process.
+    await until(
+      () => away.raft.status().durableIndex === away.raft.status().appliedIndex,
+      'its own disk to have it'
+    )
+    await away.kill()
+    const segment = await leader.trimTo(2)
+    const first = leader.applied.find(({ index }) => index === segment.firstIndex)!
+    t.equal(leader.raft.log.startPosition, first.position)
+    t.equal(leader.raft.segments()[0]?.firstIndex, first.index)
+    await t.rejects(leader.raft.log.read(0, 10), { code: 'LMQ_LOG_TRIMMED' })
+    await t.rejects(leader.raft.trimPrefix(first.index + 10_000, 0), { message: /not applied/ })
     leader.propose('y')
-    await until(() => leader.texts.at(-1) === 'y', 'an entry that the leader and it have')
-    t.match(lost.raft.status(), { lacksState: true, appliedIndex: 0 })
-    await until(() => lost.installs === 1, 'it is opened again')
-    await cluster.agreeOn([...texts, 'y'], [leader, lost])
-    t.match(lost.raft.status(), { lacksState: false, trouble: null })
-    await other.start({ appliedIndex: other.raft.segments()[0]!.firstIndex })
-    await until(() => leader.raft.status().peers.every(peer => peer.connected), 'all to be there')
-    // On a slow machine the leader was alone for too long, and another election decided.
-    const now = await cluster.leader()
-    if (now !== lost) t.ok(await now.raft.transferLeadership(lost.id), 'now it leads')
-    await until(() => lost.raft.ready, 'it is ready')
-    lost.propose('z')
-    await cluster.agreeOn([...texts, 'y', 'z'], [leader, lost])
+    await away.start()
+    await cluster.agreeOn(['a', ...texts, 'y'])
+    await leader.raft.stop()
+    await leader.start({ appliedIndex: first.index + 3 })
+    const next = await cluster.leader()
+    next.propose('z')
+    await until(() => leader.texts.at(-1) === 'z', 'the node to follow again')
   }
 )
 
-t.test('where nobody else has the state, its loss is told at the start', async t => {
+t.test('a node that lost its state after a log trim recovers it, and counts meanwhile', async t => {
+  const cluster = await Cluster.of(t, 3, { snapshotBytesPerSecond: 1_500_000 })
+  await cluster.start()
+  const leader = await cluster.leader()
+  const [lost, other] = cluster.followersOf(leader) as [TestNode, TestNode]
+  const texts = Array.from({ length: 60 }, (_, at) => `x${at}`)
+  for (const text of texts) leader.propose(text, 60_000)
+  await cluster.agreeOn(texts)
+  for (const node of cluster.nodes) await node.trimTo(2)
+  await lost.kill()
+  await lost.start({ appliedIndex: 0 })
+  t.match(lost.raft.status(), { lacksState: true, trouble: /waits for a snapshot/ })
+  await until(() => lost.logged('Started copying snapshot'), 'the copy to begin')
+  await other.kill()
+  leader.propose('y')
+  await until(() => leader.texts.at(-1) === 'y', 'an entry that the leader and it have')
+  t.match(lost.raft.status(), { lacksState: true, appliedIndex: 0 })
+  await until(() => lost.installs === 1, 'it is opened again')
+  await cluster.agreeOn([...texts, 'y'], [leader, lost])
+  t.match(lost.raft.status(), { lacksState: false, trouble: null })
+  await other.start({ appliedIndex: other.raft.segments()[0]!.firstIndex })
+  await until(() => leader.raft.status().peers.every(peer => peer.connected), 'all to be there')
+  // On a slow machine the leader was alone for too long, and another election decided.
+  const now = await cluster.leader()
+  if (now !== lost) t.ok(await now.raft.transferLeadership(lost.id), 'now it leads')
+  await until(() => lost.raft.ready, 'it is ready')
+  lost.propose('z')
+  await cluster.agreeOn([...texts, 'y', 'z'], [leader, lost])
+})
+
+t.test('if no other member has the state, its loss is reported at startup', async t => {
   const cluster = await Cluster.of(t, 1)
   await cluster.start()
   const node = await cluster.leader()

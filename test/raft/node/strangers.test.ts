@@ -115,7 +115,7 @@ async function send(node: TestNode, texts: readonly string[], padBytes = 0): Pro
   await until(() => node.texts.length >= before + texts.length, `${texts.join()} on ${node.id}`)
 }
 
-t.test('who may talk to a node', async t => {
+t.test('peers that may connect to a node', async t => {
   const cluster = await Cluster.of(t, 3)
   await cluster.start()
   const leader = await cluster.leader()
@@ -129,8 +129,8 @@ t.test('who may talk to a node', async t => {
       [{ group: 'Other' }, WireRefuseCode.group, /group Other/],
       [{ protocol: 9 }, WireRefuseCode.protocol, /protocol 9/],
       [{ nodeId: other, clusterId: 'beef' }, null, /group beef/],
-      [{ nodeId: 'n9' }, null, /n9 is no member/],
-      [{ nodeId: node.id }, null, /not who was expected/],
+      [{ nodeId: 'n9' }, null, /n9 is not a member/],
+      [{ nodeId: node.id }, null, /not the node that was expected/],
       [{ nodeId: other, nodeUid: 'beef' }, null, /another node runs as/]
     ]
     for (const [fields, code, remark] of cases) {
@@ -145,7 +145,7 @@ t.test('who may talk to a node', async t => {
     }
   })
 
-  t.test('two who are rejected in turn are logged once each', async t => {
+  t.test('two peers that are rejected alternately are logged once each', async t => {
     for (const group of ['One', 'Two', 'One', 'Two']) {
       const stranger = knock(t, cluster, node)
       stranger.hello({ group })
@@ -170,7 +170,7 @@ t.test('who may talk to a node', async t => {
       await stranger.end()
       t.equal(stranger.replies.length, 0)
     }
-    t.ok(node.lines.some(line => line.message.includes('Dropped a connection of a stranger')))
+    t.ok(node.lines.some(line => line.message.includes('Dropped a connection of an unknown peer')))
   })
 
   t.test('nor as many as can connect: they keep no member out', async t => {
@@ -254,54 +254,51 @@ t.test('a member that sends nonsense loses its connection and nothing else', asy
   await cluster.agreeOn(['a', 'b'])
 })
 
-t.test(
-  "who answers at a member's address and is not that member is asked again like one that is not there",
-  async t => {
-    let connections = 0
-    const server = net.createServer(socket => {
-      connections += 1
-      socket.on('error', () => {})
-      socket.on('data', () => {
-        const reply = helloReplyCodec.encode({ ...HELLO, refuseCode: 0, remark: '' })
-        socket.write(encodeFrameHead(FrameType.helloReply, reply, 0))
-      })
+t.test("an impostor at a member's address is retried like an unreachable member", async t => {
+  let connections = 0
+  const server = net.createServer(socket => {
+    connections += 1
+    socket.on('error', () => {})
+    socket.on('data', () => {
+      const reply = helloReplyCodec.encode({ ...HELLO, refuseCode: 0, remark: '' })
+      socket.write(encodeFrameHead(FrameType.helloReply, reply, 0))
     })
-    await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
-    const { port } = server.address() as net.AddressInfo
-    const lines: string[] = []
-    let judged = 0
-    const log = (message: string): void => void lines.push(message)
-    const stream = new PeerStream(
-      createRealPlatform(),
-      { ...silentLogger, info: log, warn: log },
-      { id: 'n1', addresses: [{ host: '127.0.0.1', port }] },
-      { ...DEFAULT_TIMINGS, reconnectMinMs: 20, reconnectMaxMs: 200, connectTimeoutMs: 60_000 },
-      {
-        hello: () => HELLO,
-        streamUp: () => {
-          judged += 1
-          return { code: WireRefuseCode.group, remark: 'another uid' }
-        },
-        streamDown: () => {},
-        peerGone: () => {},
-        frame: () => {},
-        chunkDone: () => {},
-        refusedBy: () => {}
+  })
+  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
+  const { port } = server.address() as net.AddressInfo
+  const lines: string[] = []
+  let judged = 0
+  const log = (message: string): void => void lines.push(message)
+  const stream = new PeerStream(
+    createRealPlatform(),
+    { ...silentLogger, info: log, warn: log },
+    { id: 'n1', addresses: [{ host: '127.0.0.1', port }] },
+    { ...DEFAULT_TIMINGS, reconnectMinMs: 20, reconnectMaxMs: 200, connectTimeoutMs: 60_000 },
+    {
+      hello: () => HELLO,
+      streamUp: () => {
+        judged += 1
+        return { code: WireRefuseCode.group, remark: 'another uid' }
       },
-      null
-    )
-    t.teardown(() => {
-      stream.stop()
-      server.close()
-    })
-    const fromMs = performance.now()
-    stream.start()
-    await until(() => judged >= 4, 'several attempts')
-    const passedMs = performance.now() - fromMs
-    t.ok(passedMs >= 3 * 200, `${connections} connections in ${passedMs} ms`)
-    t.strictSame(lines, ['Another node than n1 answered at its address: another uid'])
-  }
-)
+      streamDown: () => {},
+      peerGone: () => {},
+      frame: () => {},
+      chunkDone: () => {},
+      refusedBy: () => {}
+    },
+    null
+  )
+  t.teardown(() => {
+    stream.stop()
+    server.close()
+  })
+  const fromMs = performance.now()
+  stream.start()
+  await until(() => judged >= 4, 'several attempts')
+  const passedMs = performance.now() - fromMs
+  t.ok(passedMs >= 3 * 200, `${connections} connections in ${passedMs} ms`)
+  t.strictSame(lines, ['LMQ1048: A node other than n1 responded at its address: another uid'])
+})
 
 t.test('a node with the data of another cluster is rejected', async t => {
   const clusters: Cluster[] = []
@@ -321,7 +318,7 @@ t.test('a node with the data of another cluster is rejected', async t => {
   t.notOk(n1.raft.ready || n2.raft.ready, 'no group is founded without n0')
 })
 
-t.test('an entry that rots on a follower comes back from a peer', async t => {
+t.test('an entry corrupted on a follower is restored from a peer', async t => {
   const cluster = await Cluster.of(t, 3)
   await cluster.start()
   const leader = await cluster.leader()
@@ -343,7 +340,7 @@ t.test('an entry that rots on a follower comes back from a peer', async t => {
   t.equal(rotten.raft.status().trouble, null)
 })
 
-t.test('a port that is taken is told to the caller', async t => {
+t.test('a port in use is reported to the caller', async t => {
   const port = await freePort()
   const server = net.createServer()
   await new Promise<void>(resolve => server.listen(port, resolve))

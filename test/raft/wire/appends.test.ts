@@ -115,7 +115,7 @@ const frameOf = (type: number, header: Uint8Array): Frame => ({
   payload: Buffer.alloc(0)
 })
 
-t.test('appends and their replies are protobuf, whatever number or id they carry', async t => {
+t.test('appends and their replies are protobuf, whatever number or id they contain', async t => {
   for (const number of NUMBERS)
     for (const id of IDS) {
       const sent = append(number, id)
@@ -146,7 +146,7 @@ t.test('fields of a later version are passed over', async t => {
   t.strictSame(message, append(5, 'n0'))
 })
 
-t.test('what is no header of an append is rejected', async t => {
+t.test('an invalid append header is rejected', async t => {
   const refused = (hex: string, why: RegExp): void => {
     for (const type of [FrameType.append, FrameType.appendReply])
       t.throws(() => decodeMessage(frameOf(type, Buffer.from(hex, 'hex'))), { message: why })
@@ -163,7 +163,7 @@ t.test('what is no header of an append is rejected', async t => {
   refused(`128827${'61'.repeat(5000)}`, /too long/)
 })
 
-t.test('spoilt headers of appends give a message or a WireError, nothing else', async t => {
+t.test('corrupted append headers yield a message or a WireError, nothing else', async t => {
   const random = generator(20_261_221)
   const below = (limit: number): number => Math.floor(random() * limit)
   let read = 0

@@ -61,7 +61,7 @@ function drain(reader: PeerFrameReader, chunk: Buffer): Frame[] {
   return frames
 }
 
-t.test('a header comes back field by field, also beyond 32 bits', async t => {
+t.test('a header round-trips field by field, also beyond 32 bits', async t => {
   t.strictSame(helloReplyCodec.decode(Buffer.from(helloReplyCodec.encode(reply))), reply)
 })
 
@@ -150,7 +150,7 @@ for (const message of messages) {
   })
 }
 
-t.test('messages that lie about their payload or say what nobody knows are rejected', async t => {
+t.test('messages that misstate their payload or contain unknown values are rejected', async t => {
   t.throws(() => decodeMessage(asFrame(messages[0]!, Buffer.alloc(4))), { message: /of 5 bytes/ })
   const [, reply, , voteReply, , , , , repairReply] = messages
   t.throws(() => decodeMessage(asFrame({ ...reply, result: 6 } as never)), WireError)
@@ -161,7 +161,7 @@ t.test('messages that lie about their payload or say what nobody knows are rejec
   t.equal(decodeMessage({ ...crc, type: 99 }), null, 'a type of a later version is passed over')
 })
 
-t.test('a configuration comes back, and one without sense is rejected', async t => {
+t.test('a configuration round-trips, and an invalid one is rejected', async t => {
   const member = { raftAddress: 'h:1', brokerAddress: 'h:2', priority: 1 }
   const configuration: Configuration = {
     version: 3,
@@ -223,21 +223,18 @@ for (const size of [1, 2, 3, 7, 8, 9, 1024, 65_536, stream.length]) {
   })
 }
 
-t.test(
-  'a frame is a view of the memory that was read into, also when it came in pieces',
-  async t => {
-    const reader = new PeerFrameReader(100_000, collectedBlocks)
-    const { buffer } = reader.room()
-    const frames: Frame[] = []
-    for (let at = 0; at < 2000; at += 100)
-      frames.push(...drain(reader, stream.subarray(at, at + 100)))
-    t.equal(frames.length, 4)
-    for (const { header, payload } of frames) {
-      t.equal(header.buffer, buffer)
-      t.equal(payload.buffer, buffer)
-    }
+t.test('a frame is a view of the read buffer, also when it arrived in chunks', async t => {
+  const reader = new PeerFrameReader(100_000, collectedBlocks)
+  const { buffer } = reader.room()
+  const frames: Frame[] = []
+  for (let at = 0; at < 2000; at += 100)
+    frames.push(...drain(reader, stream.subarray(at, at + 100)))
+  t.equal(frames.length, 4)
+  for (const { header, payload } of frames) {
+    t.equal(header.buffer, buffer)
+    t.equal(payload.buffer, buffer)
   }
-)
+})
 
 t.test('a block whose frames nobody holds is read into again; one that is held is not', async t => {
   const blocks = spoiltBlocks()
@@ -258,7 +255,7 @@ t.test('a block whose frames nobody holds is read into again; one that is held i
   t.ok(held!.equals(Buffer.alloc((100 * 7919) % 20_000, 100)))
 })
 
-t.test('what was given out stays as it was, however much comes behind it', async t => {
+t.test('a returned frame stays unchanged, however much data follows it', async t => {
   const reader = new PeerFrameReader(100_000, collectedBlocks)
   const frames: Frame[] = []
   const wanted: Buffer[] = []
@@ -272,7 +269,7 @@ t.test('what was given out stays as it was, however much comes behind it', async
 })
 
 t.test(
-  'a frame above the limit, or shorter than its header says, is rejected at its prefix',
+  'a frame above the limit, or shorter than its header states, is rejected at its prefix',
   async t => {
     const large = Buffer.from('000003e9000003 00'.replaceAll(' ', ''), 'hex')
     t.throws(() => drain(new PeerFrameReader(1000, collectedBlocks), large), {
@@ -298,42 +295,45 @@ t.test(
   }
 )
 
-t.test('mutated, cut and random streams give frames or a WireError, nothing else', async t => {
-  const seed = Number(process.env['SEED'] ?? 20_261_121)
-  const random = generator(seed)
-  const small = Buffer.concat(
-    payloads
-      .slice(0, 4)
-      .map((payload, at) => frameBytes(at + 1, helloReplyCodec.encode(reply), payload))
-  )
-  let frames = 0
-  let errors = 0
-  const runs = sized(4_000, 20_000)
-  for (let run = 0; run < runs; run += 1) {
-    const bytes = Buffer.from(
-      run % 5 === 0
-        ? Buffer.from(Array.from({ length: 64 }, () => Math.floor(random() * 256)))
-        : small.subarray(0, Math.floor(random() * (small.length + 1)))
+t.test(
+  'mutated, truncated and random streams yield frames or a WireError, nothing else',
+  async t => {
+    const seed = Number(process.env['SEED'] ?? 20_261_121)
+    const random = generator(seed)
+    const small = Buffer.concat(
+      payloads
+        .slice(0, 4)
+        .map((payload, at) => frameBytes(at + 1, helloReplyCodec.encode(reply), payload))
     )
-    const flips = Math.floor(random() * 4)
-    for (let at = 0; at < flips && bytes.length > 0; at += 1) {
-      bytes[Math.floor(random() * bytes.length)] = Math.floor(random() * 256)
-    }
-    const reader = new PeerFrameReader(4096, collectedBlocks)
-    try {
-      for (let at = 0; at < bytes.length; ) {
-        const size = 1 + Math.floor(random() * 400)
-        for (const frame of drain(reader, bytes.subarray(at, at + size))) {
-          frames += 1
-          if (frame.header.length + frame.payload.length > 4096) t.fail(`too large, seed ${seed}`)
-          helloReplyCodec.decode(frame.header)
-        }
-        at += size
+    let frames = 0
+    let errors = 0
+    const runs = sized(4_000, 20_000)
+    for (let run = 0; run < runs; run += 1) {
+      const bytes = Buffer.from(
+        run % 5 === 0
+          ? Buffer.from(Array.from({ length: 64 }, () => Math.floor(random() * 256)))
+          : small.subarray(0, Math.floor(random() * (small.length + 1)))
+      )
+      const flips = Math.floor(random() * 4)
+      for (let at = 0; at < flips && bytes.length > 0; at += 1) {
+        bytes[Math.floor(random() * bytes.length)] = Math.floor(random() * 256)
       }
-    } catch (error) {
-      errors += 1
-      if (!(error instanceof WireError)) throw error
+      const reader = new PeerFrameReader(4096, collectedBlocks)
+      try {
+        for (let at = 0; at < bytes.length; ) {
+          const size = 1 + Math.floor(random() * 400)
+          for (const frame of drain(reader, bytes.subarray(at, at + size))) {
+            frames += 1
+            if (frame.header.length + frame.payload.length > 4096) t.fail(`too large, seed ${seed}`)
+            helloReplyCodec.decode(frame.header)
+          }
+          at += size
+        }
+      } catch (error) {
+        errors += 1
+        if (!(error instanceof WireError)) throw error
+      }
     }
+    t.ok(frames > runs / 2 && errors > runs / 20, `${frames} frames, ${errors} errors`)
   }
-  t.ok(frames > runs / 2 && errors > runs / 20, `${frames} frames, ${errors} errors`)
-})
+)

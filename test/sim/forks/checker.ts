@@ -27,7 +27,7 @@ export class Checker {
   #lastFork: ForkKind | 'start' = 'start'
   /** Sends that began earlier may be lost with a fork. */
   #keptFromMs = 0
-  /** Sends that began earlier may have been lost, and have come back with an older backup. */
+  /** Sends that began earlier may have been lost, and then restored from an older backup. */
   #owedFromMs = 0
 
   constructor(world: World) {
@@ -103,7 +103,7 @@ export class Checker {
       async () => {
         stored = await readTopic()
         if (lost().length === 0) return true
-        // Delayed messages are still to come.
+        // Delayed messages are still pending.
         await world.scheduler.delay(1_000)
         return false
       }

@@ -1,4 +1,4 @@
-/** Clients that live through forks. None of them is told of one. */
+/** Clients that keep running through forks without being notified of them. */
 import {
   ClientError,
   type MessageQueue,

@@ -3,7 +3,7 @@ import type { Dice } from '../dice.ts'
 export const FORKS = ['takeover', 'restore', 'recreate'] as const
 export type ForkKind = (typeof FORKS)[number]
 
-/** What a seed decides before the start. */
+/** The choices that a seed determines before the start. */
 export interface ForkPlan {
   /** In their order. */
   readonly forks: readonly ForkKind[]
@@ -21,7 +21,7 @@ export interface ForkPlan {
 
 const FORKS_MAX = 3
 
-/** Draws a plan with forks of the given kinds. */
+/** Generates a plan with forks of the specified kinds. */
 export function drawForkPlan(dice: Dice, kinds: readonly ForkKind[]): ForkPlan {
   return {
     forks: Array.from({ length: 1 + dice.below(FORKS_MAX) }, () => dice.pick(kinds)),

@@ -19,7 +19,7 @@ export interface ForkRun {
   readonly lines: readonly string[]
 }
 
-/** Plays the run that the seed decides, with forks of the given kinds. */
+/** Executes the run for a seed, with forks of the specified kinds. */
 export async function playForks(
   seed: number,
   kinds: readonly ForkKind[] = FORKS

@@ -17,7 +17,7 @@ interface Backup {
   readonly beganMs: number
 }
 
-/** What the operator does in a run, with the real commands, while the clients work. */
+/** The operator's actions in a run, using the real commands, while the clients work. */
 export class Scenario {
   readonly #world: World
   readonly #dice: Dice

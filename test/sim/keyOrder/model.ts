@@ -11,7 +11,7 @@ export interface Sent {
   isDone: boolean
 }
 
-/** The messages of one key in one answer. */
+/** The messages of one key in one response. */
 export interface Delivery {
   readonly key: string
   readonly popTime: number

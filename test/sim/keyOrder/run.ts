@@ -1,6 +1,6 @@
 /**
- * One run of the order checker: producers, consumers that come and go, an operator, and faults.
- * Then the faults end. All keys but a stuck one must finish, and at last that one too.
+ * One run of the order checker: producers, consumers that join and leave, an operator, and faults.
+ * Then the faults end. All keys except a stuck one must finish, and finally that one too.
  */
 import * as operations from '../../../src/broker/consume/keyed/operations.ts'
 import type { Given } from '../../../src/broker/consume/keyed/serving.ts'
@@ -263,7 +263,7 @@ class Run {
     return [...byKey.values()]
   }
 
-  /** Acknowledges, gives back or renews the next message after a while, perhaps too late. */
+  /** Acknowledges, releases or renews the next message after a while, perhaps too late. */
   #work(delivery: Delivery, rest: Sent[], endMs: number): void {
     const { world } = this
     const { model } = world

@@ -130,7 +130,7 @@ export class World {
     }
   }
 
-  /** Replaces the leader. After a crash, the next one has a checkpoint and the log behind it. */
+  /** Replaces the leader. After a crash, the next one has a checkpoint and the log after it. */
   changeLeader(crashes: boolean): void {
     this.count(crashes ? 'crashes' : 'leader changes')
     this.dispatcher.stop(new Error('not the leader'))
