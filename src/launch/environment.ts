@@ -123,7 +123,7 @@ export function thisMachine(logger?: Logger): Platform {
 
 /**
  * Returns the platform for a server.
- * @throws Error even if only TLS is allowed and there is no usable certificate, because no client
+ * @throws Error also when only TLS is allowed and there is no usable certificate, because no client
  *   could connect.
  */
 export async function serverMachine(logger: Logger): Promise<Platform> {

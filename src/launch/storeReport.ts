@@ -33,7 +33,7 @@ export function restorePlanText(plan: RestorePlan): string {
   const lines = [
     'A NEW GROUP FROM ONE NODE. Everything that only the other disks had is LOST:',
     `  this log has entries ${firstIndex} to ${lastIndex}, last term ${lastTerm}; those up to ${knownCommit} are known to be committed`,
-    `  messages acknowledged after entry ${lastIndex}, while this node was down or lagging, are MISSING; this log cannot tell whether there are any`
+    `  messages acknowledged after entry ${lastIndex}, while this node was down or lagging, are MISSING; this log does not show whether there are any`
   ]
   if (lastIndex > knownCommit) {
     lines.push(

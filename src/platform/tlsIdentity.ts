@@ -40,7 +40,7 @@ export class FileIdentity implements TlsIdentity {
   /** Start time of the check whose result applies. An earlier check may finish after it. */
   #knownMs = Number.NEGATIVE_INFINITY
   /** Reason why the current files cannot be used; empty if they can. */
-  #trouble = ''
+  #problem = ''
 
   constructor(files: TlsFiles, side: 'server' | 'client', logger: Logger) {
     this.#files = files
@@ -66,22 +66,22 @@ export class FileIdentity implements TlsIdentity {
   }
 
   /** Logs a problem once, and again when it is resolved. */
-  #told(trouble: string, lookedMs: number): void {
+  #told(problem: string, lookedMs: number): void {
     if (lookedMs < this.#knownMs) return
     this.#knownMs = lookedMs
-    if (trouble === this.#trouble) return
-    this.#trouble = trouble
+    if (problem === this.#problem) return
+    this.#problem = problem
     const side = this.#side
-    if (trouble === '') this.#logger.info('TLS files valid again', { side })
+    if (problem === '') this.#logger.info('TLS files valid again', { side })
     else if (this.#good === null)
       this.#logger.error('LMQ7033: TLS files invalid: connections fail until they are repaired', {
         side,
-        trouble
+        problem
       })
     else
       this.#logger.error('LMQ7034: New TLS files invalid: the previous certificate stays in use', {
         side,
-        trouble
+        problem
       })
   }
 

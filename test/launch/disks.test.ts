@@ -70,7 +70,7 @@ t.test('disks that are not those of before', async t => {
     await group.kill(...group.ids)
     const { status, stderr } = await alone(group.store('n0'))
     t.equal(status, 253)
-    t.match(stderr, /directory of a member of a group with n1, n2, .* alone: set enableDLeger/)
+    t.match(stderr, /directory of a member of a group with n1, n2, .* standalone: set enableDLeger/)
     const aside = join(t.testdirName, 'aside')
     const exchange = (): void => {
       renameSync(group.store('n1'), aside)

@@ -17,7 +17,7 @@ const WIDTH = 3
  *   …  |  known         |  in memory      |
  *
  * All uncommitted entries are known, and the last committed one: the log ends with that if they are
- * cut. The driver has the recent ones in memory, so that frames can be planned without the bytes;
+ * truncated. The driver has the recent ones in memory, so frames can be planned without the bytes;
  * older ones are read by `readEntries`.
  */
 export class Places {

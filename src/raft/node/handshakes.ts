@@ -34,7 +34,7 @@ export class Handshakes {
   /** Latest logged difference in each peer's settings. */
   readonly #saidOf = new Map<string, string>()
 
-  /** `ask` passes a Hello to the core and returns its rejection; null if it is accepted. */
+  /** `submitHello` passes a Hello to the core and returns its rejection; null if it is accepted. */
   constructor(
     options: RaftOptions,
     core: RaftCore,
