@@ -6,11 +6,11 @@ export function abortError(signal: AbortSignal): ClientError {
   if (cause instanceof ClientError) return cause
   const isTimeout = cause instanceof Error && cause.name === 'TimeoutError'
   return isTimeout
-    ? new ClientError('TIMEOUT', 'the time of the signal was over', { cause })
+    ? new ClientError('TIMEOUT', 'the signal timed out', { cause })
     : new ClientError('ABORTED', 'the signal was aborted', { cause })
 }
 
-/** Throws if the signal has fired already, and BAD_ARGUMENT if it is none. */
+/** Throws if the signal has already fired, or BAD_ARGUMENT if it is not an AbortSignal. */
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal === undefined) return
   if (!(signal instanceof AbortSignal)) throw badArgument('signal must be an AbortSignal')
@@ -25,8 +25,8 @@ function aborted({ target }: Event): void {
 }
 
 /**
- * Calls back when the signal fires. Returns a function that ends the wait. All callbacks share one
- * listener: Node.js warns of more than ten, and searches their list for each new one.
+ * Calls back when the signal fires. Returns a function that unsubscribes. All callbacks share one
+ * listener, because Node.js warns above ten listeners and scans the list for each new one.
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => {}
@@ -40,7 +40,7 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
   }
 }
 
-/** Settles like `work`, or rejects as soon as the signal fires. `work` goes on by itself. */
+/** Settles like `work`, or rejects as soon as the signal fires. `work` is not cancelled. */
 export async function abortable<T>(signal: AbortSignal | undefined, work: Promise<T>): Promise<T> {
   if (signal === undefined) return work
   let forget = (): void => {}

@@ -3,20 +3,20 @@
  *
  * | code | meaning |
  * |---|---|
- * | `BAD_ARGUMENT` | what was given cannot be right; nothing was sent |
- * | `NOT_STARTED`, `CLOSED` | the client was not started yet, or closed |
- * | `NO_NAME_SERVER` | none of the name servers answered |
+ * | `BAD_ARGUMENT` | an argument is invalid; nothing was sent |
+ * | `NOT_STARTED`, `CLOSED` | the client has not been started, or was closed |
+ * | `NO_NAME_SERVER` | no name server responded |
  * | `NO_ROUTE` | no name server knows the topic |
- * | `NO_LEADER` | the broker group has no leader at present |
- * | `CONNECTION` | a server is unreachable, or the connection broke: a request may have arrived |
- * | `TIMEOUT` | no answer in time: what was sent may have arrived |
- * | `MOVED` | another broker leads by now |
- * | `REFUSED` | a server answered with the code in `responseCode` |
- * | `MALFORMED_ANSWER` | an answer that cannot be read |
+ * | `NO_LEADER` | the broker group currently has no leader |
+ * | `CONNECTION` | a server is unreachable or the connection broke; the request may have arrived |
+ * | `TIMEOUT` | no response arrived in time; the request may have arrived |
+ * | `MOVED` | another broker has become the leader |
+ * | `REFUSED` | a server rejected the request with the code in `responseCode` |
+ * | `MALFORMED_ANSWER` | a response or reply cannot be decoded |
  * | `TOO_MANY_IN_FLIGHT` | a limit of this client was reached |
- * | `ABORTED` | the `signal` that was given fired: what was sent may have arrived |
- * | `INVALID_MESSAGE` | a received message is no JSON, or does not fit its schema |
- * | `ANSWER_FAILED` | the consumer that was asked failed, for the reason in the message |
+ * | `ABORTED` | the caller's `signal` fired; the request may have arrived |
+ * | `INVALID_MESSAGE` | a received message is not JSON, or does not match its schema |
+ * | `ANSWER_FAILED` | the consumer that handled the request failed; the message has the reason |
  */
 export type ClientErrorCode =
   | 'BAD_ARGUMENT'
@@ -37,7 +37,7 @@ export type ClientErrorCode =
 
 /** Details of a `ClientError`. */
 export interface ClientErrorDetails {
-  /** RocketMQ's response code if a server answered, else null. */
+  /** RocketMQ's response code, if a server responded. */
   responseCode?: number
   /** `host:port` of the server concerned. */
   address?: string
@@ -60,14 +60,14 @@ const RETRYABLE: ReadonlySet<ClientErrorCode> = new Set([
 const RETRYABLE_RESPONSES: ReadonlySet<number> = new Set([1, 2, 14, 16, 17, 204, 205, 215, 1500])
 
 /**
- * The error of every rejected call, except for what functions of the application throw. `message`
- * is one sentence.
+ * The error with which all calls reject, except for errors thrown by the application's own
+ * functions. `message` is one sentence.
  */
 export class ClientError extends Error {
   override readonly name = 'ClientError'
   /** Kind of failure. */
   readonly code: ClientErrorCode
-  /** Response code of the server; null if none answered. */
+  /** The server's response code, or null if no server responded. */
   readonly responseCode: number | null
   /** `host:port` of the server; null if none was involved. */
   readonly address: string | null
@@ -85,7 +85,7 @@ export class ClientError extends Error {
   }
 }
 
-/** Creates the error for an answer with an unexpected code. */
+/** Creates the error for a response with an unexpected code. */
 export function refused(address: string, responseCode: number, remark: string | null): ClientError {
   const text = remark === null || remark === '' ? `code ${responseCode} without a remark` : remark
   return new ClientError('REFUSED', text, { responseCode, address })
@@ -99,13 +99,13 @@ export function closedError(cause?: unknown): ClientError {
   return new ClientError('CLOSED', 'the client was closed', { cause })
 }
 
-/** Creates the error for something that was thrown, whose message stands behind `message`. */
+/** Wraps a thrown value in an error, appending its message to `message`. */
 export function because(code: ClientErrorCode, message: string, cause: unknown): ClientError {
   return new ClientError(code, `${message}: ${asError(cause).message}`, { cause })
 }
 
 export function malformedAnswer(address: string, cause: unknown): ClientError {
-  const message = `the answer of ${address} cannot be read: ${asError(cause).message}`
+  const message = `the response from ${address} cannot be decoded: ${asError(cause).message}`
   return new ClientError('MALFORMED_ANSWER', message, { address, cause })
 }
 
@@ -115,8 +115,8 @@ export function asError(thrown: unknown): Error {
 }
 
 /**
- * Gives an error the stack of an earlier call, where `place` was created: that of a timer or a
- * connection does not lead to the application.
+ * Replaces an error's stack with that of `callSite`, because the stack of a timer or connection
+ * callback does not lead to the application.
  */
 export function placed(error: ClientError, place: Error): ClientError {
   const [, ...frames] = (place.stack ?? '').split('\n')

@@ -7,18 +7,19 @@ import type { ReceivedMessage } from './message/received.ts'
 export interface ClientEvents {
   /** A broker accepted this client, at the start or again after `lost`. */
   connected: { readonly address: string }
-  /** The connection to a name server or broker was lost. It is opened again by itself. */
+  /** The connection to a name server or broker was lost. The client reconnects automatically. */
   lost: { readonly address: string; readonly reason: string }
-  /** Another member leads a broker group; null while there is no leader. */
+  /** The leader of a broker group changed. `address` is null while there is no leader. */
   leaderChanged: { readonly brokerName: string; readonly address: string | null }
-  /** The queues of a consumer changed, because members or queues came or went. */
+  /** The assignment of a consumer changed, because members or queues were added or removed. */
   rebalanced: {
     readonly group: string
     readonly added: readonly MessageQueue[]
     readonly removed: readonly MessageQueue[]
   }
   /**
-   * Another member of an exclusive group subscribed to a lite topic, which this one no longer gets.
+   * Another member of an exclusive group subscribed to a lite topic, so this one no longer receives
+   * it.
    */
   liteTopicLost: { readonly group: string; readonly liteTopic: string }
   /** `close` was called. Only consumers with a listener report it. */
@@ -58,20 +59,20 @@ export class Events {
   on<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): () => void {
     if (!EVENT_NAMES.includes(name))
       throw badArgument(`there is no event "${name}"; known are ${EVENT_NAMES.join(', ')}`)
-    if (typeof listener !== 'function') throw badArgument('a listener of events must be a function')
+    if (typeof listener !== 'function') throw badArgument('an event listener must be a function')
     this.#listeners ??= new Map()
     const listeners = this.#listeners.get(name) ?? new Set()
     this.#listeners.set(name, listeners.add(listener))
     return () => void listeners.delete(listener)
   }
 
-  /** Calls the listeners in turn. Logs their exceptions. */
+  /** Calls the listeners in order. Logs their exceptions. */
   emit<Name extends keyof ClientEvents>(name: Name, event: ClientEvents[Name]): void {
     for (const listener of this.#listeners?.get(name) ?? []) {
       try {
         ;(listener as EventListener<Name>)(event)
       } catch (error) {
-        this.#logger.error('A listener of events failed', {
+        this.#logger.error('LMQ5017: An event listener failed', {
           event: name,
           error: asError(error).stack
         })

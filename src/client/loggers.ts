@@ -8,14 +8,14 @@ export const consoleLogger: Logger = {
   error: (message, fields) => console.error(line(message, fields))
 }
 
-/** Puts the error, which may be a stack, behind the other fields. */
+/** Puts the error, which may be a stack, after the other fields. */
 function line(message: string, { error, ...others }: LogFields = {}): string {
   const where = Object.entries(others).map(([name, value]) => `${name}=${value}`)
   const cause = error === undefined ? '' : `: ${error}`
   return `ledgermq: ${[message, ...where].join(' ')}${cause}`
 }
 
-/** Returns a logger that also tells `onError` of each warning and error. */
+/** Returns a logger that also passes each warning and error to `onError`. */
 export function tellingLogger(
   logger: Logger,
   onError: (error: Error, fields: LogFields) => void

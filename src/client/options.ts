@@ -45,8 +45,8 @@ export interface ClientOptions {
    */
   logger?: Logger
   /**
-   * Called with every problem that no rejected promise reports: a listener that throws, a broker
-   * that stays away for over 10 s. `fields` say where it happened.
+   * Called with every problem that no rejected promise reports, such as a listener that throws or a
+   * broker that is unreachable for over 10 s. `fields` identify where it happened.
    */
   onError?: (error: Error, fields: LogFields) => void
   /** Second part of the client id `<ip>@<instanceName>`. Default: unique for every client. */
@@ -63,12 +63,12 @@ export interface ClientOptions {
    * `traceTopicEnable=true` have; or name a topic of your own. Default false.
    */
   trace?: boolean | { readonly topic: string }
-  /** Time limit of small calls to name servers and brokers, ms. Default 3000. */
+  /** Timeout of short calls to name servers and brokers, ms. Default 3000. */
   callTimeoutMs?: number
   /** Interval between route updates, ms. A failing server causes one at once. Default 30000. */
   routePollIntervalMs?: number
   /**
-   * Interval between heartbeats, ms. Brokers forget a client after 120 s of silence. Default 30000.
+   * Interval between heartbeats, ms. Brokers evict a client after 120 s without one. Default 30000.
    */
   heartbeatIntervalMs?: number
 }
@@ -79,7 +79,7 @@ export interface ResolvedOptions {
   readonly platform: Platform
   /** null if requests are not signed. */
   readonly credentials: Credentials | null
-  /** Tells `onError` of warnings and errors too. */
+  /** Also passes warnings and errors to `onError`. */
   readonly logger: Logger
   /** The same without `onError`. */
   readonly quietLogger: Logger
@@ -152,13 +152,15 @@ function resolveTrace(trace: ClientOptions['trace']): ResolvedOptions['trace'] {
 }
 
 /**
- * Parses `a:9876;b:9876`, or a list of such texts. The port defaults to 9876. Throws BAD_ARGUMENT
- * if it contains no address.
+ * Parses `a:9876;b:9876`, or a list of such strings. The port defaults to 9876.
+ *
+ * @throws {@link ClientError} `BAD_ARGUMENT` if there is no address, or one is not of the form
+ *   `host:port`.
  */
 export function parseNameServers(given: string | readonly string[]): readonly string[] {
   const texts: readonly unknown[] = typeof given === 'string' ? [given] : given
   if (!Array.isArray(texts) || texts.some(text => typeof text !== 'string'))
-    throw badArgument('nameServers must be a text such as "host:9876", or a list of them')
+    throw badArgument('nameServers must be a string such as "host:9876", or a list of them')
   const addresses = (texts as readonly string[])
     .flatMap(text => text.split(/[;,]/))
     .map(text => text.trim())
@@ -174,7 +176,7 @@ export function parseNameServers(given: string | readonly string[]): readonly st
   return [...new Set(addresses)]
 }
 
-/** Throws BAD_ARGUMENT if the options are no object. */
+/** Throws BAD_ARGUMENT if the options are not an object. */
 export function checkOptions(options: unknown): void {
   // Without `!== null`: findings/webpack-5-inverts-object-check.sh
   if (options && typeof options === 'object') return
@@ -197,7 +199,7 @@ export function positive(name: string, value: number | undefined, fallback: numb
   return value
 }
 
-/** Checks a setting that must be a whole number of at least `least`. */
+/** Checks a setting that must be an integer of at least `least`. */
 export function whole(
   name: string,
   value: number | undefined,
@@ -206,7 +208,7 @@ export function whole(
 ): number {
   if (value === undefined) return fallback
   if (!Number.isSafeInteger(value) || value < least) {
-    throw badArgument(`${name} must be a whole number of at least ${least}, not ${value}`)
+    throw badArgument(`${name} must be an integer of at least ${least}, not ${value}`)
   }
   return value
 }
@@ -215,7 +217,8 @@ const NAME = /^[%|a-zA-Z0-9_-]+$/
 
 /** Throws BAD_ARGUMENT for an invalid topic name (`Validators.checkTopic`). */
 export function checkTopic(topic: string): void {
-  if (typeof topic !== 'string') throw badArgument(`the topic must be a text, not ${typeof topic}`)
+  if (typeof topic !== 'string')
+    throw badArgument(`the topic must be a string, not ${typeof topic}`)
   if (topic === '') throw badArgument('the topic is empty')
   if (topic.length > 127) throw badArgument('the topic is longer than 127 characters')
   if (!NAME.test(topic))
@@ -225,7 +228,7 @@ export function checkTopic(topic: string): void {
 /** Throws BAD_ARGUMENT for anything but the name of a lite topic. */
 export function checkLiteTopic(name: string): void {
   if (typeof name === 'string' && isLiteTopicName(name)) return
-  throw badArgument(`"${name}" is no name of a lite topic: use up to 64 of a-z A-Z 0-9 - _`)
+  throw badArgument(`"${name}" is not a valid lite topic name: use up to 64 of a-z A-Z 0-9 - _`)
 }
 
 /** Returns the full name of the options' group. Throws BAD_ARGUMENT for an invalid one. */

@@ -1,6 +1,6 @@
 import { BoundedMap, type Clock } from '../platform/index.ts'
 
-/** Most cached results; the oldest are discarded first. */
+/** Maximum number of cached results. The oldest are evicted first. */
 const ENTRIES_MAX = 10_000
 
 /**

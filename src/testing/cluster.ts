@@ -18,23 +18,23 @@ import { clockOfLog, MovedClock } from './movedClock.ts'
 
 const HOST = '127.0.0.1'
 /**
- * Turns of the event loop, each 1 ms at least, in which no request may come and no entry be applied
- * before a step of `advanceUntil`, and the most that a step waits for that. A time would be too
+ * Number of event loop ticks, each at least 1 ms, without a request or an applied entry before
+ * `advanceUntil` takes a step, and the maximum number that it waits. A fixed time would be too
  * short on a busy machine.
  */
 const QUIET_TURNS = 20
 const TURNS_MAX = 200
-/** Least jump, ms: messages that fall due one after the other share a step. */
+/** Minimum jump, ms, so that messages that fall due close together share a step. */
 const JUMP_MS_MIN = 1_000
 const STEPS_MAX = 3_000
-/** The same on every machine, and without a look at it, which Deno would have to permit. */
+/** Fixed values, so that the host is never inspected, which would need a permission in Deno. */
 const MACHINE: Platform['host'] = {
   name: () => 'test',
   bootId: async () => 'test',
   memoryBytes: () => 2 ** 33,
   openFilesMax: () => 16_384
 }
-/** A broker that needs little. */
+/** Settings of a broker with a small footprint. */
 const SETTINGS = {
   brokerClusterName: 'TestCluster',
   brokerName: 'test',
@@ -53,11 +53,11 @@ const SETTINGS = {
 export interface TestClusterOptions {
   /** Settings of the broker, as in `broker.conf`, such as `{ autoCreateTopicEnable: 'false' }`. */
   settings?: Readonly<Record<string, string>>
-  /** Gets what the name server and the broker log. Default: nobody. */
+  /** Receives the logs of the name server and the broker. By default they are discarded. */
   logger?: Logger
 }
 
-/** A name server and a broker inside this process, made by `startCluster`. */
+/** A name server and a broker inside this process, created by `startCluster`. */
 export class TestCluster {
   /** Address of the name server, `127.0.0.1:<port>`, for `connect` or any other client. */
   readonly address: string
@@ -79,15 +79,23 @@ export class TestCluster {
     this.#activity = activity
   }
 
-  /** Time of day in the cluster, ms since 1970. */
+  /** The cluster's wall-clock time, ms since 1970. */
   get nowMs(): number {
     return this.#clock.wallMs()
   }
 
   /**
-   * Lets `ms` pass at once for the cluster: delayed messages and retries that fall due are
-   * delivered, open transactions are checked, popped messages come back. The clients' own timers do
-   * not move.
+   * Advances the cluster's clock by `ms` at once: delayed messages and retries that fall due are
+   * delivered, open transactions are checked, and popped messages are redelivered. The clients' own
+   * timers do not move.
+   *
+   * @throws RangeError if `ms` is negative or not a number.
+   *
+   * @example
+   * ```ts
+   * await mq.send('Reminders', { id: 17 }, { delayMs: 3_600_000 })
+   * cluster.advance(3_600_000)
+   * ```
    */
   advance(ms: number): void {
     if (!(ms >= 0)) throw new RangeError(`advance(${ms}): pass a number of ms that is not negative`)
@@ -95,15 +103,23 @@ export class TestCluster {
   }
 
   /**
-   * Moves the clock from one due time to the next until `event` is settled, and resolves to its
-   * value: each retry of a message falls due only after the delivery before it has failed. While
-   * nothing is due, each step lets `stepMs` pass. Rejects after 3000 steps.
+   * Advances the clock from one due time to the next until `event` settles, and settles like it.
+   * Use it for retries, each of which falls due only after the previous delivery has failed. While
+   * nothing is due, each step advances by `stepMs`.
+   *
+   * @throws Error if `event` has not settled after 3000 steps.
+   *
+   * @example
+   * ```ts
+   * const deadLettered = new Promise(resolve => mq.on('deadLetter', resolve))
+   * await cluster.advanceUntil(deadLettered)
+   * ```
    */
   advanceUntil<T>(event: Promise<T>, stepMs = 60_000): Promise<T> {
     return inForeground(this.#advanceUntil(event, stepMs))
   }
 
-  /** Stops the cluster; its messages are gone. May be called twice. */
+  /** Stops the cluster and discards its messages. Idempotent. */
   close(): Promise<void> {
     return this.#stop()
   }
@@ -120,8 +136,8 @@ export class TestCluster {
     }
     event.then(settle, settle)
     for (let step = 0; step < STEPS_MAX; step++) {
-      // Clients go first: a failed delivery may fall due before all else, and a jump would end the
-      // invisible time of a message that is on its way.
+      // Let clients finish first: a failed delivery may fall due before anything else, and a jump
+      // would end the invisible time of a message in flight.
       for (let turn = 0, quiet = 0; quiet < QUIET_TURNS && turn < TURNS_MAX; turn++) {
         const activity = this.#activity()
         await pause(this.#clock, 1)
@@ -139,8 +155,16 @@ export class TestCluster {
 
 /**
  * Starts a name server and a broker inside this process, on free ports of 127.0.0.1 and without
- * files. Resolves when the broker takes messages. The cluster does not keep the process alive;
- * clients that are not closed do.
+ * files. Resolves when the broker accepts messages. The cluster does not keep the process alive,
+ * but unclosed clients do.
+ *
+ * @throws Error if a setting is invalid or a port cannot be opened.
+ *
+ * @example
+ * ```ts
+ * await using cluster = await startCluster()
+ * await using mq = await connect(cluster.address)
+ * ```
  */
 export function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   return inForeground(start(options))
@@ -196,8 +220,8 @@ async function start(options: TestClusterOptions): Promise<TestCluster> {
 }
 
 /**
- * Returns the machine's loopback network without TLS, whose certificate would take 0.4 s to make.
- * `onReceived` is called when bytes of a client arrive.
+ * Returns a platform with the loopback network and no TLS, whose certificate would take 0.4 s to
+ * generate. `onReceived` is called when bytes from a client arrive.
  */
 function testPlatform(onReceived: () => void): Platform & { clock: MovedClock } {
   const real = createBackgroundPlatform({ ...TLS_DEFAULTS, mode: 'disabled' })

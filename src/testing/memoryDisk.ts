@@ -14,12 +14,12 @@ const CAPACITY_BYTES = 1_073_741_824
 
 interface Content {
   readonly id: number
-  /** At least `length` bytes; those behind it are zero. */
+  /** At least `length` bytes; those after it are zero. */
   bytes: Buffer
   length: number
 }
 
-/** Files in memory. They are gone with the object. */
+/** An in-memory disk. Its files last as long as the object. */
 export class MemoryDisk implements Disk {
   readonly #clock: Clock
   readonly #files = new Map<string, Content>()
@@ -121,7 +121,10 @@ export class MemoryDisk implements Disk {
     return content
   }
 
-  /** As on a real disk, nothing is done in the same turn: loops over files let others work. */
+  /**
+   * As on a real disk, nothing completes in the same event loop tick, so loops over files let other
+   * work run.
+   */
   #turn(): Promise<void> {
     return endOfTurn(this.#clock)
   }

@@ -1,7 +1,7 @@
 import { compareText } from '../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../store/index.ts'
 
-/** Stands in for LevelDB: ordered pairs in memory. */
+/** An in-memory replacement for LevelDB. */
 export class MemoryState implements KeyValueStore {
   /** Keys are hexadecimal, which keeps their order. */
   pairs = new Map<string, Buffer>()

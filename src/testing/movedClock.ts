@@ -2,16 +2,18 @@ import type { Clock, Timer } from '../platform/index.ts'
 
 interface Alarm {
   dueMs: number
-  /** Monotonic time at which the work falls due that it looks for, ms; infinite if none. */
+  /**
+   * Monotonic time at which the work that it polls for falls due, ms; infinite if there is none.
+   */
   workMs: number
   readonly callback: () => void
   timer: Timer
 }
 
 /**
- * The clock of a test's cluster: runs with the real one, ahead of it by what the test added. Only
- * dates and one-shot timers move. Durations are measured as before, so that no connection and no
- * client seems to have been silent for days.
+ * The clock of a test cluster. It runs with the real clock, ahead of it by what the test has added.
+ * Only dates and one-shot timers move. Durations are measured as before, so that no connection or
+ * client appears to have been idle for days.
  */
 export class MovedClock implements Clock {
   readonly #real: Clock
@@ -34,7 +36,7 @@ export class MovedClock implements Clock {
     return workMs - this.#real.monotonicMs()
   }
 
-  /** Lets `ms` pass at once. Timers that fall due until then ring in the next turn. */
+  /** Advances by `ms` at once. Timers that fall due fire in the next event loop tick. */
   advance(ms: number): void {
     this.#aheadMs += ms
     const nowMs = this.#real.monotonicMs()
@@ -86,8 +88,8 @@ export class MovedClock implements Clock {
 }
 
 /**
- * The same clock for the log, whose time measures how long a popped message is invisible, or a
- * transaction open: it moves as well.
+ * Returns the same clock for the log, except that monotonic time also moves. It measures how long a
+ * popped message is invisible or a transaction is open.
  */
 export function clockOfLog(clock: MovedClock): Clock {
   return {

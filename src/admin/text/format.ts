@@ -1,6 +1,6 @@
 /**
  * Formats like the part of Java's printf that RocketMQ's tools use: `%s %d %f` with minus, zero,
- * width and precision, `%n` for a line break, `%%`. Texts longer than their column are not cut, but
+ * width and precision, `%n` for a line break, `%%`. Texts longer than their column are not truncated, but
  * `%-32<32s` shows only the last 32 characters.
  */
 export function format(pattern: string, ...values: readonly (string | number | boolean)[]): string {

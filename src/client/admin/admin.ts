@@ -13,17 +13,25 @@ import { OffsetAdmin } from './adminOffsets.ts'
 import { TopicAdmin } from './adminTopics.ts'
 import { TrackingAdmin } from './adminTracking.ts'
 
-/** RocketMQ's tools wait this long. */
+/** The timeout of RocketMQ's tools. */
 const ADMIN_TIMEOUT_MS = 5_000
 const KNOWN_POLL_MS = 20
-/** Time in which a broker group may elect a leader, ms. */
+/** Time to wait for a broker group to elect a leader, ms. */
 const ELECTION_MS = 15_000
 const ELECTION_POLL_MS = 200
 
 /**
- * Administers name servers and brokers, grouped by subject. Calls that name a broker take its
- * `host:port`; `leaders` and `addresses` return them. Every call is one request unless its
- * description says more.
+ * Administers name servers and brokers. The calls are grouped by subject. Those that address a
+ * broker take its `host:port`, which `leaders` and `addresses` return. Each call is a single
+ * request unless documented otherwise. After `close`, calls reject with `CLOSED`.
+ *
+ * @example
+ * ```ts
+ * await using admin = new Admin({ nameServers: '127.0.0.1:9876' })
+ * await admin.createTopic('DefaultCluster', 'Orders', { queues: 4 })
+ * const [leader] = await admin.leaders('DefaultCluster')
+ * const stats = await admin.topics.stats(leader, 'Orders')
+ * ```
  */
 export class Admin {
   /** Routes, clusters and settings of name servers. */
@@ -36,7 +44,7 @@ export class Admin {
   readonly offsets: OffsetAdmin
   /** Messages by id, key and offset. */
   readonly messages: MessageAdmin
-  /** Repeating jobs, and messages that wait for their time or a retry. */
+  /** Recurring jobs, delayed messages and pending retries. */
   readonly jobs: JobAdmin
   /** Accounts of RocketMQ 4.x access control. */
   readonly access: AccessAdmin
@@ -63,8 +71,10 @@ export class Admin {
   }
 
   /**
-   * Returns the topic's current route, without brokers that a group has replaced. Rejects with
-   * response code 17 if no name server knows the topic.
+   * Returns the topic's current route, excluding brokers that a group has replaced.
+   *
+   * @throws {@link ClientError} `REFUSED` with response code 17 if the topic does not exist;
+   *   `NO_NAME_SERVER` if no name server responds.
    */
   async route(topic: string): Promise<TopicRoute> {
     const { brokers, queues, ...route } = await this.nameServers.route(topic)
@@ -72,8 +82,11 @@ export class Admin {
   }
 
   /**
-   * Returns the leaders of a cluster's broker groups, sorted by broker name, without those groups
-   * that have none at present. Rejects if the cluster is unknown.
+   * Returns the leaders of a cluster's broker groups, sorted by broker name. Groups without a
+   * leader are omitted.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if the cluster is unknown; `NO_NAME_SERVER` if no
+   *   name server responds.
    */
   async leaders(cluster: string): Promise<string[]> {
     const groups = await this.nameServers.clusterBrokers(cluster)
@@ -82,8 +95,17 @@ export class Admin {
 
   /**
    * Yields the leader of each broker group of a cluster, for changes that must reach all of them.
-   * Groups that are electing one come last. Rejects with NO_LEADER after all others if one has no
-   * leader for `patienceMs`, default 15 s. Rejects if the cluster is unknown.
+   * Groups that are electing a leader come last.
+   *
+   * @throws {@link ClientError} `NO_LEADER`, after all other groups were yielded, if a group has no
+   *   leader for `timeoutMs` (default 15 s); `BAD_ARGUMENT` if the cluster is unknown;
+   *   `NO_NAME_SERVER` if no name server responds.
+   *
+   * @example
+   * ```ts
+   * for await (const leader of admin.eachLeader('DefaultCluster'))
+   *   await admin.topics.putGroup(leader, { groupName: 'billing' })
+   * ```
    */
   async *eachLeader(
     cluster: string,
@@ -114,7 +136,11 @@ export class Admin {
     }
   }
 
-  /** Returns the addresses of all brokers of a cluster. */
+  /**
+   * Returns the addresses of all brokers of a cluster.
+   * @throws {@link ClientError} `BAD_ARGUMENT` if the cluster is unknown; `NO_NAME_SERVER` if no
+   *   name server responds.
+   */
   async addresses(cluster: string): Promise<string[]> {
     const groups = await this.nameServers.clusterBrokers(cluster)
     return groups.flatMap(group => [...group.addresses.values()])
@@ -122,6 +148,8 @@ export class Admin {
 
   /**
    * Returns the leader of each broker group of a topic, or any replica of a group without a leader.
+   * @throws {@link ClientError} `REFUSED` with response code 17 if the topic does not exist;
+   *   `NO_NAME_SERVER` if no name server responds.
    */
   async topicBrokers(topic: string): Promise<string[]> {
     const route = await this.route(topic)
@@ -129,8 +157,18 @@ export class Admin {
   }
 
   /**
-   * Creates the topic at the leaders of all broker groups of a cluster, then waits until a name
-   * server knows it. `attributes` are such as `{ 'order.by': 'KEY' }`. Rejects like `eachLeader`.
+   * Creates the topic on the leaders of all broker groups of a cluster, then waits until a name
+   * server has its route.
+   *
+   * @throws {@link ClientError} as for `eachLeader` and `topics.put`; `NO_ROUTE` if the route does
+   *   not appear within 5 s.
+   *
+   * @example
+   * ```ts
+   * await admin.createTopic('DefaultCluster', 'Orders', {
+   *   attributes: { 'order.by': 'KEY' }
+   * })
+   * ```
    */
   async createTopic(
     cluster: string,
@@ -151,22 +189,24 @@ export class Admin {
   }
 
   /**
-   * Waits for the name servers, which hear of a new topic some milliseconds after it was created.
+   * Waits for the name servers, which learn about a new topic a few milliseconds after its
+   * creation.
    */
   async #untilKnown(topic: string): Promise<void> {
     const { clock } = this.#instance.platform
     const deadlineMs = clock.monotonicMs() + ADMIN_TIMEOUT_MS
     while ((await this.#instance.routes.refresh(topic)) === null) {
       if (clock.monotonicMs() >= deadlineMs) {
-        throw new ClientError('NO_ROUTE', `no name server has heard of the new topic ${topic} yet`)
+        throw new ClientError('NO_ROUTE', `no name server knows the new topic ${topic} yet`)
       }
       await pause(clock, KNOWN_POLL_MS)
     }
   }
 
   /**
-   * Deletes the topic at all leaders of the cluster and at all name servers. Rejects like
-   * `eachLeader`.
+   * Deletes the topic on all leaders of the cluster and on all name servers.
+   *
+   * @throws {@link ClientError} as for `eachLeader` and `topics.delete`.
    */
   async deleteTopic(cluster: string, topic: string): Promise<void> {
     let missed: ClientError | null = null
@@ -180,7 +220,12 @@ export class Admin {
     if (missed !== null) throw missed
   }
 
-  /** Sends a request with any code. Rejects unless the answer is SUCCESS. */
+  /**
+   * Sends a request with any code, and resolves to the response if its code is SUCCESS.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async ask(
     address: string,
     code: number,
@@ -191,7 +236,7 @@ export class Admin {
     return { fields: answer.extFields ?? {}, body: answer.body, remark: answer.remark }
   }
 
-  /** Closes all connections. May be called twice. */
+  /** Closes all connections. Idempotent. */
   close(): Promise<void> {
     return this.#instance.close()
   }

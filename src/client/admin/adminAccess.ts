@@ -5,7 +5,8 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import type * as Answers from './adminAnswers.ts'
 
 /**
- * Accounts of brokers with `aclEnable=true`. A change at any member of a group reaches all of them.
+ * Manages the accounts of brokers with `aclEnable=true`. A change on any member of a group is
+ * replicated to all of them.
  */
 export class AccessAdmin {
   readonly #instance: ClientInstance
@@ -14,7 +15,11 @@ export class AccessAdmin {
     this.#instance = instance
   }
 
-  /** UPDATE_AND_CREATE_ACL_CONFIG (50). */
+  /**
+   * UPDATE_AND_CREATE_ACL_CONFIG (50).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async putAccount(broker: string, account: Answers.AccessAccount): Promise<void> {
     const { topicPerms, groupPerms, admin = false, ...fields } = account
     await this.#instance.caller.ask(broker, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, {
@@ -25,7 +30,11 @@ export class AccessAdmin {
     })
   }
 
-  /** DELETE_ACL_CONFIG (51). */
+  /**
+   * DELETE_ACL_CONFIG (51).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async deleteAccount(broker: string, accessKey: string): Promise<void> {
     await this.#instance.caller.ask(broker, RequestCode.DELETE_ACL_CONFIG, { accessKey })
   }
@@ -33,6 +42,8 @@ export class AccessAdmin {
   /**
    * UPDATE_GLOBAL_WHITE_ADDRS_CONFIG (53): sets the addresses that need no account. `file` is a
    * full path; default plain_acl.yml.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async putWhiteAddresses(
     broker: string,
@@ -45,7 +56,11 @@ export class AccessAdmin {
     })
   }
 
-  /** GET_BROKER_CLUSTER_ACL_INFO (52), for this broker only. */
+  /**
+   * GET_BROKER_CLUSTER_ACL_INFO (52), for this broker only.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async versions(broker: string): Promise<Answers.AccessVersions> {
     const code = RequestCode.GET_BROKER_CLUSTER_ACL_INFO
     const answer = await this.#instance.caller.ask(broker, code)

@@ -1,6 +1,6 @@
 import type { TopicConfigAndQueueMapping } from '../../protocol/index.ts'
 
-/** Answers to an `Admin`. Most are bodies of the protocol as they are. */
+/** Response types of `Admin`. Most are protocol bodies, re-exported unchanged. */
 export type {
   AclInfo as AuthAcl,
   BrokerStatsData,
@@ -41,7 +41,7 @@ export type {
 } from '../../protocol/index.ts'
 
 /**
- * A topic's settings, and where its logical queues are if it is static.
+ * A topic's settings and, for a static topic, the mapping of its logical queues.
  *
  * @internal
  */
@@ -52,7 +52,7 @@ export type StaticTopicConfig = TopicConfigAndQueueMapping
  * except `admin`.
  */
 export interface AccessAccount {
-  /** Name of the account; like the secret key longer than 6 characters. */
+  /** Name of the account. Like the secret key, it must be longer than 6 characters. */
   accessKey: string
   secretKey: string
   /** Whether the account may change topics, groups, settings and accounts. Default false. */

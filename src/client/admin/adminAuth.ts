@@ -5,8 +5,8 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import type * as Answers from './adminAnswers.ts'
 
 /**
- * Users and policies of brokers with `authenticationEnabled=true`. A change at any member of a
- * group reaches all of them.
+ * Manages the users and policies of brokers with `authenticationEnabled=true`. A change on any
+ * member of a group is replicated to all of them.
  */
 export class AuthAdmin {
   readonly #instance: ClientInstance
@@ -15,39 +15,67 @@ export class AuthAdmin {
     this.#instance = instance
   }
 
-  /** AUTH_CREATE_USER (3001). */
+  /**
+   * AUTH_CREATE_USER (3001).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   createUser(broker: string, user: Answers.AuthUser): Promise<void> {
     const { username } = user
     return this.#tell(broker, RequestCode.AUTH_CREATE_USER, { username }, UserInfo.encode(user))
   }
 
-  /** AUTH_UPDATE_USER (3002). */
+  /**
+   * AUTH_UPDATE_USER (3002).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   updateUser(broker: string, user: Answers.AuthUser): Promise<void> {
     const { username } = user
     return this.#tell(broker, RequestCode.AUTH_UPDATE_USER, { username }, UserInfo.encode(user))
   }
 
-  /** AUTH_DELETE_USER (3003): deletes the user and its policies. */
+  /**
+   * AUTH_DELETE_USER (3003): deletes the user and its policies.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   deleteUser(broker: string, username: string): Promise<void> {
     return this.#tell(broker, RequestCode.AUTH_DELETE_USER, { username })
   }
 
-  /** AUTH_GET_USER (3004). Resolves to null if there is no such user. */
+  /**
+   * AUTH_GET_USER (3004). Resolves to null if there is no such user.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   user(broker: string, username: string): Promise<Answers.AuthUser | null> {
     return this.#ask(broker, RequestCode.AUTH_GET_USER, { username }, UserInfo)
   }
 
-  /** AUTH_LIST_USER (3005): users whose names contain `filter`. */
+  /**
+   * AUTH_LIST_USER (3005): users whose names contain `filter`.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async users(broker: string, filter = ''): Promise<readonly Answers.AuthUser[]> {
     return (await this.#ask(broker, RequestCode.AUTH_LIST_USER, { filter }, UserInfos)) ?? []
   }
 
-  /** AUTH_CREATE_ACL (3006): adds to the subject's policies. */
+  /**
+   * AUTH_CREATE_ACL (3006): adds to the subject's policies.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   createAcl(broker: string, subject: string, acl: Answers.AuthAcl): Promise<void> {
     return this.#tell(broker, RequestCode.AUTH_CREATE_ACL, { subject }, AclInfo.encode(acl))
   }
 
-  /** AUTH_UPDATE_ACL (3007): also adds to the subject's policies. */
+  /**
+   * AUTH_UPDATE_ACL (3007): also adds to the subject's policies.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   updateAcl(broker: string, subject: string, acl: Answers.AuthAcl): Promise<void> {
     return this.#tell(broker, RequestCode.AUTH_UPDATE_ACL, { subject }, AclInfo.encode(acl))
   }
@@ -55,18 +83,28 @@ export class AuthAdmin {
   /**
    * AUTH_DELETE_ACL (3008): deletes the subject's policies on one resource, or all without
    * `resource`.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   deleteAcl(broker: string, subject: string, resource?: string): Promise<void> {
     return this.#tell(broker, RequestCode.AUTH_DELETE_ACL, { subject, resource })
   }
 
-  /** AUTH_GET_ACL (3009). Resolves to null if the subject has no policies. */
+  /**
+   * AUTH_GET_ACL (3009). Resolves to null if the subject has no policies.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   acl(broker: string, subject: string): Promise<Answers.AuthAcl | null> {
     return this.#ask(broker, RequestCode.AUTH_GET_ACL, { subject }, AclInfo)
   }
 
   /**
-   * AUTH_LIST_ACL (3010): policies of subjects, and on resources, whose names contain these texts.
+   * AUTH_LIST_ACL (3010): returns the policies whose subject and resource names contain these
+   * strings.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async acls(
     broker: string,

@@ -19,7 +19,7 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import { isRefusal } from '../errors.ts'
 import type * as Answers from './adminAnswers.ts'
 
-/** For requests that take long, such as starts of brokers, which replay their logs. */
+/** Options for slow requests, such as starting a broker, which replays its log. */
 const START = { timeoutMs: 120_000 }
 
 /** Requests to single brokers. */
@@ -33,19 +33,30 @@ export class BrokerAdmin {
   /**
    * SET_MESSAGE_REQUEST_MODE (401): sets how clients of 5.x read a topic for a group.
    * `popShareQueueNum` members share a queue; 0 means all.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async setRequestMode(broker: string, mode: Answers.MessageRequestMode): Promise<void> {
     const body = SetMessageRequestModeRequestBody.encode(mode)
     await this.#instance.caller.ask(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, {}, { body })
   }
 
-  /** GET_BROKER_RUNTIME_INFO (28): the broker's run-time figures by RocketMQ's names. */
+  /**
+   * GET_BROKER_RUNTIME_INFO (28): returns the broker's runtime statistics under RocketMQ's names.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async runtimeInfo(broker: string): Promise<ReadonlyMap<string, string>> {
     const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_RUNTIME_INFO)
     return readBody(KVTable, answer.body, broker).table
   }
 
-  /** GET_BROKER_CONFIG (26), in the broker's order. */
+  /**
+   * GET_BROKER_CONFIG (26), in the broker's order.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async config(broker: string): Promise<ReadonlyMap<string, string>> {
     const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_CONFIG)
     return readConfigText(answer.body?.toString('utf8') ?? '')
@@ -54,6 +65,8 @@ export class BrokerAdmin {
   /**
    * UPDATE_BROKER_CONFIG (25). Resolves to null if the change is in effect, else to the step that
    * is still needed.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async updateConfig(broker: string, key: string, value: string): Promise<string | null> {
     const body = Buffer.from(configText([[key, value]]), 'utf8')
@@ -62,7 +75,11 @@ export class BrokerAdmin {
     return remark === null || remark === '' ? null : remark
   }
 
-  /** VIEW_BROKER_STATS_DATA (315). Resolves to null if nothing was counted under this name yet. */
+  /**
+   * VIEW_BROKER_STATS_DATA (315). Resolves to null if nothing was counted under this name yet.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async stats(
     broker: string,
     statsName: string,
@@ -80,7 +97,11 @@ export class BrokerAdmin {
     }
   }
 
-  /** GET_BROKER_CONSUME_STATS (317): progress of all groups at this broker. */
+  /**
+   * GET_BROKER_CONSUME_STATS (317): progress of all groups at this broker.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async consumeStats(
     broker: string,
     isOrder: boolean,
@@ -92,8 +113,8 @@ export class BrokerAdmin {
   }
 
   /**
-   * The same with one entry for each topic, which has the sums of its queues and no times.
-   * RocketMQ's brokers answer with all queues.
+   * Like `consumeStats`, but with one entry per topic that sums its queues and has no timestamps.
+   * RocketMQ brokers respond with all queues.
    *
    * @internal
    */
@@ -104,7 +125,11 @@ export class BrokerAdmin {
     return readBody(ConsumeStatsList, answer.body, broker)
   }
 
-  /** GET_ALL_PRODUCER_INFO (328), by producer group. */
+  /**
+   * GET_ALL_PRODUCER_INFO (328), by producer group.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async producers(broker: string): Promise<ReadonlyMap<string, readonly Answers.ProducerInfo[]>> {
     const answer = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_PRODUCER_INFO)
     return readBody(ProducerTableInfo, answer.body, broker).data
@@ -112,6 +137,8 @@ export class BrokerAdmin {
 
   /**
    * GET_BROKER_HA_STATUS (907) of RocketMQ 5: progress of this master's slaves, or of this slave.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async haStatus(broker: string): Promise<Answers.HARuntimeInfo> {
     const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_HA_STATUS)
@@ -120,21 +147,30 @@ export class BrokerAdmin {
 
   /**
    * GET_BROKER_EPOCH_CACHE (1007) of RocketMQ 5: start of each master's epoch in this broker's log.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async epochCache(broker: string): Promise<Answers.EpochEntryCache> {
     const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
     return readBody(EpochEntryCache, answer.body, broker)
   }
 
-  /** RAFT_STATUS: the broker's group as this node sees it. */
+  /**
+   * RAFT_STATUS: the broker's group as this node sees it.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async raftStatus(broker: string): Promise<Answers.RaftStatus> {
     const answer = await this.#instance.caller.ask(broker, RaftRequestCode.RAFT_STATUS)
     return readBody(RaftStatusBody, answer.body, broker)
   }
 
   /**
-   * RAFT_CHANGE_MEMBER, to any node of the group. A rejection by the leader is an answer, not an
-   * error.
+   * RAFT_CHANGE_MEMBER, sent to any node of the group. A rejection by the leader is returned in the
+   * response, not thrown.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async raftChangeMember(
     broker: string,
@@ -150,19 +186,30 @@ export class BrokerAdmin {
     return this.#raft(broker, RaftRequestCode.RAFT_CHANGE_MEMBER, fields)
   }
 
-  /** RAFT_TRANSFER_LEADER. An empty `id` means the best follower. */
+  /**
+   * RAFT_TRANSFER_LEADER. An empty `id` means the best follower.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   raftTransferLeader(broker: string, id: string): Promise<Answers.RaftAnswer> {
     return this.#raft(broker, RaftRequestCode.RAFT_TRANSFER_LEADER, { id })
   }
 
-  /** RAFT_FORCE_RECOVER, for this node only. */
+  /**
+   * RAFT_FORCE_RECOVER, for this node only.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   raftForceRecover(broker: string, ids: readonly string[]): Promise<Answers.RaftAnswer> {
     return this.#raft(broker, RaftRequestCode.RAFT_FORCE_RECOVER, { ids: ids.join() })
   }
 
   /**
-   * RAFT_MAKE_BACKUP: makes a snapshot of this node with everything that it has applied. Resolves
-   * to its manifest, for `mqadmin backup`, and the store time after it, ms since 1970.
+   * RAFT_MAKE_BACKUP: takes a snapshot of everything that this node has applied. Resolves to its
+   * manifest, for `mqadmin backup`, and the store time after it, ms since 1970.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async makeBackup(broker: string): Promise<{ manifest: Buffer; timeMs: number }> {
     const answer = await this.#instance.caller.ask(
@@ -176,8 +223,11 @@ export class BrokerAdmin {
   }
 
   /**
-   * RAFT_BACKUP_DONE: tells the group of a complete backup with the `timeMs` of `makeBackup`, so
-   * that it can warn when backups stop.
+   * RAFT_BACKUP_DONE: notifies the group of a completed backup, so that it can warn when backups
+   * stop. `timeMs` comes from `makeBackup`.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async backupDone(broker: string, timeMs: number): Promise<void> {
     const fields = { storeTime: Math.floor(timeMs) }
@@ -185,8 +235,10 @@ export class BrokerAdmin {
   }
 
   /**
-   * RAFT_READ_BACKUP: reads from `offset` on, 1 MiB at most. Rejects with REFUSED if the broker no
-   * longer keeps the snapshot.
+   * RAFT_READ_BACKUP: reads up to 1 MiB, starting at `offset`.
+   *
+   * @throws {@link ClientError} `REFUSED` if the broker no longer retains the snapshot;
+   *   `CONNECTION` or `TIMEOUT` if it does not respond.
    */
   async readBackup(
     broker: string,
@@ -197,7 +249,12 @@ export class BrokerAdmin {
     return answer.body ?? Buffer.alloc(0)
   }
 
-  /** RAFT_TAKE_OVER, to the leader. The rejection `running` asks to call again. */
+  /**
+   * RAFT_TAKE_OVER, sent to the leader. If the response has the rejection `running`, call again.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   raftTakeOver(broker: string): Promise<Answers.RaftAnswer> {
     return this.#raft(broker, RaftRequestCode.RAFT_TAKE_OVER, {})
   }
@@ -211,30 +268,50 @@ export class BrokerAdmin {
     return readBody(RaftAnswerBody, answer.body, broker)
   }
 
-  /** CLEAN_EXPIRED_CONSUMEQUEUE (306). */
+  /**
+   * CLEAN_EXPIRED_CONSUMEQUEUE (306).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async cleanExpiredConsumeQueues(broker: string): Promise<void> {
     await this.#instance.caller.ask(broker, RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)
   }
 
-  /** CLEAN_UNUSED_TOPIC (316). */
+  /**
+   * CLEAN_UNUSED_TOPIC (316).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async cleanUnusedTopics(broker: string): Promise<void> {
     await this.#instance.caller.ask(broker, RequestCode.CLEAN_UNUSED_TOPIC)
   }
 
-  /** DELETE_EXPIRED_COMMITLOG (329). */
+  /**
+   * DELETE_EXPIRED_COMMITLOG (329).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async deleteExpiredCommitLog(broker: string): Promise<void> {
     await this.#instance.caller.ask(broker, RequestCode.DELETE_EXPIRED_COMMITLOG)
   }
 
   /**
-   * ADD_BROKER (902): has a broker container start a broker with a configuration file of its
-   * machine. Resolves when the broker serves.
+   * ADD_BROKER (902): makes a broker container start a broker from a configuration file on its
+   * machine. Resolves when the broker is serving.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async addToContainer(container: string, configPath: string): Promise<void> {
     await this.#instance.caller.ask(container, RequestCode.ADD_BROKER, { configPath }, START)
   }
 
-  /** REMOVE_BROKER (903): has a broker container stop a broker gracefully. */
+  /**
+   * REMOVE_BROKER (903): makes a broker container stop a broker gracefully.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async removeFromContainer(
     container: string,
     broker: { brokerClusterName: string; brokerName: string; brokerId: number }

@@ -19,10 +19,10 @@ import { NameServerAdmin } from './adminNameServer.ts'
 
 const SELECTORS = ['messageId', 'key', 'deduplicationKey']
 
-/** A message that brokers send again and again, by a schedule. */
+/** A recurring job: a message that brokers send on a cron schedule. */
 export interface RepeatingJob {
   readonly topic: string
-  /** Names the job within its topic. */
+  /** Identifies the job within its topic. */
   readonly key: string
   /** The schedule, such as `0 7 * * 1-5`. */
   readonly cron: string
@@ -36,22 +36,22 @@ export interface RepeatingJob {
   readonly brokerName: string
 }
 
-/** Names messages of a topic: by their id, one of their `keys`, or their deduplication key. */
+/** Selects messages of a topic by id, by one of their `keys`, or by deduplication key. */
 export type MessageSelector =
   | { readonly messageId: string }
   | { readonly key: string }
   | { readonly deduplicationKey: string }
 
-/** A message that waits for its time or its retry, or did so until it was cancelled. */
+/** A delayed message or pending retry, including one that was cancelled. */
 export interface WaitingMessage {
   readonly messageId: string
-  /** Group whose retry it is; null before its first delivery. */
+  /** The group that the retry belongs to, or null before the first delivery. */
   readonly group: string | null
-  /** ms since 1970. */
+  /** When the message is due, ms since 1970. */
   readonly dueAtMs: number
   /** Number of the retry; 0 before its first delivery. */
   readonly reconsumeTimes: number
-  /** The broker's id of the waiting copy. */
+  /** The broker-assigned id of the pending copy. */
   readonly offsetMessageId: string
   /** Whether it was cancelled or skipped. */
   readonly isCancelled: boolean
@@ -60,11 +60,13 @@ export interface WaitingMessage {
 /** The result of `cancel` for one message. */
 export interface Cancellation {
   readonly messageId: string
-  /** Group whose retry it is; null for the first delivery, to all groups. */
+  /**
+   * The group that the retry belongs to, or null for the first delivery, which goes to all groups.
+   */
   readonly group: string | null
   /**
-   * `cancelled`: no consumer gets it. `tooLate`: it was or will be delivered. `uncertain`: brokers
-   * give it out no more, but a consumer may have fetched it before.
+   * `cancelled`: no consumer receives it. `tooLate`: it was or will be delivered. `uncertain`:
+   * brokers no longer deliver it, but a consumer may have fetched it already.
    */
   readonly outcome: 'cancelled' | 'uncertain' | 'tooLate'
 }
@@ -77,12 +79,13 @@ export interface CancelResult {
   readonly messages: readonly Cancellation[]
 }
 
-/** Sends a request to one broker group, and resolves to its answer and address. */
+/** Sends a request to one broker group, and resolves to its response and address. */
 type Ask = (code: number, fields: Fields) => Promise<{ answer: RemotingCommand; address: string }>
 
 /**
- * Repeating jobs, and messages that wait. Each call asks all broker groups of the topic, and waits
- * up to 10 s for their leaders. RocketMQ's brokers reject it with response code 3.
+ * Manages recurring jobs, delayed messages and pending retries. Each call queries all broker groups
+ * of the topic and waits up to 10 s for their leaders. RocketMQ brokers reject these calls with
+ * response code 3.
  */
 export class JobAdmin {
   readonly #instance: ClientInstance
@@ -92,8 +95,12 @@ export class JobAdmin {
   }
 
   /**
-   * Returns the repeating jobs of a topic, by key. Without a topic, those of all topics, for which
-   * an account needs `List`; with a key, only that one.
+   * Returns the recurring jobs of a topic, sorted by key, or only the job with `key`. Without a
+   * topic, returns those of all topics, which requires the `List` permission.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic name; `NO_NAME_SERVER` or
+   *   `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects the request;
+   *   `CONNECTION` or `TIMEOUT` if it does not respond.
    */
   async repeating(topic?: string, key?: string): Promise<RepeatingJob[]> {
     const { namespace } = this.#instance
@@ -113,15 +120,25 @@ export class JobAdmin {
   }
 
   /**
-   * Removes a repeating job, with `brokerName` only from that broker group. Resolves to false if
-   * there was none. Ticks that were sent stay.
+   * Removes a recurring job; with `brokerName`, only from that broker group. Resolves to false if
+   * there was none. Ticks that were already sent are not affected.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic or key; `NO_NAME_SERVER` or
+   *   `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects the request;
+   *   `CONNECTION` or `TIMEOUT` if it does not respond.
    */
   async removeRepeating(topic: string, key: string, brokerName?: string): Promise<boolean> {
-    if (typeof key !== 'string') throw badArgument('pass the key of the repeating job')
+    if (typeof key !== 'string') throw badArgument('pass the key of the recurring job')
     return this.#change(topic, JobRequestCode.REMOVE_REPEATING_JOB, { key }, brokerName)
   }
 
-  /** Returns the delayed messages of a topic, and its retries in all groups, that are selected. */
+  /**
+   * Returns the selected delayed messages of a topic, and their pending retries in all groups.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic or selector; `NO_NAME_SERVER`
+   *   or `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects the request;
+   *   `CONNECTION` or `TIMEOUT` if it does not respond.
+   */
   async waiting(topic: string, selector: MessageSelector): Promise<WaitingMessage[]> {
     const fields = fieldsOf(selector)
     const lists = await this.#atAll(topic, async ask => {
@@ -132,8 +149,17 @@ export class JobAdmin {
   }
 
   /**
-   * Takes messages back that wait for their time, for a retry, or in their queue. May be repeated,
-   * and reports them as cancelled again.
+   * Cancels messages that are delayed, waiting for a retry, or still queued. Idempotent: a second
+   * call reports them as cancelled again.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic or selector; `NO_NAME_SERVER`
+   *   or `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects the request;
+   *   `CONNECTION` or `TIMEOUT` if it does not respond.
+   *
+   * @example
+   * ```ts
+   * const { inTime } = await admin.jobs.cancel('Reminders', { key: 'order-17' })
+   * ```
    */
   async cancel(topic: string, selector: MessageSelector): Promise<CancelResult> {
     const fields = fieldsOf(selector)
@@ -146,12 +172,20 @@ export class JobAdmin {
     return { inTime, messages }
   }
 
-  /** Delivers a group's waiting retry now. Resolves to false if none of the message waits. */
+  /**
+   * Delivers a group's pending retry now. Resolves to false if the message has no pending retry.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic name; `NO_NAME_SERVER` or
+   *   `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects the request;
+   *   `CONNECTION` or `TIMEOUT` if it does not respond.
+   */
   retryNow(topic: string, group: string, messageId: string): Promise<boolean> {
     return this.#changeRetry(topic, group, messageId, 'RETRY')
   }
 
-  /** Drops a group's waiting retry, without a dead letter. Resolves as `retryNow`. */
+  /**
+   * Drops a group's pending retry without dead-lettering it. Resolves and throws like `retryNow`.
+   */
   skipRetry(topic: string, group: string, messageId: string): Promise<boolean> {
     return this.#changeRetry(topic, group, messageId, 'SKIP')
   }
@@ -205,7 +239,7 @@ export class JobAdmin {
     return Promise.all(groups.map(group => work(asking(group), group.brokerName)))
   }
 
-  /** Takes all groups for a topic without a route: it may have been created a moment ago. */
+  /** Uses all groups if the topic has no route, because it may have just been created. */
   async #groups(topic: string | null): Promise<BrokerData[]> {
     const route = topic === null ? null : await this.#instance.routes.refresh(topic)
     if (route !== null) return withoutReplaced(route.brokers)
@@ -225,12 +259,12 @@ function fieldsOf(selector: MessageSelector): Fields {
   return Object.fromEntries(given)
 }
 
-/** Throws the error again, with the remedy if the broker does not know the request. */
+/** Rethrows the error, adding advice if the broker does not support the request. */
 export function explainUnsupported(error: unknown): never {
   if (!isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
   throw new ClientError(
     'REFUSED',
-    `${error.address} has no repeating jobs, deduplication, priorities or cancelling: they need LedgerMQ newer than 0.1.0`,
+    `${error.address} does not support recurring jobs, deduplication, priorities or cancellation: they need LedgerMQ newer than 0.1.0`,
     { responseCode: ResponseCode.REQUEST_CODE_NOT_SUPPORTED, cause: error }
   )
 }

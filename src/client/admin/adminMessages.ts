@@ -19,7 +19,7 @@ import { type MessageTrace, readTraces } from '../trace/traceRecords.ts'
 import type { HandlerReport } from './adminAnswers.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
 
-/** Queries by key may have to read much. */
+/** Queries by key may have to read a lot of data. */
 const VIEW_TIMEOUT_MS = 6_000
 const QUERY_TIMEOUT_MS = 18_000
 
@@ -28,7 +28,10 @@ export interface KeyQuery {
   readonly topic: string
   /** One of the message's keys; must match exactly. */
   readonly key: string
-  /** Topic or cluster whose brokers are asked. Default: the topic. Light queues have no route. */
+  /**
+   * Topic or cluster whose brokers are queried. Defaults to the topic. Light message queues need it
+   * because they have no route.
+   */
   readonly route?: string | undefined
   /** Default 64. */
   readonly maxMessages?: number
@@ -36,8 +39,8 @@ export interface KeyQuery {
   readonly beginMs?: number
   readonly endMs?: number
   /**
-   * Called if a broker found messages, but could not search its history. Default: the query rejects
-   * with REFUSED.
+   * Called if a broker found messages but could not search tiered storage. By default, the query
+   * rejects with REFUSED.
    */
   readonly onIncomplete?: (reason: string) => void
 }
@@ -51,9 +54,13 @@ export class MessageAdmin {
   }
 
   /**
-   * Returns the message of an offset message id. The id names the broker that stored it first; if
-   * that one cannot be reached, the leaders are asked, because every member of a group has the same
-   * log.
+   * Returns the message with an offset message id. The id identifies the broker that first stored
+   * it. If that broker is unreachable, the leaders are queried, because all members of a group have
+   * the same log.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if this is not an offset message id; `REFUSED` if
+   *   the broker has no such message; `CONNECTION` or `TIMEOUT` if it is unreachable and no other
+   *   broker has the message; `NO_NAME_SERVER`.
    */
   async byOffsetId(offsetMessageId: string): Promise<ReceivedMessage> {
     const id = parseOffsetMessageId(offsetMessageId)
@@ -69,8 +76,11 @@ export class MessageAdmin {
   }
 
   /**
-   * Finds the message of an offset message id at the registered brokers only, whatever address the
-   * id names. Returns null if none of them has it.
+   * Finds the message with an offset message id on registered brokers only, ignoring the address in
+   * the id. Returns null if none has it.
+   *
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   *   rejects the request.
    */
   async atRegisteredBrokers(offsetMessageId: string): Promise<ReceivedMessage | null> {
     const id = parseOffsetMessageId(offsetMessageId)
@@ -78,8 +88,11 @@ export class MessageAdmin {
   }
 
   /**
-   * Returns the broker group that has a message; undefined if no group is registered with the
-   * broker that stored it.
+   * Returns the broker group that stores a message, or undefined if its store host belongs to no
+   * registered group.
+   *
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   *   rejects the request.
    */
   async keeper({ queue, storeHost }: ReceivedMessage): Promise<BrokerData | undefined> {
     const { brokers } = await new NameServerAdmin(this.#instance).clusters()
@@ -119,7 +132,12 @@ export class MessageAdmin {
     return message
   }
 
-  /** QUERY_MESSAGE (12) at each broker group of the topic. Newest last; empty if there is none. */
+  /**
+   * QUERY_MESSAGE (12) on each broker group of the topic. Returns the matches, newest last.
+   *
+   * @throws {@link ClientError} `NO_ROUTE` if the topic does not exist; `NO_NAME_SERVER`; `REFUSED`
+   *   if the server rejects the request; `CONNECTION` or `TIMEOUT` if it does not respond.
+   */
   async byKey(query: KeyQuery): Promise<ReceivedMessage[]> {
     const found = await this.#query(query, false)
     // The index holds hashes only, so compare the keys themselves.
@@ -127,8 +145,10 @@ export class MessageAdmin {
   }
 
   /**
-   * Finds messages by the id that their sender assigned. `route`: as in KeyQuery. A copy on the
-   * disks is an answer, also while the history cannot be searched for older ones.
+   * Finds messages by their producer-assigned id. `route` is as in `KeyQuery`. Copies on local disk
+   * are returned even while tiered storage cannot be searched for older ones.
+   *
+   * @throws {@link ClientError} as for `byKey`.
    */
   async byUniqueKey(topic: string, uniqueKey: string, route?: string): Promise<ReceivedMessage[]> {
     const query = { topic, key: uniqueKey, route, maxMessages: 32, onIncomplete() {} }
@@ -139,6 +159,7 @@ export class MessageAdmin {
   /**
    * Returns the trace records about the message with the client-side id `key`; `topic` is the trace
    * topic.
+   * @throws {@link ClientError} as for `byKey`.
    */
   async traces(query: KeyQuery): Promise<MessageTrace[]> {
     const found = await this.byKey(query)
@@ -146,9 +167,11 @@ export class MessageAdmin {
   }
 
   /**
-   * Returns the last report of each group's handler about a message, the newest first: its
-   * progress, or why it is retried in its place. Leaders keep reports in memory, for an hour.
-   * Rejects with response code 3 at brokers that keep none.
+   * Returns the latest report of each group's handler about a message, newest first: its progress,
+   * or why it is being retried in place. Leaders keep reports in memory for an hour.
+   *
+   * @throws {@link ClientError} `REFUSED` with response code 3 if a broker does not support
+   *   reports; `NO_NAME_SERVER`, `NO_LEADER`, `CONNECTION` or `TIMEOUT`.
    */
   async reports(topic: string, messageId: string): Promise<HandlerReport[]> {
     await this.#instance.routes.refresh(topic)
@@ -156,8 +179,12 @@ export class MessageAdmin {
   }
 
   /**
-   * Pulls once in the tools' own group. `expression` selects tags. `waitMs`: time that the broker
-   * waits for the next message, default 0.
+   * Pulls once, using the tools' consumer group. `expression` selects tags. `waitMs` is the long
+   * polling timeout, default 0.
+   *
+   * @throws {@link ClientError} `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found;
+   *   `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
+   *   respond.
    */
   pull(
     queue: MessageQueue,
@@ -178,22 +205,43 @@ export class MessageAdmin {
     })
   }
 
-  /** GET_MIN_OFFSET (31). */
+  /**
+   * GET_MIN_OFFSET (31).
+   * @throws {@link ClientError} `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found;
+   *   `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
+   *   respond.
+   */
   minOffset(queue: MessageQueue): Promise<number> {
     return queueEdge(this.#instance, RequestCode.GET_MIN_OFFSET, queue)
   }
 
-  /** GET_MAX_OFFSET (30): offset behind the last message. */
+  /**
+   * GET_MAX_OFFSET (30): returns the offset after the last message.
+   *
+   * @throws {@link ClientError} `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found;
+   *   `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
+   *   respond.
+   */
   maxOffset(queue: MessageQueue): Promise<number> {
     return queueEdge(this.#instance, RequestCode.GET_MAX_OFFSET, queue)
   }
 
-  /** SEARCH_OFFSET_BY_TIMESTAMP (29). */
+  /**
+   * SEARCH_OFFSET_BY_TIMESTAMP (29).
+   * @throws {@link ClientError} `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found;
+   *   `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
+   *   respond.
+   */
   offsetByTime(queue: MessageQueue, timestampMs: number): Promise<number> {
     return offsetByTime(this.#instance, queue, timestampMs)
   }
 
-  /** GET_EARLIEST_MSG_STORETIME (32): ms since 1970; -1 if the queue is empty. */
+  /**
+   * GET_EARLIEST_MSG_STORETIME (32): ms since 1970; -1 if the queue is empty.
+   * @throws {@link ClientError} `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found;
+   *   `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
+   *   respond.
+   */
   async earliestStoreTime(queue: MessageQueue): Promise<number> {
     const address = await this.#instance.leaderOf(queue)
     const code = RequestCode.GET_EARLIEST_MSG_STORETIME
@@ -237,8 +285,11 @@ export class MessageAdmin {
   }
 
   /**
-   * Returns a topic's route. The queues of its brokers can be read from then on, also those of
-   * topics without a route. Rejects with response code 17 if the topic does not exist.
+   * Returns a topic's route and caches its brokers, so that their queues can be read, including
+   * those of topics without a route.
+   *
+   * @throws {@link ClientError} `NO_ROUTE` with response code 17 if the topic does not exist;
+   *   `NO_NAME_SERVER` if no name server responds.
    */
   async route(topic: string): Promise<TopicRoute> {
     const route = await this.#instance.routes.refresh(topic)

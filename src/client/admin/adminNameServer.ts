@@ -21,8 +21,9 @@ export interface Clusters {
 }
 
 /**
- * Returns only the broker groups of a cluster. Name servers may have several. If they do not know
- * this one, all groups remain: files of RocketMQ name a cluster that ours need not have.
+ * Returns only the broker groups of one cluster, because name servers may serve several. If the
+ * cluster is unknown, returns all groups: a RocketMQ configuration file may name a cluster that
+ * does not exist here.
  */
 export function onlyCluster(found: Clusters, cluster: string | undefined): Clusters {
   const names = cluster === undefined ? undefined : found.clusters.get(cluster)
@@ -46,7 +47,11 @@ export class NameServerAdmin {
     return this.#instance.nameServers.addresses
   }
 
-  /** GET_ROUTEINFO_BY_TOPIC (105). */
+  /**
+   * GET_ROUTEINFO_BY_TOPIC (105).
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   *   rejects the request.
+   */
   async route(topic: string): Promise<TopicRoute> {
     const { address, command } = await this.#instance.nameServers.ask(
       RequestCode.GET_ROUTEINFO_BY_TOPIC,
@@ -55,7 +60,11 @@ export class NameServerAdmin {
     return readTopicRoute(topic, command.body, address)
   }
 
-  /** GET_BROKER_CLUSTER_INFO (106) of this name server, or of any one. */
+  /**
+   * GET_BROKER_CLUSTER_INFO (106) of this name server, or of any one.
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds, or `CONNECTION` or
+   *   `TIMEOUT` if the specified one does not; `REFUSED` if it rejects the request.
+   */
   async clusters(nameServer: string | null = null): Promise<Clusters> {
     const { nameServers, caller } = this.#instance
     const code = RequestCode.GET_BROKER_CLUSTER_INFO
@@ -71,9 +80,12 @@ export class NameServerAdmin {
   }
 
   /**
-   * Returns the broker groups of a cluster by name, or of all if it is null, without brokers that a
-   * group has replaced, as this name server or any one lists them. Rejects with BAD_ARGUMENT if it
-   * does not know the cluster.
+   * Returns the broker groups of a cluster sorted by name, or those of all clusters if `cluster` is
+   * null. Excludes brokers that a group has replaced. Queries `nameServer`, or any name server if
+   * it is null.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if the cluster is unknown; otherwise as for
+   *   `clusters`.
    */
   async clusterBrokers(
     cluster: string | null,
@@ -89,17 +101,29 @@ export class NameServerAdmin {
     return withoutReplaced(groups.filter(data => data !== undefined))
   }
 
-  /** GET_ALL_TOPIC_LIST_FROM_NAMESERVER (206). */
+  /**
+   * GET_ALL_TOPIC_LIST_FROM_NAMESERVER (206).
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   *   rejects the request.
+   */
   async topics(): Promise<readonly string[]> {
     return this.#topicList(RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, {})
   }
 
-  /** GET_TOPICS_BY_CLUSTER (224). */
+  /**
+   * GET_TOPICS_BY_CLUSTER (224).
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   *   rejects the request.
+   */
   async topicsOfCluster(cluster: string): Promise<readonly string[]> {
     return this.#topicList(RequestCode.GET_TOPICS_BY_CLUSTER, { cluster })
   }
 
-  /** GET_KV_CONFIG (101). Resolves to null if there is no such entry. */
+  /**
+   * GET_KV_CONFIG (101). Resolves to null if there is no such entry.
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   *   rejects the request.
+   */
   async kv(namespace: string, key: string): Promise<string | null> {
     const { nameServers } = this.#instance
     const answer = await nameServers.call(RequestCode.GET_KV_CONFIG, { namespace, key })
@@ -113,26 +137,40 @@ export class NameServerAdmin {
     return answer.command.extFields?.['value'] ?? null
   }
 
-  /** GET_KVLIST_BY_NAMESPACE (219). */
+  /**
+   * GET_KVLIST_BY_NAMESPACE (219).
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   *   rejects the request.
+   */
   async kvList(namespace: string): Promise<ReadonlyMap<string, string>> {
     const { nameServers } = this.#instance
     const answer = await nameServers.ask(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
     return readBody(KVTable, answer.command.body, answer.address).table
   }
 
-  /** PUT_KV_CONFIG (100) at every name server. */
+  /**
+   * PUT_KV_CONFIG (100) at every name server.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async putKv(namespace: string, key: string, value: string): Promise<void> {
     const { nameServers } = this.#instance
     await nameServers.askEach(RequestCode.PUT_KV_CONFIG, { namespace, key, value })
   }
 
-  /** DELETE_KV_CONFIG (102) at every name server. */
+  /**
+   * DELETE_KV_CONFIG (102) at every name server.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async deleteKv(namespace: string, key: string): Promise<void> {
     await this.#instance.nameServers.askEach(RequestCode.DELETE_KV_CONFIG, { namespace, key })
   }
 
   /**
    * WIPE_WRITE_PERM_OF_BROKER (205) at one name server. Resolves to the number of changed topics.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async wipeWritePerm(nameServer: string, brokerName: string): Promise<number> {
     return this.#writePerm(nameServer, RequestCode.WIPE_WRITE_PERM_OF_BROKER, brokerName, 'wipe')
@@ -140,18 +178,28 @@ export class NameServerAdmin {
 
   /**
    * ADD_WRITE_PERM_OF_BROKER (327) at one name server. Resolves to the number of changed topics.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async addWritePerm(nameServer: string, brokerName: string): Promise<number> {
     return this.#writePerm(nameServer, RequestCode.ADD_WRITE_PERM_OF_BROKER, brokerName, 'add')
   }
 
-  /** DELETE_TOPIC_IN_NAMESRV (216) at every name server. */
+  /**
+   * DELETE_TOPIC_IN_NAMESRV (216) at every name server.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async deleteTopic(topic: string, clusterName: string): Promise<void> {
     const { nameServers } = this.#instance
     await nameServers.askEach(RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic, clusterName })
   }
 
-  /** GET_NAMESRV_CONFIG (319) of one name server, in its order. */
+  /**
+   * GET_NAMESRV_CONFIG (319) of one name server, in its order.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async config(nameServer: string): Promise<ReadonlyMap<string, string>> {
     const answer = await this.#instance.caller.ask(nameServer, RequestCode.GET_NAMESRV_CONFIG)
     return readConfigText(answer.body?.toString('utf8') ?? '')
@@ -160,6 +208,8 @@ export class NameServerAdmin {
   /**
    * UPDATE_NAMESRV_CONFIG (318) at every name server. Resolves to null if the change is in effect,
    * else to the step that is still needed.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async updateConfig(key: string, value: string): Promise<string | null> {
     const body = Buffer.from(`${key}=${value}\n`, 'utf8')

@@ -15,7 +15,7 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import { placeOf, queryOffset } from '../read/offsets.ts'
 import type * as Answers from './adminAnswers.ts'
 
-/** These requests ask all queues of a group, or a client. */
+/** These requests scan all queues of a group, or call a client. */
 const SLOW_CALL_TIMEOUT_MS = 15_000
 
 /** Reads and changes the progress of consumer groups. */
@@ -26,7 +26,11 @@ export class OffsetAdmin {
     this.#instance = instance
   }
 
-  /** GET_CONSUME_STATS (208) for one topic, or for all topics in which the group has offsets. */
+  /**
+   * GET_CONSUME_STATS (208) for one topic, or for all topics in which the group has offsets.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async consumeStats(
     broker: string,
     consumerGroup: string,
@@ -42,9 +46,12 @@ export class OffsetAdmin {
   }
 
   /**
-   * Returns a group's lag and its open keys in a topic that is ordered by key. The list has only
-   * `key` if given, else up to `limit` keys (0 to 1 000, default 100). Rejects with a ClientError
-   * if the topic is not ordered by key.
+   * Returns a group's lag and its keys with unacknowledged messages, in a topic that is ordered by
+   * key. The list contains only `key` if specified, else up to `limit` keys (0 to 1 000, default
+   * 100).
+   *
+   * @throws {@link ClientError} `REFUSED` if the topic is not ordered by key; `CONNECTION` or
+   *   `TIMEOUT` if the broker does not respond.
    */
   async keyProgress(
     broker: string,
@@ -57,9 +64,12 @@ export class OffsetAdmin {
   }
 
   /**
-   * Changes one key of a group. SKIP moves its first open message to the dead letters. RETRY
-   * delivers that message now. REWIND delivers its messages from `timestamp` (ms since 1970) on
-   * again. Resolves to false if there was nothing to do at this broker group.
+   * Changes one key of a group. SKIP dead-letters its first unacknowledged message. RETRY
+   * redelivers that message now. REWIND redelivers its messages starting at `timestamp` (ms since
+   * 1970). Resolves to false if there was nothing to do on this broker group.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async changeKey(
     broker: string,
@@ -80,7 +90,11 @@ export class OffsetAdmin {
     return answer.extFields?.['changed'] === 'true'
   }
 
-  /** QUERY_CONSUME_TIME_SPAN (303). */
+  /**
+   * QUERY_CONSUME_TIME_SPAN (303).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async timeSpans(broker: string, topic: string, group: string): Promise<Answers.QueueTimeSpan[]> {
     const code = RequestCode.QUERY_CONSUME_TIME_SPAN
     const answer = await this.#instance.caller.ask(broker, code, { topic, group })
@@ -91,6 +105,8 @@ export class OffsetAdmin {
    * INVOKE_BROKER_TO_RESET_OFFSET (222). Resolves to the group's new offsets. `timestamp` is ms
    * since 1970, or -1 for the end; `queueId` and `offset` reset a single queue. Response code 206
    * means that no member is connected: then `set` the offsets one by one.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async reset(
     broker: string,
@@ -112,12 +128,21 @@ export class OffsetAdmin {
     return readBody(ResetOffsetBody, answer.body, broker).offsetTable
   }
 
-  /** QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue. */
+  /**
+   * QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue.
+   * @throws {@link ClientError} `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found;
+   *   `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
+   *   respond.
+   */
   get(consumerGroup: string, queue: MessageQueue): Promise<number | null> {
     return queryOffset(this.#instance, consumerGroup, queue)
   }
 
-  /** UPDATE_CONSUMER_OFFSET (15). */
+  /**
+   * UPDATE_CONSUMER_OFFSET (15).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async set(
     broker: string,
     consumerGroup: string,
@@ -129,13 +154,21 @@ export class OffsetAdmin {
     await this.#instance.caller.ask(broker, code, fields)
   }
 
-  /** CLONE_GROUP_OFFSET (314): copies one topic's offsets from one group to another. */
+  /**
+   * CLONE_GROUP_OFFSET (314): copies one topic's offsets from one group to another.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async clone(broker: string, srcGroup: string, destGroup: string, topic: string): Promise<void> {
     const code = RequestCode.CLONE_GROUP_OFFSET
     await this.#instance.caller.ask(broker, code, { srcGroup, destGroup, topic, offline: false })
   }
 
-  /** INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223): offsets of the members, by client id. */
+  /**
+   * INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223): offsets of the members, by client id.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async consumerStatus(
     broker: string,
     topic: string,
@@ -152,8 +185,11 @@ export class OffsetAdmin {
   }
 
   /**
-   * GET_CONSUMER_RUNNING_INFO (307), as the member wrote it, because clients differ. `jstackEnable`
-   * adds the stacks of its threads.
+   * GET_CONSUMER_RUNNING_INFO (307): returns the member's raw response, because the format differs
+   * between clients. `jstackEnable` adds its thread stacks.
+   *
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async runningInfoText(
     broker: string,
@@ -172,6 +208,8 @@ export class OffsetAdmin {
 
   /**
    * CONSUME_MESSAGE_DIRECTLY (309): makes one member consume the message with this offset id now.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async consumeDirectly(
     broker: string,

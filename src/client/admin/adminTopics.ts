@@ -31,6 +31,8 @@ export class TopicAdmin {
 
   /**
    * UPDATE_AND_CREATE_TOPIC (17). Missing settings have RocketMQ's defaults (16 queues, perm 6).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   async put(
     broker: string,
@@ -48,9 +50,9 @@ export class TopicAdmin {
   }
 
   /**
-   * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.x). `force` replaces a mapping that contradicts the new
-   * one. Resolves to whether queues that left this broker have their final length; RocketMQ's
-   * brokers do not say so.
+   * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.x). `force` replaces a conflicting mapping. Resolves to
+   * whether the queues that moved away from this broker have their final length. RocketMQ brokers
+   * do not report this.
    *
    * @internal
    */
@@ -79,18 +81,30 @@ export class TopicAdmin {
     return readBody(TopicConfigAndQueueMapping, answer.body, broker)
   }
 
-  /** DELETE_TOPIC_IN_BROKER (215). */
+  /**
+   * DELETE_TOPIC_IN_BROKER (215).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async delete(broker: string, topic: string): Promise<void> {
     await this.#instance.caller.ask(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
   }
 
-  /** GET_ALL_TOPIC_CONFIG (21), by name. */
+  /**
+   * GET_ALL_TOPIC_CONFIG (21), by name.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async all(broker: string): Promise<ReadonlyMap<string, Answers.TopicConfig>> {
     const answer = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_TOPIC_CONFIG)
     return readBody(TopicConfigSerializeWrapper, answer.body, broker).topicConfigTable
   }
 
-  /** GET_TOPIC_STATS_INFO (202): offsets of the topic's queues at this broker. */
+  /**
+   * GET_TOPIC_STATS_INFO (202): offsets of the topic's queues at this broker.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async stats(broker: string, topic: string): Promise<Answers.TopicStatsTable> {
     const answer = await this.#instance.caller.ask(broker, RequestCode.GET_TOPIC_STATS_INFO, {
       topic
@@ -98,7 +112,11 @@ export class TopicAdmin {
     return readBody(TopicStatsTable, answer.body, broker)
   }
 
-  /** QUERY_TOPIC_CONSUME_BY_WHO (300): groups that consume the topic or have an offset in it. */
+  /**
+   * QUERY_TOPIC_CONSUME_BY_WHO (300): groups that consume the topic or have an offset in it.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async consumerGroups(broker: string, topic: string): Promise<readonly string[]> {
     const answer = await this.#instance.caller.ask(broker, RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, {
       topic
@@ -106,7 +124,11 @@ export class TopicAdmin {
     return readBody(GroupList, answer.body, broker).groupList
   }
 
-  /** QUERY_CONSUME_QUEUE (321): entries of a consume queue from `index` on. */
+  /**
+   * QUERY_CONSUME_QUEUE (321): entries of a consume queue from `index` on.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async consumeQueue(
     broker: string,
     queue: Pick<MessageQueue, 'topic' | 'queueId'>,
@@ -126,7 +148,11 @@ export class TopicAdmin {
     return readBody(QueryConsumeQueueResponseBody, answer.body, broker)
   }
 
-  /** UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). Missing settings have RocketMQ's defaults. */
+  /**
+   * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). Missing settings have RocketMQ's defaults.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async putGroup(
     broker: string,
     given: Partial<Answers.SubscriptionGroupConfig> & { groupName: string }
@@ -138,7 +164,11 @@ export class TopicAdmin {
     return config
   }
 
-  /** DELETE_SUBSCRIPTIONGROUP (207), with the group's offsets if `removeOffsets`. */
+  /**
+   * DELETE_SUBSCRIPTIONGROUP (207), with the group's offsets if `removeOffsets`.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
   async deleteGroup(broker: string, groupName: string, removeOffsets: boolean): Promise<void> {
     await this.#instance.caller.ask(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, {
       groupName,
@@ -148,21 +178,33 @@ export class TopicAdmin {
     })
   }
 
-  /** GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201), by name. */
+  /**
+   * GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201), by name.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async groups(broker: string): Promise<ReadonlyMap<string, Answers.SubscriptionGroupConfig>> {
     const code = RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG
     const answer = await this.#instance.caller.ask(broker, code)
     return readBody(SubscriptionGroupWrapper, answer.body, broker).subscriptionGroupTable
   }
 
-  /** GET_CONSUMER_LIST_BY_GROUP (38): client ids. */
+  /**
+   * GET_CONSUMER_LIST_BY_GROUP (38): client ids.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async consumerIds(broker: string, consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
     const answer = await this.#instance.caller.ask(broker, code, { consumerGroup })
     return readBody(GetConsumerListByGroupResponseBody, answer.body, broker).consumerIdList
   }
 
-  /** GET_CONSUMER_CONNECTION_LIST (203). Response code 206 means that no member is connected. */
+  /**
+   * GET_CONSUMER_CONNECTION_LIST (203). Response code 206 means that no member is connected.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async consumerConnection(
     broker: string,
     consumerGroup: string
@@ -172,7 +214,11 @@ export class TopicAdmin {
     return readBody(ConsumerConnection, answer.body, broker)
   }
 
-  /** GET_PRODUCER_CONNECTION_LIST (204). */
+  /**
+   * GET_PRODUCER_CONNECTION_LIST (204).
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
   async producerConnections(
     broker: string,
     producerGroup: string

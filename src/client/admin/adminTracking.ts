@@ -14,17 +14,19 @@ import type { ReceivedMessage } from '../message/received.ts'
 import { resentCopy, senderOfCopies } from '../mq/deadLetters.ts'
 import { roundRobin } from '../send/sender.ts'
 
-/** These requests search many topics, ms. */
+/** Timeout of requests that search many topics, ms. */
 const SEARCH_TIMEOUT_MS = 15_000
 
-/** A message by the log position of one of its copies, or by its producer's id. */
+/**
+ * Identifies a message by the log position of one of its copies, or by its producer-assigned id.
+ */
 type Tracked = ({ offset: number } | { topic: string; uniqueKey: string }) & {
-  /** Groups besides those that the broker knows to read the topic. */
+  /** Groups to include in addition to the topic's known consumer groups. */
   groups: readonly string[]
 }
 
 /**
- * Follows single messages, and helps them on.
+ * Tracks individual messages, and retries or skips them.
  *
  * @internal
  */
@@ -56,7 +58,9 @@ export class TrackingAdmin {
     return readBody(OpenMessages, answer.body, broker)
   }
 
-  /** Delivers a message to one group again, with all retries; with `body` instead of its own. */
+  /**
+   * Redelivers a message to one group with a fresh retry count. `body` replaces the original body.
+   */
   async resend(group: string, message: ReceivedMessage, body: Buffer | null): Promise<void> {
     const sender = senderOfCopies(this.#instance, false)
     try {
@@ -66,7 +70,7 @@ export class TrackingAdmin {
     }
   }
 
-  /** CONSUMER_SEND_MSG_BACK (36): stores a copy among the dead letters of its group. */
+  /** CONSUMER_SEND_MSG_BACK (36): dead-letters a copy for its group. */
   async bury(broker: string, { group, position }: MessageCopy, reason: string): Promise<void> {
     const fields = { group, offset: position, delayLevel: -1, reason }
     await this.#instance.caller.ask(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)

@@ -5,12 +5,12 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import { asError, badArgument, ClientError } from '../errors.ts'
 import type { Members } from './rebalance.ts'
 
-/** Largest group that is checked. The answer names all of its members. */
+/** Largest group that is checked, because the response lists all of its members. */
 const MEMBERS_MAX = 100
 
 /**
- * Reports members of a group that subscribe to other topics. Each topic's queues are divided among
- * all members, so that nobody reads the part of those that do not subscribe to it.
+ * Reports group members that subscribe to different topics. Each topic's queues are assigned across
+ * all members, so the queues assigned to a member that does not subscribe are never consumed.
  */
 export class AlikeCheck {
   readonly #instance: ClientInstance
@@ -39,7 +39,7 @@ export class AlikeCheck {
         if (!ours.has(topic) && !topic.startsWith(RETRY_PREFIX)) this.#report(topic)
       }
     } catch (error) {
-      // Access control may keep consumers from asking.
+      // Access control may deny this request to consumers.
       this.#refused = error instanceof ClientError && error.code === 'REFUSED' && !error.retryable
       this.#instance.logger.debug('The subscriptions of the group are unknown', {
         group: this.#group,
@@ -54,7 +54,7 @@ export class AlikeCheck {
     const group = namespace.plain(this.#group)
     const topic = namespace.plain(fullTopic)
     this.#instance.report(
-      'Members of one group subscribe to different topics',
+      'LMQ5001: Members of one group subscribe to different topics',
       badArgument(
         `another member of the group ${group} subscribes to ${topic}, this one does not: a part of the messages is not delivered. Give each topic a group of its own, or subscribe all members to the same topics`
       ),

@@ -2,8 +2,8 @@ import { compareText } from '../../protocol/index.ts'
 import { compareQueues, type MessageQueue, queueKey } from '../cluster/queue.ts'
 
 /**
- * Assigns queues to the members of a group. Each member computes the assignment by itself from the
- * same two lists, so a strategy must give the same result as RocketMQ's
+ * Assigns queues to the members of a group. Each member computes the assignment independently from
+ * the same two lists, so a strategy must produce the same result as RocketMQ's
  * (`AllocateMessageQueueStrategy`), and all members must use the same one.
  */
 export interface AllocationStrategy {
@@ -19,7 +19,7 @@ export interface AllocationStrategy {
   ): readonly MessageQueue[]
 }
 
-/** `AVG`, RocketMQ's default: consecutive queues; the numbers per member differ by one at most. */
+/** `AVG`, RocketMQ's default: consecutive queues. The counts per member differ by at most one. */
 export const averageAllocation: AllocationStrategy = {
   name: 'AVG',
   allocate(self, queues, clients) {
@@ -34,7 +34,7 @@ export const averageAllocation: AllocationStrategy = {
 }
 
 /**
- * `AVG_BY_CIRCLE`: queues are assigned in turn, so that each member gets some of every broker
+ * `AVG_BY_CIRCLE`: queues are assigned round robin, so that each member gets some from every broker
  * group.
  */
 export const circleAllocation: AllocationStrategy = {
@@ -46,8 +46,8 @@ export const circleAllocation: AllocationStrategy = {
 }
 
 /**
- * `CONFIG`: always these queues, whatever members there are. With a namespace, topics have their
- * full names.
+ * `CONFIG`: always assigns these queues, regardless of membership. With a namespace, use full topic
+ * names.
  */
 export function fixedAllocation(fixed: readonly MessageQueue[]): AllocationStrategy {
   const wanted = new Set(fixed.map(queueKey))
@@ -58,7 +58,8 @@ export function fixedAllocation(fixed: readonly MessageQueue[]): AllocationStrat
 }
 
 /**
- * `MACHINE_ROOM`: only queues of brokers named `<room>@…` with one of these rooms, divided evenly.
+ * `MACHINE_ROOM`: evenly assigns only the queues of brokers named `<room>@…` in one of these
+ * machine rooms (data centers).
  */
 export function machineRoomAllocation(rooms: readonly string[]): AllocationStrategy {
   const wanted = new Set(rooms)
@@ -79,8 +80,8 @@ export function machineRoomAllocation(rooms: readonly string[]): AllocationStrat
 }
 
 /**
- * Locations of brokers and consumers. If a function throws or returns an empty text, the current
- * assignment stays.
+ * Maps brokers and consumers to machine rooms (data centers). If a function throws or returns an
+ * empty string, the current assignment is kept.
  */
 export interface MachineRooms {
   /** Returns the room of a queue, usually from `queue.brokerName`. */
@@ -90,8 +91,16 @@ export interface MachineRooms {
 }
 
 /**
- * `MACHINE_ROOM_NEARBY`: members share the queues of their own room. Queues of a room without
- * members are shared by all.
+ * `MACHINE_ROOM_NEARBY`: members share the queues of their own machine room. Queues of a room
+ * without members are shared by all.
+ *
+ * @example
+ * ```ts
+ * const allocation = nearbyAllocation({
+ *   ofQueue: queue => queue.brokerName.split('@')[0],
+ *   ofClient: id => (id.startsWith('10.1.') ? 'east' : 'west')
+ * })
+ * ```
  */
 export function nearbyAllocation(
   rooms: MachineRooms,

@@ -7,8 +7,10 @@ const VIRTUAL_NODES_DEFAULT = 10
 
 /**
  * `CONSISTENT_HASH`: members and queues are hashed onto a ring, and a queue belongs to the next
- * member. If a member comes or goes, only its own queues move. `virtualNodes` is the number of
- * points of a member, at least 1, default 10 as in RocketMQ.
+ * member. When a member joins or leaves, only its own queues move. `virtualNodes` is the number of
+ * points per member, default 10 as in RocketMQ.
+ *
+ * @throws {@link ClientError} `BAD_ARGUMENT` unless `virtualNodes` is an integer of at least 1.
  */
 export function consistentHashAllocation(virtualNodes?: number): AllocationStrategy {
   const places = whole('virtualNodes', virtualNodes, VIRTUAL_NODES_DEFAULT, 1)

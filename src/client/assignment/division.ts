@@ -5,23 +5,26 @@ import { AlikeCheck } from './alikeCheck.ts'
 import { assignTopic, type DividedGroup, type Members } from './rebalance.ts'
 
 /**
- * Pauses before topics are divided again after a failure, ms: short at first, because name servers
- * know a new topic a moment after its first message.
+ * Backoff before the next rebalance after a failure, ms. It starts short because name servers learn
+ * about a new topic just after its first message.
  */
 const UNFINISHED_MS = [10, 20, 50, 100, 200, 500, 1_000] as const
 
 export interface DivisionHooks {
-  /** Returns the full names of the topics to divide. */
+  /** Returns the full names of the topics to rebalance. */
   topics(): readonly string[]
-  /** Reports the queues of one topic that now belong to this client. False asks for a new round. */
+  /**
+   * Reports the queues of one topic that are now assigned to this client. Returning false requests
+   * another round.
+   */
   divided(topic: string, queues: readonly MessageQueue[]): Promise<boolean>
   /** Reports a topic that does not exist. */
   missing?(topic: string): Promise<void>
 }
 
 /**
- * Divides topics among the members of a group, on request and every `intervalMs`. Requests during a
- * round cause one more round.
+ * Rebalances topics across the members of a group, on request and every `intervalMs`. Requests
+ * during a round trigger one more round.
  */
 export class Division {
   readonly #group: DividedGroup
@@ -31,7 +34,7 @@ export class Division {
   #running: Promise<void> | null = null
   #again: boolean = false
   #retry: Timer | null = null
-  /** Rounds in a row that left a topic undivided. */
+  /** Number of consecutive rounds that left a topic unassigned. */
   #unfinished = 0
   #stopped: boolean = false
 
@@ -51,7 +54,7 @@ export class Division {
     }
     this.#running = this.#round()
       .catch((error: unknown) =>
-        this.#group.instance.logger.error('Queues could not be divided', {
+        this.#group.instance.logger.error('LMQ5002: Rebalance failed', {
           group: this.#group.options.group,
           error: asError(error).message
         })
@@ -110,7 +113,7 @@ export type AssignmentListener = (
   removed: readonly MessageQueue[]
 ) => void
 
-/** Calls the user's function with plain names. Logs what it throws. */
+/** Calls the user's listeners with names that have no namespace. Logs their exceptions. */
 export function tellAssignment(
   { instance, options }: Pick<DividedGroup, 'instance'> & { options: { group: string } },
   listeners: readonly AssignmentListener[],
@@ -126,7 +129,7 @@ export function tellAssignment(
     try {
       listener(plain(added), plain(removed))
     } catch (error) {
-      instance.logger.error('A listener of queue changes failed', {
+      instance.logger.error('LMQ5003: An assignment listener failed', {
         error: asError(error).stack
       })
     }

@@ -20,15 +20,15 @@ export interface Locked {
   /** Locked queues, by `queueKey`. */
   readonly granted: ReadonlySet<string>
   /**
-   * Whether connected members hold some of the others; null if the broker does not tell, as
-   * RocketMQ's.
+   * Whether connected members hold some of the other queues. Null if the broker does not report
+   * this, as with RocketMQ.
    */
   readonly heldByMember: boolean | null
 }
 
 /**
- * LOCK_BATCH_MQ (41): locks queues of one broker group. For a concurrent consumer, LedgerMQ ends
- * the locks of members that are gone. Rejects if the leader cannot be asked.
+ * LOCK_BATCH_MQ (41): locks queues of one broker group. For a concurrent consumer, LedgerMQ
+ * releases the locks of disconnected members. Rejects if the leader is unreachable.
  */
 export async function lockQueues(
   { instance, options }: LockingGroup,
@@ -50,8 +50,8 @@ export async function lockQueues(
 }
 
 /**
- * UNLOCK_BATCH_MQ (42); tries for `withinMs` while a new leader may cure a failure. If it cannot be
- * told, the lock expires after a minute.
+ * UNLOCK_BATCH_MQ (42). Retries across a failover for `withinMs`. If the broker stays unreachable,
+ * the lock expires after a minute.
  */
 export async function unlockQueues(
   { instance, options }: LockingGroup,

@@ -6,24 +6,24 @@ import type { ProcessQueue } from '../consume/processQueue.ts'
 import { ClientError } from '../errors.ts'
 import { type Locked, lockQueues, unlockQueues } from './locks.ts'
 
-/** Interval at which locks are renewed, ms. Brokers end them after 60 s. */
+/** Interval at which locks are renewed, ms. Brokers expire them after 60 s. */
 export const LOCK_RENEWAL_MS = 20_000
-/** Time in which a new leader may take what a queue's next owner waits for, ms. */
+/** How long the requests that a queue's next owner waits for are retried across a failover, ms. */
 export const HANDOVER_WITHIN_MS = 5_000
-/** Most queues in one request for new locks. */
+/** Maximum number of queues in one lock request. */
 const GATHERED_MAX = 1_000
 
 /**
- * Locks of a clustering consumer's queues. An orderly consumer handles nothing without them. A
- * concurrent one waits for them before its first pull: the member that had the queue holds its lock
- * until it has committed what it handled.
+ * Manages the queue locks of a clustering consumer. An orderly consumer processes nothing without
+ * them. A concurrent one waits for them before its first pull, because the previous owner holds the
+ * lock until it has committed its offset.
  */
 export class QueueLocks {
   readonly #group: ConsumerGroup
   readonly #lost: (process: ProcessQueue) => void
   /** Start of the wait for a queue that another member holds, monotonic ms. */
   readonly #waitingMs = new WeakMap<ProcessQueue, number>()
-  /** Requests that are sent at the end of this turn of the event loop, by broker group. */
+  /** Requests to send at the end of this event loop tick, by broker group. */
   readonly #gathering = new Map<string, { queues: MessageQueue[]; locked: Promise<Locked> }>()
 
   /** `lost` is called with a queue that another member may have worked on. */
@@ -51,7 +51,7 @@ export class QueueLocks {
     return this.#isStillOurs(process)
   }
 
-  /** Locks the queues of one rebalance together: each request is an entry in the brokers' log. */
+  /** Batches the locks of one rebalance, because each request is an entry in the brokers' log. */
   #lock(queue: MessageQueue): Promise<Locked> {
     const { routes, platform } = this.#group.instance
     const brokerName = routes.groupOf(queue)
@@ -69,7 +69,7 @@ export class QueueLocks {
     return locked
   }
 
-  /** Returns whether no other member works on the queue, as far as the broker can tell. */
+  /** Returns whether no other member is processing the queue, as far as the broker knows. */
   async #isLeft(process: ProcessQueue): Promise<boolean> {
     const { instance, options } = this.#group
     const nowMs = instance.platform.clock.monotonicMs()
@@ -79,16 +79,16 @@ export class QueueLocks {
     try {
       const { granted, heldByMember } = await this.#lock(process.queue)
       if (granted.has(queueKey(process.queue))) return this.#isStillOurs(process)
-      // RocketMQ's brokers do not tell, and keep the locks of crashed members for a minute.
+      // RocketMQ brokers do not report this, and keep the locks of crashed members for a minute.
       return heldByMember === null ? isOver : !heldByMember
     } catch (error) {
-      // Without locks, messages may come twice. That is better than not at all.
+      // Without locks, messages may be delivered twice, which is better than not at all.
       const mayPass = error instanceof ClientError && error.retryable && error.code !== 'NO_LEADER'
       return !mayPass || isOver
     }
   }
 
-  /** Releases the lock again if the queue was taken away while it was requested. */
+  /** Releases the lock if the queue was revoked while the request was in flight. */
   async #isStillOurs(process: ProcessQueue): Promise<boolean> {
     if (!process.leaving || this.#group.queues.has(queueKey(process.queue))) return true
     await unlockQueues(this.#group, [process.queue], HANDOVER_WITHIN_MS)
@@ -115,7 +115,7 @@ export class QueueLocks {
           else this.#lost(process)
         }
       } catch (error) {
-        instance.outages.failed(locked[0], 'Queue locks could not be renewed', error)
+        instance.outages.failed(locked[0], 'LMQ5004: Queue locks could not be renewed', error)
       }
     }
   }

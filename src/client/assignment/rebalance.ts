@@ -17,7 +17,7 @@ import { allocateQueues } from './allocation.ts'
  */
 export type Assignment = readonly MessageQueue[] | 'missing' | null
 
-/** A consumer's properties that a division needs. */
+/** The properties of a consumer that a rebalance needs. */
 export interface DividedGroup {
   readonly instance: ClientInstance
   readonly options: Pick<ResolvedConsumerOptions, 'group' | 'clustering' | 'allocation'>
@@ -31,8 +31,9 @@ export interface Members {
 }
 
 /**
- * Returns this client's queues of a topic, by the members that a broker knows (`RebalanceImpl`).
- * `known`: the members that brokers have named for other topics of this round; it gets new ones.
+ * Returns this client's queues of a topic, based on the members that a broker knows
+ * (`RebalanceImpl`). `known` caches the member lists fetched in this round, and new ones are added
+ * to it.
  */
 export async function assignTopic(
   group: DividedGroup,
@@ -51,16 +52,20 @@ export async function assignTopic(
   } catch (error) {
     const fields = { group: options.group, topic, error: asError(error).message }
     if (error instanceof ClientError) {
-      instance.logger.debug('The queues of a topic could not be divided now', fields)
-    } else instance.logger.error('The allocation strategy failed: nothing changes', fields)
+      instance.logger.debug('The queues of a topic could not be assigned yet', fields)
+    } else
+      instance.logger.error(
+        'LMQ5005: The allocation strategy failed, keeping the current assignment',
+        fields
+      )
     return null
   }
 }
 
 /**
- * GET_CONSUMER_LIST_BY_GROUP (38). Resolves to null if no broker names any member, or if the list
- * lacks this client: a broker that just started does not know everyone yet, and releasing all
- * queues for that would be wrong.
+ * GET_CONSUMER_LIST_BY_GROUP (38). Resolves to null if no broker lists any member, or if the list
+ * lacks this client. A broker that just started does not know all members yet, which is no reason
+ * to release all queues.
  */
 async function groupMembers(
   group: DividedGroup,
@@ -85,7 +90,7 @@ async function groupMembers(
       known.push(members)
       return members
     } catch (error) {
-      instance.logger.debug('A broker did not name the members of the group', {
+      instance.logger.debug('A broker did not list the members of the group', {
         group: options.group,
         address,
         error: asError(error).message

@@ -8,13 +8,13 @@ import type { ClientInstance } from './instance.ts'
 /** Time for which the list of brokers is cached, ms. */
 const LIFE_MS = 20_000
 
-/** Asks any broker, for data that all of them have: groups and accounts. */
+/** Queries any broker for data that all of them have: groups and accounts. */
 export class AnyBroker {
   readonly #backend: ClientInstance
   readonly #addresses: Recent<readonly string[]>
   readonly #cluster: string | undefined
 
-  /** `cluster`: the only one to ask, if the name servers know it. */
+  /** If the name servers know `cluster`, only its brokers are queried. */
   constructor(backend: ClientInstance, cluster?: string) {
     this.#cluster = cluster
     this.#backend = backend
@@ -22,8 +22,8 @@ export class AnyBroker {
   }
 
   /**
-   * Resolves to the answer of the first reachable broker. Rejects if it rejects, or if none is
-   * reachable.
+   * Resolves to the response of the first reachable broker. Rejects if that broker rejects the
+   * request, or if none is reachable.
    */
   async ask(code: number, fields: Fields, options: CallOptions = {}): Promise<RemotingCommand> {
     let failure: unknown = null

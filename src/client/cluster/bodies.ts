@@ -20,7 +20,7 @@ export function readBody<T>(form: Decoder<T>, body: Buffer | null, source: strin
   }
 }
 
-/** Reads the answer to GET_ROUTEINFO_BY_TOPIC (105). */
+/** Decodes the response to GET_ROUTEINFO_BY_TOPIC (105). */
 export function readTopicRoute(topic: string, body: Buffer | null, source: string): TopicRoute {
   const route = readBody(TopicRouteData, body, source)
   return {

@@ -55,7 +55,7 @@ export class Caller {
     this.#timeoutMs = options.callTimeoutMs
   }
 
-  /** Resolves to the answer, whatever its code. */
+  /** Resolves to the response, whatever its code. */
   async call(
     address: string,
     code: number,
@@ -66,7 +66,7 @@ export class Caller {
     return this.send(address, command, options.timeoutMs ?? this.#timeoutMs)
   }
 
-  /** Resolves to the answer if its code is SUCCESS, else rejects with REFUSED. */
+  /** Resolves to the response if its code is SUCCESS, else rejects with REFUSED. */
   async ask(
     address: string,
     code: number,
@@ -78,7 +78,7 @@ export class Caller {
     return answer
   }
 
-  /** Sends a request that gets no answer. Rejects if it could not be handed to a connection. */
+  /** Sends a one-way request. Rejects if it could not be written to a connection. */
   async sendOneway(address: string, command: RemotingCommand): Promise<void> {
     this.#sign(command)
     try {
@@ -103,7 +103,7 @@ export class Caller {
     return this.forward(address, command, timeoutMs)
   }
 
-  /** As `send`, without a promise. The receiver converts its errors by `toClientError`. */
+  /** Like `send`, but without a promise. The receiver converts its errors with `toClientError`. */
   start(
     address: string,
     command: RemotingCommand,
@@ -114,7 +114,7 @@ export class Caller {
     this.remoting.call(address, command, timeoutMs, receiver)
   }
 
-  /** Sends a command unchanged: its creator has signed it. */
+  /** Sends a command unchanged, because its creator has already signed it. */
   async forward(
     address: string,
     command: RemotingCommand,
@@ -143,13 +143,17 @@ export function toClientError(address: string, thrown: unknown): ClientError {
   return new ClientError(code, asError(thrown).message, { address, cause: thrown })
 }
 
-/** Returns a header field that the answer must have. */
+/** Returns a required header field of the response. */
 export function field(address: string, answer: RemotingCommand, name: string): string {
   const value = answer.extFields?.[name]
   if (value === undefined) {
-    throw new ClientError('MALFORMED_ANSWER', `the answer of ${address} lacks the field ${name}`, {
-      address
-    })
+    throw new ClientError(
+      'MALFORMED_ANSWER',
+      `the response from ${address} lacks the field ${name}`,
+      {
+        address
+      }
+    )
   }
   return value
 }

@@ -52,18 +52,19 @@ export class ClientInstance {
   readonly routes: RouteCache
   readonly events: Events
   readonly outages: Outages
-  /** Does not tell `onError`. */
+  /** A logger that does not call `onError`. */
   readonly #quietLogger: Logger
   readonly #onError: ResolvedOptions['onError']
   readonly #membership: Membership
   readonly #heartbeat: Timer
   /**
-   * Brokers that accepted our heartbeat, with their versions; they are told when the client closes.
+   * Brokers that accepted a heartbeat, with their versions. The client unregisters from them on
+   * close.
    */
   readonly #greeted = new Map<string, number>()
-  /** Heartbeats under way by address, and the one that follows with what has changed since. */
+  /** The heartbeat in flight for each address, and the follow-up that includes later changes. */
   readonly #greeting = new Map<string, { done: Promise<void>; next: Promise<void> | null }>()
-  /** Has the routes that this instance uses; null if they are its own. */
+  /** The instance whose routes this one shares, or null if it has its own. */
   readonly #host: ClientInstance | null
   readonly #forgetRoutes: () => void
   #closed: boolean = false
@@ -113,7 +114,7 @@ export class ClientInstance {
     return this.#closed
   }
 
-  /** Logs a problem that no rejected promise reports, and tells `onError`. */
+  /** Logs a problem that no rejected promise reports, and calls `onError`. */
   report(message: string, thrown: unknown, fields: LogFields): void {
     const error = asError(thrown)
     const isOurs = error instanceof ClientError || !(thrown instanceof Error)
@@ -137,7 +138,7 @@ export class ClientInstance {
 
   /**
    * Returns the leader's address; refreshes the route if none is known. Rejects with NO_LEADER.
-   * `queueId` is needed for logical queues, whose broker name says nothing.
+   * `queueId` is needed for logical queues, whose broker name is only a placeholder.
    */
   async leader(topic: string, brokerName: string, queueId = -1): Promise<string> {
     const find = (): string | null =>
@@ -171,20 +172,24 @@ export class ClientInstance {
     this.greetAll().catch(() => {})
   }
 
-  /** Sends heartbeats and resolves when each broker has answered or failed. */
+  /** Sends heartbeats and resolves when each broker has responded or failed. */
   async greetAll(): Promise<void> {
-    // Any broker may get a missing topic, and must know who waits for it. All have this topic.
+    // A missing topic may be created on any broker, which must then know its subscribers. All
+    // brokers host this topic.
     if (this.#awaitsTopic()) await this.routes.get(SystemTopic.SELF_TEST).catch(() => null)
     await Promise.all(this.#addresses().map(address => this.#greet(address)))
   }
 
-  /** Sends heartbeats to the leaders and resolves when each has answered or failed. */
+  /**
+   * Sends heartbeats to the brokers that have not accepted one yet, and resolves when each has
+   * responded or failed.
+   */
   async introduce(): Promise<void> {
     const strangers = this.#addresses().filter(address => !this.#greeted.has(address))
     await Promise.all(strangers.map(address => this.#greet(address)))
   }
 
-  /** Unregisters from all brokers, then closes all connections. May be called twice. */
+  /** Unregisters from all brokers, then closes all connections. Idempotent. */
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
@@ -199,7 +204,7 @@ export class ClientInstance {
     await Promise.all(
       [...this.#greeted.keys()].flatMap(address =>
         goodbyes.map(fields =>
-          // A broker that is gone need not be told.
+          // There is no need to unregister from a broker that is down.
           this.caller.call(address, RequestCode.UNREGISTER_CLIENT, fields).catch(() => {})
         )
       )
@@ -216,8 +221,8 @@ export class ClientInstance {
   }
 
   /**
-   * Returns the brokers for heartbeats: consumers tell every replica, so that each can list the
-   * group's members; producers only tell leaders.
+   * Returns the brokers that receive heartbeats. Consumers send them to every replica, so that each
+   * can list the group's members. Producers send them to leaders only.
    */
   #addresses(): string[] {
     const found = new Set<string>()
@@ -230,8 +235,8 @@ export class ClientInstance {
   }
 
   /**
-   * Sends a heartbeat, one at a time to each broker: all topics of a new consumer get their routes
-   * at once, and each heartbeat names all of them.
+   * Sends a heartbeat, with at most one in flight per broker. All topics of a new consumer get
+   * their routes at once, and each heartbeat lists all of them.
    */
   #greet(address: string): Promise<void> {
     const running = this.#greeting.get(address)
@@ -273,7 +278,8 @@ export class ClientInstance {
       this.#greeted.set(address, answer.version)
       if (isNew && !this.#closed) this.events.emit('connected', { address })
     } catch (error) {
-      if (!this.#closed) this.outages.failed(address, 'A heartbeat failed', error, { address })
+      if (!this.#closed)
+        this.outages.failed(address, 'LMQ5006: A heartbeat failed', error, { address })
     }
   }
 

@@ -4,8 +4,8 @@ import type { ResolvedOptions } from '../options.ts'
 import { type Caller, type CallOptions, type Fields, field } from './caller.ts'
 
 /**
- * The configured name servers. Reads stay with one of them until it fails; changes go to all,
- * because name servers do not talk to each other.
+ * The configured name servers. Reads stick to one of them until it fails. Changes go to all,
+ * because name servers do not replicate.
  */
 export class NameServers {
   readonly addresses: readonly string[]
@@ -19,7 +19,7 @@ export class NameServers {
     this.#current = options.platform.random.below(options.nameServers.length)
   }
 
-  /** Asks one name server, and the next one if it cannot be reached. Rejects if none can be. */
+  /** Calls one name server, falling back to the next if it is unreachable. Rejects if all are. */
   call(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<Answer> {
     return this.#any(address => this.#caller.call(address, code, fields, options))
   }
@@ -41,21 +41,26 @@ export class NameServers {
       } catch (error) {
         if (!(error instanceof ClientError) || !error.retryable) throw error
         last = error
-        // Another call may have switched already; then its choice stands.
+        // Another call may have switched already; in that case, keep its choice.
         if (this.#current === asked) this.#current = (asked + 1) % this.addresses.length
       }
     }
     const where = this.addresses.join(', ')
     const reason = last?.message ?? ''
-    // A server does that to clients without TLS if it requires it, and when it is stopped.
+    // A server resets the connection if it requires TLS and the client does not use it, or when it
+    // shuts down.
     const isCut = /ECONNRESET|closed by the peer/.test(reason)
     const hint = isCut && !this.#hasAnswered ? ': does it require TLS?' : ''
-    throw new ClientError('NO_NAME_SERVER', `no name server answers (${where}): ${reason}${hint}`, {
-      cause: last
-    })
+    throw new ClientError(
+      'NO_NAME_SERVER',
+      `no name server responds (${where}): ${reason}${hint}`,
+      {
+        cause: last
+      }
+    )
   }
 
-  /** As `call`, but rejects unless the answer is SUCCESS. */
+  /** Like `call`, but rejects unless the response code is SUCCESS. */
   async ask(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<Answer> {
     const answer = await this.call(code, fields, options)
     if (answer.command.code !== 0) {
@@ -67,7 +72,7 @@ export class NameServers {
     return answer
   }
 
-  /** Asks every name server in turn. The first rejection or failure ends it. */
+  /** Calls every name server sequentially. Stops at the first rejection or failure. */
   async askEach(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<Answer[]> {
     const answers: Answer[] = []
     for (const address of this.addresses) {

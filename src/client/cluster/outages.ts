@@ -4,9 +4,12 @@ import { asError, ClientError } from '../errors.ts'
 
 /** Time for which work may fail without a warning, ms: longer than an election. */
 const QUIET_MS = 10_000
-/** Least time between two warnings of an outage, ms. */
+/** Minimum time between two warnings about an outage, ms. */
 const REMINDER_MS = 60_000
-/** Work that has not failed for so long has ended, ms: its queue or broker may be gone. */
+/**
+ * An entry is evicted after this long without a failure, ms. Its queue or broker may no longer
+ * exist.
+ */
 const FORGET_MS = 120_000
 
 interface Failing {
@@ -16,14 +19,14 @@ interface Failing {
 }
 
 /**
- * Reports failures of the work that a client repeats by itself, such as pulls and heartbeats. A
- * change of leaders makes all of it fail for a moment, which is no warning. A longer outage is one
- * warning a minute, however many queues it concerns.
+ * Reports failures of work that the client retries automatically, such as pulls and heartbeats. A
+ * failover makes all of it fail briefly, which is not worth a warning. A longer outage logs one
+ * warning per minute, however many queues it affects.
  */
 export class Outages {
   readonly #clock: Clock
   readonly #logger: Logger
-  /** In the order of their last failures. null while nothing has failed. */
+  /** Ordered by last failure. Null until something fails. */
   #failing: Map<unknown, Failing> | null = null
   #remindMs = Number.NEGATIVE_INFINITY
 
@@ -46,7 +49,7 @@ export class Outages {
     this.#logger.warn(message, all)
   }
 
-  /** Notes that `work` has succeeded, or begins anew. */
+  /** Records that `work` has succeeded or restarted. */
   ended(work: unknown): void {
     this.#failing?.delete(work)
   }
@@ -65,7 +68,7 @@ export class Outages {
   }
 }
 
-/** Whether the failure may end without anybody's help. */
+/** Whether the failure may resolve without intervention. */
 function mayPass(error: unknown): boolean {
   if (!(error instanceof ClientError)) return false
   return error.retryable && error.responseCode !== ResponseCode.NO_PERMISSION

@@ -8,8 +8,8 @@ const RETRY_PAUSE_MS = 100
 export const LEADER_WITHIN_MS = 10_000
 
 /**
- * Repeats a call, with a refreshed route, while a new leader may cure its failure; for `withinMs`
- * in all, and not after `signal` has fired.
+ * Retries a call with a refreshed route while a failover may explain its failure. Stops after
+ * `withinMs` in total, or when `signal` fires.
  */
 export async function patiently<T>(
   instance: ClientInstance,
@@ -33,8 +33,8 @@ export async function patiently<T>(
 }
 
 /**
- * Resolves when a name server has answered, which proves that the addresses are right. Rejects with
- * NO_NAME_SERVER if none does within `withinMs`: it may start later than the application.
+ * Resolves when a name server has responded, which validates the addresses. Waits up to `withinMs`,
+ * because the name server may start after the application, then rejects with NO_NAME_SERVER.
  */
 export async function reachNameServer(instance: ClientInstance, withinMs: number): Promise<void> {
   let isFirst = true
@@ -43,7 +43,7 @@ export async function reachNameServer(instance: ClientInstance, withinMs: number
       await instance.routes.get(SystemTopic.AUTO_CREATE)
     } catch (error) {
       if (isFirst && isCuredByLeader(error))
-        instance.logger.warn('Waiting for a name server', {
+        instance.logger.warn('LMQ5007: Waiting for a name server', {
           withinMs,
           error: asError(error).message
         })
@@ -53,7 +53,7 @@ export async function reachNameServer(instance: ClientInstance, withinMs: number
   })
 }
 
-/** Whether a new leader may cure the failure. */
+/** Whether a new leader may resolve the failure. */
 export function isCuredByLeader(error: unknown): boolean {
   return (
     error instanceof ClientError &&

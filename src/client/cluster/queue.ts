@@ -18,7 +18,9 @@ export function queueKey(queue: MessageQueue): string {
   return `${queue.topic}\u0000${queue.brokerName}\u0000${queue.queueId}`
 }
 
-/** Compares queues by topic, broker name and number, the order in which all clients divide them. */
+/**
+ * Compares queues by topic, broker name and queue id, the order in which all clients assign them.
+ */
 export function compareQueues(a: MessageQueue, b: MessageQueue): number {
   return (
     compareText(a.topic, b.topic) ||

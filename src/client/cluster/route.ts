@@ -40,12 +40,12 @@ export interface TopicRoute {
 
 /** Queues of a static topic (RocketMQ 5.0). */
 export interface LogicalQueues {
-  /** Name in place of a broker group's, the same for all of them. */
+  /** Placeholder broker name, shared by all logical queues. */
   readonly brokerName: string
-  /** Name of the broker group that takes the writes, by queue id; null if there is none. */
+  /** Name of the broker group that accepts writes, by queue id; null if there is none. */
   readonly groups: readonly (string | null)[]
   /**
-   * The same as the broker groups registered it, by their names.
+   * The mappings as registered by the broker groups, by broker name.
    *
    * @internal
    */
@@ -53,8 +53,9 @@ export interface LogicalQueues {
 }
 
 /**
- * Returns the queues to send to: writable ones of broker groups with a leader, or of `all` groups,
- * so that a key keeps its queue during an election. Those of a static topic are always all.
+ * Returns the writable queues of broker groups that have a leader. With `all`, includes leaderless
+ * groups, so that a key keeps its queue during an election. For a static topic, always returns all
+ * queues.
  */
 export function publishQueues(route: TopicRoute, all = false): MessageQueue[] {
   const { topic } = route
@@ -76,8 +77,7 @@ export function publishQueues(route: TopicRoute, all = false): MessageQueue[] {
 }
 
 /**
- * Returns the names of the broker groups that take messages, in alphabetical order, whether they
- * have a leader or not.
+ * Returns the names of the writable broker groups in alphabetical order, with or without a leader.
  */
 export function publishGroups({ queues, logical }: TopicRoute): string[] {
   const names = logical
@@ -88,7 +88,7 @@ export function publishGroups({ queues, logical }: TopicRoute): string[] {
   return [...new Set(names)].sort()
 }
 
-/** Returns the queues to consume: readable ones, also of groups without a leader. */
+/** Returns the readable queues, including those of groups without a leader. */
 export function subscribeQueues(route: TopicRoute): MessageQueue[] {
   if (route.logical) return logicalQueues(route.topic, route.logical)
   return readable(route).flatMap(data => numbered(route.topic, data.brokerName, data.readQueueNums))
@@ -110,8 +110,8 @@ function logicalQueues(topic: string, { brokerName, groups }: LogicalQueues): Me
 }
 
 /**
- * Returns the broker groups without those that another one has replaced: they run until somebody
- * stops them, and learn nothing new.
+ * Filters out broker groups that another one has replaced. They keep running until they are
+ * stopped, but receive no updates.
  */
 export function withoutReplaced<T extends { brokerName: string }>(groups: readonly T[]): T[] {
   return groups.filter(({ brokerName }) => !brokerName.endsWith(REPLACED_SUFFIX))

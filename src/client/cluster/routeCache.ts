@@ -8,8 +8,8 @@ import type { MessageQueue } from './queue.ts'
 import { type BrokerData, leaderAddress, sameRoute, type TopicRoute } from './route.ts'
 
 /**
- * Most topics whose routes are cached. Beyond it, unused ones that nobody watches are forgotten,
- * and if there are none, further routes are fetched each time.
+ * Maximum number of cached routes. Beyond it, unused and unwatched routes are evicted. If there are
+ * none, further routes are not cached.
  */
 const TOPICS_MAX = 10_000
 /** Age below which a route is not fetched again, however many sends fail, ms. */
@@ -20,13 +20,13 @@ export type RouteListener = (route: TopicRoute, before: TopicRoute | null) => vo
 interface Known {
   route: TopicRoute
   askedMs: number
-  /** Whether it was looked up since `#hasRoom` saw it last. */
+  /** Whether it was looked up since `#ensureCapacity` last scanned it. */
   isUsed: boolean
 }
 
 /**
- * Routes of the topics in use, updated regularly and after failures. A name server that does not
- * answer, or no longer knows a topic, removes no known route.
+ * Caches the routes of the topics in use, refreshing them periodically and after failures. A cached
+ * route is kept even if a name server does not respond or no longer knows the topic.
  */
 export class RouteCache {
   readonly #nameServers: NameServers
@@ -54,7 +54,7 @@ export class RouteCache {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Registers a listener for changes of a broker group's leader, in whichever route they show. */
+  /** Registers a listener for leader changes of a broker group, seen in any route. */
   onLeader(listener: (broker: BrokerData) => void): void {
     this.#leaderListeners.push(listener)
   }
@@ -72,8 +72,8 @@ export class RouteCache {
   }
 
   /**
-   * Returns the known route, else asks a name server; null if the topic does not exist. Rejects if
-   * no name server answers.
+   * Returns the cached route, else queries a name server. Resolves to null if the topic does not
+   * exist. Rejects if no name server responds.
    */
   async get(topic: string): Promise<TopicRoute | null> {
     return this.known(topic) ?? (await this.refresh(topic))
@@ -83,7 +83,10 @@ export class RouteCache {
     return this.#brokers.get(brokerName)
   }
 
-  /** Returns the name of a queue's broker group; for a logical queue, as the known route says. */
+  /**
+   * Returns the name of a queue's broker group. A logical queue is resolved through the cached
+   * route.
+   */
   groupOf({ topic, brokerName, queueId }: MessageQueue): string {
     if (!isLogicalBrokerName(brokerName)) return brokerName
     return this.known(topic)?.logical?.groups[queueId] ?? brokerName
@@ -131,7 +134,9 @@ export class RouteCache {
   refreshSoon(topic: string): void {
     this.refresh(topic).catch((error: unknown) => {
       if (this.#closed) return
-      this.#outages.failed(this, 'The route of a topic could not be refreshed', error, { topic })
+      this.#outages.failed(this, 'LMQ5008: The route of a topic could not be refreshed', error, {
+        topic
+      })
     })
   }
 
@@ -152,8 +157,9 @@ export class RouteCache {
     const before = known?.route ?? null
     if (command.code === ResponseCode.TOPIC_NOT_EXIST) return before
     if (command.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
-      // Both kinds of port are in the same lists, and a broker's remark names a number only.
-      const message = `${address} is no name server: pass the address of one, usually with port 9876`
+      // Broker and name server addresses are easily confused, and a broker's remark only states the
+      // request code.
+      const message = `${address} is not a name server: pass the address of one, usually with port 9876`
       throw new ClientError('BAD_ARGUMENT', message, { responseCode: command.code, address })
     }
     if (command.code !== ResponseCode.SUCCESS) {
@@ -174,11 +180,11 @@ export class RouteCache {
     return route
   }
 
-  /** Forgets a route that was not used for a while (CLOCK algorithm) if the table is full. */
+  /** Evicts a route that was not used recently (CLOCK algorithm) if the cache is full. */
   #hasRoom(): boolean {
     if (this.#known.size < TOPICS_MAX) return true
     if (this.#watched.size >= TOPICS_MAX) return false
-    // The second time, all of them count as unused.
+    // On the second pass, all routes count as unused.
     let left = 2 * TOPICS_MAX
     for (const [topic, known] of this.#known) {
       if (left-- === 0) break

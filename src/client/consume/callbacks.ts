@@ -19,7 +19,7 @@ export interface BrokerRequestHooks {
   resetOffsets(offsets: ReadonlyMap<string, number>): void
 }
 
-/** Answers requests that brokers send to consumers (`ClientRemotingProcessor`). */
+/** Handles the requests that brokers send to consumers (`ClientRemotingProcessor`). */
 export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHooks): void {
   const { remoting } = group.instance.caller
   const startedMs = Math.round(group.instance.platform.clock.wallMs())
@@ -77,7 +77,7 @@ async function consumeDirectly(
 ): Promise<RemotingCommand> {
   const message = readMessages(command.body, command.extFields?.['brokerName'] ?? '')[0]
   if (message === undefined) {
-    return response(ResponseCode.SYSTEM_ERROR, 'the request carries no message')
+    return response(ResponseCode.SYSTEM_ERROR, 'the request contains no message')
   }
   const outcome = await callListener(group, null, [message])
   const consumeResult =
@@ -92,7 +92,7 @@ async function consumeDirectly(
   return response(ResponseCode.SUCCESS, null, null, result)
 }
 
-/** Returns RocketMQ's answer for a group that does not belong to this client. */
+/** Returns RocketMQ's response for a group that does not belong to this client. */
 export function unknownGroup(command: RemotingCommand, name: string): RemotingCommand {
   const group = command.extFields?.[name] ?? ''
   return response(

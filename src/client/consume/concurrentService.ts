@@ -18,19 +18,19 @@ const STUCK: Retry = {
   failure: boundedFailure('the handler did not end within consumeTimeoutMs')
 }
 
-/** Runs up to `concurrency` listener calls at a time; queues take turns. */
+/** Runs up to `concurrency` listener calls at a time, serving queues round robin. */
 export class ConcurrentService implements ConsumeService {
   readonly #group: ConsumerGroup
   readonly #sender: Sender
   readonly #slots: Slots
-  /** Queues with waiting messages, each once, in the order of their turns. */
+  /** Queues with pending messages, each listed once, in round-robin order. */
   readonly #ready: ProcessQueue[] = []
   readonly #isReady = new Set<ProcessQueue>()
   readonly #working = new Map<ProcessQueue, number>()
   readonly #idleWaiters = new Map<ProcessQueue, (() => void)[]>()
   readonly #stuckCheck: Timer
   #running = 0
-  /** Messages of limited keys that are on their way to the broker. */
+  /** Number of messages of rate-limited keys that are being sent back to the broker. */
   #settingAside = 0
   #isAdmitting: boolean = false
   #paused: boolean = false
@@ -88,7 +88,7 @@ export class ConcurrentService implements ConsumeService {
     }
   }
 
-  /** Number of further calls that may begin. */
+  /** Number of additional calls that may start. */
   get #room(): number {
     return this.#stopped || this.#paused ? 0 : this.#group.options.concurrency - this.#running
   }
@@ -130,8 +130,9 @@ export class ConcurrentService implements ConsumeService {
   }
 
   /**
-   * Lets the broker keep a message of a limited key. Here it would hold its queue's offset, so that
-   * later messages came twice after a handover, and would stop all keys once the memory is full.
+   * Defers a message of a rate-limited key to the broker. Kept in memory, it would block its
+   * queue's offset, so later messages would be redelivered after a rebalance, and all keys would
+   * stall once the buffer is full.
    */
   #postpone(queue: ProcessQueue, message: ReceivedMessage, waitMs: number): void {
     this.#settingAside++
@@ -220,7 +221,10 @@ export class ConcurrentService implements ConsumeService {
     if (offset !== null) this.#group.offsets.update(queue.queue, offset)
   }
 
-  /** Sends back messages of hanging listeners, which would hold the queue's offset for ever. */
+  /**
+   * Sends back the messages of hung listeners, which would otherwise block the queue's offset
+   * forever.
+   */
   #returnStuck(): void {
     if (!this.#group.options.clustering) return
     const nowMs = this.#group.instance.platform.clock.monotonicMs()

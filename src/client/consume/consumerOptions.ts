@@ -20,8 +20,8 @@ export interface PushConsumerOptions extends ClientOptions {
   /** Called with messages. */
   listener: MessageListener
   /**
-   * Whether the messages of a queue are handled one after the other, in order; those of a
-   * `shardingKey` if the topic has the attribute `order.by=KEY`. Default false.
+   * Whether the messages of a queue are processed sequentially, in order. If the topic has the
+   * attribute `order.by=KEY`, the order is per `shardingKey` instead. Default false.
    */
   orderly?: boolean
   /**
@@ -49,22 +49,24 @@ export interface PushConsumerOptions extends ClientOptions {
   /** Concurrent listener calls, at least 1. Default 20. */
   concurrency?: number
   /**
-   * Listener calls a second in the whole group, retries included: 0.00001 to 100000. They begin at
-   * even intervals. All members must name the same. Needs LedgerMQ's brokers. Default no limit.
+   * Listener calls per second across the whole group, including retries: 0.00001 to 100000. Calls
+   * start at even intervals. All members must use the same value. Requires LedgerMQ brokers.
+   * Default no limit.
    */
   ratePerSecond?: number
   /**
-   * Listener calls a second for each `shardingKey` or lite topic, in the whole group; true applies
-   * `ratePerSecond` to each key instead of the group. Not for broadcasting. Default no limit.
+   * Listener calls per second for each `shardingKey` or lite topic, across the whole group. If
+   * true, `ratePerSecond` applies to each key instead of the group. Not available for broadcasting.
+   * Default no limit.
    */
   rateByKey?: number | boolean
-  /** Most messages per listener call, at least 1. Default 1. */
+  /** Maximum messages per listener call, at least 1. Default 1. */
   messagesPerCall?: number
-  /** Most messages per pull, at least 1; brokers return fewer if they are large. Default 32. */
+  /** Maximum messages per pull, at least 1; brokers return fewer if they are large. Default 32. */
   messagesPerPull?: number
   /**
-   * Deliveries after the first, until a message becomes a dead letter. -1 means 16, or no limit if
-   * `orderly` by queue. By key, the group's `retryMaxTimes` is a limit too. Default -1.
+   * Number of redeliveries before a message is dead-lettered. -1 means 16, or no limit if `orderly`
+   * by queue. When ordered by key, the group's `retryMaxTimes` also applies. Default -1.
    */
   maxReconsumeTimes?: number
   /** Time for which `start` waits for a name server or a leader, ms. Default 10000. */
@@ -74,7 +76,10 @@ export interface PushConsumerOptions extends ClientOptions {
    * consumers only. Default 900000.
    */
   consumeTimeoutMs?: number
-  /** Time that the broker holds a pull while there is no message, ms. Default 15000. */
+  /**
+   * Long polling timeout: how long the broker holds a pull while there is no message, ms. Default
+   * 15000.
+   */
   pullSuspendMs?: number
   /** Messages of one queue in memory above which pulling pauses. Default 1000. */
   queueMessagesMax?: number
@@ -90,9 +95,9 @@ export interface PushConsumerOptions extends ClientOptions {
   /** Interval between rebalances, ms. Membership changes rebalance at once. Default 20000. */
   rebalanceIntervalMs?: number
   /**
-   * Time that `close`, or a queue that moves to another member, waits for running listeners, ms, at
-   * least 0. Later results do not count: the message is delivered again. RocketMQ's brokers do not
-   * tell whether a queue's former member crashed, so that the next one waits for as long. Default
+   * How long `close`, or a queue that moves to another member, waits for running listeners, ms, at
+   * least 0. Later results are ignored and the message is redelivered. RocketMQ brokers do not
+   * report whether a queue's previous owner crashed, so the next owner waits just as long. Default
    * 10000.
    */
   closeTimeoutMs?: number
@@ -183,9 +188,9 @@ function ratesOf(
     throw badArgument('rateByKey: true needs ratePerSecond; or pass the rate of each key instead')
   const rateByKey = byKey === true ? rate : rateOf('rateByKey', byKey === false ? undefined : byKey)
   if (rateByKey !== null && options.messageModel === 'broadcasting')
-    throw badArgument('a broadcasting consumer cannot set a key aside: leave rateByKey out')
+    throw badArgument('a broadcasting consumer cannot defer a key: omit rateByKey')
   if ((rate ?? rateByKey) !== null && messagesPerCall > 1)
-    throw badArgument('rate limits count single messages: leave messagesPerCall out')
+    throw badArgument('rate limits count single messages: omit messagesPerCall')
   return { ratePerSecond: byKey === true ? null : rate, rateByKey }
 }
 

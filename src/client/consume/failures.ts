@@ -3,17 +3,24 @@ import { asError, ClientError } from '../errors.ts'
 
 /** Errors in a chain of causes whose stacks are kept. */
 const CAUSES_MAX = 4
-/** Characters of an error's message within its stack. A long one would leave no room for frames. */
+/**
+ * Maximum length of an error's message within its stack. A longer one would crowd out the frames.
+ */
 const HEADLINE_MAX = 200
 
 /**
- * Thrown by a listener: deliver the message again, `afterMs` from now. Without a time the waits
- * grow from delivery to delivery: 10 s, 30 s, 1 min … Counts as a delivery, as every failure does.
- * The `cause` is logged, and is the reason that the retry or dead letter keeps.
+ * Thrown by a listener to have the message redelivered `afterMs` from now. Without a delay, the
+ * backoff grows with each delivery: 10 s, 30 s, 1 min … Like every failure, it counts as a delivery
+ * attempt. The `cause` is logged, and stored as the reason with the retry or dead letter.
+ *
+ * @example
+ * ```ts
+ * if (response.status === 429) throw new RetryLater({ afterMs: 30_000 })
+ * ```
  */
 export class RetryLater extends Error {
   override readonly name = 'RetryLater'
-  /** ms; null if the broker decides. */
+  /** The delay in ms, or null if the broker decides. */
   readonly afterMs: number | null
 
   constructor({ afterMs, cause }: { afterMs?: number; cause?: unknown } = {}) {
@@ -22,7 +29,14 @@ export class RetryLater extends Error {
   }
 }
 
-/** Thrown by a listener: never deliver the message again, but keep it with the dead letters. */
+/**
+ * Thrown by a listener to dead-letter the message without further retries.
+ *
+ * @example
+ * ```ts
+ * if (customer === null) throw new DeadLetter('no such customer')
+ * ```
+ */
 export class DeadLetter extends Error {
   override readonly name = 'DeadLetter'
 
@@ -32,18 +46,19 @@ export class DeadLetter extends Error {
   }
 }
 
-/**
- * The failure of a listener that needs no other delivery: whoever waited for the result knows it.
- */
+/** A listener failure that needs no redelivery, because the requester has been notified of it. */
 export class SettledFailure extends Error {
   override readonly name = 'SettledFailure'
 
   constructor(cause: unknown) {
-    super('the asker was told', { cause })
+    super('the requester was notified', { cause })
   }
 }
 
-/** Whether another delivery cannot help: the listener says so, or the message cannot be read. */
+/**
+ * Whether redelivery is pointless: the listener threw `DeadLetter`, or the message cannot be
+ * decoded.
+ */
 export function isHopeless(error: unknown): error is Error {
   return (
     error instanceof DeadLetter ||
@@ -54,7 +69,7 @@ export function isHopeless(error: unknown): error is Error {
 /** Returns the text of what a listener threw, and its stack with those of its causes. */
 export function failureOf(thrown: unknown): Failure {
   const stacks: string[] = []
-  // Not by `instanceof`: test runners have classes of their own.
+  // Avoid `instanceof`, because test runners have their own Error classes.
   let error = thrown as Partial<Error> | null | undefined
   const reason = typeof error?.message === 'string' ? error.message : asError(thrown).message
   while (typeof error?.stack === 'string' && stacks.length < CAUSES_MAX) {

@@ -2,31 +2,32 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 
 /**
- * Result of a listener. `done`, or nothing: consumed. `later`: deliver again; a concurrent consumer
- * gets the messages back from the broker after a delay, an orderly one after a pause while the
- * queue waits. An exception counts as `later`; `RetryLater` and `DeadLetter` say more.
+ * Result of a listener. `done`, or no value: the messages were consumed. `later`: redeliver them. A
+ * concurrent consumer receives them from the broker again after a delay; an orderly one retries
+ * after a pause that blocks the queue. An exception counts as `later`; `RetryLater` and
+ * `DeadLetter` give more control.
  *
- * Consumers that order by queue only, else treated as `later`: `hold` continues without
- * committing, until a later `done` commits these messages too; if the queue moves to another member
- * before, they are delivered again. At most `queueMessagesMax` messages of a queue can be held.
- * `rollback` delivers these and all held messages again after a pause.
+ * Two more verdicts apply to consumers that order by queue, and are otherwise treated as `later`.
+ * `hold` continues without committing, until a later `done` commits these messages too. If the
+ * queue moves to another member first, they are redelivered. At most `queueMessagesMax` messages of
+ * a queue can be held. `rollback` redelivers these and all held messages after a pause.
  */
 // biome-ignore lint/suspicious/noConfusingVoidType: most listeners return nothing
 export type ConsumeVerdict = 'done' | 'later' | 'hold' | 'rollback' | void
 
 /**
- * Result of an async function that should return one of a few words. TypeScript takes the only word
- * that such a function returns for any text, and would reject it; another word is reported when it
- * comes.
+ * Result of an async function that should return one of a few string literals. If such a function
+ * returns only one literal, TypeScript widens it to `string` and would reject it. Invalid strings
+ * are reported at run time instead.
  */
 export type Promised<Word> = Promise<Word | (string & {})>
 
-/** Describes a listener call, and takes details of its result. */
+/** Describes a listener call, and accepts details of its result. */
 export interface ConsumeContext {
   readonly queue: MessageQueue
   /**
-   * Fires when the result no longer counts, because the queue moved to another member, or `close`
-   * waited for longer than `closeTimeoutMs`.
+   * Fires when the result will be ignored, because the queue moved to another member or `close`
+   * waited longer than `closeTimeoutMs`.
    */
   readonly signal: AbortSignal
   /**
@@ -45,8 +46,10 @@ export interface ConsumeContext {
    */
   suspendMs: number
   /**
-   * Tells senders and the console how far the work on these messages is: a percentage, or any JSON
-   * of up to 1000 characters, else it throws BAD_ARGUMENT. Does not wait, and may be called often.
+   * Reports the progress on these messages to producers and the console: a percentage, or any JSON
+   * value of up to 1000 characters. Does not block, and may be called often.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if the value is not JSON or is too long.
    */
   progress(value: unknown): void
 }

@@ -15,16 +15,16 @@ const DEAD_LETTER_LEVEL = -1
 
 type Verdict = 'done' | 'later' | 'hold' | 'rollback'
 
-/** One call of the user's listener, and what came of it. */
+/** One call of the user's listener, and its outcome. */
 export class ListenerCall implements ConsumeContext {
   readonly queue: MessageQueue
-  /** With their full names. */
+  /** The messages, with names that include the namespace. */
   readonly messages: readonly ReceivedMessage[]
   delayLevel = 0
   consumedCount: number
   suspendMs = SUSPEND_DEFAULT_MS
   verdict: Verdict = 'later'
-  /** Time until the next delivery, ms; null if `delayLevel` says it. */
+  /** Time until the next delivery, ms. Null if `delayLevel` determines it. */
   retryAfterMs: number | null = null
   /** null if there was no exception. */
   failure: Failure | null = null
@@ -43,7 +43,10 @@ export class ListenerCall implements ConsumeContext {
     this.#reporter = reporter
   }
 
-  /** Created on demand: most listeners do not look at it, and it costs more than all the rest. */
+  /**
+   * Created lazily, because most listeners never use it and it costs more than the rest of the
+   * call.
+   */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController()
     if (this.#aborted) this.abort()
@@ -61,7 +64,7 @@ export class ListenerCall implements ConsumeContext {
     this.#reporter.progress(this, value)
   }
 
-  /** Whether its result no longer counts. */
+  /** Whether the result will be ignored. */
   get isAborted(): boolean {
     return this.#aborted
   }
@@ -70,7 +73,7 @@ export class ListenerCall implements ConsumeContext {
     return this.verdict === 'done' || this.verdict === 'hold'
   }
 
-  /** Whether no further delivery is wanted. */
+  /** Whether the messages should be dead-lettered. */
   get isDead(): boolean {
     return this.verdict === 'later' && this.delayLevel < 0
   }
@@ -114,7 +117,7 @@ export async function callListener(
     call.failed(error)
     const cause = reasonOf(error)
     if (!(cause instanceof RetryLater) && (cause !== error || !isHopeless(cause))) {
-      group.instance.report('The message listener failed', cause, {
+      group.instance.report('LMQ5009: The message listener failed', cause, {
         group: group.options.group,
         topic: messages[0]?.topic,
         messageId: messages[0]?.messageId
@@ -149,7 +152,9 @@ function reasonOf(error: unknown): unknown {
   return isWrapped ? (error.cause ?? error) : error
 }
 
-/** Throws for a text that is no verdict: taking it for `done` might lose a message. */
+/**
+ * Throws for a string that is not a verdict, because treating it as `done` might lose a message.
+ */
 function verdictOf(said: unknown, orderly: boolean): Verdict {
   if (said === 'later' || said === 'hold' || said === 'rollback') return orderly ? said : 'later'
   if (typeof said !== 'string' || said === 'done') return 'done'

@@ -1,14 +1,13 @@
 import type { MessageListener } from './listener.ts'
 
-/** Frames of the stack that are searched; functions of an application may lie between. */
+/** Number of stack frames to search, because application functions may lie in between. */
 const FRAMES_MAX = 200
 
 let consumers = 0
 
 /**
- * Calls a listener by a function whose name no other has, and finds it in the stack of whoever
- * asks. V8 keeps a chain of awaits there, which costs nothing until it is read. Other engines do
- * not.
+ * Calls a listener through a uniquely named function, so that a later caller can find it in its own
+ * stack. V8 records the chain of awaits there at no cost until it is read. Other engines do not.
  */
 export class ListenerFrame {
   readonly #name = `ledgermqListener${++consumers}`

@@ -14,7 +14,9 @@ const SUSPEND_MIN_MS = 10
 const SUSPEND_MAX_MS = 30_000
 /** Delay before a queue with an uncertain lock is checked again, ms. */
 const LOCK_RECHECK_MS = 100
-/** Longest pause of a queue whose next key is limited, ms. The broker's clock decides. */
+/**
+ * Longest pause of a queue whose next key is rate-limited, ms. The broker's clock is authoritative.
+ */
 const KEY_RECHECK_MS = 200
 
 /**
@@ -126,7 +128,10 @@ export class OrderlyService implements ConsumeService {
     return pauseMs
   }
 
-  /** Resolves to the pause before a message with a permit may be tried again; null for none. */
+  /**
+   * Resolves to the pause before a message that has a permit may be retried, or null if it can run
+   * now.
+   */
   async #waitOf(
     limit: RateLimit,
     queue: ProcessQueue,
@@ -136,7 +141,7 @@ export class OrderlyService implements ConsumeService {
     const [waitMs] = (await limit.keyWaits(batch, false)) ?? [KEY_RECHECK_MS]
     if (options.rateByKey !== null && this.#rateByKeyWarning.isFirst()) {
       instance.logger.warn(
-        'With rateByKey, a busy key holds up its whole queue; give the topic the attribute +order.by=KEY',
+        'LMQ5010: With rateByKey, a busy key blocks its whole queue; set the topic attribute +order.by=KEY',
         { group: options.group, topic: queue.queue.topic }
       )
     }
@@ -152,9 +157,9 @@ export class OrderlyService implements ConsumeService {
   }
 
   /**
-   * Counts the failed delivery, as nobody else does while the messages wait here. `gone`: those
-   * that failed too often, or for good, and were sent to the retry topic, from where they become
-   * dead letters.
+   * Counts the failed delivery, because the broker cannot while the messages are retried locally.
+   * `deadLettered` contains those that failed permanently or exhausted their retries. They were
+   * sent to the retry topic, which dead-letters them.
    */
   async #giveUp(
     batch: readonly ReceivedMessage[],

@@ -43,14 +43,14 @@ export class ProcessQueue {
     this.queue = queue
   }
 
-  /**
-   * Whether the queue was taken away: no more pulls, and results of running listeners are ignored.
-   */
+  /** Whether the queue was revoked. Pulls stop, and results of running listeners are ignored. */
   get dropped(): boolean {
     return this.#dropped
   }
 
-  /** Whether the queue gives out no more messages. Results of running listeners still count. */
+  /**
+   * Whether the queue has stopped delivering messages. Results of running listeners still count.
+   */
   get leaving(): boolean {
     return this.#leaving
   }
@@ -106,7 +106,7 @@ export class ProcessQueue {
   /** Appends pulled messages, in the order of the queue. */
   put(messages: readonly ReceivedMessage[]): void {
     for (const message of messages) {
-      // A pull that was repeated after a lost answer may return a message twice.
+      // A pull that was retried after a lost response may return a message twice.
       if (this.#endOffset !== null && message.queueOffset < this.#endOffset) continue
       this.#slots.push({ message, state: STATE_WAITING, startedMs: 0 })
       this.#bytes += message.body.length
@@ -149,7 +149,9 @@ export class ProcessQueue {
     return this.firstOffset ?? this.#endOffset
   }
 
-  /** Puts unconsumed messages back, as they are given; they are taken again, oldest first. */
+  /**
+   * Requeues unconsumed messages, replacing the stored ones. They are taken again, oldest first.
+   */
   putBack(messages: readonly ReceivedMessage[]): void {
     for (const message of messages) {
       const slot = this.#find(message.queueOffset)

@@ -12,13 +12,13 @@ const FULL_PAUSE_MS = 50
 const PAUSED_PAUSE_MS = 1_000
 const FLOW_CONTROL_PAUSE_MS = 20
 /**
- * Pauses after failures, and while another member holds the queue, ms: short at first, because
- * listeners are quick and a killed leader is replaced soon.
+ * Backoff after failures, and while another member holds the queue, ms. It starts short because
+ * listeners finish quickly and a crashed leader is soon replaced.
  */
 const FAILURE_PAUSES_MS = [50, 100, 200, 500, 1_000] as const
 
 export interface PullLoopHooks {
-  /** Whether the queue may be read, which another member may still hold. */
+  /** Whether the queue may be read. Another member may still hold it. */
   mayPull(queue: ProcessQueue): Promise<boolean>
   paused(): boolean
   /**
@@ -27,7 +27,7 @@ export interface PullLoopHooks {
   moved(queue: ProcessQueue, offset: number): void
 }
 
-/** Pulls messages for one process queue until it is taken away. */
+/** Pulls messages for one process queue until it is revoked. */
 export class PullLoop {
   /** Resolves when the start position is known, or the first try to find it has failed. */
   readonly placed: Promise<void>
@@ -38,7 +38,7 @@ export class PullLoop {
   readonly #hooks: PullLoopHooks
   readonly #sleeper: Sleeper
   #failures = 0
-  /** Answers of `mayPull` that were false. */
+  /** Number of times that `mayPull` returned false. */
   #refusals = 0
   #interrupt: (() => void) | null = null
   #ended: boolean = false
@@ -76,15 +76,16 @@ export class PullLoop {
     }
   }
 
-  /** Repeats the pending pull elsewhere, because the queue's leader changed. */
+  /** Reissues the pending pull, because the queue's leader changed. */
   retry(): void {
-    // The new leader may hold the pull for long, so no success ends the failures in time.
+    // The new leader may hold the long poll for a while, so end the outage without waiting for a
+    // response.
     this.#group.instance.outages.ended(this)
     this.#interrupt?.()
     this.#sleeper.wake()
   }
 
-  /** Stops pulling a queue that was taken away. Results of running listeners are ignored. */
+  /** Stops pulling a revoked queue. Results of running listeners are ignored. */
   stop(): void {
     this.#queue.drop()
     this.end()
@@ -98,7 +99,7 @@ export class PullLoop {
     this.#sleeper.stop()
   }
 
-  /** Makes one step. Returns the pause before the next. */
+  /** Runs one iteration. Returns the pause before the next. */
   async #turn(): Promise<number> {
     const queue = this.#queue
     if (this.#hooks.paused()) return PAUSED_PAUSE_MS
@@ -138,7 +139,7 @@ export class PullLoop {
       commitOffset: options.clustering ? offsets.current(queue.queue) : null,
       brokerId: queue.suggestedBrokerId
     })
-    // Nobody awaits it after an interruption.
+    // After an interruption, nothing awaits this promise.
     pulling.catch(() => {})
     const result = await Promise.race([pulling, interrupted])
     this.#interrupt = null
@@ -184,10 +185,11 @@ export class PullLoop {
     const { instance, offsets, options } = this.#group
     const { queue } = this.#queue
     const stored = await offsets.read(queue)
-    // Brokers also say 0 for a young queue of a new group.
+    // Brokers also return 0 for a new group if the queue is still young.
     if (stored !== null && stored > 0) return stored
     const start = stored ?? (await startOffset(instance, queue, options.consumeFrom))
-    // Goes with the first pull, so that the group keeps its place if this member dies.
+    // The offset is committed with the first pull, so that the group keeps its position if this
+    // member crashes.
     offsets.update(queue, start)
     return start
   }
@@ -198,7 +200,7 @@ export class PullLoop {
       return FLOW_CONTROL_PAUSE_MS
     }
     const fields = { group: options.group, ...this.#queue.queue }
-    instance.outages.failed(this, 'A pull failed, it will be repeated', error, fields)
+    instance.outages.failed(this, 'LMQ5011: A pull failed, retrying', error, fields)
     instance.routes.refreshSoon(this.#queue.queue.topic)
     const step = Math.min(this.#failures++, FAILURE_PAUSES_MS.length - 1)
     return FAILURE_PAUSES_MS[step]!

@@ -39,12 +39,27 @@ import { RateLimit } from './rateLimit.ts'
 import { Reporter } from './reporter.ts'
 import { Slots } from './slots.ts'
 
-/** Time in which `close` repeats the last commit, ms. Must outlast ELECTION_TIMEOUT_MS. */
+/** How long `close` retries the last commit, ms. Must exceed ELECTION_TIMEOUT_MS. */
 const CLOSE_COMMIT_WITHIN_MS = 3_000
 /** Time for which `start` waits for the start positions of its queues, ms. */
 const PLACED_WITHIN_MS = 5_000
 
-/** Delivers messages of subscribed topics to a listener. */
+/**
+ * Delivers the messages of subscribed topics to a listener. The constructor throws `BAD_ARGUMENT`
+ * for invalid options.
+ *
+ * @example
+ * ```ts
+ * const consumer = new PushConsumer({
+ *   group: 'billing',
+ *   listener: async messages => {
+ *     for (const message of messages) await bill(message.json())
+ *   }
+ * })
+ * consumer.subscribe('Orders')
+ * await consumer.start()
+ * ```
+ */
 export class PushConsumer {
   readonly #group: ConsumerGroup
   readonly #service: ConsumeService
@@ -52,12 +67,14 @@ export class PushConsumer {
   readonly #keyed: KeyedTopics
   /** null for an ordinary consumer, and before the start. */
   #lite: LiteSubscriptions | null = null
-  /** Topics of which this member has no queue; it has warned of them. */
+  /** Topics for which this member has no queue and has already logged a warning. */
   readonly #idle = new Set<string>()
   readonly #sender: Sender
   readonly #locks: QueueLocks
   readonly #loops = new Map<string, PullLoop>()
-  /** Released queues whose listeners still run; they are not taken again before. */
+  /**
+   * Released queues whose listeners are still running. They are not reassigned until those finish.
+   */
   readonly #releasing = new Map<string, Promise<void>>()
   readonly #timers: Timer[] = []
   #division: Division | null = null
@@ -139,22 +156,43 @@ export class PushConsumer {
     return this.#state === 'closed'
   }
 
-  /** Queues of this client; none of a topic that it reads by key, lite topic or priority. */
+  /**
+   * The queues assigned to this client. Excludes topics that it consumes by key, lite topic or
+   * priority.
+   */
   get assignment(): readonly MessageQueue[] {
     const { instance, queues } = this.#group
     return [...queues.values()].map(({ queue }) => instance.namespace.plainQueue(queue))
   }
 
   /**
-   * Subscribes to a topic by tags: `*`, or tags joined by `||`. Possible before and after the
-   * start. Replaces an earlier subscription to the topic.
+   * Subscribes to a topic by tags: `*`, or tags joined by `||`. Can be called before or after
+   * `start`. Replaces an earlier subscription to the topic.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic or expression; `CLOSED` after
+   *   `close`.
+   *
+   * @example
+   * ```ts
+   * consumer.subscribe('Orders', 'paid || refunded')
+   * ```
    */
   subscribe(topic: string, expression = '*'): void {
     checkTopic(topic)
     this.#subscribe(tagSubscription(this.#full(topic), expression, this.#now()))
   }
 
-  /** Subscribes by an SQL92 expression over message properties, if the broker allows it. */
+  /**
+   * Subscribes with an SQL92 expression over message properties, if the broker allows it.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic or an empty expression;
+   *   `CLOSED` after `close`.
+   *
+   * @example
+   * ```ts
+   * consumer.subscribeSql('Orders', "region = 'eu' AND amount > 100")
+   * ```
+   */
   subscribeSql(topic: string, expression: string): void {
     checkTopic(topic)
     this.#subscribe(sqlSubscription(this.#full(topic), expression, this.#now()))
@@ -178,23 +216,42 @@ export class PushConsumer {
   }
 
   /**
-   * Subscribes to a lite topic. Resolves when the brokers have stored that. Without `from`, the
-   * group goes on where it was, or at the first message. Rejects with BAD_ARGUMENT unless the
-   * consumer was started with `liteTopics`.
+   * Subscribes to a lite topic. Resolves when the brokers have stored the subscription. Without
+   * `from`, the group resumes at its offset, or starts at the first message.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid name or `from`, or unless the
+   *   consumer was started with `liteTopics`; `NO_ROUTE` if the parent topic does not exist;
+   *   `CLOSED`; `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found; `REFUSED` if the broker
+   *   rejects the request; `CONNECTION` or `TIMEOUT` if it does not respond.
+   *
+   * @example
+   * ```ts
+   * await consumer.subscribeLite('session-42', { from: { lastMessages: 10 } })
+   * ```
    */
   async subscribeLite(liteTopic: string, options: { from?: LiteFrom } = {}): Promise<void> {
     checkOptions(options)
     await this.#liteSubscriptions().add([liteTopic], options.from)
   }
 
-  /** Ends the subscription to a lite topic. A running listener call goes on. */
+  /**
+   * Unsubscribes from a lite topic. A running listener call continues.
+   *
+   * @throws {@link ClientError} as for `subscribeLite`.
+   */
   async unsubscribeLite(liteTopic: string): Promise<void> {
     await this.#liteSubscriptions().remove(liteTopic)
   }
 
   /**
-   * Joins the group. Resolves when the queues were divided; topics that do not exist yet join
-   * later. `close()` also after a failure.
+   * Joins the group. Resolves after the first rebalance; topics that do not exist yet are picked up
+   * later. Call `close` even if this fails.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if there is no subscription; `NO_NAME_SERVER` if
+   *   none responds within `retryWithinMs`; `REFUSED` if a broker rejects the SQL92 expression, the
+   *   lite topics or the rate limits; `NO_LEADER`, `CONNECTION` or `TIMEOUT` if it cannot check the
+   *   first two; `NO_ROUTE` if the parent of the lite topics does not exist; `CLOSED` after
+   *   `close`.
    */
   async start(): Promise<void> {
     const { instance, options, subscriptions, offsets } = this.#group
@@ -223,14 +280,15 @@ export class PushConsumer {
     this.#division = new Division(this.#group, options.rebalanceIntervalMs, {
       topics: () => [...subscriptions.keys()],
       divided: (topic, queues) => this.#divided(topic, queues),
-      // Brokers remember this for clustering groups.
+      // For clustering groups, the brokers record this.
       missing: async topic => {
         this.#keyed.missing(topic)
         if (offsets instanceof LocalOffsetStore) await offsets.awaitTopic(topic)
       }
     })
     await this.#division.run()
-    // A new group starts at the end of a queue, which must not move past the caller's next send.
+    // A new group starts at the end of a queue. That position must be fixed before the caller's
+    // next send.
     const placed = [...this.#loops.values()].map(loop => loop.placed).concat(this.#keyed.placed)
     await atMost(clock, PLACED_WITHIN_MS, Promise.all(placed))
   }
@@ -243,7 +301,7 @@ export class PushConsumer {
     this.#assignmentListeners.push(listener)
   }
 
-  /** Stops deliveries until `resume`. Running listener calls go on. */
+  /** Stops deliveries until `resume`. Running listener calls continue. */
   pause(): void {
     this.#paused = true
     this.#service.pause()
@@ -258,12 +316,17 @@ export class PushConsumer {
     for (const loop of this.#loops.values()) loop.retry()
   }
 
-  /** Registers a listener of an event. Returns a function that removes it. */
+  /**
+   * Registers an event listener. Returns a function that removes it.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an unknown event, or if `listener` is not a
+   *   function.
+   */
   on<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): () => void {
     return this.#group.instance.events.on(name, listener)
   }
 
-  /** Requests a rebalance. Changes of members or routes cause one by themselves. */
+  /** Requests a rebalance. Membership and route changes trigger one automatically. */
   rebalance(): void {
     if (this.#state === 'started') void this.#division?.run()
   }
@@ -273,14 +336,18 @@ export class PushConsumer {
     await this.#group.offsets.persist()
   }
 
-  /** Whether a running listener call awaits the caller, who must not wait for it then. */
+  /**
+   * Whether a running listener call is awaiting the caller. If so, the caller must not wait for
+   * that call, or it would deadlock.
+   */
   get awaitsCaller(): boolean {
     return this.#group.listener.awaitsCaller
   }
 
   /**
-   * Stops pulling, waits for running listeners, commits offsets and leaves the group. May be called
-   * twice. If a listener awaits it, it resolves at once, and the consumer closes behind that call.
+   * Stops pulling, waits for running listeners, commits offsets and leaves the group. Idempotent.
+   * If a listener awaits it, it resolves immediately and the consumer closes after that call
+   * returns.
    */
   close(): Promise<void> {
     if (this.#closing === null) {
@@ -380,9 +447,9 @@ export class PushConsumer {
     const queues = route === null ? 0 : subscribeQueues(route).length
     if (queues === 0 || this.#idle.has(topic)) return
     this.#idle.add(topic)
-    const remedy = options.orderly ? 'give it the attribute +order.by=KEY' : 'add queues'
+    const remedy = options.orderly ? 'set its attribute +order.by=KEY' : 'add queues'
     instance.logger.warn(
-      `This consumer gets no messages: other members have all queues of the topic; ${remedy}`,
+      `LMQ5012: This consumer receives no messages: other members are assigned all queues of the topic; ${remedy}`,
       { group: options.group, topic, queues }
     )
   }
@@ -391,7 +458,7 @@ export class PushConsumer {
     const held = [...this.#group.queues.values()].filter(({ queue }) => queue.topic === topic)
     const { added, removed } = difference(
       held.map(process => process.queue),
-      // The topic may have been unsubscribed during the division.
+      // The topic may have been unsubscribed during the rebalance.
       this.#group.subscriptions.has(topic) ? assigned : []
     )
     for (const queue of removed) this.#release(this.#group.queues.get(queueKey(queue))!)
@@ -414,7 +481,7 @@ export class PushConsumer {
     })
     this.#loops.set(key, loop)
     loop.run().catch((error: unknown) => {
-      this.#group.instance.logger.error('A pull loop ended by itself', {
+      this.#group.instance.logger.error('LMQ5013: A pull loop ended unexpectedly', {
         ...queue,
         error: asError(error).stack
       })
@@ -423,8 +490,8 @@ export class PushConsumer {
   }
 
   /**
-   * Releases a queue to another member: running listeners finish, the offset is committed, then the
-   * lock is released, for which the other member waits.
+   * Hands a queue over to another member: waits for running listeners, commits the offset, then
+   * releases the lock that the other member is waiting for.
    */
   #release(process: ProcessQueue): void {
     const key = queueKey(process.queue)
@@ -436,7 +503,7 @@ export class PushConsumer {
     this.#group.rateLimit?.interrupt()
     const { options, offsets, instance } = this.#group
     const leaving = (async () => {
-      // Members that do not wait for the lock begin near the right place.
+      // Commit early, so that members that do not wait for the lock start near the right offset.
       await offsets.persist()
       await atMost(instance.platform.clock, options.closeTimeoutMs, this.#service.idle(process))
       process.drop()

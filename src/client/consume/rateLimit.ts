@@ -17,24 +17,29 @@ import type { ReceivedMessage } from '../message/received.ts'
 import { pause } from '../sleeper.ts'
 import type { ResolvedConsumerOptions } from './consumerOptions.ts'
 
-/** Life of a permit that found no use, ms. Older ones would add up to a burst. */
+/** Lifetime of an unused permit, ms. Older ones would add up to a burst. */
 const SPARE_MS = 250
-/** Age at which the route is fetched again, ms. Members with different routes count apart. */
+/**
+ * Age at which the route is refreshed, ms. Members with different routes would be counted
+ * separately.
+ */
 const ROUTE_MS = 2_000
-/** Time for which the counting broker group may lack a leader, ms: longer than an election. */
+/**
+ * How long the broker group that tracks the limit may be leaderless, ms. Longer than an election.
+ */
 const ELECTION_MS = 10_000
-/** Pauses after a failure that a new leader may cure, and after any other one, ms. */
+/** Backoff after a transient failure, and after any other failure, ms. */
 const PAUSE_MS = 200
 const REFUSED_PAUSE_MS = 1_000
 const ASK_TIMEOUT_MS = 5_000
-/** Fields that only ask whether a leader counts. */
+/** Request fields that only probe whether a leader tracks the limit. */
 const NO_PERMITS = { rate: 1, count: 0 }
 
 type Options = Pick<ResolvedConsumerOptions, 'group' | 'ratePerSecond' | 'rateByKey' | 'liteTopics'>
 
 /**
- * A member's side of its group's rate limits. All members ask one leader, that of the topic's first
- * broker group by name. No listener is called without its answer.
+ * The client side of a group's rate limits. All members request permits from the same leader: that
+ * of the topic's first broker group by name. No listener is called without its response.
  */
 export class RateLimit {
   readonly #instance: ClientInstance
@@ -42,7 +47,7 @@ export class RateLimit {
   readonly #topics: () => Iterable<string>
   /** Ends the waits of `permits`. */
   readonly #interrupts = new Set<() => void>()
-  /** Monotonic times since which broker groups have had no leader, ms by name. */
+  /** Monotonic time since which each broker group has had no leader, ms, by name. */
   readonly #leaderless = new Map<string, number>()
   #spare = 0
   /** Monotonic times, ms; null while there is no such state. */
@@ -56,7 +61,10 @@ export class RateLimit {
     this.#topics = topics
   }
 
-  /** Rejects with REFUSED if the broker has no rate limits. Other failures may pass. */
+  /**
+   * Rejects with REFUSED if the broker does not support rate limits. Other failures are ignored
+   * because they may be transient.
+   */
   async check(): Promise<void> {
     await this.#call(NO_PERMITS, null).catch((error: unknown) => {
       if (isUnknown(error)) throw unsupported(error)
@@ -64,8 +72,8 @@ export class RateLimit {
   }
 
   /**
-   * Resolves to the number of calls, up to `wanted`, that the group's limit allows now. With
-   * `waits`, it waits a while for the first one. Never rejects.
+   * Resolves to the number of calls, up to `desired`, that the group's limit allows now. With
+   * `waits`, it waits a while for the first permit. Never rejects.
    */
   async permits(wanted: number, waits: boolean): Promise<number> {
     const { ratePerSecond: rate } = this.#options
@@ -88,22 +96,23 @@ export class RateLimit {
     })
   }
 
-  /** Takes permits back for the next call of `permits`, if that comes soon. */
+  /** Keeps unused permits for the next call of `permits`, if it comes soon. */
   keep(permits: number): void {
     if (permits <= 0) return
     this.#spare = this.#takeSpare(Number.POSITIVE_INFINITY) + permits
     this.#spareUntilMs = this.#nowMs() + SPARE_MS
   }
 
-  /** Lets all calls of `permits` resolve to 0. */
+  /** Makes all pending calls of `permits` resolve to 0. */
   interrupt(): void {
     for (const interrupt of this.#interrupts) interrupt()
     this.#interrupts.clear()
   }
 
   /**
-   * Resolves to a number for each message: 0 if the limit of its key allows a call now, else the ms
-   * after which to ask again. null if the broker did not say. `inLine`: see TAKE_PERMITS.
+   * Resolves to a number for each message: 0 if its key's limit allows a call now, else the ms to
+   * wait before retrying. Resolves to null if the broker did not respond. For `inLine`, see
+   * TAKE_PERMITS.
    */
   async keyWaits(messages: readonly ReceivedMessage[], inLine: boolean): Promise<number[] | null> {
     const { rateByKey: rate } = this.#options
@@ -138,7 +147,7 @@ export class RateLimit {
     } catch (error) {
       if (this.#instance.closed) return null
       const isPassing = error instanceof ClientError && error.retryable
-      const text = 'Messages wait: no broker answers for the rate limit'
+      const text = 'LMQ5014: Consumption is paused: no broker grants rate limit permits'
       const reason = isUnknown(error) ? unsupported(error) : error
       outages.failed(this, text, reason, { group: this.#options.group })
       this.#routeMs = Number.NEGATIVE_INFINITY
@@ -162,15 +171,15 @@ export class RateLimit {
       this.#leaderless.delete(name)
       return answer
     } catch (error) {
-      // Routes show proxies and acting masters as leaders. Silence does not count: other members
-      // may still reach that leader.
+      // Routes list proxies and acting masters as leaders. A timeout does not count, because other
+      // members may still reach that leader.
       const isLeaderless = address === null || isRefusal(error, ResponseCode.SERVICE_NOT_AVAILABLE)
       if (isLeaderless && !this.#leaderless.has(name)) this.#leaderless.set(name, this.#nowMs())
       throw error
     }
   }
 
-  /** Returns the name of the broker group that counts. Throws NO_ROUTE. */
+  /** Returns the name of the broker group that tracks the limit. Throws NO_ROUTE. */
   #counter(): string {
     const { routes } = this.#instance
     const nowMs = this.#nowMs()
@@ -207,7 +216,7 @@ function isUnknown(error: unknown): error is ClientError {
 function unsupported(cause: ClientError): ClientError {
   return new ClientError(
     'REFUSED',
-    `${cause.address} has no rate limits: ratePerSecond and rateByKey need LedgerMQ brokers newer than 0.1.0`,
+    `${cause.address} does not support rate limits: ratePerSecond and rateByKey need LedgerMQ brokers newer than 0.1.0`,
     { responseCode: ResponseCode.REQUEST_CODE_NOT_SUPPORTED, cause }
   )
 }

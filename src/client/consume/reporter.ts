@@ -16,11 +16,14 @@ import { atMost } from '../sleeper.ts'
 
 /** Shortest time between two rounds of requests, ms. */
 const GAP_MS = 200
-/** Interval at which running calls report again: for a new leader, and as a sign of life, ms. */
+/** Interval at which running calls report again, as a heartbeat and to inform a new leader, ms. */
 const REPEAT_MS = 5_000
-/** Reports that wait to be sent. Further ones are dropped. */
+/** Maximum number of unsent reports. Further ones are dropped. */
 const UNSENT_MAX = 10_000
-/** Time without reports after a broker did not know them, ms. RocketMQ's would log each one. */
+/**
+ * How long reporting is suspended if a broker does not support it, ms. RocketMQ brokers would log
+ * each report.
+ */
 const UNKNOWN_MS = 600_000
 const CLOSE_WITHIN_MS = 1_000
 
@@ -39,7 +42,7 @@ interface Unsent {
   readonly report: CallReport
 }
 
-/** Tells a broker the latest progress or failure of each listener call, in batches. */
+/** Reports the latest progress or failure of each listener call to a broker, in batches. */
 export class Reporter {
   readonly #instance: ClientInstance
   readonly #group: string
@@ -61,12 +64,12 @@ export class Reporter {
     this.#group = group
   }
 
-  /** Throws BAD_ARGUMENT if the value is no JSON, or too long. */
+  /** Throws BAD_ARGUMENT if the value is not JSON or is too long. */
   progress(call: Call, value: unknown): void {
     const text = Number.isFinite(value) ? String(value) : encodeJson(value).toString()
     if (text.length > PROGRESS_CHARACTERS_MAX)
       throw badArgument(
-        `the progress has ${text.length} characters as JSON, allowed are ${PROGRESS_CHARACTERS_MAX}`
+        `the progress has ${text.length} characters as JSON, the maximum is ${PROGRESS_CHARACTERS_MAX}`
       )
     if (call.hasEnded || call.isAborted || this.#isClosed) return
     call.progressText = text
@@ -85,12 +88,15 @@ export class Reporter {
     if (!call.isAborted) this.#add(call, state, -1)
   }
 
-  /** Reports a failed call whose messages come again in their place, without a copy that tells. */
+  /**
+   * Reports a failed call whose messages are retried in place, so that no retry copy records the
+   * failure.
+   */
   paused(call: Call, pauseMs: number): void {
     this.#add(call, 'FAILED', Math.round(pauseMs))
   }
 
-  /** Sends what is left, if that takes no longer than a second. */
+  /** Flushes the remaining reports, waiting at most one second. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#repeat?.cancel()

@@ -33,7 +33,7 @@ export interface RunningInfo {
   readonly jstack?: string | undefined
 }
 
-/** Encodes the answer to GET_CONSUMER_RUNNING_INFO (307). */
+/** Encodes the response to GET_CONSUMER_RUNNING_INFO (307). */
 export function runningInfoBody(info: RunningInfo): Buffer {
   return ConsumerRunningInfo.encode({
     ...(info.jstack === undefined ? {} : { jstack: info.jstack }),
@@ -75,7 +75,7 @@ export function pushRunningInfo(group: ConsumerGroup, startedMs: number): Runnin
   }
 }
 
-/** Encodes the answer to GET_CONSUMER_STATUS_FROM_CLIENT (221): offsets of one topic. */
+/** Encodes the response to GET_CONSUMER_STATUS_FROM_CLIENT (221): the offsets of one topic. */
 export function consumerStatusBody(
   queues: readonly MessageQueue[],
   topic: string,

@@ -43,21 +43,21 @@ const NOT_SENT: ReadonlySet<string> = new Set([
   MessageProperty.TIMER_OUT_MS
 ])
 
-/** Says when a failed message is delivered again. A `ListenerCall` has this shape. */
+/** Specifies when a failed message is redelivered. A `ListenerCall` has this shape. */
 export interface Retry {
   /** 0: the broker decides; -1: never, the message becomes a dead letter. */
   readonly delayLevel: number
   /** Time instead of a level, ms; null for none. */
   readonly retryAfterMs: number | null
-  /** Kept by the retry or dead letter; null if the listener threw nothing. */
+  /** Stored with the retry or dead letter. Null if the listener did not throw. */
   readonly failure: Failure | null
 }
 
 /**
- * Sends a message back for later delivery. The broker copies it to the retry topic (36); if that
- * fails, the client sends the copy itself. So it does if the copy has to say more than the
- * original at RocketMQ's brokers: a time, or the reason of a dead letter. Resolves to false if
- * neither worked.
+ * Sends a message back for redelivery. The broker copies it to the retry topic (36); if that fails,
+ * the client sends the copy itself. The client also does so if the copy needs data that RocketMQ
+ * brokers would not add: a delay time, or the reason for a dead letter. Resolves to false if both
+ * attempts failed.
  */
 export async function sendBack(
   group: ConsumerGroup,
@@ -73,17 +73,20 @@ export async function sendBack(
     (await askBroker(group, message, retry)) !== null ||
     (!withReason && (await sendRetryCopy(group, sender, message, { ...retry, retryAfterMs: null })))
   if (!sent) {
-    group.instance.logger.warn('A message could neither be sent back nor copied, it stays here', {
-      group: group.options.group,
-      messageId: message.messageId
-    })
+    group.instance.logger.warn(
+      'LMQ5015: A message could not be sent back or copied, retrying it locally',
+      {
+        group: group.options.group,
+        messageId: message.messageId
+      }
+    )
   } else if (dead) tellDeadLetter(group, message, retry.failure)
   return sent
 }
 
 /**
- * Gives a popped message up: it becomes a dead letter, or its group holds its key. Resolves to
- * false if the broker did neither.
+ * Stops retrying a popped message: the broker dead-letters it, or blocks its key for the group.
+ * Resolves to false if the broker did neither.
  */
 export async function bury(
   group: ConsumerGroup,
@@ -96,8 +99,8 @@ export async function bury(
 }
 
 /**
- * Lets the broker keep a message that waits for the rate limit of its key, which counts as no
- * delivery. Resolves to whether it does.
+ * Defers a message that is waiting for its key's rate limit to the broker. This does not count as a
+ * delivery. Resolves to whether the broker stored it.
  */
 export function setAside(
   group: ConsumerGroup,
@@ -125,7 +128,7 @@ async function askBroker(
 ): Promise<'stored' | 'held' | null> {
   const { instance, options } = group
   const { brokerName } = message.queue
-  // A static topic does not say which group stored the message.
+  // For a static topic, the broker group that stored the message is unknown.
   if (isLogicalBrokerName(brokerName)) return null
   try {
     const address = await instance.leader(message.queue.topic, brokerName)
@@ -158,8 +161,8 @@ async function askBroker(
 }
 
 /**
- * Sends the message to the group's retry topic by 310. The broker makes it a dead letter after too
- * many deliveries. Resolves to whether it was stored.
+ * Sends the message to the group's retry topic with request 310. The broker dead-letters it after
+ * too many deliveries. Resolves to whether it was stored.
  */
 function sendRetryCopy(
   group: ConsumerGroup,
@@ -173,7 +176,7 @@ function sendRetryCopy(
   if (retryAfterMs === null) properties.set(MessageProperty.DELAY, String(Math.max(level, 1)))
   else properties.set(MessageProperty.TIMER_DELAY_MS, String(Math.max(1, Math.round(retryAfterMs))))
   const reconsumeTimes = message.reconsumeTimes + 1
-  // The broker decides by the number of deliveries what is a dead letter.
+  // The broker decides whether to dead-letter based on the delivery count.
   const isDead = delayLevel < 0 || reconsumeTimes > options.maxReconsumeTimes
   setFailure(properties, failure, isDead)
   const maxReconsumeTimes = isDead ? message.reconsumeTimes : options.maxReconsumeTimes
@@ -256,6 +259,6 @@ function tellDeadLetter(
   const [plain] = instance.namespace.plainMessages([message])
   const { topic, messageId } = plain!
   const group = instance.namespace.plain(options.group)
-  instance.report('A message became a dead letter', reason, { group, topic, messageId })
+  instance.report('LMQ5016: A message was dead-lettered', reason, { group, topic, messageId })
   instance.events.emit('deadLetter', { group, message: plain!, reason })
 }

@@ -60,7 +60,7 @@ export function unpackBody(
   try {
     return { body: unpack(kind, body), undecoded: null }
   } catch {
-    // The consumer decides about a damaged body: discarding the message would be worse.
+    // Let the consumer handle a corrupt body, because discarding the message would be worse.
     return { body, undecoded: kind }
   }
 }

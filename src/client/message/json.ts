@@ -4,12 +4,12 @@ import { badArgument, because, ClientError } from '../errors.ts'
 export type Body = string | Uint8Array | object | number | boolean | null
 
 /**
- * Size of the blocks that short texts are encoded into, bytes. Those of Node.js hold only a few
- * messages, and a new one costs more than the encoding.
+ * Size of the pooled blocks that short strings are encoded into, bytes. Node's own pool holds only
+ * a few messages, and allocating a block costs more than the encoding.
  */
 const BLOCK_BYTES = 65_536
 const SHORT_CHARACTERS_MAX = 4_096
-/** Most bytes of UTF-8 for each unit of a string. */
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const BYTES_PER_UNIT = 3
 
 let block = Buffer.alloc(0)
@@ -24,8 +24,9 @@ export function encodeBody(body: Body): Buffer {
 }
 
 /**
- * Returns a value as JSON, also a text. Throws BAD_ARGUMENT if JSON has no form for it or for a
- * part of it. `changed` is called with the text if its reader may get something else than `value`.
+ * Encodes a value as JSON, even if it is a string. Throws BAD_ARGUMENT if JSON cannot represent it
+ * or a part of it. `changed` is called with the JSON text if the value may not survive the round
+ * trip.
  */
 export function encodeJson(value: unknown, changed?: (text: string) => void): Buffer {
   let text: string | undefined
@@ -37,14 +38,15 @@ export function encodeJson(value: unknown, changed?: (text: string) => void): Bu
     if (error instanceof ClientError) throw error
     throw because('BAD_ARGUMENT', 'the body cannot be written as JSON', error)
   }
-  if (text === undefined) throw badArgument(`the body is ${describe(value)}, which JSON has not`)
+  if (text === undefined)
+    throw badArgument(`the body is ${describe(value)}, which JSON cannot represent`)
   if (!isPlain) changed?.(text)
   return encodeText(text)
 }
 
 /**
- * Whether a value is the same after JSON. Throws BAD_ARGUMENT for bytes, a Map or a Set, of which
- * JSON keeps nothing that is of use. `name` is that of its property.
+ * Whether a value survives a JSON round trip. Throws BAD_ARGUMENT for bytes, a Map or a Set, whose
+ * contents JSON would lose. `name` is the name of its property.
  */
 function isPlainJson(value: unknown, name: string): boolean {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true
@@ -68,12 +70,12 @@ function isPlainJson(value: unknown, name: string): boolean {
 }
 
 function checkConvertible(value: object, name: string): void {
-  // Not by `instanceof`: test runners have classes of their own.
+  // Avoid `instanceof`, because test runners have their own classes.
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1)
   const isBytes = ArrayBuffer.isView(value) || kind === 'ArrayBuffer'
   if (!isBytes && ((kind !== 'Map' && kind !== 'Set') || 'toJSON' in value)) return
   const advice = isBytes
-    ? "send a text, such as buffer.toString('base64')"
+    ? "send a string, such as buffer.toString('base64')"
     : `send ${kind === 'Map' ? 'Object.fromEntries(map)' : '[...set]'}`
   const place = name === '' ? 'the value' : `"${name}"`
   throw badArgument(`${place} is a ${kind}, which does not survive JSON: ${advice}`)
@@ -94,11 +96,14 @@ function describe(value: unknown): string {
   return value === undefined ? 'undefined' : `a ${typeof value}`
 }
 
-/** `json()` of every received message, so that copies of a message keep it too. */
+/**
+ * The `json()` method of received messages. It is an own property, so that copies of a message keep
+ * it.
+ */
 export function jsonOf(this: { readonly body: Buffer; readonly messageId: string }): unknown {
   try {
     return JSON.parse(this.body.toString('utf8'))
   } catch (error) {
-    throw because('INVALID_MESSAGE', `the message ${this.messageId} is no JSON`, error)
+    throw because('INVALID_MESSAGE', `the message ${this.messageId} is not JSON`, error)
   }
 }

@@ -15,7 +15,7 @@ const GROW_BYTES = 65_536
  * `bytesMax`. Does not verify checksums.
  */
 export function decodeLz4Frame(frame: Buffer, bytesMax: number): Buffer {
-  if (frame.readUInt32LE(0) !== FRAME_MAGIC) throw new RangeError('no LZ4 frame begins here')
+  if (frame.readUInt32LE(0) !== FRAME_MAGIC) throw new RangeError('this is not an LZ4 frame')
   const flags = frame.readUInt8(4)
   if (flags >> 6 !== 1) throw new RangeError(`LZ4 frames of version ${flags >> 6} are not known`)
   if ((flags & FLAG_DICTIONARY) !== 0) throw new RangeError('the LZ4 frame needs a dictionary')
@@ -97,7 +97,7 @@ class Output {
     const needed = this.#length + bytes
     if (needed <= this.#buffer.length) return
     if (needed > this.#bytesMax)
-      throw new RangeError(`unpacked it has over ${this.#bytesMax} bytes`)
+      throw new RangeError(`the decompressed size exceeds ${this.#bytesMax} bytes`)
     const grown = Buffer.allocUnsafe(Math.min(this.#bytesMax, 2 * needed))
     this.#buffer.copy(grown, 0, 0, this.#length)
     this.#buffer = grown

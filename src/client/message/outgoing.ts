@@ -10,7 +10,7 @@ import { checkLiteTopic, checkTopic } from '../options.ts'
 import type { Compressor } from './compression.ts'
 import { type Body, encodeBody } from './json.ts'
 
-/** A message to send. A received message is one too, and is sent to its topic again. */
+/** A message to send. A received message is also valid, and is sent to its topic again. */
 export interface Message {
   readonly topic: string
   /**
@@ -23,8 +23,8 @@ export interface Message {
   /** Keys to find the message by, without spaces. */
   readonly keys?: string | readonly string[]
   /**
-   * User properties. Reserved names are rejected, except in those of a received message, where they
-   * are left out.
+   * User properties. Reserved names are rejected, except in the properties of a received message,
+   * where they are dropped.
    */
   readonly properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string>
   /** Delay level: 1 to 18 deliver after 1 s to 2 h by default. 0 or undefined: at once. */
@@ -67,7 +67,7 @@ export interface MessageMarks {
   readonly request?: OwnRequest
 }
 
-/** A request of LedgerMQ's own that takes the place of a send, with its further fields. */
+/** A LedgerMQ-specific request that replaces a send, with its additional fields. */
 export interface OwnRequest {
   readonly code: number
   readonly fields: Readonly<Record<string, string>>
@@ -108,7 +108,7 @@ export function prepareMessage(
   checkTopic(message.topic)
   const body = encodeBody(message.body)
   if (body.length > limits.messageBytesMax) {
-    throw badArgument(`the body has ${body.length} bytes, allowed are ${limits.messageBytesMax}`)
+    throw badArgument(`the body has ${body.length} bytes, the maximum is ${limits.messageBytesMax}`)
   }
   const properties = propertiesOf(message, uniqueKey)
   for (const [name, value] of Object.entries(marks?.properties ?? {})) properties.set(name, value)
@@ -118,10 +118,11 @@ export function prepareMessage(
   const propertiesBytes = Buffer.byteLength(text)
   if (propertiesBytes > PROPERTIES_BYTES_MAX) {
     throw badArgument(
-      `the properties have ${propertiesBytes} bytes, allowed are ${PROPERTIES_BYTES_MAX}`
+      `the properties have ${propertiesBytes} bytes, the maximum is ${PROPERTIES_BYTES_MAX}`
     )
   }
-  // Compressed here and not in the thread pool, so that later small messages cannot overtake it.
+  // Compress synchronously rather than in the thread pool, so that later small messages cannot
+  // overtake this one.
   const compress = body.length >= limits.compressFromBytes
   return {
     topic: message.topic,
@@ -174,7 +175,7 @@ function propertiesOf(message: Message, uniqueKey: string): Map<string, string> 
   }
   const level = message.delayLevel ?? 0
   if (!Number.isInteger(level) || level < 0) {
-    throw badArgument(`the delay level must be a whole number from 0 on, not ${level}`)
+    throw badArgument(`the delay level must be a non-negative integer, not ${level}`)
   }
   if (level > 0) set(properties, MessageProperty.DELAY, String(level))
   setTime(properties, message, level)
@@ -185,7 +186,7 @@ function setTime(properties: Map<string, string>, message: Message, level: numbe
   const { deliverAtMs, delayMs } = message
   const given = [level > 0 ? level : undefined, deliverAtMs, delayMs]
   if (given.filter(each => each !== undefined).length > 1) {
-    throw badArgument('a message has one of delayLevel, deliverAtMs and delayMs')
+    throw badArgument('a message can have only one of delayLevel, deliverAtMs and delayMs')
   }
   for (const [name, key, ms] of [
     ['deliverAtMs', MessageProperty.TIMER_DELIVER_MS, deliverAtMs],
@@ -193,7 +194,7 @@ function setTime(properties: Map<string, string>, message: Message, level: numbe
   ] as const) {
     if (ms === undefined) continue
     if (!Number.isSafeInteger(ms) || ms < 1) {
-      throw badArgument(`${name} must be a whole number of ms from 1 on, not ${ms}`)
+      throw badArgument(`${name} must be a positive integer (ms), not ${ms}`)
     }
     set(properties, key, String(ms))
   }
@@ -202,7 +203,7 @@ function setTime(properties: Map<string, string>, message: Message, level: numbe
 /** Sets a property. Names and values cannot contain the two separators. */
 function set(properties: Map<string, string>, name: string, value: string): void {
   if (typeof value !== 'string')
-    throw badArgument(`the property ${name} must be a text, not ${typeof value}`)
+    throw badArgument(`the property ${name} must be a string, not ${typeof value}`)
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
   if (/[\u0001\u0002]/.test(name) || /[\u0001\u0002]/.test(value)) {
     throw badArgument(`the property ${name} contains the control character 1 or 2`)

@@ -14,7 +14,7 @@ import { jsonOf } from './json.ts'
 
 /** A received message. */
 export interface ReceivedMessage {
-  /** Topic that it was sent to, also if it comes from a retry topic. */
+  /** The topic that it was sent to, even if it was read from a retry topic. */
   readonly topic: string
   /** Queue that it was read from; for retries a queue of the retry topic. */
   readonly queue: MessageQueue
@@ -22,13 +22,15 @@ export interface ReceivedMessage {
   /** Decompressed; see `undecoded`. */
   readonly body: Buffer
   /**
-   * Compression that could not be undone (zstd before Node.js 22.15, or damaged data); `body` is
-   * then as stored. Otherwise null.
+   * The compression that could not be decoded (zstd before Node.js 22.15, or corrupt data), in
+   * which case `body` is as stored. Otherwise null.
    */
   readonly undecoded: Compression | null
   /**
-   * Parses the body. Throws INVALID_MESSAGE if it is no JSON; thrown on by a listener, that makes
-   * the message a dead letter at once.
+   * Parses the body.
+   *
+   * @throws {@link ClientError} `INVALID_MESSAGE` if it is not JSON. If a listener lets this error
+   *   propagate, the message is dead-lettered immediately.
    */
   json(): unknown
   readonly tag: string | null
@@ -61,13 +63,13 @@ export function checkReceived(message: ReceivedMessage): void {
   throw badArgument('a received message is needed, as consumers get them')
 }
 
-/** Reads the messages of an answer to a pull, query or view. */
+/** Decodes the messages in the response to a pull, query or view. */
 export function readMessages(body: Buffer | null, brokerName: string): ReceivedMessage[] {
   if (body === null) return []
   return decodeStoredMessages(body).map(stored => received(stored, brokerName))
 }
 
-/** Encoded address of the last message's broker, which is that of most others too. */
+/** Caches the encoded address of the last message's broker, which most messages share. */
 let lastHost: Host & { encoded: Buffer } = { address: '', port: 0, encoded: Buffer.alloc(0) }
 
 function encodedHost({ address, port }: Host): Buffer {

@@ -9,20 +9,20 @@ import { type AnyTopic, encodeFor, nameOf, type OutputOf } from './topic.ts'
 
 /** Options of `answer`. */
 export interface AnswerOptions<Answer = unknown> extends ConsumeOptions {
-  /** Checks the answers before they are sent. Default none. */
+  /** Schema that validates replies before they are sent. Default none. */
   answers?: StandardSchema<Answer, unknown>
 }
 
-/** Returns the answer. The asker is told of its exceptions. */
+/** Handles a request and returns the reply. If it throws, the requester is notified. */
 export type Answerer<Question, Answer> = (
   question: Question,
   delivery: Delivery<Question>
 ) => Answer | Promise<Answer>
 
 /**
- * Returns a listener that replies to requests with what `answerer` returns, or with the reason of
- * its failure. There is no other delivery then, because the asker does not wait for it, unless
- * `answerer` throws `RetryLater`. A question whose asker has given up is dropped.
+ * Returns a listener that replies to requests with the handler's return value, or with the reason
+ * for its failure. A failed request is not redelivered unless the handler throws `RetryLater`,
+ * because the requester no longer waits. Expired requests are dropped.
  */
 export function answeringListener<T extends AnyTopic, Answer>(
   producer: Producer,
@@ -37,7 +37,7 @@ export function answeringListener<T extends AnyTopic, Answer>(
     delivery: Delivery<OutputOf<T>>
   ): Promise<void> => {
     const answer = await answerer(question, delivery)
-    const body = await encodeFor(answers, answer ?? null, 'answer')
+    const body = await encodeFor(answers, answer ?? null, 'reply')
     if (isRequest(delivery.message)) await producer.reply(delivery.message, body)
   }
   const listener = listenerOf(topic, answered, running)
@@ -48,7 +48,7 @@ export function answeringListener<T extends AnyTopic, Answer>(
       await listener(messages, context)
     } catch (error) {
       if (error instanceof RetryLater || !isRequest(message!)) throw error
-      // An asker that is gone, or cannot be told, leaves the usual way: another delivery.
+      // If the requester is gone or cannot be notified, fall back to redelivery.
       const isTold = await producer.refuse(message!, asError(error).message).catch(() => false)
       throw isTold ? new SettledFailure(error) : error
     }

@@ -48,16 +48,16 @@ import {
   type TransactionCheck
 } from './transacting.ts'
 
-/** A producer or consumer that the client started, and closes with itself. */
+/** A producer or consumer that the client owns and closes. */
 type Part = Pick<Producer, 'on' | 'close'>
 
 const NO_OPTIONS: JobOptions = {}
 const NO_GROUP =
-  "transactional() needs a group, such as { group: 'shop-orders' }: after a crash, brokers ask its members whether the work was done"
+  "transactional() needs a group, such as { group: 'shop-orders' }: after a crash, brokers check with its members whether the work was done"
 
 /**
- * A connection to a cluster, made by `connect`: sends and receives values as JSON. Closing it
- * closes all that it started.
+ * A connection to a cluster, created by `connect`. It sends and receives values as JSON. Closing it
+ * closes everything that it started.
  */
 export class Client {
   readonly #options: ProducerOptions
@@ -71,7 +71,7 @@ export class Client {
   #deadLetters: DeadLetters | null = null
   #closing: Promise<void> | null = null
 
-  /** Takes a started producer over. */
+  /** Takes ownership of a started producer. */
   constructor(options: ProducerOptions, producer: Producer) {
     this.#options = options
     this.#producer = producer
@@ -82,15 +82,26 @@ export class Client {
   }
 
   /**
-   * Sends a value. Resolves when the message is stored. Rejects with BAD_ARGUMENT if the value does
-   * not fit the topic's schema.
+   * Sends a value. Resolves when the message is stored.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for invalid options, or if the value is too large or
+   *   does not match the topic's schema; `NO_ROUTE` if the topic does not exist and cannot be
+   *   created; `REFUSED` if the broker rejects the message; `NO_NAME_SERVER`, `NO_LEADER`, `MOVED`,
+   *   `CONNECTION` or `TIMEOUT` once retries are exhausted; `TOO_MANY_IN_FLIGHT` with `whenFull:
+   *   'reject'`; `ABORTED`; `CLOSED`.
+   *
+   * @example
+   * ```ts
+   * await mq.send('Orders', { id: 17 }, { shardingKey: 'customer-4' })
+   * await mq.send('Reminders', { id: 17 }, { delayMs: 60_000 })
+   * ```
    */
   send<T extends AnyTopic>(
     topic: T,
     value: InputOf<T>,
     options: JobOptions = NO_OPTIONS
   ): Promise<SendResult> {
-    // Not `async`: its promise around the producer's one takes a tenth of a send.
+    // Not `async`, because the extra promise would add a tenth to the cost of a send.
     try {
       if (options !== NO_OPTIONS) {
         checkOptions(options)
@@ -111,10 +122,20 @@ export class Client {
   }
 
   /**
-   * Lets the brokers send a value at the times of a cron line, such as `0 7 * * 1-5`: each tick
-   * once, also while no program runs. A sixth field in front names seconds. Calling it again with
-   * the same key changes the job, or nothing. Rejects with REFUSED for an invalid line or zone, or
-   * a value above 64 KiB.
+   * Creates a recurring job: the brokers send a value on a cron schedule, once per tick, even while
+   * no application is running. An optional sixth field at the front specifies seconds. Calling it
+   * again with the same key updates the job, and is idempotent.
+   *
+   * @throws {@link ClientError} `REFUSED` for an invalid cron expression or time zone, or a value
+   *   above 64 KiB; otherwise as for `send`.
+   *
+   * @example
+   * ```ts
+   * await mq.every('0 7 * * 1-5', 'Reports', { kind: 'daily' }, {
+   *   key: 'daily',
+   *   timeZone: 'Europe/Berlin'
+   * })
+   * ```
    */
   async every<T extends AnyTopic>(
     cron: string,
@@ -128,28 +149,59 @@ export class Client {
     return this.#jobs.every(cron, { ...options, topic: nameOf(topic), body }, options)
   }
 
-  /** Returns the repeating jobs of a topic, or of all topics, for which an account needs `List`. */
+  /**
+   * Returns the recurring jobs of a topic. Without a topic, returns all jobs, which requires the
+   * `List` permission.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic; `CLOSED`; `NO_NAME_SERVER` or
+   *   `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects the request;
+   *   `CONNECTION` or `TIMEOUT` if it does not respond.
+   */
   async repeatingJobs(topic?: AnyTopic): Promise<RepeatingJob[]> {
     return this.#jobs.admin.repeating(topic === undefined ? undefined : nameOf(topic))
   }
 
-  /** Removes a repeating job. Resolves to false if the topic had none with this key. */
+  /**
+   * Removes a recurring job. Resolves to false if the topic had none with this key.
+   *
+   * @throws {@link ClientError} as for `repeatingJobs`.
+   */
   async removeRepeatingJob(topic: AnyTopic, key: string): Promise<boolean> {
     return this.#jobs.admin.removeRepeating(nameOf(topic), key)
   }
 
   /**
-   * Takes messages back that wait for their time, for a retry, or in their queue. The result says
-   * whether that was in time. Rejects with REFUSED if more than 1000 messages have the key.
+   * Cancels messages that are delayed, waiting for a retry, or still queued. The result reports
+   * whether they were cancelled in time.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid selector; `REFUSED` if more than 1000
+   *   messages have the key; otherwise as for `repeatingJobs`.
+   *
+   * @example
+   * ```ts
+   * const { messageId } = await mq.send('Reminders', { id: 17 }, { delayMs: 60_000 })
+   * const { inTime } = await mq.cancel('Reminders', { messageId })
+   * ```
    */
   async cancel(topic: AnyTopic, selector: MessageSelector): Promise<CancelResult> {
     return this.#jobs.admin.cancel(nameOf(topic), selector)
   }
 
   /**
-   * Starts a consumer: `handler` gets the values of a topic one by one, up to `concurrency` at a
-   * time. The members of a group share the messages, and must consume the same topic. A message
-   * that does not fit the topic's schema becomes a dead letter at once.
+   * Starts a consumer. `handler` is called once per value, up to `concurrency` calls at a time. The
+   * members of a group share the messages, and must consume the same topic. A message that does not
+   * match the topic's schema is dead-lettered immediately.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for invalid options, or if this client uses the
+   *   group for another topic; `ABORTED` if the signal has already fired; otherwise as for
+   *   `PushConsumer.start`.
+   *
+   * @example
+   * ```ts
+   * await mq.consume('Orders', { group: 'billing' }, async (order, { attempt }) => {
+   *   await bill(order, attempt)
+   * })
+   * ```
    */
   async consume<T extends AnyTopic>(
     topic: T,
@@ -161,8 +213,16 @@ export class Client {
   }
 
   /**
-   * Yields the values of a topic, as an alternative to `consume`. A message is done when the loop
-   * asks for the next one; the one at which the loop ends is delivered again.
+   * Yields the values of a topic, as an alternative to `consume`. A message is acknowledged when
+   * the loop requests the next one. The message on which the loop exits is redelivered.
+   *
+   * @throws {@link ClientError} as for `consume`, from the first iteration.
+   *
+   * @example
+   * ```ts
+   * for await (const { value } of mq.messages('Orders', { group: 'billing' }))
+   *   await bill(value)
+   * ```
    */
   messages<T extends AnyTopic>(
     topic: T,
@@ -173,8 +233,16 @@ export class Client {
   }
 
   /**
-   * Sends a question and resolves to its answer, checked by `schema` if there is one. Rejects with
-   * TIMEOUT if none came in time, with ANSWER_FAILED if the answerer threw.
+   * Sends a request and resolves to its reply, validated by `schema` if there is one.
+   *
+   * @throws {@link ClientError} `TIMEOUT` if no reply arrives in time; `ANSWER_FAILED` if the
+   *   handler threw; `MALFORMED_ANSWER` if the reply is not JSON or does not match `schema`;
+   *   otherwise as for `send`.
+   *
+   * @example
+   * ```ts
+   * const price = await mq.request('Prices', { item: 'tea' }, z.number(), { timeoutMs: 5_000 })
+   * ```
    */
   request<T extends AnyTopic, Answer = unknown>(
     topic: T,
@@ -182,7 +250,11 @@ export class Client {
     schema?: StandardSchema<unknown, Answer> | null,
     options?: QuestionOptions
   ): Promise<Answer>
-  /** Sends a question and resolves to its answer, which nothing checks. */
+  /**
+   * Sends a request and resolves to its reply, without validating it.
+   *
+   * @throws {@link ClientError} as for the overload with a schema.
+   */
   request<T extends AnyTopic>(
     topic: T,
     question: InputOf<T>,
@@ -200,7 +272,7 @@ export class Client {
     if (schema) checkSchema(schema)
     checkOptions(options)
     checkNames('request', options)
-    // Without a pause if possible: the stack of an error begins at the caller then.
+    // Avoid awaiting if possible, so that an error's stack starts at the caller.
     const encoded = encodeFor(topic, question)
     const body = encoded instanceof Promise ? await encoded : encoded
     const message = { ...options, topic: nameOf(topic), body }
@@ -208,8 +280,11 @@ export class Client {
   }
 
   /**
-   * Resolves to what a handler reported last about a message, in any process; null if none called
-   * `progress`, or the report is gone: after an hour, or with a change of leaders.
+   * Resolves to the latest progress that a handler in any process reported for a message. Resolves
+   * to null if no handler called `progress`, or if the report was lost: reports expire after an
+   * hour and do not survive a failover.
+   *
+   * @throws {@link ClientError} as for `Producer.progress`.
    */
   async progress(
     topic: AnyTopic,
@@ -222,8 +297,15 @@ export class Client {
   }
 
   /**
-   * Starts a consumer that answers the requests to a topic: the asker gets what `answerer` returns,
-   * or learns why it threw.
+   * Starts a consumer that replies to the requests on a topic. The requester receives the return
+   * value of `handler`, or the reason why it threw.
+   *
+   * @throws {@link ClientError} as for `consume`.
+   *
+   * @example
+   * ```ts
+   * await mq.answer('Prices', { group: 'pricing' }, request => priceOf(request))
+   * ```
    */
   async answer<T extends AnyTopic, Answer>(
     topic: T,
@@ -240,10 +322,20 @@ export class Client {
   }
 
   /**
-   * Returns a function that sends a value together with local work, both or neither: the message is
-   * delivered when the work is done. After a crash between the two, or if the work threw, the
-   * broker asks `check` whether it was done. Call it when the program starts, not for each message.
-   * Throws BAD_ARGUMENT if this client has another check for the group.
+   * Returns a function that sends a value atomically with local work: the message is delivered only
+   * if the work is done. After a crash between the two, or if the work threw, the broker calls
+   * `check` to find out whether it was done. Call this once at startup, not for each message.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if `group` is missing, or if this client already has
+   *   a check for it; `CLOSED`.
+   *
+   * @example
+   * ```ts
+   * const place = mq.transactional(Orders, order => db.hasOrder(order.id), {
+   *   group: 'shop-orders'
+   * })
+   * await place(order, () => db.insertOrder(order))
+   * ```
    */
   transactional<T extends AnyTopic>(
     topic: T,
@@ -269,14 +361,29 @@ export class Client {
   }
 
   /**
-   * Yields the dead letters of a group: messages whose deliveries failed too often, or for good.
-   * Reading changes nothing; `sendAgain` of each delivers it to the group again.
+   * Yields the dead letters of a group: messages that failed permanently or exhausted their
+   * retries. Reading has no side effects; `sendAgain` redelivers a dead letter to the group.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if the group is invalid or does not exist; `CLOSED`;
+   *   `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects
+   *   the request; `CONNECTION` or `TIMEOUT` if it does not respond.
+   *
+   * @example
+   * ```ts
+   * for await (const deadLetter of mq.deadLetters('billing')) {
+   *   console.log(deadLetter.reason)
+   *   await deadLetter.sendAgain()
+   * }
+   * ```
    */
   deadLetters(
     group: string,
     options?: DeadLetterOptions
   ): AsyncGenerator<BuriedMessage, void, undefined>
-  /** Yields the dead letters of one topic with their values. */
+  /**
+   * Yields the dead letters of one topic with their values.
+   * @throws {@link ClientError} as for the overload without a topic.
+   */
   deadLetters<T extends AnyTopic>(
     topic: T,
     group: string,
@@ -299,16 +406,19 @@ export class Client {
   }
 
   /**
-   * Registers a listener of an event, of all that this client started. Returns a function that
-   * removes it.
+   * Registers a listener for an event of any producer or consumer that this client started. Returns
+   * a function that removes it.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an unknown event, or if `listener` is not a
+   *   function.
    */
   on<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): () => void {
     return this.#events.on(name, listener)
   }
 
   /**
-   * Ends the consumers, which finish what they are working on, then waits for pending sends and
-   * closes. May be called twice. If a handler awaits it, it resolves at once.
+   * Stops the consumers, letting running handlers finish, then waits for pending sends and closes.
+   * Idempotent. If a handler awaits it, it resolves immediately.
    */
   async close(): Promise<void> {
     const isAwaited = [...this.#consumers.keys()].some(consumer => consumer.awaitsCaller)
@@ -357,7 +467,8 @@ export class Client {
   }
 
   #warnOfLate(consumed: { group: string; topic: string }, messages: number): void {
-    const text = 'Handlers did not end within closeTimeoutMs: their messages are delivered again'
+    const text =
+      'LMQ5018: Handlers did not finish within closeTimeoutMs: their messages will be redelivered'
     this.#logger.warn(text, { ...consumed, messages })
   }
 
@@ -383,7 +494,8 @@ function placed(options: ValueOptions): SendOptions {
 }
 
 /**
- * Calls `close` later, when no handler stands above it in the stack for which it would not wait.
+ * Calls `close` on a fresh stack. With a handler in its stack, `close` would not wait for that
+ * handler.
  */
 async function apart(close: () => Promise<void>): Promise<void> {
   await null

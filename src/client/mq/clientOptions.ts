@@ -5,7 +5,7 @@ import type { SendOptions } from '../send/producerParts.ts'
 
 /** Options of `connect`. All are optional. */
 export interface ConnectOptions extends Partial<ProducerOptions> {
-  /** Ends the attempt to connect. */
+  /** Aborts the connection attempt. */
   signal?: AbortSignal
 }
 
@@ -18,7 +18,7 @@ export interface ValueOptions extends Omit<Message, 'topic' | 'body'>, SendOptio
   readonly shardingKey?: string
 }
 
-/** Options of `send`. Its own three need LedgerMQ's brokers. */
+/** Options of `send`. The three declared here require LedgerMQ brokers. */
 export interface JobOptions extends ValueOptions {
   /**
    * From 0, the default, to one below the topic's number of queues; higher ones are consumed first.
@@ -26,24 +26,25 @@ export interface JobOptions extends ValueOptions {
    */
   readonly priority?: number
   /**
-   * Up to 512 characters. If the topic got a message with this key within `withinMs`, nothing is
-   * stored, and the result is that of the first message.
+   * Up to 512 characters. If the topic received a message with this key within `withinMs`, nothing
+   * is stored, and the result is that of the first message.
    */
   readonly deduplicationKey?: string
   /**
-   * With a `deduplicationKey`: time for which the first message counts, ms, at most the brokers'
-   * `deduplicationReservedTime`; default one hour. Else: time for all attempts, ms; default
-   * `retryWithinMs`.
+   * With a `deduplicationKey`, this is the deduplication window, ms: at most the brokers'
+   * `deduplicationReservedTime`, default one hour. Otherwise it is the deadline for all attempts,
+   * ms; default `retryWithinMs`.
    */
   readonly withinMs?: number
 }
 
-/** Options of `every`. Those of a message hold for each tick. */
+/** Options of `every`. The message options apply to each tick. */
 export interface EveryOptions
   extends Pick<JobOptions, 'tag' | 'keys' | 'properties' | 'shardingKey' | 'priority'> {
   /**
-   * Names the job within its topic, up to 512 characters: another call with it changes the job.
-   * Default: a hash of schedule, zone and value, so that changing one of them adds a job.
+   * Identifies the job within its topic, up to 512 characters. Another call with the same key
+   * updates the job. Defaults to a hash of schedule, time zone and value, so changing any of them
+   * adds a job.
    */
   readonly key?: string
   /** Zone of the schedule, such as `Europe/Berlin`. Default UTC. */

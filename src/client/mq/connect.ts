@@ -6,13 +6,21 @@ import { Client } from './client.ts'
 import type { ConnectOptions } from './clientOptions.ts'
 import { checkNames } from './optionNames.ts'
 
-/** Producer group of clients that name none. */
+/** Default producer group. */
 const GROUP_DEFAULT = 'ledgermq'
 
 /**
- * Connects to a cluster: `connect()` by the environment variable NAMESRV_ADDR, else to this
- * machine; `connect('mq.example.com')` by the address of a name server, or several. Rejects with
- * NO_NAME_SERVER if none answers.
+ * Connects to a cluster through one or more name servers. Without an address, uses the environment
+ * variable NAMESRV_ADDR, else localhost.
+ *
+ * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid address or option; `NO_NAME_SERVER` if
+ *   none responds within `retryWithinMs`; `ABORTED` or `TIMEOUT` if `signal` fires.
+ *
+ * @example
+ * ```ts
+ * await using mq = await connect('mq.example.com')
+ * await mq.send('Orders', { id: 17 })
+ * ```
  */
 export async function connect(
   nameServers?: string | readonly string[] | ConnectOptions,

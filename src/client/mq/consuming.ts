@@ -20,8 +20,8 @@ type Tuning = Omit<
 /** Options of `consume`. Only `group` is needed. */
 export interface ConsumeOptions extends Tuning {
   /**
-   * Deliveries after the first, until a message becomes a dead letter. Default 16; no limit if
-   * `orderly` on a topic that orders by queue, where a failing message blocks its queue meanwhile.
+   * Number of redeliveries before a message is dead-lettered. Default 16. There is no limit if
+   * `orderly` is set on a topic that orders by queue, where a failing message blocks its queue.
    */
   retries?: number
   /** Only messages with one of these tags. Default all. */
@@ -49,7 +49,7 @@ export class Delivery<Value = unknown> {
     return this.message.reconsumeTimes + 1
   }
 
-  /** Time that a repeating job's schedule named for this tick, ms since 1970; null for others. */
+  /** Scheduled time of this tick of a recurring job, ms since 1970. Null for other messages. */
   get scheduledAtMs(): number | null {
     const text = this.message.properties.get(SCHEDULED_AT_MS)
     return text === undefined ? null : Number(text)
@@ -61,16 +61,18 @@ export class Delivery<Value = unknown> {
   }
 
   /**
-   * Fires when the result no longer counts: the queue or key moved to another member, or `close`
-   * waited for longer than `closeTimeoutMs`. The message is delivered again then.
+   * Fires when the result will be ignored: the queue or key moved to another member, or `close`
+   * waited longer than `closeTimeoutMs`. The message is then redelivered.
    */
   get signal(): AbortSignal {
     return this.#context.signal
   }
 
   /**
-   * Tells senders and the console how far the handler is: a percentage, or any JSON of up to 1000
-   * characters, else it throws BAD_ARGUMENT. Does not wait, and may be called often.
+   * Reports the handler's progress to producers and the console: a percentage, or any JSON value of
+   * up to 1000 characters. Does not block, and may be called often.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if the value is not JSON or is too long.
    */
   get progress(): (value: unknown) => void {
     return value => this.#context.progress(value)
@@ -78,14 +80,15 @@ export class Delivery<Value = unknown> {
 }
 
 /**
- * Handles one message. When it returns, or its promise resolves, the message is done. When it
- * throws, the message is delivered again after a while; `RetryLater` and `DeadLetter` say more.
+ * Handles one message. The message is acknowledged when the handler returns or its promise
+ * resolves. If it throws, the message is redelivered after a backoff; `RetryLater` and `DeadLetter`
+ * give more control.
  */
 export type Handler<Value> = (value: Value, delivery: Delivery<Value>) => unknown
 
 /**
- * Starts a consumer of one topic, whose messages go to `listener` one by one. `made` gets it before
- * the start.
+ * Starts a consumer of one topic, which passes messages to `listener` one at a time. `onCreated`
+ * receives the consumer before it starts.
  */
 export async function startConsumer(
   client: ClientOptions,
@@ -120,7 +123,7 @@ export async function startConsumer(
   }
 }
 
-/** Counts the handlers that are at work. */
+/** Counts the running handlers. */
 export interface Running {
   count: number
 }

@@ -28,10 +28,10 @@ import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
 const MESSAGES_PER_PULL = 32
 /** Time for which calls are repeated while a broker group has no leader, ms. */
 const PATIENCE_MS = 10_000
-/** Time until the name servers know a group that has just begun, ms. */
+/** Time until the name servers know a group that has just started, ms. */
 const NEW_GROUP_MS = 500
 const NEW_GROUP_PAUSE_MS = 100
-/** Properties besides those of its sender that a message keeps when it is sent again. */
+/** System properties that a resent message keeps, in addition to its user properties. */
 const KEPT = [
   MessageProperty.KEYS,
   MessageProperty.TAGS,
@@ -41,14 +41,11 @@ const KEPT = [
 
 /** Options of `deadLetters`. */
 export interface DeadLetterOptions {
-  /**
-   * Whether to yield every dead letter there is, also those that were sent again or discarded.
-   * Default false.
-   */
+  /** Whether to include dead letters that were already resent or discarded. Default false. */
   readonly all?: boolean
 }
 
-/** A message that its group will not get again by itself. */
+/** A dead letter: a message that is no longer redelivered to its group automatically. */
 export interface BuriedMessage {
   readonly message: ReceivedMessage
   /** Reason of the last failure; null if it came from a client that stores none. */
@@ -56,22 +53,34 @@ export interface BuriedMessage {
   /** Stack of that failure with its causes, up to 4000 characters; null if there is none. */
   readonly stack: string | null
   /**
-   * Delivers the message to the group again, with all its retries, and to no other group of the
-   * topic. `deadLetters` leaves it out from now on. Another program does so once all letters before
-   * it were sent again or discarded, because brokers store one offset for each queue.
+   * Redelivers the message to this group only, with a fresh retry count. `deadLetters` omits it
+   * from now on. Other processes omit it once all earlier dead letters were resent or discarded,
+   * because brokers store one offset per queue.
+   *
+   * @throws {@link ClientError} `NO_ROUTE`, `MOVED` or `CLOSED`; `NO_NAME_SERVER` or `NO_LEADER` if
+   *   no broker can be found; `REFUSED` if the broker rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
    */
   sendAgain(): Promise<void>
-  /** Leaves the letter out from now on, as `sendAgain` does, without sending it. */
+  /**
+   * Omits the dead letter from now on, as `sendAgain` does, without resending it.
+   *
+   * @throws {@link ClientError} `CLOSED`; `NO_NAME_SERVER` or `NO_LEADER` if no broker can be
+   *   found; `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
+   *   respond.
+   */
   discard(): Promise<void>
 }
 
-/** A dead letter of a topic with a type. */
+/** A dead letter of a typed topic. */
 export interface BuriedValue<Value> extends BuriedMessage {
-  /** null if the message does not fit the topic, which can be why it is here. */
+  /**
+   * Null if the message does not match the topic's schema, which may be why it was dead-lettered.
+   */
   readonly value: Value | null
 }
 
-/** Yields the letters of one topic, with their values. */
+/** Yields the dead letters of one topic, with their values. */
 export async function* valuesOf<T extends AnyTopic>(
   topic: T,
   letters: AsyncIterable<BuriedMessage>
@@ -99,8 +108,8 @@ export function senderOfCopies(instance: ClientInstance, binaryHeaders: boolean)
 }
 
 /**
- * Returns a message for the retry topic, which only its group reads, without its failures. `body`
- * replaces its own.
+ * Returns a copy for the group's retry topic, without the failure properties. `body` replaces the
+ * original body.
  */
 export function resentCopy(
   group: string,
@@ -116,15 +125,15 @@ export function resentCopy(
   return retryCopy(group, { ...message, body, undecoded: null }, kept.set(BODY_CORRECTED, 'true'))
 }
 
-/** Letters of a queue that need nothing more. */
+/** The dead letters of a queue that were resent or discarded. */
 interface Settled {
-  /** Offset of the first letter that is still open: the group's stored one. */
+  /** Offset of the first unresolved dead letter. This is the group's committed offset. */
   before: number
-  /** Offsets of those behind it. */
+  /** Offsets of the resolved dead letters after it. */
   readonly ahead: Set<number>
 }
 
-/** Reads dead letters, and sends them again. Belongs to no group, so that nobody is rebalanced. */
+/** Reads and resends dead letters. It joins no group, so it triggers no rebalance. */
 export class DeadLetters {
   readonly #instance: ClientInstance
   readonly #sender: Sender
@@ -168,7 +177,8 @@ export class DeadLetters {
   }
 
   /**
-   * Throws BAD_ARGUMENT for a group without a retry topic, which brokers make for its first member.
+   * Throws BAD_ARGUMENT for a group without a retry topic, which brokers create for its first
+   * member.
    */
   async #checkExists(group: string): Promise<void> {
     const { routes, platform, namespace } = this.#instance
@@ -177,7 +187,7 @@ export class DeadLetters {
     while ((await routes.refresh(retryTopic(group))) === null) {
       if (clock.monotonicMs() >= untilMs) {
         const name = namespace.plain(group)
-        throw badArgument(`there is no group ${name}: nobody has consumed with that name`)
+        throw badArgument(`there is no group ${name}: no consumer has used that name`)
       }
       await pause(clock, NEW_GROUP_PAUSE_MS)
     }
@@ -189,7 +199,7 @@ export class DeadLetters {
   }
 
   #buried(group: string, message: ReceivedMessage): BuriedMessage {
-    // A popped message that failed twice names the topic of its retries.
+    // A popped message that failed twice has its retry topic as its topic.
     const topic = poppedTopicOf(message.topic, group)
     const [plain] = this.#instance.namespace.plainMessages([{ ...message, topic }])
     return {
@@ -206,7 +216,7 @@ export class DeadLetters {
     await this.#settle(group, message)
   }
 
-  /** Stores how far the group's letters are settled without a gap. */
+  /** Commits the offset up to which all of the group's dead letters are resolved. */
   async #settle(group: string, { queue, queueOffset }: ReceivedMessage): Promise<void> {
     const settled = this.#settled.get(queueKey(queue))!
     if (queueOffset < settled.before) return

@@ -9,8 +9,8 @@ interface Waiting<Value> {
 }
 
 /**
- * Yields what a consumer receives. A message is done when the loop asks for the next one; those
- * that the end of the loop leaves are delivered again. Ends when the consumer is closed.
+ * Yields the deliveries of a consumer. A message is acknowledged when the loop requests the next
+ * one; those left when the loop exits are redelivered. Ends when the consumer is closed.
  */
 export async function* deliveriesOf<Value>(
   start: (handler: Handler<Value>) => Promise<PushConsumer>

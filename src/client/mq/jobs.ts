@@ -12,10 +12,10 @@ import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
 import type { EveryOptions, JobOptions } from './clientOptions.ts'
 
-/** Default time for which a deduplication key holds, ms. */
+/** Default deduplication window, ms. */
 const DEDUPLICATION_MS = 3_600_000
 
-/** Sends messages with a priority or a deduplication key, and defines repeating jobs. */
+/** Sends messages with a priority or a deduplication key, and defines recurring jobs. */
 export class Jobs {
   readonly #parts: ProducerParts
   readonly #admin: JobAdmin
@@ -32,7 +32,7 @@ export class Jobs {
     return this.#admin
   }
 
-  /** `options` choose the queue of a `shardingKey` already. */
+  /** `options` already select the queue for a `shardingKey`. */
   async send(message: Message, options: JobOptions): Promise<SendResult> {
     const { deduplicationKey: key, withinMs, ...others } = options
     const properties = priorityProperty(options)
@@ -41,7 +41,7 @@ export class Jobs {
     let sending: SendOptions = options
     if (key !== undefined) {
       if (typeof key !== 'string' || key === '')
-        throw badArgument('deduplicationKey must be a text that is not empty')
+        throw badArgument('deduplicationKey must be a non-empty string')
       fields['deduplicationKey'] = key
       fields['withinMs'] = String(whole('withinMs', withinMs, DEDUPLICATION_MS, 1))
       const isPlaced = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
@@ -57,12 +57,15 @@ export class Jobs {
     return key === undefined ? result : { isDuplicate: false, ...result }
   }
 
-  /** Adds or replaces a repeating job. It stays with its broker group while that takes messages. */
+  /**
+   * Adds or replaces a recurring job. It stays on its broker group as long as that group is
+   * writable.
+   */
   async every(cron: string, message: Message, options: EveryOptions): Promise<RepeatingJob> {
     const { instance, sender, prepare, options: producer } = this.#parts
     const { timeZone = 'UTC', shardingKey } = options
     for (const [name, text] of Object.entries({ cron, timeZone, key: options.key ?? '' }))
-      if (typeof text !== 'string') throw badArgument(`${name} must be a text`)
+      if (typeof text !== 'string') throw badArgument(`${name} must be a string`)
     const marks = { sysFlag: 0, properties: priorityProperty(options) }
     const { topic, body, propertiesText } = prepare(message, marks)
     const key = options.key ?? digest(cron, timeZone, body).slice(0, 16)
@@ -104,11 +107,13 @@ function priorityProperty(options: JobOptions): Record<string, string> {
   if (options.priority === undefined) return {}
   for (const name of ['shardingKey', 'liteTopic', 'queue', 'selectQueue'] as const)
     if (options[name] !== undefined)
-      throw badArgument(`priority and ${name} both choose the message's queue: give one of them`)
+      throw badArgument(
+        `priority and ${name} both choose the message's queue: specify only one of them`
+      )
   return { [MessageProperty.PRIORITY]: String(whole('priority', options.priority, 0, 0)) }
 }
 
-/** Chooses by rendezvous hashing: another broker group takes only its own share of the keys. */
+/** Uses rendezvous hashing, so adding a broker group only moves the keys that it takes over. */
 function groupOfKey(queues: readonly MessageQueue[], key: string): string {
   const names = [...new Set(queues.map(({ brokerName }) => brokerName))]
   return names.reduce((best, name) => (digest(name, key) > digest(best, key) ? name : best))

@@ -13,7 +13,7 @@ import type { ConsumeOptions } from './consuming.ts'
 import type { DeadLetterOptions } from './deadLetters.ts'
 import type { TransactionalOptions, TransactionalValueOptions } from './transacting.ts'
 
-/** The compiler sees to it that none is missing. */
+/** The compiler ensures that no option is missing. */
 type Names<Options> = Readonly<Record<keyof Options, true>>
 
 const TRANSACTIONAL_VALUE: Names<TransactionalValueOptions> = {
@@ -120,7 +120,7 @@ const KNOWN = {
   progress: PROGRESS
 }
 
-/** Names of other libraries, and short forms. */
+/** Option names of other libraries, and short forms. */
 const ALIASES: Readonly<Record<string, string>> = {
   brokers: 'nameServers',
   servers: 'nameServers',
@@ -143,15 +143,15 @@ const ALIASES: Readonly<Record<string, string>> = {
 }
 
 /**
- * Throws BAD_ARGUMENT for an option that `call` does not have. Looks only at plain objects: others
- * may hold more than options.
+ * Throws BAD_ARGUMENT for an option that `call` does not have. Checks plain objects only, because
+ * others may contain more than options.
  */
 export function checkNames(call: keyof typeof KNOWN, options: object): void {
   const known: Readonly<Record<string, unknown>> = KNOWN[call]
   for (const name in options) {
     if (known[name] === true || (options as Record<string, unknown>)[name] === undefined) continue
     const prototype = Object.getPrototypeOf(options)
-    // The prototype of plain objects has none, in every realm.
+    // In every realm, the prototype of a plain object has no prototype itself.
     if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return
     throw unknownOption(call, name, known)
   }

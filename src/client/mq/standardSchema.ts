@@ -1,4 +1,4 @@
-/** Result of a schema: the value as the schema puts it out, or what is wrong with it. */
+/** Result of a validation: the schema's output value, or the issues found. */
 export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly SchemaIssue[] }
@@ -23,12 +23,12 @@ export interface StandardSchema<Input = unknown, Output = Input> {
   }
 }
 
-/** Most problems that an error names. */
+/** Maximum number of issues listed in an error. */
 const ISSUES_SHOWN_MAX = 5
 
 /**
- * Returns what the schema makes of a value; a promise only if the schema is asynchronous. Throws
- * `refusal(problems)` if the value does not fit.
+ * Returns the schema's output for a value, as a promise only if the schema is asynchronous. Throws
+ * `rejection(problems)` if the value does not match.
  */
 export function checkedBy<Output>(
   schema: StandardSchema<unknown, Output>,

@@ -21,12 +21,27 @@ export type InputOf<T extends AnyTopic> = T extends Topic<infer Input, unknown> 
 /** Type of the values that are received from a topic. */
 export type OutputOf<T extends AnyTopic> = T extends Topic<unknown, infer Output> ? Output : unknown
 
-/** Names a topic for values of a type that nothing checks: `topic<Order>('Orders')`. */
+/**
+ * Declares a topic whose values have a type but are not validated.
+ *
+ * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid name.
+ *
+ * @example
+ * ```ts
+ * const Orders = topic<Order>('Orders')
+ * ```
+ */
 export function topic<Value>(name: string): Topic<Value>
 /**
- * Names a topic for values that a schema checks, by any library that implements Standard Schema:
- * `topic('Orders', z.object({ id: z.number() }))`. The value is sent as it is; the receiver gets
- * what the schema makes of it.
+ * Declares a topic whose values are validated by a schema from any library that implements Standard
+ * Schema. The value is sent unchanged; the consumer receives the schema's output.
+ *
+ * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid name or schema.
+ *
+ * @example
+ * ```ts
+ * const Orders = topic('Orders', z.object({ id: z.number() }))
+ * ```
  */
 export function topic<Input, Output>(
   name: string,
@@ -51,12 +66,12 @@ export function nameOf(given: AnyTopic): string {
   return name
 }
 
-/** Whether a value is sent to a topic, or back to its asker. */
-type ValueKind = 'value' | 'answer'
+/** Whether a value is sent to a topic, or is a reply to a request. */
+type ValueKind = 'value' | 'reply'
 
 /**
- * Encodes a value for a topic; a promise only if its schema is asynchronous. Throws BAD_ARGUMENT if
- * the value does not fit, now or when its receiver reads it.
+ * Encodes a value for a topic, as a promise only if its schema is asynchronous. Throws BAD_ARGUMENT
+ * if the value does not match the schema, before or after the JSON round trip.
  */
 export function encodeFor(
   to: AnyTopic,
@@ -66,7 +81,7 @@ export function encodeFor(
   const schema = typeof to === 'string' ? null : to.schema
   if (schema === null) return encodeJson(value)
   const checked = checkedBy(schema, value, problems =>
-    badArgument(`the ${kind} does not fit ${schemaName(to, kind)}: ${problems}`)
+    badArgument(`the ${kind} does not match ${schemaName(to, kind)}: ${problems}`)
   )
   return checked instanceof Promise
     ? checked.then(() => encodeChecked(to, schema, value, kind))
@@ -74,7 +89,7 @@ export function encodeFor(
 }
 
 function schemaName(to: AnyTopic, kind: ValueKind): string {
-  return `the ${kind === 'value' ? 'topic' : 'schema of answers to'} ${nameOf(to)}`
+  return `the ${kind === 'value' ? 'topic' : 'schema of replies to'} ${nameOf(to)}`
 }
 
 function encodeChecked(
@@ -87,14 +102,14 @@ function encodeChecked(
   const bytes = encodeJson(value, text => {
     read = checkedBy(schema, JSON.parse(text), problems =>
       badArgument(
-        `the ${kind} fits ${schemaName(to, kind)}, but not as its receiver gets it, after JSON: ${problems}. Let the schema take what JSON has: z.coerce.date() instead of z.date()`
+        `the ${kind} matches ${schemaName(to, kind)}, but not after JSON encoding: ${problems}. Make the schema accept the JSON form: z.coerce.date() instead of z.date()`
       )
     )
   })
   return read instanceof Promise ? read.then(() => bytes) : bytes
 }
 
-/** Returns the value of an answer. Rejects with MALFORMED_ANSWER if it does not fit. */
+/** Returns the value of a reply. Rejects with MALFORMED_ANSWER if it does not match the schema. */
 export async function answerOf<Output>(
   schema: StandardSchema<unknown, Output> | null,
   answer: ReceivedMessage
@@ -103,18 +118,18 @@ export async function answerOf<Output>(
   try {
     value = answer.json()
   } catch (error) {
-    throw because('MALFORMED_ANSWER', 'the answer cannot be read', error)
+    throw because('MALFORMED_ANSWER', 'the reply cannot be decoded', error)
   }
   if (schema === null) return value as Output
   return checkedBy(schema, value, problems => {
-    const text = `the answer does not fit the schema that request() was given: ${problems}`
+    const text = `the reply does not match the schema passed to request(): ${problems}`
     return new ClientError('MALFORMED_ANSWER', text)
   })
 }
 
 /**
- * Returns a message's value; a promise only if the schema is asynchronous. Throws INVALID_MESSAGE
- * if it is no JSON or does not fit.
+ * Returns a message's value, as a promise only if the schema is asynchronous. Throws
+ * INVALID_MESSAGE if it is not JSON or does not match.
  */
 export function decodeFrom<Output>(
   schema: StandardSchema<unknown, Output> | null,
@@ -123,7 +138,7 @@ export function decodeFrom<Output>(
   const value = message.json()
   if (schema === null) return value as Output
   return checkedBy(schema, value, problems => {
-    const text = `the message ${message.messageId} does not fit its schema: ${problems}`
+    const text = `the message ${message.messageId} does not match its schema: ${problems}`
     return new ClientError('INVALID_MESSAGE', text)
   })
 }

@@ -21,24 +21,25 @@ import {
   type OutputOf
 } from './topic.ts'
 
-/** Property with the identity of the check that knows a message's transaction. */
+/** Property that identifies the check function responsible for a message's transaction. */
 const CHECKED_BY = 'TRANSACTION_CHECK'
 
 const DISCARDED =
-  'the work was done, but its message was discarded before: the check of another process returned false, or the work took longer than the broker asks. Send the value with send(), and let the check return undefined for work that may still be running'
+  'the work was done, but its message was discarded before: the check of another process returned false, or the work took longer than the broker keeps checking. Send the value with send(), and let the check return undefined for work that may still be running'
 
 /** Options of `transactional`. */
 export interface TransactionalOptions {
   /**
-   * Producer group of this program and topic: after a crash, brokers ask any of its members.
-   * Programs that do not share the database of `check` need groups of their own.
+   * Producer group of this application and topic. After a crash, brokers check back with any of its
+   * members. Applications that do not share the database of `check` need their own groups.
    */
   readonly group: string
 }
 
 /**
- * Says whether the local work was done: true delivers the message, false discards it, undefined
- * makes the broker ask again later. Another process of the program may still be working on it.
+ * Reports whether the local work was done: true delivers the message, false discards it, and
+ * undefined makes the broker check again later. Another process of the application may still be
+ * working on it.
  */
 export type TransactionCheck<Value> = (
   value: Value,
@@ -51,8 +52,11 @@ export interface TransactionalValueOptions
     SendOptions {}
 
 /**
- * Sends a value together with local work: stores the message without showing it to anybody, runs
- * `work`, then delivers it. Resolves to what `work` returned.
+ * Sends a value together with local work: stores it as a half message that consumers cannot see,
+ * runs `work`, then commits the message. Resolves to the result of `work`, and rethrows its errors.
+ *
+ * @throws {@link ClientError} `REFUSED` if the half message was not stored as safely as configured,
+ *   or was discarded before the work finished; otherwise as for `Client.send`.
  */
 export type TransactionalSend<Value> = <Result>(
   value: Value,
@@ -63,7 +67,7 @@ export type TransactionalSend<Value> = <Result>(
 /** A message whose `send` has not ended. */
 interface Open {
   readonly body: Buffer
-  /** null until the broker has said that the message is stored. */
+  /** Null until the broker has confirmed that the message is stored. */
   messageId: string | null
 }
 
@@ -77,7 +81,7 @@ export class TransactionalSender<T extends AnyTopic> {
   readonly #started: Promise<void>
   /** Work of the messages that are being stored. */
   readonly #works = new WeakMap<Message, (stored: SendResult) => Promise<TransactionVerdict>>()
-  /** Brokers may ask about these before their work is done. */
+  /** Brokers may check back on these before their work is done. */
   readonly #open = new Set<Open>()
 
   /** Uses the connections of `host`, which closes it. */
@@ -112,7 +116,7 @@ export class TransactionalSender<T extends AnyTopic> {
       }
     }
     this.#producer = new TransactionProducer(options, host)
-    // At once: after a crash, the broker asks those that are there.
+    // Register immediately, because after a crash the broker checks back with connected members.
     this.#started = this.#producer.attend(name)
     this.#started.catch(() => {})
   }
@@ -140,8 +144,8 @@ export class TransactionalSender<T extends AnyTopic> {
         return 'commit'
       } catch (error) {
         outcome = { error }
-        // The work may have been done nevertheless, such as a commit whose answer was lost: the
-        // broker asks later.
+        // The work may have been done anyway, for example a commit whose response was lost. The
+        // broker checks back later.
         return 'unknown'
       }
     })
@@ -155,7 +159,10 @@ export class TransactionalSender<T extends AnyTopic> {
     }
   }
 
-  /** Leaves a transaction to the program that began it: this one knows nothing of its work. */
+  /**
+   * Creates the error that leaves a transaction to the application that began it, because this one
+   * knows nothing about its work.
+   */
   #stranger(): Error {
     return badArgument(
       `the message is not discarded: its sender has another check for the group ${this.#group}. Give each program a group of its own`

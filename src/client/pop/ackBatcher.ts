@@ -11,7 +11,7 @@ export interface PopDelivery extends Finished {
 }
 
 export interface AckOptions {
-  /** Time for which acknowledgements are collected, ms; 0 for one turn of the event loop. */
+  /** Time for which acknowledgements are collected, ms; 0 means one event loop tick. */
   readonly ackDelayMs: number
   /** Time for which an acknowledgement is retried while there is no leader, ms. */
   readonly ackRetryMs: number
@@ -103,7 +103,10 @@ export class AckBatcher {
       const messages = batch.filter(({ waiter }) => waiter === null).length
       if (messages === 0) return
       const fields = { group, topic, messages, error: asError(error).message }
-      this.#instance.logger.warn('Acknowledgement failed: messages will be redelivered', fields)
+      this.#instance.logger.warn(
+        'LMQ5019: Acknowledgement failed: messages will be redelivered',
+        fields
+      )
     }
   }
 

@@ -12,34 +12,41 @@ import type { PopDelivery } from './ackBatcher.ts'
 import { type Lane, lanesOf } from './lane.ts'
 import { type LeaseHolder, PopLeases } from './popLeases.ts'
 
-/** Time after which the keys of a consumer that died go to others, ms. */
+/**
+ * Invisible time of popped messages, ms. After it, the keys of a crashed consumer go to other
+ * members.
+ */
 export const HOLD_MS = 30_000
-/** Interval at which holds are extended, ms. */
+/** Interval at which leases are renewed, ms. */
 const RENEWAL_MS = 5_000
 /** Time for which an acknowledgement waits for a new leader, ms. */
 const SETTLE_WITHIN_MS = 10_000
 /** Time that `close` waits for the brokers after the listeners, ms: longer than an election. */
 const CLOSE_WITHIN_MS = 3_000
-/** Pause of a key for whose rate limit no broker answered, ms. */
+/** Pause of a key whose rate limit request got no response, ms. */
 const UNANSWERED_PAUSE_MS = 1_000
 
 /**
- * Handles popped messages: those of one key or lite topic in turn, different ones side by side.
+ * Processes popped messages: sequentially within a key or lite topic, and concurrently across them.
  *
- *   popped ──▶ lane ──▶ listener ── done ──▶ acknowledged, next message of the lane
- *                          └─ failed ──▶ the whole lane goes back, and the broker keeps the pause
+ *   popped ──▶ key batch ──▶ listener ── done ──▶ acknowledged, next message of the batch
+ *                               └─ failed ──▶ the batch is released, the broker applies the pause
  *
- * A failing key thus takes no slot and no memory here, and its count survives a restart. A lane
- * without a permit goes back too, uncounted: its invisible time would run out while it waits.
+ * A failing key therefore uses no slot and no memory here, and its retry count survives a restart.
+ * A batch without a permit is also released, without counting as a failure, because its invisible
+ * time would expire while it waits.
  */
 export class KeyService {
   readonly #group: ConsumerGroup
   readonly #slots: Slots
   readonly #sender: Sender
-  /** Each with the end of its work. */
+  /** Maps each batch to a promise that resolves when it is processed. */
   readonly #lanes = new Map<Lane, Promise<void>>()
   readonly #leases: PopLeases
-  /** Broker groups whose messages went back for lack of permits. Their pops get permits first. */
+  /**
+   * Broker groups whose messages were released for lack of permits. Their pops acquire permits
+   * first.
+   */
   readonly throttled = new Set<string>()
   #onRoom: (() => void)[] = []
   #isPaused: boolean = false
@@ -67,7 +74,7 @@ export class KeyService {
     return 0
   }
 
-  /** Takes the answer to a pop over. */
+  /** Takes ownership of the messages in a pop response. */
   add(messages: readonly PoppedMessage[]): void {
     const { options } = this.#group
     const lanesIn = (some: readonly PoppedMessage[]): Lane[] => [
@@ -106,8 +113,8 @@ export class KeyService {
   }
 
   /**
-   * Waits up to `closeTimeoutMs` for listeners, then gives all that is left back. `popsEnded`
-   * resolves when no pop can bring more.
+   * Waits up to `closeTimeoutMs` for listeners, then releases the remaining messages. `popsEnded`
+   * resolves when no pop can return more.
    */
   async close(popsEnded: Promise<unknown>): Promise<void> {
     const { instance, options } = this.#group
@@ -155,7 +162,9 @@ export class KeyService {
     return lane.isLeaving || this.#isPaused || this.#isStopped
   }
 
-  /** Resolves to the pause of a lane whose next message gets no permit, ms; null if it has one. */
+  /**
+   * Resolves to the pause of a batch whose next message gets no permit, ms, or null if it has one.
+   */
   async #waitOf(limit: RateLimit, lane: Lane, next: PoppedMessage[]): Promise<number | null> {
     if ((await limit.permits(1, false)) === 0) {
       this.throttled.add(lane.queue.brokerName)
@@ -167,9 +176,10 @@ export class KeyService {
     return waitMs!
   }
 
-  /** Resolves to whether the failed messages were given up, or wait for their retry elsewhere. */
+  /** Resolves to whether the failed messages were dead-lettered or moved to the retry topic. */
   async #bury(messages: readonly PoppedMessage[], call: ListenerCall): Promise<boolean> {
-    // Popped by priority, alone in its lane: it is retried as any other message.
+    // A message popped by priority is the only one in its batch, and is retried like any other
+    // message.
     if (!this.#group.options.orderly) return sendBack(this.#group, this.#sender, messages[0]!, call)
     if (!call.isDead && messages[0]!.reconsumeTimes < this.#group.options.keyRetries) return false
     for (const message of messages)
@@ -178,7 +188,8 @@ export class KeyService {
   }
 
   /**
-   * Lets the broker deliver the lane's messages again after `pauseMs`. The first `failed` count.
+   * Releases the batch's messages for redelivery after `pauseMs`. The first `failed` of them count
+   * as failed deliveries.
    */
   #giveBack(lane: Lane, pauseMs: number, failed = 0, failure: Failure | null = null): void {
     const deliveries = this.#endLeases(lane)
@@ -213,7 +224,7 @@ export class KeyService {
     lane.lose()
   }
 
-  /** Removes the first `count` messages from the lane, and stops renewing them. */
+  /** Removes the first `count` messages from the batch, and stops renewing them. */
   #endLeases(lane: Lane, count = lane.messages.length): PopDelivery[] {
     return lane.messages.splice(0, count).map(message => {
       const lease = lane.leases.get(message)!

@@ -5,17 +5,17 @@ import { topicOrder } from '../read/topicOrder.ts'
 import type { KeyService } from './keyService.ts'
 import { PopLoop } from './popLoop.ts'
 
-const IGNORED = 'orderly and broadcasting consumers read a topic by queue: leave that option out'
+const IGNORED = 'orderly and broadcasting consumers read a topic by queue: omit that option'
 
-/** The topics of a consumer whose brokers hand out keys, lite topics or priorities, not queues. */
+/** The topics that a consumer pops by key, lite topic or priority instead of pulling by queue. */
 export class KeyedTopics {
   readonly #group: ConsumerGroup
   readonly #service: KeyService
   /** By topic, then by broker name. */
   readonly #loops = new Map<string, Map<string, PopLoop>>()
-  /** The brokers' last answer: whether a topic is popped. */
+  /** Whether each topic is popped, according to the brokers' last response. */
   readonly #isKeyed = new Map<string, boolean>()
-  /** False once a broker did not know the question. RocketMQ's would log each one. */
+  /** False once a broker did not support the query. RocketMQ brokers would log each one. */
   #mayAsk: boolean = true
   #isEnded: boolean = false
 
@@ -29,8 +29,8 @@ export class KeyedTopics {
   }
 
   /**
-   * Pops from all broker groups of the topic if it is such a one. Resolves to whether it is; null
-   * if no broker has told yet.
+   * Starts popping from all broker groups of the topic if it is a popped topic. Resolves to whether
+   * it is, or null if no broker has responded yet.
    */
   async follow(topic: string): Promise<boolean | null> {
     const { instance, options, subscriptions } = this.#group
@@ -38,7 +38,7 @@ export class KeyedTopics {
     const brokerNames = route === null ? [] : subscribeGroups(route)
     const known = options.orderly ? undefined : this.#isKeyed.get(topic)
     const asked = options.liteTopics !== null || this.#ask(topic, brokerNames)
-    // Without an order to keep, the answer may count from the next rebalance on.
+    // If there is no order to preserve, the response can take effect at the next rebalance.
     const isKeyed = known ?? (await asked)
     const isWanted = isKeyed === true && !this.#isEnded && subscriptions.has(topic)
     this.#keep(topic, isWanted ? brokerNames : [])
@@ -50,13 +50,15 @@ export class KeyedTopics {
     this.#isKeyed.delete(topic)
   }
 
-  /** Resolves when the last pops have their answers. */
+  /** Resolves when the last pops have received their responses. */
   end(): Promise<unknown> {
     this.#isEnded = true
     return Promise.all(this.#all().map(loop => loop.end()))
   }
 
-  /** Asks again when a topic that does not exist comes back. */
+  /**
+   * Clears the cached result for a missing topic, so that it is queried again if it is recreated.
+   */
   missing(topic: string): void {
     this.#isKeyed.delete(topic)
   }
@@ -89,7 +91,7 @@ export class KeyedTopics {
       const wanted = options.orderly ? 'KEY' : 'PRIORITY'
       const isPopped = options.clustering && order === wanted
       if (order === 'PRIORITY' && !isPopped && !this.#isKeyed.has(topic))
-        instance.report('Priorities are ignored', IGNORED, { group: options.group, topic })
+        instance.report('LMQ5020: Priorities are ignored', IGNORED, { group: options.group, topic })
       this.#isKeyed.set(topic, isPopped)
       break
     }

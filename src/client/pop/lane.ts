@@ -3,7 +3,7 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import type { PoppedMessage } from '../read/pop.ts'
 import type { Lease } from './popLeases.ts'
 
-/** Messages of one key or lite topic that one pop gave out, in their order. */
+/** The messages of one key or lite topic that a single pop returned, in order. */
 export class Lane {
   readonly queue: MessageQueue
   /** null for a key. */
@@ -14,7 +14,7 @@ export class Lane {
   readonly calls = new Set<{ abort(): void }>()
   /** The lease of each message in `messages`. */
   readonly leases = new Map<PoppedMessage, Lease>()
-  /** Starts no further listener call, and gives the rest back. */
+  /** If set, no further listener call starts and the remaining messages are released. */
   isLeaving: boolean = false
   /** Another member may have the messages: results do not count. */
   isLost: boolean = false
@@ -24,7 +24,7 @@ export class Lane {
     this.liteTopic = liteTopic
   }
 
-  /** Returns whether the broker still delivers the messages to nobody else. */
+  /** Returns whether the messages are still invisible to other consumers. */
   isHeld(nowMs: number): boolean {
     for (const { untilMs } of this.leases.values()) if (untilMs <= nowMs) return false
     return !this.isLost
@@ -36,7 +36,7 @@ export class Lane {
   }
 }
 
-/** Sorts the answer to a pop into lanes. A message without a key has one of its own. */
+/** Groups a pop response by key. A message without a key forms its own batch. */
 export function lanesOf(messages: readonly PoppedMessage[], isLite: boolean): Iterable<Lane> {
   const lanes = new Map<string | PoppedMessage, Lane>()
   for (const message of messages) {

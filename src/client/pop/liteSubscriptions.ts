@@ -7,23 +7,23 @@ import { checkLiteTopic, whole } from '../options.ts'
 import { changeLiteSubscription } from '../read/lite.ts'
 import type { KeyService } from './keyService.ts'
 
-/** Position in a lite topic: as `consumeFrom`, or so many messages before its end. */
+/** Start position in a lite topic: as for `consumeFrom`, or a number of messages before its end. */
 export type LiteFrom = ConsumeFrom | { readonly lastMessages: number }
 
-/** Interval at which the whole subscription is repeated, ms. Brokers end it after 3 minutes. */
+/** Interval at which the full subscription is resent, ms. Brokers expire it after 3 minutes. */
 const REPEAT_MS = 30_000
 /** Time in which `close` waits for a leader, ms. */
 const CLOSE_WITHIN_MS = 3_000
 /** Values of an `OffsetOption` of the type POLICY. */
 const POLICIES = { first: 1, last: 2 } as const
 
-/** The lite topics of one consumer, kept equal at all broker groups of their parent. */
+/** The lite topics of one consumer, kept in sync on all broker groups of their parent topic. */
 export class LiteSubscriptions {
   readonly names = new Set<string>()
   readonly #group: ConsumerGroup
   readonly #service: KeyService
   readonly #parent: string
-  /** A repetition must not overtake a change. */
+  /** A periodic resend must not overtake a change. */
   readonly #mutex = new Mutex()
   #timer: Timer | null = null
   #isClosed: boolean = false
@@ -45,7 +45,7 @@ export class LiteSubscriptions {
     })
   }
 
-  /** Rejects if the parent or the group is not made for lite topics. */
+  /** Rejects if the parent topic or the group is not configured for lite topics. */
   async start(names: readonly string[]): Promise<void> {
     // A wildcard group rejects any addition, even an empty one.
     if (names.length > 0) await this.add(names)
@@ -71,7 +71,7 @@ export class LiteSubscriptions {
     })
   }
 
-  /** Tells the brokers the whole subscription: a new broker group does not know it. */
+  /** Resends the full subscription, because a new broker group does not know it. */
   repeat(): void {
     if (this.#mutex.pending > 1) return
     const { instance, options } = this.#group
@@ -79,13 +79,13 @@ export class LiteSubscriptions {
       () => instance.outages.ended(this),
       (error: unknown) => {
         if (this.#isClosed) return
-        const text = 'Lite subscriptions could not be repeated; trying again'
+        const text = 'LMQ5021: Lite subscriptions could not be renewed, retrying'
         instance.outages.failed(this, text, error, { group: options.group })
       }
     )
   }
 
-  /** Ends all subscriptions. If that fails, the brokers end them by themselves. */
+  /** Ends all subscriptions. If that fails, the brokers expire them. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()

@@ -26,7 +26,9 @@ export interface LeaseHolder {
   lost?(lease: Lease): void
 }
 
-/** The time for which a broker delivers a popped message to nobody else. Times are monotonic ms. */
+/**
+ * The period during which a popped message is invisible to other consumers. Times are monotonic ms.
+ */
 export class Lease {
   readonly delivery: PopDelivery
   readonly holder: LeaseHolder
@@ -53,9 +55,9 @@ export class Lease {
 }
 
 export interface PopLeasesOptions extends AckOptions {
-  /** Interval at which holders are asked which leases are due, ms. */
+  /** Interval at which holders are polled for due leases, ms. */
   readonly checkMs: number
-  /** Most renewals in progress. Default: no limit besides the number of leases. */
+  /** Maximum number of concurrent renewals. Unlimited by default. */
   readonly renewalsMax?: number
   /** Time for which a renewal is retried while there is no leader, ms. Default 0. */
   readonly renewalRetryMs?: number
@@ -154,7 +156,7 @@ export class PopLeases {
     const request = patiently(this.#instance, routeTopic, retryMs, async () => {
       await changeInvisibleTime(this.#instance, group, delivery, delayMs, { ...more, gateway })
     })
-    const text = 'Releasing a message failed, it reappears when its invisible time is over'
+    const text = 'LMQ5022: Releasing a message failed, it reappears when its invisible time is over'
     this.#track(request.catch(error => this.#warn(text, delivery, error)))
   }
 
@@ -216,7 +218,12 @@ export class PopLeases {
     } catch (error) {
       if (!this.#isActive(lease)) return
       if (isNotInFlight(error)) this.#lose(lease)
-      else this.#warn('Renewing the invisible time of a message failed', lease.delivery, error)
+      else
+        this.#warn(
+          'LMQ5023: Renewing the invisible time of a message failed',
+          lease.delivery,
+          error
+        )
     }
   }
 

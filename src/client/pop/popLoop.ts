@@ -7,18 +7,18 @@ import { startOffset } from '../read/startOffset.ts'
 import { Sleeper } from '../sleeper.ts'
 import { HOLD_MS, type KeyService } from './keyService.ts'
 
-/** Most messages that brokers give out at once. */
+/** Maximum number of messages that brokers return per pop. */
 const MESSAGES_MAX = 32
 /**
- * Time for which the broker holds a pop, ms. `close` waits for the answer: keys that went to a
- * closed connection would stand still for HOLD_MS.
+ * Long polling timeout, ms. `close` waits for the response, because keys delivered to a closed
+ * connection would stall for HOLD_MS.
  */
 const WAIT_MS = 1_000
-/** Pauses after a failure that a new leader may cure, and after any other one, ms. */
+/** Backoff after a transient failure, and after any other failure, ms. */
 const PAUSE_MS = 200
 const REFUSED_PAUSE_MS = 3_000
 
-/** Asks one broker group for the messages of as many keys as the consumer has room for. */
+/** Pops messages from one broker group, for as many keys as the consumer has capacity for. */
 export class PopLoop {
   /** Resolves when the broker has fixed the group's start position, or the loop has ended. */
   readonly placed: Promise<void>
@@ -42,7 +42,7 @@ export class PopLoop {
     this.#ended = this.#run(placed).finally(placed)
   }
 
-  /** Sends no further pop. Resolves when the service has the answer to the last one. */
+  /** Stops popping. Resolves when the service has received the last response. */
   end(): Promise<void> {
     this.#isEnded = true
     this.#sleeper.stop()
@@ -66,9 +66,10 @@ export class PopLoop {
       const asks = isThrottled || (hasRate && isBusy)
       const permits: number = asks ? await rateLimit!.permits(wanted, isThrottled) : 0
       if (isThrottled && permits === 0) continue
-      // An idle member would waste permits. It waits for one message, which may have to go back.
+      // An idle member would waste permits. It polls for a single message instead, which it may
+      // have to release.
       const most = hasRate ? Math.max(1, permits) : wanted
-      // The broker repeats a lost answer for the same id, as far as it fits.
+      // For the same attempt id, the broker resends a lost response, up to the requested size.
       size = attemptId === null ? most : Math.max(size, most)
       attemptId ??= random.bytes(12).toString('hex')
       try {
@@ -108,7 +109,10 @@ export class PopLoop {
     })
   }
 
-  /** Commits the start position of a new group that begins at a time, which a pop cannot name. */
+  /**
+   * Commits the start position of a new group that starts at a timestamp, which a pop request
+   * cannot express.
+   */
   async #placeByTime(): Promise<void> {
     const { instance, options } = this.#group
     if (typeof options.consumeFrom === 'string' || options.liteTopics !== null) return
@@ -125,7 +129,7 @@ export class PopLoop {
     const { instance, options } = this.#group
     const isPassing = error instanceof ClientError && error.retryable
     const fields = { group: options.group, ...this.#target }
-    instance.outages.failed(this, 'Messages cannot be received; trying again', error, fields)
+    instance.outages.failed(this, 'LMQ5024: Messages cannot be received, retrying', error, fields)
     await this.#sleeper.sleep(isPassing ? PAUSE_MS : REFUSED_PAUSE_MS)
     if (!this.#isEnded) await instance.routes.refresh(this.#target.topic).catch(() => null)
   }

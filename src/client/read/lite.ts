@@ -8,8 +8,9 @@ import { patiently } from '../cluster/patiently.ts'
 import { subscribeGroups } from '../cluster/route.ts'
 
 /**
- * LITE_SUBSCRIPTION_CTL (200071): tells all broker groups, as any may get messages of a lite topic.
- * Waits up to `withinMs` for their leaders. Resolves to false if the parent topic does not exist.
+ * LITE_SUBSCRIPTION_CTL (200071): notifies all broker groups, because any of them may store
+ * messages of a lite topic. Waits up to `withinMs` for their leaders. Resolves to false if the
+ * parent topic does not exist.
  */
 export async function changeLiteSubscription(
   instance: ClientInstance,

@@ -28,11 +28,11 @@ export interface OffsetStore {
   /** Returns the latest updated offset, else null. */
   current(queue: MessageQueue): number | null
   /**
-   * Stores changed offsets; tries for `withinMs` (default 0, once) while a new leader may cure a
-   * failure. Also resolves if some of it failed; those are stored next time.
+   * Stores changed offsets, retrying across a failover for `withinMs` (default 0, a single
+   * attempt). Resolves even if some fail; those are stored next time.
    */
   persist(withinMs?: number): Promise<void>
-  /** Forgets a queue that moved to another member. */
+  /** Removes a queue that moved to another member. */
   forget(queue: MessageQueue): void
 }
 
@@ -88,11 +88,11 @@ export class RemoteOffsetStore implements OffsetStore {
     } catch (error) {
       routes.refreshSoon(queue.topic)
       const fields = { group: this.#group, ...queue, offset }
-      // Only the last commit of a queue has patience, and none follows it.
+      // Only the final commit of a queue is retried, and no later commit follows it.
       if (withinMs === 0)
-        outages.failed(progress, 'An offset could not be stored yet', error, fields)
+        outages.failed(progress, 'LMQ5025: An offset could not be committed yet', error, fields)
       else {
-        const text = 'An offset could not be stored: some messages are delivered again'
+        const text = 'LMQ5026: An offset could not be committed: some messages will be redelivered'
         logger.warn(text, { ...fields, error: asError(error).message })
       }
     }
@@ -120,7 +120,7 @@ export class LocalOffsetStore implements OffsetStore {
 
   async read(queue: MessageQueue): Promise<number | null> {
     this.#loading ??= this.#load().catch(error => {
-      // The disk may answer next time.
+      // The read may succeed next time.
       this.#loading = null
       throw error
     })
@@ -147,7 +147,7 @@ export class LocalOffsetStore implements OffsetStore {
     try {
       await this.#mutex.run(() => this.#writeChanged())
     } catch (error) {
-      this.#instance.logger.warn('The offsets file could not be written', {
+      this.#instance.logger.warn('LMQ5027: The offsets file could not be written', {
         path: this.#path,
         error: asError(error).message
       })
@@ -192,7 +192,7 @@ export class LocalOffsetStore implements OffsetStore {
       try {
         return ResetOffsetBody.decode(content).offsetTable
       } catch (error) {
-        this.#instance.logger.warn('An offsets file is damaged', {
+        this.#instance.logger.warn('LMQ5028: An offsets file is damaged', {
           path,
           error: asError(error).message
         })
@@ -202,14 +202,14 @@ export class LocalOffsetStore implements OffsetStore {
   }
 }
 
-/** Returns the entry of an offsets file that stands for queues without one of their own. */
+/** Returns the key of the offsets file entry that applies to queues without their own entry. */
 function anyQueueOf(topic: string): MessageQueue {
   return { topic, brokerName: '', queueId: -1 }
 }
 
 /**
- * Returns the header fields that name a queue. Brokers of 5.x take the number for that of a logical
- * queue if the topic is static, unless `lo` is false.
+ * Returns the header fields that identify a queue. For a static topic, 5.x brokers treat the id as
+ * a logical queue id unless `lo` is false.
  */
 export function placeOf({ topic, brokerName, queueId }: MessageQueue): Fields {
   const lo = isLogicalBrokerName(brokerName) ? null : false
@@ -217,8 +217,8 @@ export function placeOf({ topic, brokerName, queueId }: MessageQueue): Fields {
 }
 
 /**
- * QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue. For a
- * queue that still begins at 0 brokers say 0 then, unless `zeroIfNone` is false.
+ * QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue. If that
+ * queue still begins at 0, brokers return 0 instead, unless `zeroIfNone` is false.
  */
 export async function queryOffset(
   instance: ClientInstance,
@@ -232,9 +232,9 @@ export async function queryOffset(
   return progress?.offset ?? null
 }
 
-/** Place of a group in a queue. */
+/** Position of a group in a queue. */
 export interface QueueProgress {
-  /** Offset of the next message that nobody has pulled or popped. */
+  /** Offset of the next message that has not been pulled or popped. */
   readonly offset: number
   /** Popped messages that are not acknowledged: ranges with their first offset and their end. */
   readonly inFlight: readonly (readonly number[])[]
@@ -265,7 +265,7 @@ async function askProgress(
   if (answer.code === ResponseCode.QUERY_NOT_FOUND) return null
   if (answer.code !== ResponseCode.SUCCESS) throw refused(address, answer.code, answer.remark)
   const offset = numberField(address, answer, 'offset')
-  // Older brokers answer without a body.
+  // Older brokers respond without a body.
   const inFlight =
     answer.body === null ? [] : readBody(OffsetsInFlight, answer.body, address).ranges
   return { offset, inFlight }
@@ -274,10 +274,10 @@ async function askProgress(
 /** Throws BAD_ARGUMENT for an invalid offset. */
 function checkOffset(offset: number): void {
   if (Number.isSafeInteger(offset) && offset >= 0) return
-  throw badArgument(`an offset must be a whole number from 0 on, not ${offset}`)
+  throw badArgument(`an offset must be a non-negative integer, not ${offset}`)
 }
 
-/** UPDATE_CONSUMER_OFFSET (15); waits for the answer. */
+/** UPDATE_CONSUMER_OFFSET (15). Waits for the response. */
 export async function commitOffset(
   instance: ClientInstance,
   group: string,
@@ -300,7 +300,7 @@ export async function commitOffset(
 
 /**
  * Time limit of requests for minimum, maximum and by-time offsets, ms. All three go to the leader,
- * and to a slave only while its master is gone.
+ * and to a slave only while its master is down.
  */
 const EDGE_CALL_TIMEOUT_MS = 6_000
 

@@ -22,7 +22,7 @@ import { malformedAnswer, refused } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import type { Subscription } from './subscription.ts'
 
-/** Time that a call may take beyond the broker's wait, ms. */
+/** Time that a call may take beyond the long polling timeout, ms. */
 const ANSWER_MARGIN_MS = 15_000
 
 /** A popped message. */
@@ -55,17 +55,20 @@ export interface PopCall {
   /** Identifies the attempt, so that repeating it returns the same messages; '' for none. */
   readonly attemptId: string
   /**
-   * Name of the gateway that pops for its clients. Others get the messages as soon as it sends no
-   * GATEWAY_STORE for some seconds.
+   * Name of the gateway that pops for its clients. If it sends no GATEWAY_STORE for a few seconds,
+   * its messages are redelivered to others.
    */
   readonly gateway?: string
-  /** Order by key: names the consumer, which tends to keep its keys. Default: its connection. */
+  /**
+   * For ordering by key: identifies the consumer, so that keys stick to it. Defaults to its
+   * connection.
+   */
   readonly clientId?: string
-  /** Order by key: most keys in the answer. Default: `maxMessages`. */
+  /** For ordering by key: maximum number of keys in the response. Defaults to `maxMessages`. */
   readonly maxKeys?: number
-  /** Whether messages that came back go first, also before higher priorities. */
+  /** Whether redelivered messages come first, even before higher priorities. */
   readonly retriesFirst?: boolean
-  /** Priorities: whether a new group that starts at the end leaves the last message out too. */
+  /** For priorities: whether a new group that starts at the end also skips the last message. */
   readonly fromNext?: boolean
 }
 
@@ -116,9 +119,10 @@ export async function pop(
 }
 
 /**
- * Sends one POP_LITE_MESSAGE (200070): takes messages of any lite topics to which `clientId`
- * subscribes. Resolves to an empty list if nothing came in time. `retriesAlone`, which RocketMQ
- * ignores: a message that comes again comes without those behind it, which would share its count.
+ * Sends one POP_LITE_MESSAGE (200070), which pops from any lite topics that `clientId` subscribes
+ * to. Resolves to an empty list on timeout. With `retriesAlone`, a redelivered message comes
+ * without its successors, which would otherwise share its retry count. RocketMQ ignores that
+ * option.
  */
 export async function popLite(
   instance: ClientInstance,
@@ -150,7 +154,7 @@ export async function popLite(
     const invisibleMs = numberField(address, answer, 'invisibleTime')
     const counts = field(address, answer, 'orderCountInfo').split(';')
     return readMessages(answer.body, target.brokerName).map((message, i) => {
-      // The message's own offset is that in its parent topic.
+      // The message's own offset refers to its parent topic.
       const offset = Number(message.properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET))
       const handle = encodePopHandle({
         startOffset: offset,
@@ -190,7 +194,7 @@ function readPopped(address: string, answer: RemotingCommand, brokerName: string
       const { mark } = decodePopHandle(handle)
       before = counts.get(`${mark} qo${message.queue.queueId}%${queueOffset}`) ?? 0
     }
-    // A copy of so many fields would cost more than all the rest.
+    // Mutate the message, because copying so many fields would dominate the cost.
     return Object.assign(message, { handle, deliveryAttempt: before + 1 })
   })
 }
@@ -203,12 +207,13 @@ function queueOf<Q extends PopQueueInfo>(message: ReceivedMessage, queues: reado
   let found: Q | null = null
   for (const queue of queues) {
     if (queue.queueId !== queueId || !queue.offsets.includes(offset)) continue
-    // A retry topic's queue has the same number and offsets. Only retries that had no room for
-    // their handle hide their topic.
+    // A retry topic's queue can have the same id and offsets. Only retries whose properties had no
+    // space for the handle hide their topic.
     if (queue.mark === mark) return queue
     found ??= queue
   }
-  if (found === null) throw new Error(`nothing is said of queue ${queueId}, offset ${offset}`)
+  if (found === null)
+    throw new Error(`the response does not describe queue ${queueId}, offset ${offset}`)
   return found
 }
 
@@ -240,7 +245,10 @@ export async function popNotification(
   return answer.extFields?.['hasMsg'] === 'true'
 }
 
-/** A popped message with its topic's full name; handles only tell whether it is a retry topic. */
+/**
+ * A popped message with the full name of its topic. A handle only indicates whether the topic is a
+ * retry topic.
+ */
 export interface Handled {
   readonly topic: string
   readonly handle: string
@@ -315,11 +323,11 @@ function withBit(bits: Buffer, i: number): Buffer {
 }
 
 /**
- * CHANGE_MESSAGE_INVISIBLETIME (200053). Resolves to the new handle. With `keepsHandle` the given
- * one stays valid too, and a message that is no longer in flight is rejected with NO_MESSAGE.
- * RocketMQ's brokers ignore `keepsHandle`. `suspends` holds up the whole lite topic. `failures`:
- * failed deliveries that the message counts when it comes again; RocketMQ's brokers count one.
- * `failure` is kept with a key.
+ * CHANGE_MESSAGE_INVISIBLETIME (200053). Resolves to the new handle. With `keepsHandle`, the old
+ * handle stays valid too, and a message that is no longer in flight is rejected with NO_MESSAGE.
+ * RocketMQ brokers ignore `keepsHandle`. `suspends` blocks the whole lite topic. `failures` is
+ * added to the message's delivery count; RocketMQ brokers always add one. `failure` is stored with
+ * the key.
  */
 export async function changeInvisibleTime(
   instance: ClientInstance,

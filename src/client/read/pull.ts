@@ -15,7 +15,8 @@ import { placeOf } from './offsets.ts'
 import type { Subscription } from './subscription.ts'
 
 /**
- * Time that a call may take beyond the broker's wait, ms: its check of held pulls, and transport.
+ * Time that a call may take beyond the long polling timeout, ms. It covers the broker's check
+ * interval and the network.
  */
 const ANSWER_MARGIN_MS = 15_000
 const INT_MAX = 2 ** 31 - 1
@@ -30,7 +31,7 @@ export interface PullOptions {
   readonly suspendMs?: number
   /** Offset to commit for the group with the pull. Default: null for none. */
   readonly commitOffset?: number | null
-  /** Broker id that the last answer suggested. Default: the leader's, 0. */
+  /** Broker id that the last response suggested. Defaults to the leader's, 0. */
   readonly brokerId?: number
 }
 
@@ -44,15 +45,16 @@ export interface PullResult<Message = ReceivedMessage> {
   readonly nextOffset: number
   /** Offset of the queue's oldest message. */
   readonly minOffset: number
-  /** Offset behind the queue's newest message. */
+  /** Offset after the queue's newest message. */
   readonly maxOffset: number
-  /** Broker id to ask next; 0 is the leader. */
+  /** Broker id to pull from next; 0 is the leader. */
   readonly suggestedBrokerId: number
 }
 
 /**
- * Decodes the body of a pull's answer. Messages of a logical queue are stored with the number and
- * offsets of a physical one: `offsetDelta` is added to their offsets. It is null for other queues.
+ * Decodes the body of a pull response. Messages of a logical queue are stored with the id and
+ * offsets of a physical one, so `offsetDelta` is added to their offsets. It is null for other
+ * queues.
  */
 export type PulledReader<Message> = (
   body: Buffer,
@@ -67,7 +69,7 @@ const STATUS: ReadonlyMap<number, PullResult['status']> = new Map([
   [ResponseCode.PULL_OFFSET_MOVED, 'offsetIllegal']
 ])
 
-/** Sends one PULL_MESSAGE (11). Rejects with a ClientError if the answer has no offsets. */
+/** Sends one PULL_MESSAGE (11). Rejects with a ClientError if the response has no offsets. */
 export function pull(instance: ClientInstance, options: PullOptions): Promise<PullResult> {
   return pullAs(instance, options, readReceived)
 }

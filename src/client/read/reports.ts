@@ -15,10 +15,10 @@ import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRefusal } from '../errors.ts'
 import { Sleeper } from '../sleeper.ts'
 
-/** Interval at which a sender asks for the progress of its request, ms. */
+/** Interval at which a requester polls the progress of its request, ms. */
 const WATCH_MS = 200
 
-/** The progress of a group's handler with a message. */
+/** The progress of a group's handler on a message. */
 export interface Progress {
   /** Id of the message. */
   readonly messageId: string
@@ -42,7 +42,7 @@ export interface ProgressOptions {
   readonly group?: string
 }
 
-/** Sends PUT_REPORTS to the first of the topic's leaders that takes it. */
+/** Sends PUT_REPORTS to the first of the topic's leaders that accepts it. */
 export async function putReports(
   instance: ClientInstance,
   consumerGroup: string,
@@ -64,8 +64,8 @@ export async function putReports(
 }
 
 /**
- * Sends GET_REPORTS to all of the topic's leaders. Resolves to the latest report of each group, the
- * newest first. Rejects if no leader answers.
+ * Sends GET_REPORTS to all of the topic's leaders. Resolves to the latest report of each group,
+ * newest first. Rejects if no leader responds.
  */
 export async function getReports(
   instance: ClientInstance,
@@ -82,7 +82,7 @@ export async function getReports(
   if (first?.status === 'rejected' && answers.every(({ status }) => status === 'rejected')) {
     const responseCode = ResponseCode.REQUEST_CODE_NOT_SUPPORTED
     if (!isRefusal(first.reason, responseCode)) throw first.reason
-    const text = 'the brokers keep no progress: it needs LedgerMQ brokers newer than 0.1.0'
+    const text = 'the brokers do not store progress: it needs LedgerMQ brokers newer than 0.1.0'
     throw new ClientError('REFUSED', text, { responseCode, cause: first.reason })
   }
   const reports = answers.flatMap(answer => (answer.status === 'fulfilled' ? answer.value : []))
@@ -90,7 +90,9 @@ export async function getReports(
   return reports.filter(({ group }, i) => reports.findIndex(each => each.group === group) === i)
 }
 
-/** Tells each new progress with a message, until the returned function is called. */
+/**
+ * Calls `listener` with each progress update of a message, until the returned function is called.
+ */
 export function watchProgress(
   instance: ClientInstance,
   topic: string,
@@ -116,7 +118,10 @@ export function watchProgress(
     }
   }
   watch().catch(error =>
-    instance.report('onProgress gets no more calls', error, { topic, messageId })
+    instance.report('LMQ5029: Progress polling failed, onProgress is no longer called', error, {
+      topic,
+      messageId
+    })
   )
   return () => {
     isOver = true
@@ -136,7 +141,7 @@ export function progressOf({ namespace }: ClientInstance, report: HandlerReport)
   }
 }
 
-/** Returns null for a text that is no JSON, which brokers do not check. */
+/** Returns null for text that is not JSON, which brokers do not validate. */
 function parsed(text: string): unknown {
   try {
     return JSON.parse(text)
@@ -145,7 +150,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/** Returns them by the names of their groups; none if the topic does not exist. */
+/** Returns the topic's leaders sorted by broker name, or none if the topic does not exist. */
 async function leadersOf(
   { routes }: ClientInstance,
   topic: string

@@ -17,7 +17,7 @@ export interface Subscription {
  * separators only.
  */
 export function tagSubscription(topic: string, expression: string, version: number): Subscription {
-  if (typeof expression !== 'string') throw badArgument('a tag expression must be a text')
+  if (typeof expression !== 'string') throw badArgument('a tag expression must be a string')
   const text = expression.trim()
   const tags = new Set<string>()
   if (text !== '' && text !== '*') {
@@ -41,7 +41,7 @@ export function accepts(subscription: Subscription, tags: string | null): boolea
   return subscription.tags.size === 0 || (tags !== null && subscription.tags.has(tags))
 }
 
-/** Encodes the subscription for heartbeats and for the answers to 203 and 307. */
+/** Encodes the subscription for heartbeats and for the responses to 203 and 307. */
 export function subscriptionBody(subscription: Subscription): SubscriptionData {
   const tags = [...subscription.tags]
   return {

@@ -6,9 +6,9 @@ import type { PopTarget } from './pop.ts'
 const PASSING: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE]
 
 /**
- * Asks in which order pops of a topic go, by QUERY_ASSIGNMENT (400) with `orderOnly`: unlike the
- * topic's settings, that needs only `Sub`. Resolves to the response code if the broker does not
- * tell. Rejects with a ClientError if it may tell later.
+ * Queries the pop order of a topic with QUERY_ASSIGNMENT (400) and `orderOnly`. Unlike reading the
+ * topic's settings, this only needs the `Sub` permission. Resolves to the response code if the
+ * broker rejects the query. Rejects with a ClientError on a transient failure.
  */
 export async function topicOrder(
   instance: ClientInstance,

@@ -1,4 +1,4 @@
-/** The asking side of request-reply: one request, from its checks to its reply. */
+/** The requester side of request-reply: one request, from validation to reply. */
 import { abortable, checkSignal, onAbort } from '../aborting.ts'
 import { patiently } from '../cluster/patiently.ts'
 import { checkMessage, type Message } from '../message/outgoing.ts'
@@ -9,7 +9,7 @@ import type { ProducerParts, SendOptions } from './producerParts.ts'
 import type { Asked, Requests } from './requests.ts'
 
 const REQUEST_TIMEOUT_MS = 3_000
-/** The caller's signal says when it is enough. */
+/** With a signal, the caller controls the timeout. */
 const REQUEST_TIMEOUT_WITH_SIGNAL_MS = 600_000
 
 /** Options of a request. */
@@ -17,13 +17,15 @@ export interface RequestOptions extends SendOptions {
   /** Time for sending and for the reply, ms. Default 3000, or 600000 with a `signal`. */
   readonly timeoutMs?: number
   /**
-   * Gets the values that the consumer passes to `progress`, at most five a second, until the reply
-   * comes. Needs LedgerMQ's brokers.
+   * Receives the values that the consumer passes to `progress`, at most five per second, until the
+   * reply arrives. Requires LedgerMQ brokers.
    */
   readonly onProgress?: (value: unknown, progress: Progress) => unknown
 }
 
-/** See `Producer.request`. `place` was created in the application's call, for its stack. */
+/**
+ * See `Producer.request`. `callSite` was created in the application's call, to capture its stack.
+ */
 export function ask(
   producer: ProducerParts,
   requests: Requests,
@@ -62,7 +64,7 @@ async function exchange(
   const replied = requests.wait({ correlationId, topic: message.topic, timeoutMs, place }, withinMs)
   const giveUp = (): void => requests.giveUp(correlationId)
   const forget = onAbort(signal, giveUp)
-  // Nobody awaits it until the message was sent.
+  // Nothing awaits this promise until the message was sent.
   replied.then(forget, forget)
   try {
     const marks = requests.marks(correlationId, timeoutMs)

@@ -15,7 +15,8 @@ export function checkBatch(messages: readonly PreparedMessage[], bytesMax: numbe
     if (message.topic.startsWith('%RETRY%')) throw badArgument('a retry topic takes no batches')
   }
   const bytes = batchBytes(messages)
-  if (bytes > bytesMax) throw badArgument(`the batch has ${bytes} bytes, allowed are ${bytesMax}`)
+  if (bytes > bytesMax)
+    throw badArgument(`the batch has ${bytes} bytes, the maximum is ${bytesMax}`)
 }
 
 function batchBytes(messages: readonly PreparedMessage[]): number {
@@ -44,7 +45,7 @@ export function batchParts(messages: readonly PreparedMessage[], bornTimestamp: 
     ),
     sysFlag: 0,
     flag: 0,
-    // The broker appends these to the properties of each message, so they must hold for all of
+    // The broker appends these to the properties of each message, so they must apply to all of
     // them.
     propertiesText: propertiesText([[MessageProperty.WAIT, 'true']]),
     batch: true,
@@ -55,7 +56,7 @@ export function batchParts(messages: readonly PreparedMessage[], bornTimestamp: 
   }
 }
 
-/** Returns the result of each message of a batch as if it had been sent alone. */
+/** Returns the result of each message of a batch as if it had been sent individually. */
 export function resultsOfMembers(batch: SendResult): SendResult[] {
   const offsetIds = batch.offsetMessageId.split(',')
   return batch.messageId.split(',').map((messageId, at) => ({
@@ -71,9 +72,15 @@ const ENTRY_OVERHEAD_BYTES = 200
 const SPLIT_BYTES_DEFAULT = 1_000_000
 
 /**
- * Splits messages into batches for `sendBatch`, in their order. Each has one topic and at most
- * `bytesMax` bytes (default 1 MB); a larger message is a batch by itself. Throws BAD_ARGUMENT if
- * `bytesMax` is below 1.
+ * Splits messages into batches for `sendBatch`, preserving their order. Each batch has one topic
+ * and at most `bytesMax` bytes (default 1 MB); a larger message forms its own batch.
+ *
+ * @throws {@link ClientError} `BAD_ARGUMENT` if `bytesMax` is below 1, or a body cannot be encoded.
+ *
+ * @example
+ * ```ts
+ * for (const batch of splitBatch(messages)) await producer.sendBatch(batch)
+ * ```
  */
 export function* splitBatch(
   messages: Iterable<Message>,

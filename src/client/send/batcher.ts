@@ -71,7 +71,7 @@ export class Batcher {
       },
       (error: unknown) => {
         if (batch.length > 1 && isIllegal(error)) {
-          // The broker's `maxMessageSize` counts for the whole batch.
+          // The broker's `maxMessageSize` applies to the whole batch.
           const half = batch.length >> 1
           this.#send(batch.slice(0, half))
           this.#send(batch.slice(half))

@@ -12,22 +12,22 @@ export interface SendWatcher {
     parts: SendParts,
     result: SendResult,
     attempt: {
-      /** `host:port` of the broker that answered. */
+      /** `host:port` of the broker that responded. */
       readonly address: string
       /** ms since 1970. */
       readonly startedMs: number
       readonly costMs: number
-      /** Region for trace records; null if the broker does not want them. */
+      /** Region for trace records; null if the broker has tracing off. */
       readonly regionId: string | null
       readonly traceOn: boolean
     }
   ): void
 }
 
-/** Parts that all flights of a sender share. */
+/** State that all attempts of a sender share. */
 export interface Surroundings {
   readonly instance: ClientInstance
-  /** Those that have not ended. */
+  /** The attempts in flight. */
   readonly flights: Set<Flight>
   readonly watcher?: SendWatcher | null
   readonly faults?: LatencyFaults | null
@@ -75,7 +75,7 @@ export class Flight implements ResponseReceiver {
     try {
       const queue = instance.namespace.plainQueue(this.#queue)
       const result = readSendAnswer(address, answer, this.#parts, queue)
-      faults?.ended(this.brokerName, this.#costMs(), 'answered')
+      faults?.ended(this.brokerName, this.#costMs(), 'responded')
       watcher?.sent(this.#parts, result, {
         address,
         startedMs: Math.round(instance.platform.clock.wallMs() - this.#costMs()),
@@ -89,7 +89,7 @@ export class Flight implements ResponseReceiver {
     }
   }
 
-  /** Ends it; a later answer is ignored. */
+  /** Fails the attempt. A later response is ignored. */
   failed(thrown: unknown): void {
     const { flights, faults } = this.#surroundings
     if (!flights.delete(this)) return

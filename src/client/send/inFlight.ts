@@ -4,11 +4,11 @@ import { ClientError } from '../errors.ts'
 export interface InFlightLimits {
   readonly inFlightMax: number
   readonly inFlightBytesMax: number
-  /** Whether sends above the limits wait for their turn instead of being rejected. */
+  /** Whether sends above the limits wait for capacity instead of being rejected. */
   readonly waitsForRoom: boolean
 }
 
-/** Number of entries that leave the list of waiting sends at once. */
+/** Number of entries that are trimmed from the list of waiting sends at once. */
 const WAITING_CUT = 1_024
 
 interface Waiter {
@@ -17,7 +17,7 @@ interface Waiter {
   enter(): void
 }
 
-/** Sent messages without an answer, and those that wait until there is room for them. */
+/** Tracks the sends in flight, and those that wait for capacity. */
 export class SendsInFlight {
   readonly #limits: InFlightLimits
   readonly #onIdle: (() => void)[] = []
@@ -48,7 +48,7 @@ export class SendsInFlight {
       return this.#start(count, bytes, send)
     if (this.#limits.waitsForRoom) {
       const sent = new Promise<T>(resolve => {
-        // Starts at once when its turn comes, or a new send could overtake it.
+        // Start synchronously once admitted, or a new send could overtake this one.
         const enter = (): void => {
           if (signal?.aborted !== true) resolve(this.#start(count, bytes, send))
         }
@@ -56,11 +56,11 @@ export class SendsInFlight {
       })
       return signal === undefined ? sent : abortable(signal, sent)
     }
-    const text = `${this.#count} messages with ${this.#bytes} bytes wait for their answers already`
+    const text = `${this.#count} messages with ${this.#bytes} bytes are already in flight`
     return Promise.reject(new ClientError('TOO_MANY_IN_FLIGHT', text))
   }
 
-  /** Is not `async`: each open send would keep its frame and one more promise. */
+  /** Not `async`, because each send in flight would keep its frame and one more promise. */
   #start<T>(count: number, bytes: number, send: () => Promise<T>): Promise<T> {
     const leave = (): void => this.#leave(count, bytes)
     this.#count += count
@@ -75,12 +75,15 @@ export class SendsInFlight {
     return running
   }
 
-  /** Resolves when no message waits for an answer or for its turn. */
+  /** Resolves when no send is in flight or waiting. */
   async idle(): Promise<void> {
     while (this.#count > 0) await new Promise<void>(resolve => this.#onIdle.push(resolve))
   }
 
-  /** When sends wait, one that is larger than the limits gets its turn when it is alone. */
+  /**
+   * In waiting mode, a send that exceeds the limits by itself is admitted when nothing else is in
+   * flight.
+   */
   #fits(count: number, bytes: number): boolean {
     const { inFlightMax, inFlightBytesMax, waitsForRoom } = this.#limits
     if (waitsForRoom && this.#count === 0) return true

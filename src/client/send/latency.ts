@@ -25,13 +25,13 @@ export class LatencyFaults {
     this.#clock = clock
   }
 
-  /** Records an attempt. `unreachable` means that no member of the group answered. */
+  /** Records an attempt. `unreachable` means that no member of the group responded. */
   ended(
     brokerName: string,
     latencyMs: number,
-    outcome: 'answered' | 'failed' | 'unreachable'
+    outcome: 'responded' | 'failed' | 'unreachable'
   ): void {
-    const countedMs = outcome === 'answered' ? latencyMs : FAILED_LATENCY_MS
+    const countedMs = outcome === 'responded' ? latencyMs : FAILED_LATENCY_MS
     const isolationMs = ISOLATIONS.find(([fromMs]) => countedMs >= fromMs)?.[1] ?? 0
     if (outcome === 'unreachable') this.#unreachable.add(brokerName)
     else this.#unreachable.delete(brokerName)

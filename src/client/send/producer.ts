@@ -35,13 +35,20 @@ import { failedReply, isGivenUp, Requests, replyTo } from './requests.ts'
 import { fixedQueue, type QueueChoice, roundRobin, Sender, selectedQueue } from './sender.ts'
 import { type SendParts, type SendResult, singleParts } from './sendRequest.ts'
 
-/** Most topics with a batch under construction; messages of further ones are sent alone. */
+/** Maximum number of topics that are batched. Messages of further topics are sent individually. */
 const BATCHED_TOPICS_MAX = 1_000
 
 /**
- * Sends messages. `send` resolves when the message is stored, and rejects with a `ClientError` if
- * that failed for too long. After a TIMEOUT or CONNECTION error the message may be stored
- * nevertheless.
+ * Sends messages. `send` resolves when the message is stored, and rejects with a `ClientError` when
+ * its retries are exhausted. After a TIMEOUT or CONNECTION error, the message may still have been
+ * stored.
+ *
+ * @example
+ * ```ts
+ * await using producer = new Producer({ group: 'shop' })
+ * await producer.start()
+ * await producer.send({ topic: 'Orders', tag: 'paid', body: { id: 17 } })
+ * ```
  */
 export class Producer {
   readonly #instance: ClientInstance
@@ -61,8 +68,10 @@ export class Producer {
   #state: 'new' | 'started' | 'closed' = 'new'
 
   /**
-   * With a `host`, this producer uses that one's connections, client id and namespace, and is
+   * With a `host`, this producer shares the host's connections, client id and namespace, and is
    * closed with it.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for invalid options.
    */
   constructor(options: ProducerOptions, host?: Producer) {
     this.#options = resolveProducerOptions(options)
@@ -111,15 +120,17 @@ export class Producer {
     return this.#state === 'closed'
   }
 
-  /** Number of sent messages without an answer. */
+  /** Number of sent messages that await a response. */
   get inFlight(): number {
     return this.#inFlight.count
   }
 
   /**
-   * Connects. Resolves when a name server has answered; sends are rejected before. Rejects with
-   * NO_NAME_SERVER if none does within `retryWithinMs`. May be repeated after a failure; `close()`
-   * in either case.
+   * Connects. Resolves when a name server has responded; earlier sends are rejected. Can be retried
+   * after a failure. Call `close` in either case.
+   *
+   * @throws {@link ClientError} `NO_NAME_SERVER` if none responds within `retryWithinMs`;
+   *   `BAD_ARGUMENT` if the address is not that of a name server; `CLOSED` after `close`.
    */
   async start(): Promise<void> {
     if (this.#state === 'closed') throw new ClientError('CLOSED', 'the producer was closed')
@@ -129,9 +140,11 @@ export class Producer {
   }
 
   /**
-   * Returns the queues that the topic's messages may go to. Rejects with NO_ROUTE if the topic does
-   * not exist and sending does not create it, with NO_LEADER if no queue is writable within
-   * `retryWithinMs`.
+   * Returns the topic's writable queues.
+   *
+   * @throws {@link ClientError} `NO_ROUTE` if the topic does not exist and sending would not create
+   *   it; `NO_LEADER` if no queue is writable within `retryWithinMs`; `NO_NAME_SERVER`;
+   *   `NOT_STARTED` or `CLOSED`.
    */
   async queues(topic: string): Promise<readonly MessageQueue[]> {
     this.#checkStarted()
@@ -144,8 +157,12 @@ export class Producer {
   }
 
   /**
-   * Sends a message. Rejects with BAD_ARGUMENT, before anything is sent, if brokers would reject
-   * it.
+   * Sends a message. Resolves when it is stored.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT`, before anything is sent, for an invalid message;
+   *   `NO_ROUTE` if the topic does not exist and cannot be created; `REFUSED` if the broker rejects
+   *   the message; `NO_NAME_SERVER`, `NO_LEADER`, `MOVED`, `CONNECTION` or `TIMEOUT` once retries
+   *   are exhausted; `TOO_MANY_IN_FLIGHT`; `ABORTED`; `NOT_STARTED` or `CLOSED`.
    */
   async send(message: Message, options: SendOptions = {}): Promise<SendResult> {
     this.#checkStarted()
@@ -156,7 +173,7 @@ export class Producer {
   }
 
   #send(message: Message, options: SendOptions): Promise<SendResult> {
-    // A body that is worth compressing is sent alone: batches are never compressed.
+    // A body that is worth compressing is sent individually, because batches are never compressed.
     const batching =
       this.#batching(options) &&
       message.liteTopic === undefined &&
@@ -174,9 +191,11 @@ export class Producer {
   }
 
   /**
-   * Sends messages of one topic, which are stored consecutively in one queue, all or none. Rejects
-   * with BAD_ARGUMENT if there are none, if they have several topics, a delay or a retry topic, or
-   * if they are larger than `messageBytesMax` together; `splitBatch` cuts long lists.
+   * Sends messages of one topic, which are stored atomically and consecutively in one queue. Use
+   * `splitBatch` for long lists.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if the batch is empty, exceeds `messageBytesMax`, or
+   *   contains several topics, a delay or a retry topic; otherwise as for `send`.
    */
   async sendBatch(messages: readonly Message[], options: SendOptions = {}): Promise<SendResult> {
     this.#checkStarted()
@@ -203,17 +222,30 @@ export class Producer {
   }
 
   /**
-   * Sends a message and resolves to the `reply` of a consumer. Rejects with TIMEOUT if none came in
-   * time, with ANSWER_FAILED if the consumer called `refuse`; in both cases it may have handled the
-   * message. The first request to a missing topic creates it, and usually times out.
+   * Sends a request and resolves to a consumer's `reply`. The first request to a missing topic
+   * creates it, and usually times out.
+   *
+   * @throws {@link ClientError} `TIMEOUT` if no reply arrives in time, or `ANSWER_FAILED` if the
+   *   consumer called `refuse` (in both cases it may have processed the request); otherwise as for
+   *   `send`.
+   *
+   * @example
+   * ```ts
+   * const reply = await producer.request({ topic: 'Prices', body: 'tea' }, { timeoutMs: 5_000 })
+   * ```
    */
   async request(message: Message, options: RequestOptions = {}): Promise<ReceivedMessage> {
     return ask(this.parts, this.#requests, message, options, new Error())
   }
 
   /**
-   * Resolves to what a consumer reported last about a message; null if none did, or the report is
-   * gone: after an hour, or with a change of leaders. Rejects with REFUSED at RocketMQ's brokers.
+   * Resolves to the latest progress that a consumer reported for a message. Resolves to null if
+   * there is none, or if the report was lost: reports expire after an hour and do not survive a
+   * failover.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic or id; `REFUSED` on RocketMQ
+   *   brokers; `NO_NAME_SERVER`, `NO_LEADER`, `CONNECTION` or `TIMEOUT` once retries are exhausted;
+   *   `NOT_STARTED` or `CLOSED`.
    */
   async progress(
     topic: string,
@@ -235,16 +267,20 @@ export class Producer {
   }
 
   /**
-   * Replies to a message that was sent by `request`. Rejects with BAD_ARGUMENT for any other
-   * message, with REFUSED if the requester is gone.
+   * Replies to a message that was sent by `request`.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for any other message; `REFUSED` if the requester is
+   *   no longer connected; otherwise as for `send`.
    */
   async reply(request: ReceivedMessage, body: Body): Promise<SendResult> {
     return this.#reply(request, body, {})
   }
 
   /**
-   * Whether the sender of a request has given up, so that nobody wants a reply. The clocks of the
-   * broker and of this machine must agree within a second. Returns false for any other message.
+   * Whether a request has expired, so that its sender no longer waits for a reply. The clocks of
+   * the broker and this machine must agree within a second. Returns false for any other message.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if `request` is not a received message.
    */
   isGivenUp(request: ReceivedMessage): boolean {
     checkReceived(request)
@@ -252,14 +288,17 @@ export class Producer {
     const isLate = isGivenUp(request, platform.clock.wallMs())
     if (isLate) {
       const { topic, messageId, storeTimestamp } = request
-      logger.debug('The sender of a request has given up', { topic, messageId, storeTimestamp })
+      logger.debug('A request has expired', { topic, messageId, storeTimestamp })
     }
     return isLate
   }
 
   /**
-   * Tells the sender of a request why it gets no reply. Resolves to false if that client would take
-   * the reason for the reply, as RocketMQ's clients do: it waits until its time is over.
+   * Notifies the sender of a request that it failed. Resolves to false, without sending anything,
+   * if that client would mistake the reason for a reply, as RocketMQ's clients do. Such a client
+   * waits until it times out.
+   *
+   * @throws {@link ClientError} as for `reply`.
    */
   async refuse(request: ReceivedMessage, reason: string): Promise<boolean> {
     const failed = failedReply(request, reason)
@@ -287,14 +326,23 @@ export class Producer {
   }
 
   /**
-   * Cancels a message that waits for its delivery time, by the `recallHandle` of its send. Resolves
-   * to its message id. Rejects with REFUSED if the broker does not allow it (`recallMessageEnable`)
-   * or the time is over.
+   * Cancels a delayed message, using the `recallHandle` from its send result. Resolves to its
+   * message id.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid handle; `REFUSED` if the broker does
+   *   not allow recalls (`recallMessageEnable`) or the message is already due; `NO_LEADER`,
+   *   `CONNECTION` or `TIMEOUT` once retries are exhausted; `NOT_STARTED` or `CLOSED`.
+   *
+   * @example
+   * ```ts
+   * const { recallHandle } = await producer.send({ topic: 'Reminders', body, delayMs: 60_000 })
+   * if (recallHandle !== null) await producer.recall('Reminders', recallHandle)
+   * ```
    */
   async recall(topic: string, recallHandle: string): Promise<string> {
     this.#checkStarted()
     checkTopic(topic)
-    if (typeof recallHandle !== 'string') throw badArgument('the recall handle must be a text')
+    if (typeof recallHandle !== 'string') throw badArgument('the recall handle must be a string')
     const { namespace } = this.#instance
     const traced = { topic, messageId: recallHandle, success: false }
     try {
@@ -313,8 +361,12 @@ export class Producer {
   }
 
   /**
-   * Sends a message without an answer. Resolves when it was handed to a connection, which does not
-   * prove that it arrived.
+   * Sends a message without waiting for a response. Resolves when it was written to a connection,
+   * which does not guarantee that it arrived.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid message; `NO_NAME_SERVER`,
+   *   `NO_ROUTE`, `NO_LEADER` or `CONNECTION` if no broker can be reached; `NOT_STARTED` or
+   *   `CLOSED`.
    */
   async sendOneway(message: Message, options: SendOptions = {}): Promise<void> {
     this.#checkStarted()
@@ -325,12 +377,17 @@ export class Producer {
     await this.#sender.sendOneway(this.#single(prepared), choose)
   }
 
-  /** Registers a listener of an event. Returns a function that removes it. */
+  /**
+   * Registers an event listener. Returns a function that removes it.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an unknown event, or if `listener` is not a
+   *   function.
+   */
   on<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): () => void {
     return this.#instance.events.on(name, listener)
   }
 
-  /** Waits for pending sends, then unregisters and closes. May be called twice. */
+  /** Waits for pending sends, then unregisters and closes. Idempotent. */
   async close(): Promise<void> {
     if (this.#state === 'closed') return
     this.#state = 'closed'
@@ -375,7 +432,7 @@ export class Producer {
     return this.#tracer
   }
 
-  /** Sends one message alone, with the marks of its kind of producer. */
+  /** Sends one message unbatched, with the reserved properties of its producer type. */
   protected async sendMarked(
     message: Message,
     options: SendOptions,
@@ -434,7 +491,7 @@ export class Producer {
     const { namespace } = this.#instance
     if (options.queue !== undefined) return fixedQueue(namespace.fullQueue(options.queue))
     const select = options.selectQueue
-    // As proxies choose: all senders must bring a lite topic to the same broker group.
+    // Choose as proxies do, because all producers must send a lite topic to the same broker group.
     if (select === undefined)
       return message.liteTopic === undefined ? this.#anyQueue : queueOfGroup(message.liteTopic)
     return selectedQueue(namespace, queues => select(queues, message))

@@ -4,15 +4,15 @@ import { positive, resolveGroup, whole } from '../options.ts'
 
 const MIB = 1_048_576
 
-/** Limits for gathering concurrent sends into one request. */
+/** Limits for batching concurrent sends into one request. */
 export interface BatchingOptions {
-  /** Most messages per request. Default 64. */
+  /** Maximum messages per request. Default 64. */
   messagesMax?: number
-  /** Most bytes per request. Default 262144. */
+  /** Maximum bytes per request. Default 262144. */
   bytesMax?: number
   /**
-   * Time that the first message waits for others, ms; 0 waits until the end of the event loop's
-   * turn. Default 0.
+   * Time that the first message waits for others, ms; 0 waits until the end of the event loop tick.
+   * Default 0.
    */
   lingerMs?: number
 }
@@ -20,7 +20,8 @@ export interface BatchingOptions {
 /** Options of a producer. Invalid values are rejected with BAD_ARGUMENT. */
 export interface ProducerOptions extends ClientOptions {
   /**
-   * Producer group. Brokers ask its members about unfinished transactions, and send them replies.
+   * Producer group. Brokers check back with its members about unfinished transactions, and push
+   * replies to them.
    */
   group: string
   /** Time for one attempt, ms. Default 3000. */
@@ -54,16 +55,19 @@ export interface ProducerOptions extends ClientOptions {
   sendLatencyFaultEnable?: boolean
   /** Largest body, bytes. Default 4 MiB, as for brokers. */
   messageBytesMax?: number
-  /** Most messages without an answer; `whenFull` says what happens to others. Default 10000. */
+  /**
+   * Maximum number of messages in flight; `whenFull` specifies what happens to further ones.
+   * Default 10000.
+   */
   inFlightMax?: number
-  /** Most body bytes without an answer. Default 256 MiB. */
+  /** Maximum body bytes in flight. Default 256 MiB. */
   inFlightBytesMax?: number
   /**
-   * Whether a send above these limits waits until others were answered, or rejects with
-   * TOO_MANY_IN_FLIGHT. Default reject.
+   * Whether a send above these limits waits for capacity, or rejects with TOO_MANY_IN_FLIGHT.
+   * Default reject.
    */
   whenFull?: 'reject' | 'wait'
-  /** Gathers concurrent messages of one topic into one request. Default false. */
+  /** Batches concurrent messages of one topic into one request. Default false. */
   batching?: BatchingOptions | boolean
   /** Number of queues of a topic that this producer's first message creates. Default 4. */
   newTopicQueues?: number

@@ -10,13 +10,14 @@ export interface SendOptions {
   /** Queue to send to. */
   readonly queue?: MessageQueue
   /**
-   * Chooses one of the topic's queues, for example by a key whose messages must stay in order. Gets
-   * those of groups that elect a leader too; the send then waits for it.
+   * Chooses one of the topic's queues, for example by a key whose messages must stay in order. The
+   * list includes queues of groups that are electing a leader; a send to one of them waits for the
+   * election.
    */
   readonly selectQueue?: (queues: readonly MessageQueue[], message: Message) => MessageQueue
   /** Time for all attempts, ms. Default: the producer's `retryWithinMs`. */
   readonly withinMs?: number
-  /** Ends the wait. The message may be stored nevertheless. */
+  /** Aborts the wait. The message may still be stored. */
   readonly signal?: AbortSignal
 }
 

@@ -31,7 +31,7 @@ export async function recallMessage(
 function brokerOf(recallHandle: string): string {
   const parts = Buffer.from(recallHandle, 'base64url').toString('utf8').split(' ')
   if (parts.length !== 5 || parts[0] !== 'v1') {
-    throw badArgument('the recall handle is none that a send gave')
+    throw badArgument('the recall handle was not returned by a send')
   }
   return parts[2]!
 }

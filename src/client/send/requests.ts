@@ -15,10 +15,10 @@ import { jsonOf } from '../message/json.ts'
 import type { MessageMarks } from '../message/outgoing.ts'
 import { checkReceived, type ReceivedMessage } from '../message/received.ts'
 
-/** Most requests that wait for a reply. */
+/** Maximum number of requests that wait for a reply. */
 const REQUESTS_MAX = 10_000
 
-/** Asked so many ms after its time was over, a question counts as given up: clocks differ. */
+/** A request counts as expired this long after its TTL, ms. The margin allows for clock skew. */
 const CLOCKS_DIFFER_MS = 1_000
 
 /** A request that is being sent. */
@@ -26,7 +26,7 @@ export interface Asked {
   readonly correlationId: string
   /** Topic as the application names it. */
   readonly topic: string
-  /** Time that the application gave, ms. */
+  /** The application's timeout, ms. */
   readonly timeoutMs: number
   /** Created in the call of the application. */
   readonly place: Error
@@ -39,11 +39,11 @@ interface Waiting extends Asked {
 }
 
 /**
- * Marks a request whose sender understands REPLY_ERROR. RocketMQ's clients do not: they would take
- * the reason for the answer.
+ * Marks a request whose sender understands REPLY_ERROR. RocketMQ's clients do not, and would
+ * mistake the reason for a reply.
  */
 const WANTS_ERRORS = 'REPLY_ERRORS_WANTED'
-/** Marks a reply that says why there is none; its body is the reason too. */
+/** Marks an error reply. Its body is the reason. */
 const REPLY_ERROR = 'REPLY_ERROR'
 const REASON_CHARACTERS_MAX = 1_000
 
@@ -76,20 +76,20 @@ export class Requests {
   wait(asked: Asked, withinMs: number): Promise<ReceivedMessage> {
     const { correlationId, topic, timeoutMs, place } = asked
     if (this.#waiting.size >= REQUESTS_MAX) {
-      const message = `${REQUESTS_MAX} requests wait for their replies already`
+      const message = `${REQUESTS_MAX} requests are already waiting for a reply`
       return Promise.reject(new ClientError('TOO_MANY_IN_FLIGHT', message))
     }
     return new Promise((resolve, reject) => {
       const timer = this.#instance.platform.clock.after(withinMs, () => {
         this.#waiting.delete(correlationId)
-        const text = `nobody replied to the request to ${topic} within ${Math.round(timeoutMs)} ms: see whether its consumer runs, or give it more time by timeoutMs`
+        const text = `no reply to the request to ${topic} within ${Math.round(timeoutMs)} ms: check that its consumer is running, or increase timeoutMs`
         reject(placed(new ClientError('TIMEOUT', text), place))
       })
       this.#waiting.set(correlationId, { ...asked, timer, resolve, reject })
     })
   }
 
-  /** Forgets a request that could not be sent. */
+  /** Removes a pending request, for example one that could not be sent. */
   giveUp(correlationId: string): void {
     this.#waiting.get(correlationId)?.timer.cancel()
     this.#waiting.delete(correlationId)
@@ -104,7 +104,8 @@ export class Requests {
   }
 
   /**
-   * PUSH_REPLY_MESSAGE_TO_CLIENT (326). Discards a reply that nobody waits for, as RocketMQ does.
+   * PUSH_REPLY_MESSAGE_TO_CLIENT (326). Discards a reply that matches no pending request, as
+   * RocketMQ does.
    */
   #pushed(command: RemotingCommand): RemotingCommand {
     const fields = command.extFields ?? {}
@@ -120,7 +121,7 @@ export class Requests {
       const reply = replyMessage(fields, properties, command.body)
       if (!properties.has(REPLY_ERROR)) waiting.resolve(reply)
       else {
-        const text = `the consumer that was asked by ${waiting.topic} failed, its log says more: ${reply.body.toString('utf8')}`
+        const text = `the consumer of ${waiting.topic} failed to handle the request, see its log: ${reply.body.toString('utf8')}`
         waiting.reject(placed(new ClientError('ANSWER_FAILED', text), waiting.place))
       }
     }
@@ -129,7 +130,7 @@ export class Requests {
 }
 
 /**
- * Returns the topic and the properties of a reply. Throws BAD_ARGUMENT for a message that is no
+ * Returns the topic and the properties of a reply. Throws BAD_ARGUMENT for a message that is not a
  * request.
  */
 export function replyTo(request: ReceivedMessage): { topic: string; marks: MessageMarks } {
@@ -139,7 +140,9 @@ export function replyTo(request: ReceivedMessage): { topic: string; marks: Messa
   const asker = properties.get(MessageProperty.REPLY_TO_CLIENT)
   const correlationId = properties.get(MessageProperty.CORRELATION_ID)
   if (cluster === undefined || asker === undefined || correlationId === undefined) {
-    throw badArgument(`the message ${request.messageId} is no request: nobody waits for a reply`)
+    throw badArgument(
+      `the message ${request.messageId} is not a request, so it cannot be replied to`
+    )
   }
   return {
     topic: replyTopic(cluster),
@@ -155,7 +158,7 @@ export function replyTo(request: ReceivedMessage): { topic: string; marks: Messa
   }
 }
 
-/** Whether somebody waits for a reply to the message. */
+/** Whether the message is a request that expects a reply. */
 export function isRequest({ properties }: ReceivedMessage): boolean {
   return properties.has(MessageProperty.REPLY_TO_CLIENT)
 }
@@ -170,7 +173,7 @@ export function isGivenUp(request: ReceivedMessage, nowMs: number): boolean {
 }
 
 /**
- * Returns the body and the mark of a reply that says why there is none; null if nobody wants it.
+ * Returns the body and properties of an error reply, or null if the requester does not support one.
  */
 export function failedReply(
   request: ReceivedMessage,

@@ -26,7 +26,7 @@ export interface SendResult {
   /** The broker's id: address and position; joined by `,` for a batch. */
   readonly offsetMessageId: string
   readonly queue: MessageQueue
-  /** Queue offset; of a batch, that of its first message. */
+  /** Queue offset. For a batch, this is the offset of its first message. */
   readonly queueOffset: number
   /**
    * Handle for `recall`, if the message has a delivery time and the broker allows recalls; else
@@ -107,7 +107,7 @@ export function sendCommand(
     n: queue.brokerName
   }
   if (parts.maxReconsumeTimes !== null) fields['l'] = String(parts.maxReconsumeTimes)
-  // Binary headers have no room for its code.
+  // Its request code does not fit into a binary header.
   if (parts.request !== undefined)
     return request(parts.request.code, { ...fields, ...parts.request.fields }, parts.body)
   const single = parts.reply ? RequestCode.SEND_REPLY_MESSAGE_V2 : RequestCode.SEND_MESSAGE_V2
@@ -117,7 +117,7 @@ export function sendCommand(
   return command
 }
 
-/** Reads an answer. Throws REFUSED for a code that does not mean "stored". */
+/** Decodes a send response. Throws REFUSED for a code that does not mean "stored". */
 export function readSendAnswer(
   address: string,
   answer: RemotingCommand,
@@ -140,7 +140,7 @@ export function readSendAnswer(
     : { ...result, messageId: firstId, isDuplicate: true }
 }
 
-/** Returns whether the broker wants sends traced, and the region for trace records. */
+/** Returns whether the broker has tracing on, and the region for trace records. */
 export function answerRegion(answer: RemotingCommand): {
   regionId: string | null
   traceOn: boolean

@@ -12,7 +12,7 @@ import { type SendParts, type SendResult, sendCommand, TEMPLATE_TOPIC } from './
 
 /** Pauses between attempts while a broker group has no leader, ms. The last one repeats. */
 const PAUSES_MS = [10, 20, 50, 100, 200] as const
-/** Time after which an unanswered send causes a route update, ms: the leader may hang. */
+/** Time after which a pending send triggers a route refresh, because the leader may be hung, ms. */
 const SLOW_MS = 700
 const WATCH_INTERVAL_MS = 250
 
@@ -33,16 +33,16 @@ export interface SenderOptions {
 export interface QueueChoice {
   (queues: readonly MessageQueue[], avoidBroker: string | null): MessageQueue
   /**
-   * Whether `queues` has those of broker groups that elect a leader too, so that a key keeps its
-   * queue. The send waits for the leader.
+   * Whether `queues` includes those of broker groups that are electing a leader, so that a key
+   * keeps its queue. The send then waits for the leader.
    */
   readonly isFromAll?: boolean
 }
 
 /**
- * Sends one prepared message across leader changes: repeats attempts until `retryWithinMs` is over,
- * and refreshes the route after each failure. The unique key stays the same, so that the broker
- * recognizes a repeated message.
+ * Sends one prepared message across leader changes. It retries until `retryWithinMs` has elapsed,
+ * and refreshes the route after each failure. The unique key stays the same, so that the broker can
+ * deduplicate retries.
  */
 export class Sender {
   readonly #instance: ClientInstance
@@ -55,7 +55,10 @@ export class Sender {
   ] as const
   readonly #watch: Timer
   readonly #surroundings: Surroundings
-  /** Sends that wait for a route. Later ones take the same way, so as not to overtake them. */
+  /**
+   * Number of sends waiting for a route. Later sends take the same path, so that they do not
+   * overtake them.
+   */
   #lookingUp = 0
 
   constructor(instance: ClientInstance, options: SenderOptions) {
@@ -89,7 +92,8 @@ export class Sender {
     for (let attempt = 0; ; attempt++) {
       const leftMs = deadlineMs - clock.monotonicMs()
       try {
-        // Without a pause if possible: thousands of sends at once would all keep their promises.
+        // Avoid awaiting if possible, or thousands of concurrent sends would each retain extra
+        // promises.
         const known = this.#knownQueues(parts.topic, choose.isFromAll)
         let queue: MessageQueue | null = known && choose(known, avoidBroker)
         let address = queue && leaderAddress(routes.broker(routes.groupOf(queue)))
@@ -116,13 +120,13 @@ export class Sender {
         if (clock.monotonicMs() + pauseMs >= deadlineMs) throw thrown
         if (pauseMs > 0) await pause(clock, pauseMs)
         await this.#refresh(parts.topic)
-        // Another attempt would have no time for its answer.
+        // Another attempt would have no time to get a response.
         if (clock.monotonicMs() >= deadlineMs) throw thrown
       }
     }
   }
 
-  /** Hands the message to a connection, without an answer. */
+  /** Writes the message to a connection without waiting for a response. */
   async sendOneway(parts: SendParts, choose: QueueChoice): Promise<void> {
     const queue = choose(await this.queues(parts.topic, choose.isFromAll), null)
     const address = await this.#instance.leaderOf(queue)
@@ -131,8 +135,8 @@ export class Sender {
   }
 
   /**
-   * Returns the queues to send to, with `all` also those of groups that elect a leader. A missing
-   * topic gets queues on the brokers of its template.
+   * Returns the writable queues; with `all`, also those of groups that are electing a leader. A
+   * missing topic gets queues on the brokers of its template.
    */
   async queues(topic: string, all = false): Promise<readonly MessageQueue[]> {
     const { routes } = this.#instance
@@ -164,7 +168,7 @@ export class Sender {
     return queues
   }
 
-  /** Refreshes the route. If no name server answers, the known one stays. */
+  /** Refreshes the route. If no name server responds, the cached one is kept. */
   async #refresh(topic: string): Promise<void> {
     const { routes } = this.#instance
     const route = await routes.refresh(topic).catch(() => routes.known(topic))
@@ -224,9 +228,9 @@ export class Sender {
   }
 
   /**
-   * Moves unanswered sends away from former leaders. One that lives forwards sends and answers
-   * soon: repeating them at the new leader meanwhile would store them twice. One that has not
-   * answered for long may never do so.
+   * Moves slow pending sends away from former leaders. A live former leader forwards sends and
+   * responds quickly, so retrying those on the new leader would store them twice. One that has been
+   * silent for long may never respond.
    */
   #leaveOldLeaders(route: TopicRoute): void {
     for (const flight of this.#slowFlights()) this.#leave(flight, route)
@@ -251,8 +255,8 @@ export class Sender {
 }
 
 /**
- * Chooses queues in turn. After a failure another broker group is preferred. With `faults`, groups
- * that were not slow recently come first, then reachable ones.
+ * Chooses queues round robin. After a failure, another broker group is preferred. With `faults`,
+ * groups that were not slow recently come first, then reachable ones.
  */
 export function roundRobin(start: number, faults: LatencyFaults | null = null): QueueChoice {
   let next = start
@@ -313,8 +317,8 @@ export function selectedQueue(
 }
 
 /**
- * Whether a new leader or connection may cure the failure. All others concern the message or the
- * broker.
+ * Whether a new leader or connection may resolve the failure. All other failures concern the
+ * message or the broker.
  */
 function isLeaderTrouble(error: ClientError): boolean {
   if (error.code !== 'REFUSED')

@@ -19,21 +19,19 @@ import type { ProducerOptions } from './producerOptions.ts'
 import type { SendOptions } from './producerParts.ts'
 import type { SendResult } from './sendRequest.ts'
 
-/**
- * Time for which the end of a transaction is repeated without a leader, ms. Later the broker asks.
- */
+/** How long END_TRANSACTION is retried without a leader, ms. After that, the broker checks back. */
 const END_WITHIN_MS = 5_000
 const END_PAUSE_MS = 100
-/** Time for the answer to an end, ms. */
+/** Timeout of the response to END_TRANSACTION, ms. */
 const END_TIMEOUT_MS = 3_000
-/** Remark of `EndTransactionProcessor` about a half message that it does not find any more. */
+/** Remark of `EndTransactionProcessor` for a half message that no longer exists. */
 const NOT_FOUND = /^Find prepared transaction message failed/
 /** Pause between attempts to start, ms. */
 const ATTEND_PAUSE_MS = 1_000
-/** Most concurrent questions from brokers; further ones are repeated by the broker. */
+/** Maximum number of concurrent check-backs. The broker repeats any that are dropped. */
 const CHECKS_MAX = 1_000
 
-/** Decision about a half message. `unknown` makes the broker ask later. */
+/** Decision about a half message. `unknown` makes the broker check back later. */
 export type TransactionVerdict = 'commit' | 'rollback' | 'unknown'
 
 /** The application's part of a transaction. Exceptions count as `unknown`. */
@@ -44,8 +42,8 @@ export interface TransactionListener {
     stored: SendResult
   ): TransactionVerdict | Promised<TransactionVerdict>
   /**
-   * Called when a broker asks about an unfinished transaction, perhaps one of another process of
-   * the group.
+   * Called when a broker checks back on an unfinished transaction, which may belong to another
+   * process of the group.
    */
   checkLocal(message: ReceivedMessage): TransactionVerdict | Promised<TransactionVerdict>
 }
@@ -55,19 +53,19 @@ export interface TransactionProducerOptions extends ProducerOptions {
   /** The application's part of each transaction. */
   listener: TransactionListener
   /**
-   * Whether `sendInTransaction` waits until the broker has ended the transaction, and learns if it
-   * was `discarded` before. Default false, as for RocketMQ's clients.
+   * Whether `sendInTransaction` waits until the broker has ended the transaction, which reveals
+   * whether it was already `discarded`. Default false, as in RocketMQ's clients.
    */
   awaitsEnd?: boolean
 }
 
 /** Result of a transactional send. */
 export interface TransactionResult extends SendResult {
-  /** The listener's decision. The broker is told without waiting for an answer. */
+  /** The listener's decision. It is sent to the broker one-way, unless `awaitsEnd` is set. */
   readonly verdict: TransactionVerdict
   /**
-   * Whether the message was gone when its `commit` came: a check had answered `rollback`, or the
-   * broker had given up asking. Always false without `awaitsEnd`.
+   * Whether the message had been discarded when its `commit` arrived, because a check returned
+   * `rollback` or the broker stopped checking. Always false without `awaitsEnd`.
    */
   readonly discarded: boolean
 }
@@ -90,15 +88,33 @@ interface End {
 const producersOf = new WeakMap<ClientInstance, Map<string, TransactionProducer>>()
 
 /**
- * Sends messages that are delivered after the listener returned `commit`. The broker stores a half
- * message at once, shows it to nobody, and asks any producer of the group if it hears of no end.
+ * Sends messages that are delivered only after the listener returns `commit`. The broker first
+ * stores a half message, which consumers cannot see. If it receives no decision, it checks back
+ * with any producer of the group.
+ *
+ * @example
+ * ```ts
+ * const producer = new TransactionProducer({
+ *   group: 'shop-orders',
+ *   listener: {
+ *     executeLocal: async message => ((await insertOrder(message)) ? 'commit' : 'rollback'),
+ *     checkLocal: async message => ((await hasOrder(message)) ? 'commit' : 'unknown')
+ *   }
+ * })
+ * await producer.start()
+ * await producer.sendInTransaction({ topic: 'Orders', body: { id: 17 } })
+ * ```
  */
 export class TransactionProducer extends Producer {
   readonly #listener: TransactionListener
   readonly #awaitsEnd: boolean
   #checking = 0
 
-  /** With a `host`, this producer uses that one's connections, and is closed with it. */
+  /**
+   * With a `host`, this producer shares the host's connections, and is closed with it.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for invalid options.
+   */
   constructor(options: TransactionProducerOptions, host?: Producer) {
     super(options, host)
     this.#listener = options.listener
@@ -119,8 +135,11 @@ export class TransactionProducer extends Producer {
   }
 
   /**
-   * Starts, however long that takes, and shows the producer to the topic's brokers: they may have
-   * questions about transactions of a process that crashed. Resolves early after `close`.
+   * Starts, retrying indefinitely, and registers with the topic's brokers, so that they can check
+   * back on the transactions of a crashed process. Resolves early after `close`.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` if the address is not that of a name server;
+   *   `REFUSED` if it rejects the request permanently.
    */
   async attend(topic: string): Promise<void> {
     while (!this.closed) {
@@ -138,8 +157,10 @@ export class TransactionProducer extends Producer {
   }
 
   /**
-   * Sends a half message, then runs the listener. Rejects, without calling the listener, if the
-   * message could not be stored.
+   * Sends a half message, then runs the listener. The listener is not called if the message could
+   * not be stored.
+   *
+   * @throws {@link ClientError} `BAD_ARGUMENT` for a delayed message; otherwise as for `send`.
    */
   async sendInTransaction(message: Message, options: SendOptions = {}): Promise<TransactionResult> {
     checkMessage(message)
@@ -180,7 +201,7 @@ export class TransactionProducer extends Producer {
       return verdictOf(await listener())
     } catch (error) {
       this.instance.report(
-        'The listener of transactions failed: the broker will ask again',
+        'LMQ5030: The transaction listener failed: the broker will check back',
         error,
         {
           group: this.group
@@ -191,7 +212,7 @@ export class TransactionProducer extends Producer {
   }
 
   /**
-   * CHECK_TRANSACTION_STATE (39): answers with END_TRANSACTION, over the same connection or its
+   * CHECK_TRANSACTION_STATE (39): responds with END_TRANSACTION, over the same connection or its
    * successor.
    */
   #asked(message: ReceivedMessage, fields: CheckFields, connection: Connection): void {
@@ -199,7 +220,7 @@ export class TransactionProducer extends Producer {
     this.#checking++
     this.#answer(message, fields, connection)
       .catch((error: unknown) =>
-        this.instance.logger.warn('A question about a transaction could not be answered', {
+        this.instance.logger.warn('LMQ5031: A transaction check could not be handled', {
           group: this.group,
           error: asError(error).message
         })
@@ -231,8 +252,9 @@ export class TransactionProducer extends Producer {
   }
 
   /**
-   * Sends the end to the leader, or to the broker that asked. Gives up silently, because the broker
-   * asks again. Resolves to whether the message of a commit had been discarded, as far as known.
+   * Sends the decision to the leader, or to the broker that checked back. Does not reject on
+   * failure, because the broker checks again. Resolves to whether a committed message is known to
+   * have been discarded.
    */
   async #end(
     verdict: 'commit' | 'rollback',
@@ -269,13 +291,17 @@ export class TransactionProducer extends Producer {
         return discarded
       } catch (error) {
         if (this.instance.closed || platform.clock.monotonicMs() >= untilMs) {
-          logger.warn('The end of a transaction could not be sent: the broker will ask', {
-            group: this.group,
-            error: asError(error).message
-          })
+          logger.warn(
+            'LMQ5032: A transaction decision could not be sent: the broker will check back',
+            {
+              group: this.group,
+              error: asError(error).message
+            }
+          )
           return false
         }
-        // The broker that asked is gone; the current leader of its group also accepts the end.
+        // The broker that checked back is down, but the current leader of its group also accepts
+        // the decision.
         if (brokerName !== null) asker = null
         await pause(platform.clock, END_PAUSE_MS)
         await this.instance.routes.refresh(end.topic).catch(() => null)
@@ -284,8 +310,8 @@ export class TransactionProducer extends Producer {
   }
 
   /**
-   * Sends the end and waits for its answer. Resolves to whether a commit came too late. A broker
-   * that does not answer may have done it, and asks if not.
+   * Sends the decision and waits for the response. Resolves to whether a commit came too late. A
+   * broker that does not respond may have applied it, and otherwise checks back.
    */
   async #confirmed(
     address: string,
@@ -302,7 +328,7 @@ export class TransactionProducer extends Producer {
     if (answer === null || answer.code === ResponseCode.SUCCESS) return false
     if (!NOT_FOUND.test(answer.remark ?? '')) throw refused(address, answer.code, answer.remark)
     if (verdict === 'rollback') return false
-    // A check, or an attempt whose answer was lost, may have committed it.
+    // A check, or an attempt whose response was lost, may have committed it.
     const delivered = new MessageAdmin(this.instance).byUniqueKey(end.topic, end.messageId)
     return delivered.then(
       found => found.length === 0,

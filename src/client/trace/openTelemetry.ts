@@ -1,10 +1,11 @@
 /**
- * OpenTelemetry as far as it is used here. Its API registers what the application set up in a
- * global object that all copies of version 1 share, so that no package has to be found or
- * installed.
+ * The subset of OpenTelemetry that is used here. Its API stores the application's setup in a global
+ * object shared by all copies of version 1, so no package has to be resolved or installed.
  */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1')
-/** Key of the current span in a context; `createContextKey` of the API makes it the same way. */
+/**
+ * Key of the current span in a context, created the same way as by the API's `createContextKey`.
+ */
 const SPAN_KEY = Symbol.for('OpenTelemetry Context Key SPAN')
 const TRACER = 'ledgermq'
 const STATUS_ERROR = 2
@@ -61,7 +62,7 @@ export interface SpanDescription {
 
 type Ready = Required<Registry>
 
-/** Returns what the application set up; null if it does not trace. */
+/** Returns the application's OpenTelemetry setup, or null if it does not trace. */
 export function openTelemetry(): Ready | null {
   const registry = (globalThis as { [REGISTRY]?: Registry })[REGISTRY]
   if (registry === undefined) return null
@@ -72,8 +73,8 @@ export function openTelemetry(): Ready | null {
 }
 
 /**
- * Runs work in a span. `headers` carry the span to another process (`traceparent`). The span of one
- * message is a child of its sender's span; that of several has links to them.
+ * Runs work in a span. `headers` propagate the span to another process (`traceparent`). The span of
+ * a single message is a child of its producer's span; the span of a batch links to them.
  */
 export async function inSpan<T>(
   { context, propagation, trace }: Ready,

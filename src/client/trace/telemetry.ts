@@ -33,7 +33,7 @@ const channels = {
   handle: diagnostics.tracingChannel<unknown, object>('ledgermq:handle')
 }
 
-/** Whether anybody wants to know of sends. */
+/** Whether sends have a subscriber or an OpenTelemetry tracer. */
 export function sendsAreTraced(): boolean {
   return channels.send.hasSubscribers || openTelemetry() !== null
 }
@@ -79,8 +79,8 @@ function published<T>(
 }
 
 /**
- * Adds headers. Properties that the sender wrote as an object win over them; those of a received
- * message, which come as a Map, do not.
+ * Adds headers. Properties that the producer passed as an object take precedence over them; those
+ * of a received message, which come as a Map, do not.
  */
 function withHeaders(message: Message, headers: Readonly<Record<string, string>>): Message {
   const { properties = {} } = message

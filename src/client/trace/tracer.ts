@@ -32,14 +32,14 @@ const LINGER_MS = 500
 /** Size at which a trace message is sent, bytes. */
 const BODY_BYTES_MAX = 100_000
 /**
- * Most unsent records. Further ones are discarded, because tracing must not delay the traced
- * messages.
+ * Maximum number of unsent records. Further ones are dropped, because tracing must not delay the
+ * traced messages.
  */
 const RECORDS_MAX = 2_048
 const SEND_WITHIN_MS = 5_000
 const COMPRESS_FROM_BYTES = 4_096
 const COMPRESS_LEVEL = 5
-/** Most characters of a trace message's keys, so that its properties stay below their limit. */
+/** Maximum length of a trace message's keys, so that its properties stay below their limit. */
 const KEYS_CHARACTERS_MAX = 16_000
 const DEFAULT_REGION = 'DefaultRegion'
 
@@ -221,7 +221,7 @@ export class Tracer implements SendWatcher {
     this.#pending = new Map()
     for (const each of pending.values()) this.#send(each)
     if (this.#dropped === 0) return
-    this.#instance.logger.warn('Trace records were dropped, too many waited', {
+    this.#instance.logger.warn('LMQ5033: Trace records were dropped because the buffer was full', {
       group: this.#group,
       dropped: this.#dropped
     })
@@ -232,7 +232,7 @@ export class Tracer implements SendWatcher {
     const count = pending.records.length
     const sending = this.#deliver(pending)
       .catch((error: unknown) =>
-        this.#instance.logger.warn('Trace records could not be sent', {
+        this.#instance.logger.warn('LMQ5034: Trace records could not be sent', {
           group: this.#group,
           topic: this.#topic,
           records: count,
