@@ -3,7 +3,7 @@ import type { Question } from './page.ts'
 import type { ClusterSource } from './source.ts'
 import type { Say, Text } from './texts/texts.ts'
 
-/** A word of a command line that is neither shown nor written to the audit log. */
+/** A command line argument that is neither shown nor written to the audit log. */
 export class Secret {
   readonly value: string
 
@@ -13,7 +13,8 @@ export class Secret {
 }
 
 /**
- * A file for a command, which is kept in the console's directory until the next one of its name.
+ * A file argument of a command. It is kept in the console's directory until one with the same name
+ * replaces it.
  */
 export class FileWord {
   readonly name: string
@@ -25,7 +26,7 @@ export class FileWord {
   }
 }
 
-/** Words of an `mqadmin` command line, without the program's name and `-n`. */
+/** Arguments of an `mqadmin` command line, without the program's name and `-n`. */
 export type CommandWords = readonly (string | Secret | FileWord)[]
 
 /** The cluster that an action changes, and the language in which it describes itself. */
@@ -44,31 +45,31 @@ type Present<F> = { readonly [K in keyof F]?: F[K] | undefined }
 export interface Action<F extends z.ZodObject = z.ZodObject> {
   readonly name: string
   readonly title: Text
-  /** Fields of the form and of the JSON body, made with `labelled` and its neighbours. */
+  /** Fields of the form and of the JSON body, created with `labelled` and related helpers. */
   readonly fields: F
   /** Whether the link to the action has all fields, so that no form is needed. */
   readonly isComplete?: boolean
-  /** Whether something is lost for good. */
+  /** Whether the action destroys something permanently. */
   readonly isDangerous?: boolean
   /** Returns values to choose from, by field. */
   readonly choices?: (source: ClusterSource) => Promise<Readonly<Record<string, readonly string[]>>>
   /**
-   * Returns the present settings that the form starts with, empty for something new. If they change
+   * Returns the current settings that prefill the form, or nothing for a new object. If they change
    * before the viewer confirms, the action is rejected.
    */
   readonly present?: (source: ClusterSource, question: Question) => Promise<Present<z.output<F>>>
   /**
-   * Returns sentences that name the effect: on what, on how many messages, clients or groups.
-   * Rejects if the action makes no sense, such as with NotFoundError.
+   * Returns sentences that describe the effect: on which objects, and on how many messages, clients
+   * or groups. Rejects, for example with NotFoundError, if the action does not apply.
    */
   readonly effect: (given: z.output<F>, scope: Scope) => Promise<readonly string[]>
   readonly commands?: (
     given: z.output<F>,
     source: ClusterSource
   ) => Promise<readonly CommandWords[]>
-  /** Changes what the console itself keeps. */
+  /** Changes the console's own state. */
   readonly change?: (given: z.output<F>, source: ClusterSource) => Promise<void>
-  /** Returns what the output says to have failed although the commands worked; null for nothing. */
+  /** Returns a failure that the output reports although the commands succeeded, or null. */
   readonly problem?: (output: string) => Text | null
   /** Returns the path of the page that shows the result. */
   readonly next: (given: z.output<F>) => string
@@ -87,7 +88,7 @@ export function labelled<T extends z.ZodType>(schema: T, title: Text, hint?: Tex
 
 const NAME_MAX = 255
 
-/** Creates a field for a name or a line of text that must be given. */
+/** Creates a required field for a name or a line of text. */
 export function nameField(title: Text, hint?: Text): z.ZodString {
   return labelled(z.string().trim().min(1).max(NAME_MAX), title, hint)
 }
@@ -100,10 +101,10 @@ export function countField(title: Text, least: number, most: number, hint?: Text
 export const placeField = labelled(
   z.string().trim().min(1).max(NAME_MAX),
   'Cluster or broker',
-  'A cluster stands for all of its brokers'
+  'A cluster applies to all of its brokers'
 )
 
-/** Returns the values of `placeField`: clusters first, so that they are the default. */
+/** Returns the values of `locationField`, with clusters first so that they are the default. */
 export async function places(source: ClusterSource): Promise<readonly string[]> {
   const { clusters } = await source.clusters()
   const names = [...clusters.keys()].sort()
@@ -113,14 +114,17 @@ export async function places(source: ClusterSource): Promise<readonly string[]> 
   return [...names, ...(single.length > names.length ? single.sort() : [])]
 }
 
-/** Returns the option that names a place: `-c cluster`, or `-b host:port` of a broker's leader. */
+/**
+ * Returns the option that selects a location: `-c cluster`, or `-b host:port` of a broker group's
+ * leader.
+ */
 export async function placeWords(source: ClusterSource, place: string): Promise<CommandWords> {
   const [cluster = '', broker] = place.split('/')
   if (broker === undefined) return ['-c', cluster]
   return ['-b', await source.leaderOf(broker)]
 }
 
-/** Returns whether a broker group belongs to a place. */
+/** Returns whether a broker group belongs to a location. */
 export function isIn(place: string, cluster: string, broker: string): boolean {
   return place === cluster || place === `${cluster}/${broker}`
 }

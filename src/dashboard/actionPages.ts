@@ -15,7 +15,7 @@ import {
   valuesOf
 } from './views/form.ts'
 
-/** Field that says that the viewer has seen the effect. */
+/** Field that indicates that the viewer has seen the effect. */
 const CONFIRMED = 'confirmed'
 /** Field with the settings from before the change, as the viewer saw them. */
 const BEFORE = 'before'
@@ -32,7 +32,7 @@ export class ActionPages {
     this.#runner = runner
   }
 
-  /** Answers a request to the API: runs the action, or describes its effect. */
+  /** Handles an API request: runs the action, or describes its effect. */
   async answer(
     context: Context,
     view: View,
@@ -63,7 +63,7 @@ export class ActionPages {
     return this.#form(view, { ...Object.fromEntries(sent), ...present }, [])
   }
 
-  /** Takes a sent form: asks for the confirmation, or runs the action once it was given. */
+  /** Handles a submitted form: requests confirmation, or runs the action once it is confirmed. */
   async take(view: View, sent: Sent, viewer: Viewer | null): Promise<Shown> {
     const action = this.#action
     const { say } = view
@@ -80,7 +80,7 @@ export class ActionPages {
     let before = await this.#before(question)
     const hasChanged = sent.has(BEFORE) && sent.get(BEFORE) !== before
     let notice = hasChanged
-      ? say('Somebody else has changed it meanwhile. Look at the effect again.')
+      ? say('Someone else has changed it in the meantime. Review the effect again.')
       : ''
     if (viewer !== null && sent.has(CONFIRMED) && !hasChanged)
       try {
@@ -132,7 +132,7 @@ ${output === '' ? '' : html`<pre>${output}</pre>`}${commandLines(say, commands)}
   }
 }
 
-/** Has the checks explain errors in the viewer's language. */
+/** Makes validation errors use the viewer's language. */
 function errorsIn({ say }: View): { error?: z.core.$ZodErrorMap } {
   return say('yes') === 'yes' ? {} : { error: z.locales.zhCN().localeError }
 }

@@ -28,9 +28,9 @@ import { loginForm } from './views/login.ts'
 const BODY_BYTES_MAX = 16 * 1024 * 1024
 /** Largest request of a reader, bytes: the fields of a search. */
 const READER_BYTES_MAX = 64 * 1024
-/** Largest request of others, bytes: name and password. */
+/** Largest unauthenticated request, bytes: a name and a password. */
 const LOGIN_BYTES_MAX = 16 * 1024
-/** Searches of one viewer that run or wait. */
+/** Maximum number of running or waiting searches per viewer. */
 const SEARCHES_MAX = 16
 const YEAR_S = 365 * 24 * 3600
 /** Time for which browsers keep style sheets and scripts, s. */
@@ -38,7 +38,7 @@ const ASSET_S = 3600
 
 export const LOOPBACK = /^(localhost|127(\.\d+){3}|\[?::1\]?)$/
 
-/** Pages run no scripts but ours, and none may be embedded in another one. */
+/** Pages may only run the console's scripts, and must not be embedded in other pages. */
 const HEADERS = {
   'cache-control': 'no-store',
   'content-security-policy':
@@ -52,7 +52,7 @@ export interface AppOptions {
   readonly runner: Runner
   readonly viewers: Viewers
   readonly logger: Logger
-  /** Path before that of each page, such as `/mq`; empty if there is none. */
+  /** Prefix of all paths, such as `/mq`; empty if there is none. */
   readonly basePath: string
   /** Whether requests must name this machine as their host. */
   readonly isPrivate: boolean
@@ -118,7 +118,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     if (isPrivate && !LOOPBACK.test(new URL(context.req.url).hostname))
       return Promise.resolve(
         context.text(
-          'Without accounts, access is limited to this machine: use http://127.0.0.1 or http://localhost. docs/operating/console.md says how to log in by way of a proxy.',
+          'Without accounts, access is limited to this machine: use http://127.0.0.1 or http://localhost. docs/operating/console.md explains how to log in through a proxy.',
           421
         )
       )
@@ -132,7 +132,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     if (lang !== undefined) keep(context, 'language', context.get('language'))
     const chosen = sources.find(nameServers ?? getCookie(context, 'nameServers') ?? '')
     context.set('source', chosen ?? sources.default)
-    // A script must not change another cluster than it meant.
+    // A script must never change a different cluster than the one it specified.
     if (nameServers !== undefined && chosen === null)
       throw new NotFoundError('No name servers {0}', [nameServers])
     if (nameServers !== undefined) keep(context, 'nameServers', nameServers)
@@ -156,7 +156,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     const [name, password] = [String(form.get('name') ?? ''), String(form.get('password') ?? '')]
     if (await viewers.login(context, name, password))
       return context.redirect(localPath(context.req.query('next'), `${basePath}/`), 303)
-    logger.warn('Login failed', { name })
+    logger.warn('LMQ8101: Login failed', { name })
     return showLogin(context, 401)
   })
   app.post('/logout', context => {
@@ -171,7 +171,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     return send(context, loginForm(view, status === 401), { status })
   }
 
-  // The same for scripts of RocketMQ's dashboard.
+  // The equivalent login for scripts written for RocketMQ's dashboard.
   app.post('/login/login.do', limited(LOGIN_BYTES_MAX), async context => {
     const given = new Map(
       Object.entries({ ...context.req.query(), ...(await context.req.parseBody()) })
@@ -215,7 +215,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     return limit(context, next)
   })
   app.use(async (context, next) => {
-    // The first one answers. Middleware has a wildcard for its path.
+    // The first matching route handles the request. Middleware has a wildcard path.
     const route = matchedRoutes(context).find(({ path }) => !path.endsWith('*'))
     const isRead = context.req.method === 'GET' || context.req.method === 'HEAD'
     const ofUnknown = isRead ? 'reader' : 'admin'
@@ -297,7 +297,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     }
     // RocketMQ's remarks end with a link to its FAQ.
     const reason = reasonOf(error).split('\n')[0]!
-    logger.warn('Page failed', { path: context.req.path, reason })
+    logger.warn('LMQ8102: Page failed', { path: context.req.path, reason })
     if (isApi(context)) return context.json({ error: reason }, 502)
     const title = speaker(context.get('language') ?? 'en')('Page unavailable')
     return send(context, { title, body: html`<p class="bad">${reason}</p>` }, { status: 502 })
@@ -312,8 +312,8 @@ interface Sending {
 }
 
 /**
- * Loads a page's data, and runs each viewer's searches in turn: brokers take all viewers for one
- * user. Throws BusyError if too many wait.
+ * Loads a page's data. Each viewer's searches are serialized, because brokers see all viewers as
+ * one user. Throws BusyError if too many are waiting.
  */
 function loaded(
   { load, isSearch }: Data,
@@ -328,20 +328,18 @@ function loaded(
   return searches.run(name, run)
 }
 
-/** Says what is missing on every page, or cannot work. */
+/** Returns the warnings shown on every page: missing data and unavailable broker groups. */
 async function noticesOf(source: ClusterSource, { say }: View): Promise<string[]> {
   try {
     const { silent, leaderless } = await source.ailing()
     const { brokers } = await source.clusters()
     if (brokers.size === 0) return [say('No broker is registered with the name servers.')]
     return [
-      ...silent.map(name => say('{0} does not answer: its part is missing here.', name)),
-      ...leaderless.map(name =>
-        say('{0} has no leader: it takes no messages and no changes.', name)
-      )
+      ...silent.map(name => say('{0} does not respond, so its data is missing here.', name)),
+      ...leaderless.map(name => say('{0} has no leader: it accepts no messages or changes.', name))
     ]
   } catch (error) {
-    return [say('The name servers do not answer: {0}', reasonOf(error))]
+    return [say('The name servers do not respond: {0}', reasonOf(error))]
   }
 }
 
@@ -352,8 +350,8 @@ const checkOrigin = csrf({
 })
 
 /**
- * Rejects changes that another site's page sends by way of a viewer's browser. Browsers always name
- * the origin of a change; requests without one come from scripts, which have no one's session.
+ * Rejects cross-site requests (CSRF). Browsers always send the origin of a change; requests without
+ * one come from scripts, which have no session cookie.
  */
 const sameOrigin: MiddlewareHandler = (context, next) => {
   const { req } = context
@@ -361,7 +359,7 @@ const sameOrigin: MiddlewareHandler = (context, next) => {
   return isBrowser ? checkOrigin(context, next) : next()
 }
 
-/** Rejects larger bodies, and those that do not say how large they are, before they are read. */
+/** Rejects bodies that are too large or have no Content-Length, before reading them. */
 function limited(bytesMax: number): MiddlewareHandler {
   return (context, next) => {
     const { req } = context
@@ -379,7 +377,7 @@ function questionOf({ req }: Context): Question {
   return { of: name => (Object.hasOwn(fields, name) ? fields[name]! : '') }
 }
 
-/** Returns a path of this server; anything else would lead a viewer to another site. */
+/** Returns a path on this server, to prevent open redirects. */
 function localPath(path: string | undefined, otherwise: string): string {
   const base = 'http://localhost'
   if (path === undefined || !URL.canParse(path, base)) return otherwise

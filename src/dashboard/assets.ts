@@ -5,7 +5,7 @@ import { STYLE } from './views/style.ts'
 /** Style sheets and scripts by file name. */
 export type Assets = Readonly<Record<string, { readonly type: string; readonly text: string }>>
 
-/** Reads what browsers load besides pages. Rejects if the package of the charts is missing. */
+/** Reads the static assets. Rejects if the chart package is missing. */
 export async function loadAssets(disk: Disk): Promise<Assets> {
   const read = async (name: string): Promise<string> => {
     const { pathname } = new URL(import.meta.resolve(`uplot/dist/${name}`))

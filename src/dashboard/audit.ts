@@ -1,9 +1,9 @@
 import { z } from 'zod'
 import { type Disk, type DiskFile, Mutex } from '../platform/index.ts'
 
-/** Size at which the file is set aside, bytes; one older file is kept. */
+/** Size at which the file is rotated, bytes. One older file is kept. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
-/** Most entries that the page shows. */
+/** Maximum number of entries that the page shows. */
 const RECENT_MAX = 1_000
 const READ_BYTES_MAX = 1024 * 1024
 
@@ -18,8 +18,8 @@ export const auditEntry = z.object({
 export type AuditEntry = Readonly<z.output<typeof auditEntry>>
 
 /**
- * The log of all changes made by way of the console: a file with one JSON object in a line, written
- * before an action starts and after it ended.
+ * The log of all changes made through the console. It has one JSON object per line, written before
+ * an action starts and after it ends.
  */
 export class Audit {
   readonly #disk: Disk
@@ -85,7 +85,7 @@ export class Audit {
       const size = await file.size()
       const bytes = Buffer.alloc(Math.min(size, READ_BYTES_MAX))
       await file.read(bytes, 0, bytes.length, size - bytes.length)
-      // The first line may be cut, and the last one if the machine lost power.
+      // The first line may be incomplete, and so may the last after a power loss.
       for (const line of bytes.toString('utf8').split('\n')) {
         const entry = auditEntry.safeParse(jsonOf(line))
         if (entry.success) this.#remember(entry.data)

@@ -6,7 +6,7 @@ import { pager, search, table, time } from './views/html.ts'
 export const AUDIT_PAGES = [
   page({
     path: '/audit',
-    summary: 'Changes made by way of the console, newest first',
+    summary: 'Changes made through the console, newest first',
     fields: PART_FIELDS,
     answer: partSchema(auditEntry),
     load: (source, question) => {
@@ -34,7 +34,7 @@ ${table(
   })
 ]
 
-/** Leaves out the beginnings of changes that have ended. Entries are in order, the newest first. */
+/** Omits the start entries of changes that have ended. Entries are sorted newest first. */
 function withOutcomes(entries: readonly AuditEntry[]): AuditEntry[] {
   const ended = new Map<string, number>()
   return entries.filter(({ atMs: _, outcome, ...change }) => {

@@ -18,7 +18,7 @@ export class NotFoundError extends TextError {
   override readonly name = 'NotFoundError'
 }
 
-/** Too much is waiting already: 429. */
+/** Too many requests are already waiting: 429. */
 export class BusyError extends TextError {
   override readonly name = 'BusyError'
 }

@@ -27,7 +27,7 @@ export function openApiOf(
           name: 'nameServers',
           in: 'query',
           description:
-            'name servers of the wanted cluster, as in /name-servers; default: the default',
+            'name servers of the requested cluster, as in /name-servers; default: the default',
           schema: { type: 'string' }
         }
       },
@@ -90,7 +90,10 @@ function answers(answer: z.ZodType, refusals: Readonly<Record<string, string>>):
   const json = (schema: z.ZodType): Json => ({
     'application/json': { schema: schemaOf(schema, 'output') }
   })
-  const all = { ...refusals, 502: 'A broker or name server rejected or did not answer' }
+  const all = {
+    ...refusals,
+    502: 'A broker or name server rejected the request or did not respond'
+  }
   return {
     200: { description: 'Success', content: json(answer) },
     ...Object.fromEntries(

@@ -6,8 +6,8 @@ import type { Say } from './texts/texts.ts'
 export type Html = HtmlEscapedString | Promise<HtmlEscapedString>
 
 /**
- * A request; `of` returns a part of the path or a field of the form, empty if missing. Several
- * values of a field are separated by commas.
+ * The parameters of a request. `of` returns a path parameter or form field, or '' if it is missing.
+ * Multiple values are joined by commas.
  */
 export interface Question {
   of(name: string): string
@@ -42,7 +42,7 @@ export interface Data {
   readonly fields: Readonly<Record<string, string>>
   /** Shape of the data. */
   readonly answer: z.ZodType
-  /** Whether `load` takes one of the places that brokers have for the console's searches. */
+  /** Whether `load` uses one of the brokers' limited search slots. */
   readonly isSearch?: boolean
   readonly load: (source: ClusterSource, question: Question) => Promise<object>
 }
@@ -58,7 +58,7 @@ export interface FileContent {
   readonly name: string
   /** Media type. */
   readonly type: string
-  /** Content, made while it is sent, so that it may be large. */
+  /** The content, generated while it is sent, so that it may be large. */
   readonly parts: AsyncGenerator<Uint8Array>
 }
 

@@ -35,7 +35,7 @@ export const PAGES: readonly Page[] = [
   ...TOPIC_PAGES,
   ...GROUP_PAGES,
   ...KEY_PAGES,
-  // Before the messages, because its path looks like that of one.
+  // Must precede the message pages, because its path also matches that of a message.
   ...TAIL_PAGES,
   ...MESSAGE_PAGES,
   ...FIND_PAGES,
@@ -76,7 +76,7 @@ export const MENU: readonly MenuItem[] = [
   { path: '/groups', text: 'Consumer groups' },
   { path: '/messages', text: 'Messages' },
   { path: '/dead-letters', text: 'Dead letters' },
-  { path: '/jobs', text: 'Repeating jobs' },
+  { path: '/jobs', text: 'Recurring jobs' },
   { path: '/traces', text: 'Trace' },
   { path: '/producers', text: 'Producers' },
   { path: '/acl', text: 'Access control' },

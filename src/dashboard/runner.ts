@@ -5,7 +5,7 @@ import { type Action, type CommandWords, FileWord, type Scope, Secret } from './
 import type { Audit } from './audit.ts'
 import { speaker } from './texts/texts.ts'
 
-/** Longer words, such as bodies of messages, are cut where command lines are shown, characters. */
+/** Length at which arguments, such as message bodies, are truncated for display, characters. */
 const WORD_MAX = 1_000
 
 const commandLines = z.array(z.string()).describe('command lines that do the same')
@@ -47,8 +47,8 @@ export class Runner {
   }
 
   /**
-   * Rejects if the action makes no sense any more, and with CommandFailedError at the first command
-   * that fails.
+   * Rejects if the action no longer applies, or with CommandFailedError at the first command that
+   * fails.
    */
   async run(
     action: Action,

@@ -2,8 +2,8 @@ import type { Context } from 'hono'
 import type { FileContent } from './page.ts'
 
 /**
- * Answers with a file that browsers save. Rejects if its first part cannot be made; a later error
- * breaks the connection, so that nobody takes the part for the whole.
+ * Responds with a file download. Rejects if its first chunk cannot be generated. A later error
+ * aborts the connection, so that a partial file is not mistaken for a complete one.
  */
 export async function sendFile(
   context: Context,
@@ -13,7 +13,7 @@ export async function sendFile(
   return context.body(ReadableStream.from(resumed(first, parts)), 200, {
     'content-type': type,
     'content-disposition': `attachment; filename="${name.replace(/[^\w.%-]/g, '_')}"`,
-    // Otherwise the server takes an early error for the end.
+    // Otherwise the server treats an early error as the end of the file.
     'transfer-encoding': 'chunked'
   })
 }

@@ -38,7 +38,7 @@ export interface DashboardOptions {
   readonly userHeader?: string | undefined
   /** Header in which a proxy names the viewer's IP address. Default: it is the connection's. */
   readonly addressHeader?: string | undefined
-  /** Path before that of each page, such as `/mq`. Default none. */
+  /** Prefix of all paths, such as `/mq`. Default none. */
   readonly basePath?: string | undefined
   /** `host:port` of proxies' ports for remoting clients, to show their state. */
   readonly proxies?: readonly string[]
@@ -135,7 +135,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
   }
 }
 
-/** Returns the path with a slash in front and none behind; empty for the root. */
+/** Returns the path with a leading and no trailing slash; empty for the root. */
 function basePathOf(given = ''): string {
   const path = given.replace(/^\/+|\/+$/g, '')
   return path === '' ? '' : `/${path}`

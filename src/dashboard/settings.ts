@@ -6,8 +6,8 @@ import type { ClusterSource } from './source.ts'
 import type { Say, Text } from './texts/texts.ts'
 
 /**
- * Objects with settings at each broker group that has them: topics or consumer groups. `S` are the
- * settings, `P` a broker group with its own.
+ * Describes objects that have settings on each broker group: topics or consumer groups. `S` is the
+ * settings, and `P` a broker group with its copy of them.
  */
 export interface Kind<S extends object, P extends { cluster: string; broker: string }> {
   /** Field with the name of an object. */
@@ -23,11 +23,11 @@ export interface Kind<S extends object, P extends { cluster: string; broker: str
   readonly settingsOf: (placed: P) => S
   /** Returns a sentence with the effect of a creation. */
   readonly created: (name: string, place: string, settings: S, say: Say) => string
-  /** Returns what a change does besides. */
+  /** Returns the side effects of a change. */
   readonly warnings?: (before: S, after: S, say: Say) => readonly string[]
   /** `mqadmin` command that creates or changes. */
   readonly command: string
-  /** Returns its words behind place and name. */
+  /** Returns the command's arguments after the location and name. */
   readonly words: (settings: S, before: P | undefined) => CommandWords
   readonly pathOf: (name: string) => string
 }

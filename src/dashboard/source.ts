@@ -18,23 +18,23 @@ import type { Past } from './history/history.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
 /**
- * Time for which answers are cached, ms, so that many viewers cost the brokers no more than one.
+ * Time for which responses are cached, ms, so that many viewers cost the brokers no more than one.
  */
 const LIFE_MS = 2_000
 /** The same for whole tables, which are cached longer if they take long. */
 const LIFE_MS_MAX = 10_000
-/** Share of the time that an open page may spend on waiting for a table. */
+/** Fraction of the time that an open page may spend waiting for a table. */
 const SHARE = 0.01
-/** Time after which a member that does not answer is passed over, ms. */
+/** Time after which a member that does not respond is skipped, ms. */
 const SILENT_MS = 1_500
-/** Time limit for answers about all groups, ms. */
+/** Timeout of requests about all groups, ms. */
 const ALL_GROUPS_TIMEOUT_MS = 15_000
 
-/** A broker group, with the member that answers for it. */
+/** A broker group, with the member that serves its requests. */
 export interface Place {
   readonly cluster: string
   readonly broker: string
-  /** `host:port` of the leader, or of another member if the leader does not answer. */
+  /** `host:port` of the leader, or of another member if the leader does not respond. */
   readonly address: string
 }
 
@@ -44,7 +44,7 @@ export interface Place {
  */
 export interface Sources {
   readonly names: readonly string[]
-  /** Entry that viewers see who have chosen none. */
+  /** The entry that viewers see by default. */
   readonly default: ClusterSource
   find(name: string): ClusterSource | null
   /** Rejects with TextError if there are too many. */
@@ -57,7 +57,7 @@ export interface Sources {
   prefer(name: string): void
   /** Whether connections to name servers and brokers are encrypted. */
   readonly usesTls: boolean
-  /** Connects anew, with or without TLS, until the console restarts. */
+  /** Reconnects with or without TLS. The choice lasts until the console restarts. */
   useTls(usesTls: boolean): Promise<void>
 }
 
@@ -95,7 +95,7 @@ export class ClusterSource {
     return this.#admin
   }
 
-  /** Closes all connections and opens new ones. Requests under way fail. */
+  /** Closes all connections and opens new ones. Requests in flight fail. */
   async reconnect(): Promise<void> {
     const before = this.#admin
     this.#admin = new Admin(this.#options)
@@ -107,7 +107,7 @@ export class ClusterSource {
     return this.#cached.clusters.get('')
   }
 
-  /** Returns the run-time figures of a broker, `host:port`. */
+  /** Returns the runtime statistics of the broker at `host:port`. */
   figures(broker: string): Promise<ReadonlyMap<string, string>> {
     return this.#cached.figures.get(broker)
   }
@@ -123,13 +123,16 @@ export class ClusterSource {
   }
 
   /**
-   * Returns the progress of a broker's consumer groups, by topic only unless it is one of RocketMQ.
+   * Returns the progress of a broker's consumer groups, summed by topic except on RocketMQ brokers.
    */
   progress(broker: string): Promise<ConsumeStatsList> {
     return this.#cached.progress.get(broker)
   }
 
-  /** Returns the messages that lags leave out; null if the broker does not tell, as RocketMQ's. */
+  /**
+   * Returns the messages that the lag does not include, or null if the broker does not report them,
+   * as with RocketMQ.
+   */
   open(broker: string): Promise<OpenMessages | null> {
     return this.#cached.open.get(broker)
   }
@@ -140,14 +143,14 @@ export class ClusterSource {
     return stats?.statsMinute.tps ?? 0
   }
 
-  /** Drops cached answers after a change. */
+  /** Clears the cached responses after a change. */
   forget(): void {
     this.#cached = cachedOf(this.admin, this.clock)
   }
 
   /**
-   * Returns the broker groups of which a member answers. One that is down costs the pages its own
-   * rows, not all of them.
+   * Returns the broker groups that have a responding member. A group that is down only removes its
+   * own rows from the pages.
    */
   async places(): Promise<Place[]> {
     return (await this.#asked()).flatMap(({ data, address }) =>
@@ -155,13 +158,14 @@ export class ClusterSource {
     )
   }
 
-  /** Returns the addresses of `places`. */
+  /** Returns the addresses of `locations`. */
   async brokers(): Promise<string[]> {
     return (await this.places()).map(({ address }) => address)
   }
 
   /**
-   * Returns the names of broker groups that are missing in `places`, and of those without a leader.
+   * Returns the names of the broker groups that are missing from `locations`, and of those without
+   * a leader.
    */
   async ailing(): Promise<{ silent: string[]; leaderless: string[] }> {
     const asked = await this.#asked()
@@ -188,7 +192,7 @@ export class ClusterSource {
     )
   }
 
-  /** Returns the member with the smallest id that answers; null if none does. */
+  /** Returns the responding member with the smallest id, or null if none responds. */
   async #answering({ addresses }: BrokerData): Promise<string | null> {
     for (const [, address] of [...addresses].sort(([a], [b]) => a - b)) {
       if (await this.#answers(address)) return address

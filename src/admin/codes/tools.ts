@@ -27,5 +27,32 @@ export const toolsCodes: LogCodes = {
       "The cutover of a live migration was aborted, and the RocketMQ master's settings were restored.",
     remedy:
       'The master keeps serving clients. Fix the cause that the command reported, and run the cutover again.'
+  },
+  LMQ8101: {
+    level: 'warn',
+    summary: 'A console login failed because the name or password was wrong.',
+    remedy:
+      'No action is needed unless it repeats. Then check whether someone is guessing passwords.'
+  },
+  LMQ8102: {
+    level: 'warn',
+    summary:
+      'A console page or API request failed, usually because a broker or name server rejected it or did not respond.',
+    remedy: 'Check the logged reason, and run mqadmin check.'
+  },
+  LMQ8103: {
+    level: 'warn',
+    summary: 'The console could not open its chart history, so charts are lost on restart.',
+    remedy: 'Check that the directory is writable and not used by another console.'
+  },
+  LMQ8104: {
+    level: 'warn',
+    summary: 'The console could not sample the cluster, so its charts have a gap.',
+    remedy: 'Check that the name servers and brokers are reachable from the console.'
+  },
+  LMQ8105: {
+    level: 'warn',
+    summary: "A request to the console's RocketMQ-compatible API failed.",
+    remedy: 'Check the logged reason; the caller received it too.'
   }
 }

@@ -15,31 +15,34 @@ export interface Account {
   readonly secret: string
 }
 
-/** Time for which the file is not read again, ms. */
+/** Time for which the file is cached, ms. */
 const FILE_LIFE_MS = 2_000
-/** Time for which a wrong password holds up the next login from its address, ms. */
+/** Time for which a wrong password delays the next login from its address, ms. */
 const WRONG_MS = 1_000
-/** Most logins from an address that run or wait. */
+/** Maximum number of running or waiting logins per address. */
 const LOGINS_MAX = 16
-/** An address of IPv6 stands for its network of this many groups: each host has a whole one. */
+/**
+ * An IPv6 address is reduced to its network prefix of this many groups, because each host has a
+ * whole network.
+ */
 const NETWORK_GROUPS = 4
-/** A hash of nothing that is known, so that an unknown name takes as long as a wrong password. */
+/** A hash with no known password, so that an unknown name takes as long as a wrong password. */
 const NOBODY = '$2b$10$abcdefghijklmnopqrstuuRjVlDbHeWmSUJWtiUPF7rWJ2Pq5eHdC'
 const NO_PASSWORD = '*'
 const IS_HASH = /^\$2[aby]\$/
 
 /**
- * The accounts of `users.properties`, RocketMQ's file: lines `name=password`, with `,1` behind the
- * password of an administrator. Passwords may be bcrypt hashes, as `htpasswd -nB` prints them; with
+ * The accounts in RocketMQ's `users.properties`: lines of `name=password`, with `,1` after the
+ * password of an administrator. Passwords may be bcrypt hashes, as printed by `htpasswd -nB`. With
  * `*`, only a proxy can log the user in. Changes take effect without a restart.
  */
 export class ConsoleAccounts {
   readonly #clock: Clock
   readonly #path: string
   readonly #file: Recent<ReadonlyMap<string, Account>>
-  /** Logins by network. Guesses from one do not hold up the others. */
+  /** Serializes logins per network, so that guessing from one does not block the others. */
   readonly #logins = new KeyedMutex()
-  /** Checks of hashes: each keeps the processor busy for some 50 ms. */
+  /** Serializes hash checks, each of which uses the CPU for about 50 ms. */
   readonly #checks = new Mutex()
 
   constructor(clock: Clock, disk: Disk, path: string) {
@@ -50,11 +53,11 @@ export class ConsoleAccounts {
     )
   }
 
-  /** Rejects with one sentence if nobody could log in. */
+  /** Rejects with one sentence if there is no account to log in with. */
   async check(): Promise<void> {
     const example = 'a line such as "admin=<password>,1"'
     const accounts = await this.#file.get('').catch((error: unknown) => {
-      throw new Error(`ConsoleAccounts are read from ${this.#path}: create it with ${example}`, {
+      throw new Error(`Accounts are read from ${this.#path}: create it with ${example}`, {
         cause: error
       })
     })
@@ -67,8 +70,8 @@ export class ConsoleAccounts {
   }
 
   /**
-   * Returns the account if the password is right, else null, a moment later. Logins from one IP
-   * address wait for each other. Rejects with BusyError if too many do.
+   * Returns the account if the password is correct, else null after a delay. Logins from one IP
+   * address are serialized. Rejects with BusyError if too many are waiting.
    */
   async login(name: string, password: string, address: string): Promise<Account | null> {
     const network = networkOf(address)
@@ -84,9 +87,9 @@ export class ConsoleAccounts {
   }
 }
 
-/** Returns an address of IPv4 as it is, and the first half of one of IPv6. */
+/** Returns an IPv4 address unchanged, or the first half of an IPv6 address. */
 function networkOf(given: string): string {
-  // Sockets for both protocols write IPv4 as a part of IPv6.
+  // Dual-stack sockets report IPv4 addresses as IPv4-mapped IPv6 addresses.
   const address = given.replace(/^::ffff:(?=\d+\.)/i, '')
   if (!address.includes(':')) return address
   const [head = [], tail = []] = address.split('::').map(part => part.split(':'))

@@ -18,7 +18,8 @@ export function apiPathOf(path: string): string {
 }
 
 /**
- * Returns the role that a route behind the login needs. One without a rule is for administrators.
+ * Returns the role that an authenticated route requires. Routes without a rule are for
+ * administrators.
  */
 export function roleFor(route: string): Role {
   return OF_READERS.has(route) ? 'reader' : 'admin'

@@ -31,7 +31,7 @@ export interface ViewersOptions {
   readonly random: Random
   /** null if the console has no accounts. */
   readonly accounts: ConsoleAccounts | null
-  /** Role of everybody if it has none. */
+  /** Role of all viewers if there are no accounts. */
   readonly role: Role
   /** Header in which a proxy names the user it has authenticated; null if there is none. */
   readonly userHeader: string | null
@@ -41,7 +41,7 @@ export interface ViewersOptions {
   readonly path: string
 }
 
-/** Knows who sent a request: by session, by a proxy's header, or by name and password. */
+/** Authenticates a request by session, by a proxy's header, or by name and password. */
 export class Viewers {
   readonly #options: ViewersOptions
   /** Sessions end with the process. */
@@ -93,7 +93,7 @@ export class Viewers {
   #addressOf({ req, env }: Context<Env>): string {
     const { addressHeader } = this.#options
     const named = addressHeader === null ? undefined : req.header(addressHeader)
-    // Proxies add to what the viewer sent, which may be anything.
+    // Proxies append to the value that the viewer sent, which cannot be trusted.
     return named?.split(',').at(-1)?.trim() || env.address
   }
 
@@ -110,7 +110,7 @@ export class Viewers {
     }
   }
 
-  /** Returns a key of the account's own: a new password ends its sessions. */
+  /** Returns a per-account signing key, so that a new password ends its sessions. */
   #keyOf({ name, secret }: Account): string {
     return createHmac('sha256', this.#key).update(`${name}\n${secret}`).digest('hex')
   }

@@ -63,7 +63,7 @@ export async function loadAcl(source: ClusterSource, question: Question): Promis
   }
 }
 
-/** Adds a broker group to the row that is equal otherwise, or a row. */
+/** Adds a broker group to an otherwise equal row, or adds a new row. */
 function merge<R extends { cluster: string; brokers: string[] }>(
   rows: Map<string, R>,
   { cluster, broker }: Place,
@@ -75,7 +75,7 @@ function merge<R extends { cluster: string; brokers: string[] }>(
   else known.brokers.push(broker)
 }
 
-/** Leaves out the password, which brokers send along. */
+/** Omits the password, which brokers include. */
 function userOf({ username, userType, userStatus }: AuthUser): Omit<User, 'cluster' | 'brokers'> {
   return { name: username, type: userType ?? 'Normal', status: userStatus ?? 'enable' }
 }

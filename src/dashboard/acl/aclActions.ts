@@ -45,7 +45,7 @@ export const createUser = action({
       say('Creates the user {0} on each broker of {1}.', user, place),
       type === 'Super'
         ? say('Super users may do everything')
-        : say('It may do nothing until it has a policy.')
+        : say('The user has no permissions until it has a policy.')
     ]
   },
   commands: async ({ user, place, password, type }, source) => [

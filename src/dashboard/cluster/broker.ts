@@ -11,16 +11,17 @@ export const brokerAnswer = z.object({
   cluster: z.string(),
   broker: z.string().describe('name of its broker group'),
   settings: pairs.describe('names and values; secrets are hidden'),
-  figures: pairs.describe("run-time figures by RocketMQ's names")
+  figures: pairs.describe("runtime statistics by RocketMQ's names")
 })
 export type BrokerDetails = z.output<typeof brokerAnswer>
 
-/** RocketMQ's brokers send secrets along. */
+/** RocketMQ brokers include secrets in their settings. */
 const IS_SECRET = /secret|password|credential|accessKey|AuthenticationUser/i
 
 /**
- * Returns settings and figures whose names contain the field `q`. Rejects with NotFoundError unless
- * a name server knows the address, so that nobody makes the console connect to other servers.
+ * Returns the settings and statistics whose names contain the field `q`. Rejects with NotFoundError
+ * unless a name server knows the address, so that the console cannot be made to connect to other
+ * servers (SSRF).
  */
 export async function loadBroker(
   source: ClusterSource,

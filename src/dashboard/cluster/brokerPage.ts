@@ -6,7 +6,7 @@ import { type BrokerDetails, brokerAnswer, loadBroker } from './broker.ts'
 export const BROKER_PAGES = [
   page({
     path: '/brokers/:address',
-    summary: 'Settings and run-time figures of a broker, host:port',
+    summary: 'Settings and runtime statistics of a broker, host:port',
     fields: { q: 'text that names must contain' },
     answer: brokerAnswer,
     load: loadBroker,
@@ -32,7 +32,7 @@ function brokerBody(
     [say('Broker'), broker]
   ])}
 ${search(view, 'Search by name')}
-<h2>${say('Run-time figures')}</h2>
+<h2>${say('Runtime statistics')}</h2>
 ${table(view, [name, value], figures, 'Nothing matches.')}
 <h2>${say('Settings')}</h2>
 ${table(view, view.mayChange ? [name, value, change] : [name, value], settings, 'Nothing matches.')}`

@@ -13,7 +13,7 @@ const figures = z.object({
   putYesterday: z.number().nullable(),
   getToday: z.number().nullable().describe('messages read since midnight'),
   getYesterday: z.number().nullable(),
-  diskUsed: z.number().nullable().describe("used share of the log's disk, 0 to 1")
+  diskUsed: z.number().nullable().describe("used fraction of the log's disk, 0 to 1")
 })
 type Figures = z.output<typeof figures>
 
@@ -28,7 +28,9 @@ const member = z.object({
   figures: figures.nullable(),
   state: z
     .enum(MEMBER_STATES)
-    .describe('impaired: answers, but does not take part fully. unregistered: no client finds it'),
+    .describe(
+      'impaired: responds, but does not participate fully. unregistered: no client finds it'
+    ),
   problem: z.string().describe('reason, if it is known; else empty')
 })
 /** A broker of a group. Unknown values are null. */
@@ -38,7 +40,7 @@ const brokerGroup = z.object({
   cluster: z.string(),
   name: z.string(),
   leader: z.string().nullable().describe('host:port; null if there is no leader'),
-  leaderless: z.string().describe('why nobody leads, if a member knows it'),
+  leaderless: z.string().describe('why there is no leader, if a member knows'),
   term: z.int().nullable(),
   members: z.array(member)
 })
@@ -65,7 +67,7 @@ async function groupOf(source: ClusterSource, broker: BrokerData): Promise<Broke
     [...broker.addresses].map(([brokerId, address]) => ask(source, brokerId, address))
   )
   const statuses = heard.map(({ raft }) => raft).filter(raft => raft !== null)
-  // Without a majority nobody leads, but each member still knows the others.
+  // Without a quorum there is no leader, but each member still knows the others.
   const known = statuses.find(({ role }) => role === 'leader') ?? statuses[0] ?? null
   const members = [
     ...heard.map(({ raft, ...member }) => {
@@ -84,13 +86,13 @@ async function groupOf(source: ClusterSource, broker: BrokerData): Promise<Broke
   }
 }
 
-/** Only the leader knows how far the others are. */
+/** Only the leader knows the progress of the others. */
 function behind({ address }: Member, known: RaftStatus | null): number | null {
   if (known?.role !== 'leader') return null
   return known.members.find(({ brokerAddr }) => brokerAddr === address)?.lagEntries ?? null
 }
 
-/** Returns members of the Raft group that name servers have removed because they were silent. */
+/** Returns members of the Raft group that name servers have evicted for missing heartbeats. */
 function missing(heard: readonly Heard[], known: RaftStatus | null): Member[] {
   const ids = new Set(heard.map(({ raft }) => raft?.selfId))
   return (known?.members ?? [])
@@ -131,7 +133,7 @@ async function ask(source: ClusterSource, brokerId: number, address: string): Pr
   }
 }
 
-/** Reads the figures from GET_BROKER_RUNTIME_INFO. */
+/** Reads the statistics from GET_BROKER_RUNTIME_INFO. */
 function figuresOf(info: ReadonlyMap<string, string>): Figures {
   const number = (name: string): number | null => {
     // Rates have three values: over 10, 60 and 600 s.

@@ -55,9 +55,14 @@ export const transferLeadership = action({
   effect: async ({ broker, node }, { source, say }) => {
     const status = await raftOf(source, broker)
     memberOf(status, node)
-    if (status.leaderId === node) throw new TextError('{0} leads already', [node])
+    if (status.leaderId === node) throw new TextError('{0} is already the leader', [node])
     return [
-      say('{0} leads {1} instead of {2}. Clients notice nothing.', node, broker, status.leaderId)
+      say(
+        '{0} replaces {2} as the leader of {1}. Clients are not affected.',
+        node,
+        broker,
+        status.leaderId
+      )
     ]
   },
   commands: async ({ broker, node }, source) => [
@@ -73,12 +78,12 @@ export const addMember = action({
   title: 'Add member',
   fields: z.object({
     broker,
-    node: nameField('Node', 'Its dLegerSelfId. It must run already'),
+    node: nameField('Node', 'Its dLegerSelfId. The node must already be running'),
     priority: countField(
       'Priority',
       0,
       PRIORITY_MAX,
-      'The member with the highest one above 0 leads'
+      'The member with the highest priority above 0 is the preferred leader'
     ).default(0)
   }),
   effect: async ({ broker, node }, { source, say }) => {
@@ -86,11 +91,11 @@ export const addMember = action({
     if (status.members.some(({ id, role }) => id === node && role === 'voter'))
       throw new TextError('{0} is a member already', [node])
     const voters = status.members.filter(({ role }) => role === 'voter').length + 1
-    return [say('{0} gets a copy of the log, then votes.', node), majorityText(voters)]
+    return [say('{0} replicates the log, then becomes a voter.', node), majorityText(voters)]
 
     function majorityText(count: number): string {
       return say(
-        'The group then has {0} voters and works without {1} of them.',
+        'The group then has {0} voters and tolerates the loss of {1}.',
         count,
         (count - 1) >> 1
       )
@@ -120,7 +125,7 @@ export const removeMember = action({
     const left = role === 'voter' ? voters - 1 : voters
     return [
       say('Removes {0} from {1}. Its disk is kept.', node, broker),
-      say('The group then has {0} voters and works without {1} of them.', left, (left - 1) >> 1)
+      say('The group then has {0} voters and tolerates the loss of {1}.', left, (left - 1) >> 1)
     ]
   },
   commands: async ({ broker, node }, source) => [
@@ -138,12 +143,15 @@ export const CLUSTER_ACTIONS: readonly Action[] = [
 
 interface Group {
   readonly cluster: string
-  /** `host:port` of the member that answered. */
+  /** `host:port` of the member that responded. */
   readonly address: string
   readonly status: RaftStatus
 }
 
-/** Asks the members of a Raft group for its state until one answers: the leader may have died. */
+/**
+ * Queries the members of a Raft group for its state until one responds, because the leader may be
+ * down.
+ */
 async function groupOf(source: ClusterSource, broker: string): Promise<Group> {
   const data = (await source.clusters()).brokers.get(broker)
   if (data === undefined) throw new NotFoundError('No broker {0}', [broker])
@@ -160,8 +168,8 @@ async function raftOf(source: ClusterSource, broker: string): Promise<RaftStatus
 }
 
 /**
- * Returns the option that names a Raft group: its cluster, because the command then goes on with
- * the next leader if one dies, or a member if there are other groups in the cluster.
+ * Returns the option that selects a Raft group. It uses the cluster, so that the command survives a
+ * failover, or a member if the cluster has other groups.
  */
 async function groupWords(source: ClusterSource, broker: string): Promise<CommandWords> {
   const { cluster, address } = await groupOf(source, broker)

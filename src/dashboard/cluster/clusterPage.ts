@@ -70,7 +70,7 @@ ${table(
           ? html`<strong class="good">${say('up')}</strong>`
           : html`<strong class="bad">${say('unreachable')}</strong><small>${problem}</small>`
     },
-    { title: 'Answer, ms', of: ({ answerMs }) => number(answerMs), isNumber: true }
+    { title: 'Response time, ms', of: ({ answerMs }) => number(answerMs), isNumber: true }
   ],
   proxies,
   'No proxies.'

@@ -6,12 +6,12 @@ import type { ClusterSource } from '../source.ts'
 
 export const proxyRow = z.object({
   address: z.string().describe("host:port of the proxy's port for remoting clients"),
-  answerMs: z.number().nullable().describe('time until it answered; null if it did not'),
-  problem: z.string().describe('reason why it did not answer; else empty')
+  answerMs: z.number().nullable().describe('response time; null if it did not respond'),
+  problem: z.string().describe('reason why it did not respond; else empty')
 })
 export type ProxyRow = z.output<typeof proxyRow>
 
-/** Asks the proxies of the configuration, which no name server knows. */
+/** Probes the configured proxies, which no name server knows. */
 export function loadProxies(source: ClusterSource): Promise<ProxyRow[]> {
   return Promise.all(source.proxies.map(address => askProxy(source, address)))
 }
@@ -21,7 +21,7 @@ async function askProxy({ admin, clock }: ClusterSource, address: string): Promi
   try {
     await admin.ask(address, RequestCode.GET_BROKER_CLUSTER_INFO)
   } catch (error) {
-    // RocketMQ's own proxies reject this, and are up.
+    // RocketMQ proxies reject this request, which still shows that they are up.
     const isRefusal = error instanceof ClientError && error.code === 'REFUSED'
     if (!isRefusal) return { address, answerMs: null, problem: reasonOf(error) }
   }

@@ -13,7 +13,7 @@ const counts = {
   waiting: z
     .int()
     .nullable()
-    .describe('those behind the last one up to which all were resent; null without a leader')
+    .describe('those after the offset up to which all were resent; null without a leader')
 }
 
 const groupRow = z.object({ group: z.string(), ...counts })
@@ -35,7 +35,10 @@ export async function loadGroups(
   return { ...part, rows: await Promise.all(rows) }
 }
 
-/** Counts the dead letters of a group. Only a leader tells up to which they were resent. */
+/**
+ * Counts the dead letters of a group. Only a leader reports the offset up to which they were
+ * resent.
+ */
 export async function countLetters(
   source: ClusterSource,
   group: string
@@ -79,9 +82,10 @@ export async function loadLetters(source: ClusterSource, question: Question): Pr
   const found = await messagesOf(source, dlqTopic(group), question)
   const rows: Letters['rows'] = []
   let hasMarks = true
-  // In turn, because bodies may be large.
+  // Sequentially, because bodies may be large.
   for (const row of found?.rows ?? []) {
-    // A broker that fails costs the marks, not the letters, and is not waited for again.
+    // If a broker fails, still list the dead letters, without resend times, and do not query it
+    // again.
     const resentMs: number | null = hasMarks
       ? await resentMsOf(source.admin, group, row).catch(() => null)
       : null

@@ -23,15 +23,15 @@ export const resendLetters = action({
   isComplete: true,
   effect: async ({ group, ids }, { source, say }) => {
     const count = ids?.length ?? (await countLetters(source, group)).waiting
-    if (count === 0) throw new NotFoundError('{0} has no dead letters that wait', [group])
+    if (count === 0) throw new NotFoundError('{0} has no dead letters to resend', [group])
     return [
       say(
-        '{0} gets {1} dead letters again, with all retries. Other groups do not.',
+        '{0} receives {1} dead letters again, with a fresh retry count. Other groups do not.',
         group,
         count ?? UNKNOWN
       ),
       await membersText(source, group, say),
-      ...(ids === undefined ? [say('Those of them that were resent before are left out.')] : [])
+      ...(ids === undefined ? [say('Those that were already resent are skipped.')] : [])
     ]
   },
   commands: ({ group, ids }) =>

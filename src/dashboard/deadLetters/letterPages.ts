@@ -13,7 +13,7 @@ import {
 import { exportLetters } from './exportLetters.ts'
 
 const { topic: _, ...FIELDS } = MESSAGES_FIELDS
-/** Columns of messages that leave room for the reason. */
+/** The message columns that are shown, leaving space for the reason. */
 const SHOWN: ReadonlySet<string> = new Set(['Message', 'Stored', 'Tag', 'Keys'])
 
 export const LETTER_PAGES = [

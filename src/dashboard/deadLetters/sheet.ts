@@ -1,11 +1,11 @@
-/** Most characters of a cell in Excel. */
+/** Maximum characters per cell in Excel. */
 export const CELL_MAX = 32_767
 const MAIN = 'http://schemas.openxmlformats.org/spreadsheetml/2006/main'
 const LINKS = 'http://schemas.openxmlformats.org/officeDocument/2006/relationships'
 const PACKAGE = 'http://schemas.openxmlformats.org/package/2006'
 const MEDIA = 'application/vnd.openxmlformats-officedocument.spreadsheetml'
 
-/** Most rows of a sheet in Excel. */
+/** Maximum rows per sheet in Excel. */
 const ROWS_MAX = 1_048_576
 /** Characters of a sheet, which must stay below 4 GiB. */
 const CHARACTERS_MAX = 1024 ** 3
@@ -15,8 +15,8 @@ const SHEET_END = '</sheetData></worksheet>'
 export const SHEET_TYPE = `${MEDIA}.sheet`
 
 /**
- * Makes an Excel file of rows as they come. A sheet that is full is followed by another one, with
- * the same head. All cells are texts: none is taken for a formula.
+ * Streams rows into an Excel file. When a sheet is full, another one with the same header follows.
+ * All cells are text, so none is interpreted as a formula.
  */
 export async function* sheetFile(
   head: readonly string[],

@@ -17,7 +17,7 @@ export const clientAnswer = z.object({
       offset: z.int().describe('offset that is committed next'),
       waiting: z.int().describe('messages that the client has fetched and not consumed'),
       isLocked: z.boolean().describe('whether an orderly consumer has the lock of the queue'),
-      pulledMs: z.number().describe('last time it asked for messages, ms since 1970; 0 if unknown'),
+      pulledMs: z.number().describe('last time it pulled, ms since 1970; 0 if unknown'),
       consumedMs: z.number().describe('last time it consumed one, ms since 1970; 0 if unknown')
     })
   ),
@@ -31,20 +31,16 @@ export const clientAnswer = z.object({
       failedInHour: z.int()
     })
   ),
-  threads: z.string().describe('stacks of its threads; empty unless asked for')
+  threads: z.string().describe('stacks of its threads; empty unless requested')
 })
 export type Client = z.output<typeof clientAnswer>
 
-/**
- * Returns what a member of a group says about itself. Rejects with NotFoundError if it says
- * nothing.
- */
+/** Returns the running info of a group member. Rejects with NotFoundError if it reports none. */
 export async function loadClient(source: ClusterSource, question: Question): Promise<Client> {
   const [group, clientId] = [question.of('group'), question.of('client')]
   const hasThreads = question.of('threads') !== ''
   const info = await runningInfo(source, await source.brokers(), { group, clientId, hasThreads })
-  if (info === null)
-    throw new NotFoundError('The client {0} tells nothing about itself', [clientId])
+  if (info === null) throw new NotFoundError('The client {0} reports no running info', [clientId])
   return {
     group,
     clientId,

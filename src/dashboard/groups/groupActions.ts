@@ -32,9 +32,9 @@ const groupFields = z.object({
   inOrder: labelled(
     z.boolean(),
     'In order',
-    'For clients of 5.x, which consume as the group says'
+    'For 5.x clients, which follow the settings of the group'
   ).default(false),
-  retries: countField('Retries', 0, RETRIES_MAX, 'Then a message becomes a dead letter').default(
+  retries: countField('Retries', 0, RETRIES_MAX, 'After these, a message is dead-lettered').default(
     16
   ),
   retryQueues: countField('Retry queues', 0, RETRY_QUEUES_MAX).default(1)
@@ -68,7 +68,7 @@ export const [createGroup, changeGroup] = settingsActions<Settings, PlacedGroup>
   words: ({ mayConsume, mayBroadcast, inOrder, retries, retryQueues }, before) => [
     ...['-s', String(mayConsume), '-d', String(mayBroadcast)],
     ...['-o', String(inOrder), '-r', String(retries), '-q', String(retryQueues)],
-    // The command would reset what it is not told.
+    // The command resets any setting that is not passed.
     ...(before === undefined
       ? []
       : [
@@ -150,7 +150,7 @@ export const GROUP_ACTIONS: readonly Action[] = [
 ]
 
 /**
- * Says how many messages are consumed again or skipped; a null time means the end of the queues.
+ * Describes how many messages are redelivered or skipped. A null time means the end of the queues.
  */
 async function movement(
   { source, say }: Scope,
@@ -177,7 +177,7 @@ async function movement(
     if (move < 0) again -= move
     else skipped += move
   return [
-    say('{0} gets {1} messages of {2} again, and skips {3}.', group, again, topic, skipped),
+    say('{0} receives {1} messages of {2} again, and skips {3}.', group, again, topic, skipped),
     await membersText(source, group, say)
   ]
 }

@@ -80,7 +80,7 @@ ${actionLink(view, 'deleteGroup', 'Delete', { group: group.name })}`,
   }),
   page({
     path: '/groups/:group/clients/:client',
-    summary: 'What a member of a consumer group says about itself',
+    summary: 'The running info of a member of a consumer group',
     fields: { threads: 'anything, for the stacks of its threads' },
     answer: clientAnswer,
     load: loadClient,
@@ -104,7 +104,7 @@ function lagText({ lag, caughtUpInMs }: Group, { say }: View): string {
   return say('{0}, caught up in about {1}', lag, left)
 }
 
-/** A popped message that has failed waits for its retry in flight. */
+/** A popped message that failed stays in flight until its retry. */
 function retriesText({ retries, mayHaveMore, popped }: Open, { say }: View): Html {
   const known = mayHaveMore ? `≥ ${number(retries)}` : number(retries)
   const count =
@@ -244,7 +244,7 @@ function stuckKeys(keys: Keys, view: View): Html {
   const { say, to } = view
   const stuck = keys.list.filter(({ isStuck }) => isStuck).slice(0, STUCK_SHOWN)
   return html`<h2>${say('Keys in {0}', keys.topic)}</h2>
-<p><a href="${to(keysPath(keys))}">${say('{0} open, {1} stuck', keys.keys, keys.stuckKeys)}</a>. ${say('Oldest message')}: ${time(keys.oldestTimestamp)}</p>
+<p><a href="${to(keysPath(keys))}">${say('{0} pending, {1} stuck', keys.keys, keys.stuckKeys)}</a>. ${say('Oldest message')}: ${time(keys.oldestTimestamp)}</p>
 ${stuck.length === 0 ? '' : keyTable(view, keys, stuck)}`
 }
 
@@ -286,8 +286,8 @@ ${table(
     { title: 'Consumed/s', of: ({ consumedTps }) => number(consumedTps), isNumber: true },
     { title: 'Failed/s', of: ({ failedTps }) => number(failedTps), isNumber: true },
     { title: 'Failed in the last hour', of: row => number(row.failedInHour), isNumber: true },
-    { title: 'ms for a message', of: ({ consumeMs }) => number(consumeMs), isNumber: true },
-    { title: 'ms for a pull', of: ({ pullMs }) => number(pullMs), isNumber: true }
+    { title: 'ms per message', of: ({ consumeMs }) => number(consumeMs), isNumber: true },
+    { title: 'ms per pull', of: ({ pullMs }) => number(pullMs), isNumber: true }
   ],
   rates,
   'Nothing consumed yet.'

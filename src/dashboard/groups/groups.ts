@@ -108,7 +108,7 @@ export async function progressOf(source: ClusterSource, question: Question): Pro
   return [...found.values()].sort((a, b) => b.lag - a.lag || compareText(a.name, b.name))
 }
 
-/** Asks the brokers for a group's members. */
+/** Queries the brokers for a group's members. */
 export async function membersOf(
   source: ClusterSource,
   group: string
@@ -123,7 +123,7 @@ export async function membersOf(
   }
 }
 
-/** Asks the brokers for a group's progress in each queue. */
+/** Queries the brokers for a group's progress in each queue. */
 async function offsetsOf(
   source: ClusterSource,
   group: string
@@ -192,7 +192,7 @@ export const groupAnswer = z.object({
     .number()
     .nullable()
     .describe(
-      'time until the lag is 0 at the pace of the last minutes; null if it does not shrink'
+      'time until the lag is 0 at the rate of the last minutes; null if it does not shrink'
     ),
   ...consumption,
   places: z.array(groupPlace).describe('settings at each broker group'),
@@ -239,7 +239,7 @@ export async function loadGroup(source: ClusterSource, question: Question): Prom
   const topics = [...new Set(queues.map(({ topic }) => topic))]
   const found = await Promise.all(topics.map(topic => findKeys(source, name, topic)))
   const keyed = found.filter(keys => keys !== null)
-  // Offsets stay at the oldest open message, while other keys have gone on.
+  // The offset stays at the oldest unacknowledged message even when other keys have advanced.
   const byQueue = offsets.filter(([queue]) => keyed.every(({ topic }) => topic !== queue.topic))
   const lag = keyed.reduce((sum, keys) => sum + keys.lag, lagOf(byQueue))
   const { nextIds, ...open } = (await openOf(source))(name)

@@ -19,19 +19,21 @@ import {
   whole
 } from '../views/html.ts'
 
-const storeTime = z.number().describe('store time of the oldest open message, ms since 1970; or 0')
+const storeTime = z
+  .number()
+  .describe('store time of the oldest unacknowledged message, ms since 1970; or 0')
 
 const keyRow = z.object({
   key: z.string(),
   state: z.enum(['HELD', 'RETRYING', 'SLOW', 'IN_FLIGHT', 'WAITING']),
   isStuck: z.boolean(),
-  messages: z.int().describe('open messages, as far as the brokers have read the topic'),
-  deliveries: z.int().describe('deliveries of its first open message'),
+  messages: z.int().describe('unacknowledged messages, as far as the brokers have read the topic'),
+  deliveries: z.int().describe('deliveries of its first unacknowledged message'),
   oldestTimestamp: storeTime,
   queueId: z.int().describe('queue of that message; -1 if it was not delivered yet'),
   queueOffset: z.int(),
-  nextDeliveryTimestamp: z.number().describe('when it comes again, ms since 1970; or 0'),
-  clientId: z.string().describe('consumer that got it last; empty if none did'),
+  nextDeliveryTimestamp: z.number().describe('when it is redelivered, ms since 1970; or 0'),
+  clientId: z.string().describe('consumer that received it last; empty if none did'),
   reason: z.string().describe('the last failure; empty if unknown'),
   stack: z.string()
 })
@@ -42,7 +44,7 @@ export const keysAnswer = z.object({
   topic: z.string(),
   lag: z.int().describe('messages that are not acknowledged'),
   inFlight: z.int(),
-  keys: z.int().describe('keys with open messages'),
+  keys: z.int().describe('keys with unacknowledged messages'),
   stuckKeys: z.int(),
   oldestTimestamp: storeTime,
   list: z.array(keyRow).describe('up to 100 keys: the stuck ones first, then the oldest')
@@ -73,7 +75,7 @@ export function keysPath({ group, topic }: { group: string; topic: string }): st
 export const KEY_PAGES = [
   page({
     path: '/groups/:group/keys/:topic',
-    summary: 'The open keys of a consumer group in a topic that is ordered by key',
+    summary: 'The pending keys of a consumer group in a topic that is ordered by key',
     fields: { q: 'only this key' },
     answer: keysAnswer,
     load: (source: ClusterSource, question: Question) =>
@@ -86,11 +88,11 @@ export const KEY_PAGES = [
         [view.say('Topic'), topicLink(view, topic)],
         [view.say('Lag'), number(keys.lag)],
         [view.say('In flight'), number(keys.inFlight)],
-        [view.say('Open keys'), number(keys.keys)],
+        [view.say('Pending keys'), number(keys.keys)],
         [view.say('Stuck keys'), number(keys.stuckKeys)],
         [view.say('Oldest message'), time(keys.oldestTimestamp)]
       ])}
-${search(view, 'Whole key')}
+${search(view, 'Complete key')}
 ${keyTable(view, { group, topic }, keys.list)}`
     })
   })
@@ -126,17 +128,17 @@ export function keyTable(
       { title: 'Actions', of: actions }
     ],
     rows,
-    'No open messages.'
+    'No pending messages.'
   )
 }
 
 function stateText({ state, deliveries }: KeyRow, { say }: View): string {
   const texts = {
-    HELD: 'Given up after delivery {0}: retry or skip it',
+    HELD: 'Retries exhausted after delivery {0}: retry or skip it',
     RETRYING: 'Not acknowledged in delivery {0}',
-    SLOW: 'At its consumer for more than 30 s',
-    IN_FLIGHT: 'At its consumer',
-    WAITING: 'Waits for a consumer'
+    SLOW: 'Being processed for more than 30 s',
+    IN_FLIGHT: 'Being processed',
+    WAITING: 'Waiting for a consumer'
   } as const
   return say(texts[state], deliveries)
 }
@@ -152,12 +154,12 @@ function words({ group, topic, key }: Named): string[] {
   return ['-g', group, '-t', topic, '-k', key]
 }
 
-/** Returns how many messages wait behind the key's first one. Rejects if it has none. */
+/** Describes how many messages wait after the key's first one. Rejects if it has none. */
 async function behind({ group, topic, key }: Named, { source, say }: Scope): Promise<string> {
   const { list } = await needKeys(source, group, topic, key)
-  if (list.length === 0) throw new NotFoundError('The key {0} has no open messages', [key])
+  if (list.length === 0) throw new NotFoundError('The key {0} has no pending messages', [key])
   const messages = list.reduce((sum, row) => sum + row.messages, 0)
-  return say('Further messages of the key that wait: {0}.', messages - 1)
+  return say('Further pending messages of the key: {0}.', messages - 1)
 }
 
 export const KEY_ACTIONS: readonly Action[] = [
@@ -168,7 +170,7 @@ export const KEY_ACTIONS: readonly Action[] = [
     isComplete: true,
     effect: async (named, scope) => [
       scope.say(
-        '{0} gets the first open message of {1} now, with all retries.',
+        '{0} receives the first pending message of {1} now, with a fresh retry count.',
         named.group,
         named.key
       ),
@@ -185,7 +187,7 @@ export const KEY_ACTIONS: readonly Action[] = [
     isDangerous: true,
     effect: async (named, scope) => [
       scope.say(
-        'The first open message of {0} becomes a dead letter of {1}.',
+        'The first pending message of {0} becomes a dead letter of {1}.',
         named.key,
         named.group
       ),
@@ -206,7 +208,7 @@ export const KEY_ACTIONS: readonly Action[] = [
     }),
     effect: async ({ group, topic, key }, { source, say }) => {
       await needKeys(source, group, topic, key)
-      return [say('{0} gets the messages of {1} from that time on again, in order.', group, key)]
+      return [say('{0} receives the messages of {1} again from that time, in order.', group, key)]
     },
     commands: ({ time, ...named }) =>
       Promise.resolve([['rewindKey', ...words(named), '-s', String(timeOf(time))]]),

@@ -1,4 +1,7 @@
-/** Messages that a group's lag leaves out: its offsets have passed them, and they are not done. */
+/**
+ * Messages that a group's lag does not include: its offsets have passed them, but they are not yet
+ * consumed.
+ */
 import { z } from 'zod'
 import { MessageProperty, RETRY_REASON } from '../../protocol/index.ts'
 import { messageById } from '../messages/message.ts'
@@ -21,7 +24,7 @@ export const retryRow = z.object({
   reason: z.string().describe('the last failure; empty if unknown')
 })
 
-/** Asks all broker groups. Returns a function that tells a group's sums. */
+/** Queries all broker groups. Returns a function that returns a group's totals. */
 export async function openOf(
   source: ClusterSource
 ): Promise<(group: string) => Open & { nextIds: string[] }> {
@@ -40,13 +43,13 @@ export async function openOf(
   }
 }
 
-/** Leaves out messages that cannot be read: the page has the numbers without them. */
+/** Omits messages that cannot be read. The page still shows the counts. */
 export async function retriesOf(
   source: ClusterSource,
   ids: readonly string[]
 ): Promise<z.output<typeof retryRow>[]> {
   const rows: z.output<typeof retryRow>[] = []
-  // In turn, because bodies may be large.
+  // Sequentially, because bodies may be large.
   for (const id of ids.slice(0, RETRIES_SHOWN)) {
     const message = await messageById(source, id).catch(() => null)
     if (message === null) continue

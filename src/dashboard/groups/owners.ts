@@ -3,12 +3,12 @@ import { atMostAwake } from '../../platform/index.ts'
 import { ConsumerRunningInfo } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 
-/** Most members that are asked for their queues. */
+/** Maximum number of members that are queried for their queues. */
 const MEMBERS_MAX = 100
-/** Time limit for their answers, ms. */
+/** Timeout for their responses, ms. */
 const ANSWER_MS = 1_000
 
-/** Knows which client has which queue. */
+/** Maps queues to the clients that own them. */
 export class Owners {
   readonly #clients = new Map<string, string>()
 
@@ -28,7 +28,9 @@ export class Owners {
   }
 }
 
-/** Asks the members of a group for their queues. Those that do not answer in time are left out. */
+/**
+ * Queries the members of a group for their queues. Those that do not respond in time are omitted.
+ */
 export async function ownersOf(
   source: ClusterSource,
   brokers: readonly string[],
@@ -45,7 +47,7 @@ export async function ownersOf(
   return owners
 }
 
-/** Returns what a member says about itself; null if it says nothing, as clients of gRPC do. */
+/** Returns a member's running info, or null if it reports none, as with gRPC clients. */
 export async function runningInfo(
   { admin }: ClusterSource,
   brokers: readonly string[],
@@ -57,7 +59,7 @@ export async function runningInfo(
       const text = await admin.offsets.runningInfoText(address, group, clientId, hasThreads)
       return ConsumerRunningInfo.decode(Buffer.from(text))
     } catch {
-      // Not connected to this broker, or it does not answer.
+      // The member is not connected to this broker, or does not respond.
     }
   }
   return null

@@ -2,12 +2,12 @@ import type { ClusterSource } from '../source.ts'
 import type { Values } from './history.ts'
 import { seriesOf } from './series.ts'
 
-/** Time from which the pace is taken, ms. */
+/** Window over which the rate is measured, ms. */
 const PACE_MS = 300_000
 
 /**
- * Returns the time until a group has consumed its lag at the pace of the last five minutes, ms;
- * null if the lag does not shrink.
+ * Returns the time until a group has consumed its lag at the rate of the last five minutes, ms.
+ * Returns null if the lag is not shrinking.
  */
 export async function timeToCatchUp(
   { history, clock }: ClusterSource,
@@ -17,14 +17,12 @@ export async function timeToCatchUp(
   if (lag === 0) return 0
   const nowMs = clock.wallMs()
   const wanted = [seriesOf.groupLag(group)]
-  // The page has more to show than this.
+  // A failure here must not fail the whole page.
   const found = await history.read(wanted, nowMs - PACE_MS, nowMs, nowMs).catch(() => null)
   return found === null ? null : timeAtPace(found.series[0]!, found.stepMs, lag)
 }
 
-/**
- * Returns the time in which a lag would be gone if it went on as from the first to the last value.
- */
+/** Extrapolates from the first and last value when the lag will reach zero. */
 export function timeAtPace(values: Values, stepMs: number, lag: number): number | null {
   const from = values.findIndex(value => value !== null)
   const to = values.findLastIndex(value => value !== null)

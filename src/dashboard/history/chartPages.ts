@@ -26,10 +26,10 @@ export const CHART_PAGES = [
   })
 ]
 
-/** Figures over time, for scripts and for the charts of pages. */
+/** Time series, for scripts and for the charts on pages. */
 export const HISTORY = {
   path: '/history',
-  summary: 'Figures over time',
+  summary: 'Time series',
   fields: {
     series:
       'names of up to 20 series, one in a line, such as "topic Orders in", "group billing lag"',
@@ -76,7 +76,7 @@ ${table(
     { title: 'Lag', of: ({ lag }) => number(lag), isNumber: true }
   ],
   lags,
-  'No group is behind.'
+  'No group has a lag.'
 )}</div></div>`
 }
 

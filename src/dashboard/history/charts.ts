@@ -6,7 +6,7 @@ import type { ClusterSource } from '../source.ts'
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 export const TOP = 10
-/** Most series of one request. */
+/** Maximum number of series per request. */
 const SERIES_MAX = 20
 
 /** Spans of time to choose from, ms. */
@@ -30,7 +30,7 @@ export function spanOf(question: Question, nowMs: number): { fromMs: number; toM
 
 export const historyAnswer = z.object({
   fromMs: z.number().describe('time of the first value, ms since 1970'),
-  stepMs: z.number().describe('distance of values'),
+  stepMs: z.number().describe('interval between values'),
   series: z.array(
     z.object({
       name: z.string(),
@@ -40,7 +40,7 @@ export const historyAnswer = z.object({
 })
 export type HistoryAnswer = z.output<typeof historyAnswer>
 
-/** Returns the series that the field `series` names, one in a line. */
+/** Returns the series listed in the field `series`, one per line. */
 export async function loadHistory(
   source: ClusterSource,
   question: Question

@@ -2,13 +2,13 @@ import { Level } from 'level'
 import { type Logger, reasonOf } from '../../platform/index.ts'
 import { type Figure, partsOfSeries, type Subject } from './series.ts'
 
-/** Values of one series, at equal distances. null where nothing is known. */
+/** Values of one series at equal intervals. Unknown values are null. */
 export type Values = readonly (number | null)[]
 
 export interface Curves {
   /** Time of the first value, ms since 1970. */
   readonly fromMs: number
-  /** Distance of values, ms. */
+  /** Interval between values, ms. */
   readonly stepMs: number
   readonly series: readonly Values[]
 }
@@ -19,7 +19,7 @@ export interface Top {
   readonly mean: number
 }
 
-/** Figures of the past, for charts. */
+/** A source of time series for charts. */
 export interface Past {
   /** Returns the values of some series from one time to another, ms since 1970. */
   read(names: readonly string[], fromMs: number, toMs: number, nowMs: number): Promise<Curves>
@@ -28,9 +28,9 @@ export interface Past {
 }
 
 interface Grain {
-  /** Beginning of the keys. */
+  /** Key prefix. */
   readonly name: string
-  /** Distance of values, ms. */
+  /** Interval between values, ms. */
   readonly stepMs: number
   /** Values in a stored part. */
   readonly length: number
@@ -49,11 +49,14 @@ const GRAINS = [FINE, COARSE]
 
 /** Series of one sample; those with the largest values are kept. About 100 MB on disk. */
 const SERIES_MAX = 2_000
-/** Distance of writes to the disk, ms. */
+/** Interval between writes to disk, ms. */
 const FLUSH_MS = 60_000
-/** Time for which a value holds if no sample follows, ms. Large clusters are sampled less often. */
+/**
+ * How long a value is carried forward if no sample follows, ms. Large clusters are sampled less
+ * often.
+ */
 const HELD_MS = 180_000
-/** Series with 1 for each sample: a series without a value was 0 then. */
+/** A series that records 1 for each sample. Any series without a value at that time was 0. */
 const SAMPLED = ''
 
 /** A part of a series in memory. */
@@ -62,7 +65,7 @@ interface Part {
   isChanged: boolean
 }
 
-/** The newest step of a grain. Its values are the means of its samples. */
+/** The newest step of a resolution. Its values are the means of its samples. */
 interface Step {
   readonly number: number
   samples: number
@@ -70,7 +73,7 @@ interface Step {
   readonly names: Set<string>
 }
 
-/** Series of figures that the console keeps: a day at 10 s, 30 days at 10 min. */
+/** The console's own time series store: one day at 10 s resolution, 30 days at 10 min. */
 export class History implements Past {
   readonly #level: Level<string, Buffer> | null
   readonly #parts = new Map<string, Part>()
@@ -93,12 +96,15 @@ export class History implements Past {
       return new History(level)
     } catch (error) {
       const { cause } = error as Error
-      logger.warn('History is not kept on disk', { directory, reason: reasonOf(cause ?? error) })
+      logger.warn('LMQ8103: Chart history is not stored on disk', {
+        directory,
+        reason: reasonOf(cause ?? error)
+      })
       return new History(null)
     }
   }
 
-  /** Adds the figures of one moment by series. Missing ones count as 0. */
+  /** Adds one sample of all series. Missing ones count as 0. */
   async add(atMs: number, figures: ReadonlyMap<string, number>): Promise<void> {
     const kept = [...figures].filter(([, value]) => value !== 0)
     if (kept.length > SERIES_MAX) kept.sort(([, a], [, b]) => b - a).splice(SERIES_MAX)
@@ -194,7 +200,7 @@ export class History implements Past {
     return found
   }
 
-  /** Returns the parts whose keys begin with a text, by series. */
+  /** Returns the parts whose keys begin with a prefix, by series. */
   async #all(prefix: string): Promise<Map<string, Float32Array>> {
     const found = new Map<string, Float32Array>()
     const stored = this.#level?.iterator({ gte: prefix, lt: `${prefix}\uffff` }) ?? []
@@ -223,7 +229,7 @@ export class History implements Past {
     return bytes === undefined ? null : floatsOf(bytes)
   }
 
-  /** Writes what has changed, and forgets what is old. A null time means the end. */
+  /** Writes changed parts and removes expired ones. A null time means shutdown. */
   async #flush(nowMs: number | null): Promise<void> {
     this.#flushedMs = nowMs ?? 0
     const changed = [...this.#parts].filter(([, part]) => part.isChanged)
@@ -239,7 +245,7 @@ export class History implements Past {
     for (const grain of GRAINS) {
       const oldest = keyOf(grain, '', nowMs - grain.keptMs)
       await this.#level?.clear({ gte: grain.name, lt: oldest })
-      // Without a disk, memory has to do.
+      // Without a disk, keep everything in memory.
       const needed =
         this.#level === null ? oldest : keyOf(grain, '', nowMs - grain.stepMs * grain.length)
       for (const key of this.#parts.keys())
@@ -255,6 +261,6 @@ function keyOf({ name, stepMs, length }: Grain, series: string, atMs: number): s
 }
 
 function floatsOf(bytes: Buffer): Float32Array {
-  // The buffer may lie at any place in memory.
+  // Copy the buffer, because it may not be aligned.
   return new Float32Array(Uint8Array.from(bytes).buffer)
 }

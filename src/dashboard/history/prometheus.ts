@@ -4,9 +4,9 @@ import type { Curves, Past, Top, Values } from './history.ts'
 import { type Figure, partsOfSeries, type Subject } from './series.ts'
 
 const ANSWER_MS = 10_000
-/** Most values of a series, as many as a chart has room for. */
+/** Maximum number of values per series, which is as many as a chart can show. */
 const VALUES_MAX = 720
-/** Usual distance of scrapes, ms. */
+/** Usual scrape interval, ms. */
 const STEP_MS = 15_000
 /** Shortest time over which rates are taken, s: it must span two scrapes. */
 const RATE_S = 120
@@ -40,12 +40,12 @@ const answer = z.union([
   })
 ])
 
-/** Figures of the past from a Prometheus server that reads the metrics of the brokers. */
+/** Reads time series from a Prometheus server that scrapes the brokers. */
 export class Prometheus implements Past {
   readonly #url: URL
   readonly #clusters: () => Promise<Iterable<string>>
 
-  /** `url` is the address of its first page. It may watch other clusters too. */
+  /** `url` is the server's base URL. It may monitor other clusters too. */
   constructor(url: string, clusters: () => Promise<Iterable<string>>) {
     this.#url = new URL(url.replace(/\/?$/, '/'))
     this.#clusters = clusters
@@ -106,7 +106,9 @@ export class Prometheus implements Past {
   }
 }
 
-/** Returns an expression with the mean of a figure over some seconds, as rate for counters. */
+/**
+ * Returns a PromQL expression for the mean of a metric over some seconds, or the rate of a counter.
+ */
 function over(figure: Figure, selector: string, seconds: number): string {
   const call = figure === 'lag' ? 'avg_over_time' : 'rate'
   return `${call}(${METRICS[figure]}{${selector}}[${seconds}s])`

@@ -5,23 +5,23 @@ import { lagOf } from '../topics/topics.ts'
 import type { History } from './history.ts'
 import { seriesOf } from './series.ts'
 
-/** Shortest distance of samples, ms. */
+/** Minimum interval between samples, ms. */
 const PERIOD_MS = 10_000
 /**
- * Share of the time that sampling may take: the brokers spend less than this share of a core on it,
- * however many topics and groups they have.
+ * Fraction of the time that sampling may take. Brokers spend less than this fraction of a core on
+ * it, however many topics and groups they have.
  */
 const SHARE = 0.01
-/** Topics that are asked for their rate in one round. Rates are means over a minute. */
+/** Number of topics whose rate is queried in one round. Rates are means over a minute. */
 const TOPICS_PER_ROUND = 200
 
-/** Samples the figures of brokers, topics and groups for the charts. */
+/** Samples the metrics of brokers, topics and groups for the charts. */
 export class Sampler {
   readonly #source: ClusterSource
   readonly #history: History
   readonly #clock: Clock
   readonly #logger: Logger
-  /** Last known rates by topic, in the order in which they were asked for. */
+  /** Last known rates by topic, in the order in which they were queried. */
   readonly #rates = new Map<string, number>()
   readonly #task: PeriodicTask
 
@@ -48,7 +48,9 @@ export class Sampler {
     try {
       await this.#history.add(this.#clock.wallMs(), await this.#figures())
     } catch (error) {
-      this.#logger.warn('No sample for the charts', { reason: reasonOf(error).split('\n')[0]! })
+      this.#logger.warn('LMQ8104: Sampling for the charts failed', {
+        reason: reasonOf(error).split('\n')[0]!
+      })
     }
     const tookMs = this.#clock.monotonicMs() - startMs
     return Math.max(PERIOD_MS, tookMs / SHARE) - tookMs
@@ -79,7 +81,7 @@ export class Sampler {
     return figures
   }
 
-  /** Asks for the rates of those topics that were not asked about for longest. */
+  /** Queries the rates of the least recently queried topics. */
   async #askTopics(brokers: readonly string[]): Promise<void> {
     const own = ownTopics(await this.#source.clusters())
     const known = new Set<string>()

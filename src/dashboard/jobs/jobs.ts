@@ -1,4 +1,4 @@
-/** Repeating jobs: their list, and the action that removes one. */
+/** Recurring jobs: their list, and the action that removes one. */
 import { html } from 'hono/html'
 import { z } from 'zod'
 import { REPEATING_JOB } from '../../protocol/index.ts'
@@ -20,7 +20,7 @@ const jobRow = z.object({
 export const JOB_PAGES = [
   page({
     path: '/jobs',
-    summary: 'Repeating jobs, by topic and key',
+    summary: 'Recurring jobs, by topic and key',
     fields: PART_FIELDS,
     answer: partSchema(jobRow),
     load: async ({ admin }, question) => {
@@ -33,7 +33,7 @@ export const JOB_PAGES = [
       return { ...part, rows }
     },
     show: (part, view) => ({
-      title: view.say('Repeating jobs'),
+      title: view.say('Recurring jobs'),
       body: html`${search(view, 'Search by name')}
 ${table(
   view,
@@ -56,7 +56,7 @@ ${table(
     }
   ],
   part.rows,
-  'No repeating jobs.'
+  'No recurring jobs.'
 )}${pager(view, part)}`
     })
   })
@@ -65,16 +65,22 @@ ${table(
 export const JOB_ACTIONS: readonly Action[] = [
   action({
     name: 'removeRepeatingJob',
-    title: 'Delete repeating job',
+    title: 'Delete recurring job',
     fields: z.object({ topic: nameField('Topic'), key: labelled(z.string().min(1), 'Key') }),
     isComplete: true,
     isDangerous: true,
     effect: async ({ topic, key }, { source, say }) => {
       const job = (await source.admin.jobs.repeating(topic)).find(each => each.key === key)
-      if (job === undefined) throw new NotFoundError('{0} has no repeating job {1}', [topic, key])
+      if (job === undefined) throw new NotFoundError('{0} has no recurring job {1}', [topic, key])
       return [
-        say('{0} gets no further messages of {1} ({2}, {3}).', topic, key, job.cron, job.timeZone),
-        say('An application that sets the job at its start brings it back.')
+        say(
+          '{0} receives no further messages of {1} ({2}, {3}).',
+          topic,
+          key,
+          job.cron,
+          job.timeZone
+        ),
+        say('An application that defines the job at startup will recreate it.')
       ]
     },
     commands: ({ topic, key }) => Promise.resolve([['removeRepeatingJob', '-t', topic, '-k', key]]),

@@ -9,8 +9,8 @@ export const BODY_FORMS = ['json', 'text', 'hex'] as const
 export type BodyForm = (typeof BODY_FORMS)[number]
 
 /**
- * Formats the first 64 KiB of a body. Without a wanted form, or if the body does not have it, it is
- * the first one that fits.
+ * Formats the first 64 KiB of a body. If no form is requested, or the body does not have that form,
+ * the first one that fits is used.
  */
 export function shownBody(body: Buffer, wanted = ''): { form: BodyForm; text: string } {
   const part = body.subarray(0, SHOWN_BYTES_MAX)
@@ -29,15 +29,15 @@ export function preview(body: Buffer, charactersMax = PREVIEW_CHARACTERS): strin
 }
 
 function isReadable(text: string): boolean {
-  // The cut may have left half a character at the end.
+  // Truncation may have left a partial character at the end.
   return !/[^\P{Cc}\t\n\r]|\ufffd/u.test(text.slice(0, -1))
 }
 
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[,:{}[\]]|[^\s,:{}[\]"]+/g
 
 /**
- * Indents a JSON object or array; null if it is none. Values stay as they were written: numbers
- * would lose digits if they were parsed.
+ * Indents a JSON object or array, or returns null for anything else. Values stay as written,
+ * because parsing would make numbers lose digits.
  */
 function indented(json: string): string | null {
   if (!/^\s*[[{]/.test(json)) return null

@@ -3,7 +3,7 @@ import { gapsOf, type QueueGaps } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
 
-/** First offset of a queue, and the one behind its last message. */
+/** The first offset of a queue, and the offset after its last message. */
 export interface Edges {
   min(queue: MessageQueue): Promise<number>
   max(queue: MessageQueue): Promise<number>
@@ -11,8 +11,8 @@ export interface Edges {
 }
 
 /**
- * Returns the ends of a topic's queues as brokers tell them for statistics: also without a leader,
- * when they do not answer GET_MAX_OFFSET. Nobody is asked before the first call.
+ * Returns the bounds of a topic's queues from the brokers' statistics. Unlike GET_MAX_OFFSET, this
+ * works without a leader. They are fetched on first use.
  */
 export function edgesOf(source: ClusterSource, topic: string): Edges {
   const { messages } = source.admin

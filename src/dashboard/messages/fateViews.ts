@@ -1,4 +1,4 @@
-/** A message's states and events in words. */
+/** Renders a message's states and events as text. */
 import { html } from 'hono/html'
 import { timeText } from '../../admin/index.ts'
 import type { Html, View } from '../page.ts'
@@ -10,28 +10,28 @@ import type { Event, Fate, State } from './fates.ts'
 /** `{0}` is the number of the retry, `{1}` the time, `{2}` the group's filter. */
 const WORDS: Readonly<Record<State, readonly [tone: string, first: Text, retried?: Text]>> = {
   dead: ['bad', 'Dead letter since {1}'],
-  held: ['bad', 'Given up after delivery {0}: retry or skip it'],
-  retry: ['warn', 'Waits for retry {0} at {1}'],
-  behind: ['warn', 'Waits behind an earlier message'],
+  held: ['bad', 'Retries exhausted after delivery {0}: retry or skip it'],
+  retry: ['warn', 'Waiting for retry {0} at {1}'],
+  behind: ['warn', 'Blocked by an earlier message'],
   inFlight: [
     'open',
-    'Delivered and not acknowledged: comes again at {1}',
-    'Retry {0} is not acknowledged: comes again at {1}'
+    'Delivered and not acknowledged: redelivery at {1}',
+    'Retry {0} is not acknowledged: redelivery at {1}'
   ],
-  running: ['open', 'At its consumer', 'At its consumer for retry {0}'],
-  waiting: ['open', 'Waits for a consumer', 'Retry {0} waits for a consumer'],
-  rateLimited: ['open', 'Waits for its rate limit until {1}'],
+  running: ['open', 'Being processed', 'Being processed in retry {0}'],
+  waiting: ['open', 'Waiting for a consumer', 'Retry {0} is waiting for a consumer'],
+  rateLimited: ['open', 'Rate-limited until {1}'],
   delayed: ['open', 'Not due before {1}'],
-  uncommitted: ['open', 'Waits for the end of its transaction'],
+  uncommitted: ['open', 'Waiting for its transaction to commit'],
   skipped: ['', 'Skipped: it is not retried'],
   discarded: ['', 'Dead letter that was discarded'],
   cancelled: ['', 'Cancelled'],
   rolledBack: ['', 'Its transaction was not committed'],
   passed: ['', 'Delivered: whether it failed is unknown'],
   unknown: ['', 'Unknown'],
-  broadcast: ['', 'Broadcast: only its members know how far they are'],
+  broadcast: ['', 'Broadcast: only its members know their progress'],
   consumed: ['good', 'Consumed', 'Consumed in retry {0}'],
-  filtered: ['', 'Left out by the filter {2}']
+  filtered: ['', 'Excluded by the filter {2}']
 }
 
 /** States that last until a member takes the message. */
@@ -45,7 +45,7 @@ export function fateText(fate: Fate, nowMs: number, { say }: View): Html {
   return html`<strong class="${tone}">${text}</strong>${fate.reason === '' ? '' : html`: <span class="reason">${fate.reason}</span>`}${progressOf(fate.progress, say)}`
 }
 
-/** Leaves out today's date. */
+/** Omits the date if it is today. */
 function shortTime(wallMs: number, nowMs: number): string {
   const [day, clock = ''] = timeText(wallMs).split(' ')
   return timeText(nowMs).startsWith(`${day} `) ? clock : `${day} ${clock}`
@@ -62,7 +62,7 @@ function progressOf(json: string, say: Say): Html | string {
   return html`<span class="progress">${say('Progress')}: ${shown}</span>`
 }
 
-/** Creates the card of one group: its state, what explains it, and the remedies. */
+/** Creates the card of one group: its state, an explanation, and the available actions. */
 export function fateCard(fate: Fate, page: { id: string; nowMs: number }, view: View): Html {
   const { say } = view
   const { name, state, stack } = fate
@@ -89,7 +89,7 @@ function notesOf(fate: Fate, nowMs: number, view: View): (Html | string)[] {
   const { state, filter, blockerId, resentMs, client } = fate
   const notes = [
     blockerId !== '' &&
-      html`<a href="${view.to(messagePath(blockerId))}">${say('Show the message that it waits for')}</a>`,
+      html`<a href="${view.to(messagePath(blockerId))}">${say('Show the message that blocks it')}</a>`,
     fate.isBlocking && say('Later messages of its queue or key wait for it.'),
     resentMs > 0 && say('Resent at {0}.', shortTime(resentMs, nowMs)),
     client !== '' && `${say('Client')}: ${client}`,
@@ -102,7 +102,7 @@ function notesOf(fate: Fate, nowMs: number, view: View): (Html | string)[] {
       state === 'consumed' &&
       fate.retry === 0 &&
       resentMs === 0 &&
-      say('Or left out by a filter: no registered member tells it.')
+      say('Or excluded by a filter: no registered member reports one.')
   ]
   return notes.filter(note => note !== false)
 }
@@ -111,12 +111,12 @@ const EVENT_WORDS: Readonly<Record<Event['kind'], readonly [tone: string, text: 
   accepted: ['', 'Accepted, to be delivered later'],
   stored: ['', 'Stored in its topic'],
   failed: ['warn', 'Delivery {0} failed'],
-  dead: ['bad', 'Became a dead letter'],
+  dead: ['bad', 'Dead-lettered'],
   resent: ['open', 'Resent'],
   corrected: ['open', 'Corrected and resent']
 }
 
-/** Creates one line of what brokers have stored and what clients have traced, oldest first. */
+/** Creates a timeline of what brokers have stored and clients have traced, oldest first. */
 export function traceLine(events: readonly Event[], traces: readonly TraceRow[], view: View): Html {
   const { say, to } = view
   const left = new Set(traces)

@@ -27,7 +27,7 @@ import {
 } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 
-/** Those that need an operator come first. */
+/** States that need an operator come first. */
 const STATES = [
   'dead',
   'held',
@@ -65,7 +65,7 @@ export const fateRow = z.object({
   progress: z.string().describe("JSON that the handler reported last; empty if there's none"),
   client: z.string().describe('consumer that has it; empty if unknown'),
   isBlocking: z.boolean().describe('whether later messages of its queue or key wait for it'),
-  blockerId: z.string().describe('message that it waits behind; empty if none'),
+  blockerId: z.string().describe('message that blocks it; empty if none'),
   filter: z
     .string()
     .nullable()
@@ -115,7 +115,7 @@ const NO_FATE = {
   remedies: []
 }
 
-/** `keeper` is the broker group that has the message. */
+/** `keeper` is the broker group that stores the message. */
 export async function fatesOf(
   source: ClusterSource,
   message: ReceivedMessage,
@@ -129,12 +129,12 @@ export async function fatesOf(
     const { brokerName } = keeper
     found = await whereaboutsOf(admin, { brokerName, offset: message.commitLogOffset })
   } catch (error) {
-    // The broker does not know the request, or has just lost its leader.
+    // The broker does not support the request, or has just lost its leader.
     if (!(error instanceof ClientError)) throw error
     return await byOffsets(source, message, keeper)
   }
   const { topic, uniqueKey, moreGroups, isComplete } = found
-  // Reports only add to what the log says.
+  // Reports only supplement the log.
   const reports = await admin.messages.reports(topic, uniqueKey).catch(() => [])
   const nobody = { name: '', expression: '', isPopping: false, mayConsume: true }
   const groups = (found.groups.length > 0 ? found.groups : [nobody]).flatMap(group => {
@@ -147,7 +147,7 @@ export async function fatesOf(
   return { topic, groups, moreGroups, events: eventsOf(found.copies), isComplete }
 }
 
-/** Returns null if the group has no part in the message, or none that is still stored. */
+/** Returns null if the group never received the message, or its copies have expired. */
 function fateOf(
   found: Whereabouts,
   { name, expression, isPopping, mayConsume }: TrackedGroup,
@@ -176,7 +176,7 @@ function fateOf(
     copyId: copy.id,
     remedies: found.uniqueKey === '' ? [] : remediesOf(copy)
   }
-  // An older report is about a copy before this one.
+  // An older report refers to a previous copy.
   const isCurrent = report !== undefined && report.updatedTimestamp >= copy.storeTimestamp
   return isCurrent && (state === 'running' || state === 'inFlight')
     ? withReport(fate, report)
@@ -260,7 +260,7 @@ function kindOf(copy: PlacedCopy): Event['kind'] {
   return 'failed'
 }
 
-/** Tells what offsets alone tell: for brokers of RocketMQ, and while a group has no leader. */
+/** Derives the states from offsets only, for RocketMQ brokers and while a group has no leader. */
 async function byOffsets(
   { admin }: ClusterSource,
   { topic, queue, queueOffset, storeTimestamp }: ReceivedMessage,

@@ -17,7 +17,7 @@ import { messageRow, rowOf } from './search.ts'
 const ROWS_MAX = 20
 /** Groups that are shown with a message. */
 const GROUPS_SHOWN = 4
-/** Longer texts are no keys, characters. */
+/** Maximum key length, characters. */
 const KEY_MAX = 1_000
 
 const findAnswer = z.object({
@@ -60,7 +60,7 @@ async function loadFound(source: ClusterSource, question: Question): Promise<Fou
   const ids = messages.length > 0 ? messages.slice(0, ROWS_MAX).map(({ id }) => id) : [key]
   const reader = source.schemas.reader()
   const rows: Found['rows'] = []
-  // In turn, because bodies may be large.
+  // Sequentially, because bodies may be large.
   for (const id of ids) {
     const message = await messageOrNull(source, id)
     if (message === null) continue
@@ -71,7 +71,7 @@ async function loadFound(source: ClusterSource, question: Question): Promise<Fou
   return { rows, hasMore: hasMore || messages.length > ROWS_MAX, next, failures, nowMs }
 }
 
-/** Asks each broker group once, however many topics it has. */
+/** Queries each broker group once, however many topics it has. */
 async function search(
   source: ClusterSource,
   key: string,
@@ -89,7 +89,7 @@ async function search(
       const reason = isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         ? 'RocketMQ and LedgerMQ 0.1.0 search one topic at a time: use the page "Messages"'
         : reasonOf(error).split('\n')[0]!
-      // The account may read no topic of this broker group.
+      // The account may not be allowed to read any topic of this broker group.
       if (!isRefusal(error, ResponseCode.NO_PERMISSION) || brokers.size === 1)
         failures.push({ broker: data.brokerName, reason, isPartial: false })
       return []
@@ -135,7 +135,7 @@ ${more > 0 ? html`<small>${say('and {0} more', more)}</small>` : ''}
 ${
   rows.length > 0
     ? html`<ul class="fates">${cards}</ul>`
-    : html`<p class="empty">${key === '' ? '' : say('No messages found.')} ${say('Enter a whole key that the producer gave the message, or its id.')} <a href="${to('/messages')}">${say('Search the bodies of a topic')}</a></p>`
+    : html`<p class="empty">${key === '' ? '' : say('No messages found.')} ${say('Enter a complete key that the producer set on the message, or its id.')} <a href="${to('/messages')}">${say('Search the bodies of a topic')}</a></p>`
 }
 ${hasMore ? html`<p class="pager">${say('There may be older ones.')}</p>` : ''}
 ${next === '' ? '' : html`<p class="pager"><a href="${to('/find', { q: key, after: next })}">${say('Search the remaining topics')}</a></p>`}`

@@ -68,7 +68,7 @@ export async function loadMessage(source: ClusterSource, question: Question): Pr
   }
 }
 
-/** Asks registered brokers only: an id could name any server of the network. */
+/** Queries registered brokers only, because an id could point to any server in the network. */
 export async function messageById(source: ClusterSource, id: string): Promise<ReceivedMessage> {
   const { messages } = source.admin
   const host = parseOffsetMessageId(id)?.host
@@ -81,7 +81,7 @@ export async function messageById(source: ClusterSource, id: string): Promise<Re
     try {
       return await messages.byOffsetId(id)
     } catch (error) {
-      // A broker that does not answer may have it, and so may one that cannot read its bucket.
+      // The message may still exist if the broker does not respond or cannot read its bucket.
       if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
       const hasFailed = error.responseCode === ResponseCode.SYSTEM_ERROR
       if (hasFailed && !error.message.includes('can not find message')) throw error

@@ -38,7 +38,7 @@ export const consumeMessage = action({
 
 export const MESSAGE_ACTIONS: readonly Action[] = [consumeMessage]
 
-/** Returns the wanted member of a group, else its first one. Rejects if it is not connected. */
+/** Returns the requested member of a group, else its first one. Rejects if it is not connected. */
 async function memberOf(source: ClusterSource, group: string, wanted?: string): Promise<string> {
   const [connection] = await connections(source, await source.brokers(), group)
   const members = (connection?.connectionSet ?? [])

@@ -52,7 +52,7 @@ function origin(message: Message, view: View): Html {
   const isCopy = original !== undefined && original.id !== message.id
   return html`<p class="origin">${topicLink(view, message.topic)}${tag === undefined ? '' : html` <span>${say('Tag')}: ${tag}</span>`}
 <span>${say('Sent')}: ${time(message.bornMs)}, ${message.bornHost}</span>
-${job === undefined ? '' : html`<span>${say('Repeating job')}: <a href="${to('/jobs', { q: job })}">${job}</a></span>`}
+${job === undefined ? '' : html`<span>${say('Recurring job')}: <a href="${to('/jobs', { q: job })}">${job}</a></span>`}
 ${isCopy ? html`<span>${say('This is its copy in {0}.', message.queue.topic)} <a href="${to(messagePath(original.id))}">${say('Show the original')}</a></span>` : ''}</p>`
 }
 
@@ -76,7 +76,7 @@ function body({ form: shown, bytes, undecoded, text }: Message, { say }: View): 
       html`<a href="?as=${form}"${form === shown ? html` aria-current="true"` : ''}>${say(form)}</a>`
   )
   return html`<section><div class="title"><h2>${say('Body, {0} bytes', bytes)}</h2><span class="choices">${forms}</span></div>
-${undecoded === '' ? '' : html`<p class="warn">${say('The schema of the topic does not fit: {0}', undecoded)}</p>`}
+${undecoded === '' ? '' : html`<p class="warn">${say('The body does not match the schema of the topic: {0}', undecoded)}</p>`}
 <pre>${text}</pre></section>`
 }
 

@@ -11,7 +11,7 @@ export function positionText(positions: readonly (readonly [MessageQueue, number
   return Array.from(brokers, ([broker, offsets]) => `${broker}:${offsets.join(',')}`).join(';')
 }
 
-/** Reads them; the position of a queue is null if the text has none. */
+/** Parses formatted positions. The position of a queue is null if the text has none. */
 export function positionsOf(text: string): (queue: MessageQueue) => number | null {
   const brokers = new Map(
     text.split(';').map(part => {

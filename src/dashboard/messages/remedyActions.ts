@@ -1,4 +1,4 @@
-/** Actions that help one message on for one group. */
+/** Actions that retry, skip, resend or cancel a single message. */
 import { isUtf8 } from 'node:buffer'
 import { z } from 'zod'
 import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
@@ -26,7 +26,7 @@ async function found(source: ClusterSource, id: string): Promise<Found> {
   return { ...(await fatesOf(source, message, keeper)), uniqueId: message.messageId }
 }
 
-/** Rejects if the remedy is none for the group's state. */
+/** Rejects if the action does not apply to the group's state. */
 async function curable(
   source: ClusterSource,
   { id, group }: Named,
@@ -35,7 +35,7 @@ async function curable(
   const all = await found(source, id)
   const fate = all.groups.find(({ name }) => name === group)
   if (fate?.remedies.includes(remedy)) return { ...all, fate }
-  throw new TextError('The message is in another state for {0} now. Look at it again.', [group])
+  throw new TextError('The state of the message for {0} has changed. Check it again.', [group])
 }
 
 async function words(source: ClusterSource, { id, group }: Named): Promise<string[]> {
@@ -53,7 +53,7 @@ const retryMessage = action({
   effect: async (named, { source, say }) => {
     const { fate, topic, uniqueId } = await curable(source, named, 'retry')
     return [
-      say('{0} gets the message {1} of {2} now.', named.group, uniqueId, topic),
+      say('{0} receives the message {1} of {2} now.', named.group, uniqueId, topic),
       ...atConsumer(fate, say)
     ]
   },
@@ -72,7 +72,7 @@ const skipMessage = action({
     // Only a waiting retry can be resent as it is.
     const text = fate.remedies.includes('resend')
       ? '{0} does not retry the message {1} of {2}. Its page can resend it until it expires.'
-      : 'The message {1} of {2} becomes a dead letter of {0}, which goes on without it.'
+      : 'The message {1} of {2} becomes a dead letter of {0}, which continues without it.'
     return [say(text, named.group, uniqueId, topic), ...atConsumer(fate, say)]
   },
   commands: async (named, source) => [['skipMessage', ...(await words(source, named))]],
@@ -89,12 +89,12 @@ async function resendEffect(named: Named, { source, say }: Scope): Promise<strin
   const { fate, topic, uniqueId } = await curable(source, named, 'resend')
   return [
     say(
-      '{0} gets the message {1} of {2} again, with all retries, outside the order of its queue or key. Other groups do not.',
+      '{0} receives the message {1} of {2} again, with a fresh retry count, outside the order of its queue or key. Other groups do not.',
       named.group,
       uniqueId,
       topic
     ),
-    ...(fate.remedies.includes('retry') ? [say('The retry that waits is dropped.')] : [])
+    ...(fate.remedies.includes('retry') ? [say('The pending retry is dropped.')] : [])
   ]
 }
 
@@ -108,7 +108,9 @@ const resendMessage = action({
   next
 })
 
-/** Returns the body that the group got last. Rejects if a form could not keep its bytes. */
+/**
+ * Returns the body that the group received last. Rejects if a form could not preserve its bytes.
+ */
 async function bodyOf(source: ClusterSource, named: Named): Promise<string> {
   const { fate } = await curable(source, named, 'resend')
   const { body, undecoded } = await messageById(source, fate.copyId)
@@ -167,8 +169,8 @@ const cancelMessage = action({
   effect: async ({ id }, { source, say }) => {
     const { groups, topic, uniqueId } = await found(source, id)
     if (!groups.some(({ state }) => state === 'delayed'))
-      throw new TextError('The message does not wait for its time any more.')
-    return [say('No group gets the message {0} of {1}.', uniqueId, topic)]
+      throw new TextError('The message is no longer delayed.')
+    return [say('No group receives the message {0} of {1}.', uniqueId, topic)]
   },
   commands: async ({ id }, source) => {
     const { topic, uniqueId } = await found(source, id)

@@ -30,7 +30,7 @@ export interface Limits {
   readonly ms: number
 }
 
-/** A page. After the time, the viewer decides whether to go on. */
+/** Limits of one page. After the time limit, the viewer decides whether to continue. */
 const PAGE: Limits = { count: 64, ms: 2_000 }
 
 export const messageRow = z.object({
@@ -77,7 +77,10 @@ export const FILTER_FIELDS = {
   json: 'value in a JSON body, as path or path=value, such as items.0.sku=A-4711'
 }
 
-/** Returns whether a message is wanted; null if all are. `reader` belongs to the request. */
+/**
+ * Returns a predicate that selects messages, or null to select all. `reader` belongs to the
+ * request.
+ */
 export function filterOf(
   { of }: Question,
   reader: BodyReader
@@ -94,7 +97,7 @@ export function filterOf(
       return false
     if (text === '' && path === '') return true
     const { bytes, isLate } = reader.read(message)
-    // The viewer sees it rather than missing it.
+    // Include an undecoded message rather than risk hiding a match.
     if (isLate) return true
     const body = bytes.toString('utf8')
     return body.toLowerCase().includes(text) && (path === '' || hasValue(body, path, expected))
@@ -123,7 +126,7 @@ function hasValue(body: string, path: string, expected: string | null): boolean 
     value = (value as Readonly<Record<string, unknown>>)[name]
   }
   if (expected === null) return true
-  // Large numbers have lost digits, in the body as in the question.
+  // Large numbers lose digits equally in the body and in the query.
   if (typeof value === 'number') return value === Number(expected)
   // Objects are not compared: a hostile one could exhaust the stack.
   return typeof value !== 'object' && String(value) === expected
@@ -144,9 +147,9 @@ export interface Found<T> {
 }
 
 /**
- * Searches a topic back in time for the messages that the fields of a request select. `take`
- * makes of each what is kept, so that bodies do not fill the memory. Returns null if there is no
- * such topic.
+ * Searches a topic backwards in time for the messages that a request's fields select. `take`
+ * reduces each to the value to keep, so that bodies do not fill the memory. Returns null if there
+ * is no such topic.
  */
 export async function searchBack<T>(
   source: ClusterSource,
@@ -173,8 +176,8 @@ export async function searchBack<T>(
 export type TakeValue<T> = (message: ReceivedMessage, reader: BodyReader) => T
 
 /**
- * Does the same without limits, unless `reader` has one: yields the messages in parts, as they are
- * found, and null if there is no such topic.
+ * Like `searchBack`, but limited only by `reader`. Yields the messages in chunks as they are found,
+ * or null if there is no such topic.
  */
 export async function* partsBack<T>(
   source: ClusterSource,
@@ -233,7 +236,8 @@ interface Step<T> {
 type Take<T> = (message: ReceivedMessage) => Promise<Read<T>['kept']>
 
 /**
- * Returns the newest messages of a time, and all that were stored in the same ms as the last one.
+ * Returns the newest messages of a time range, including all that were stored in the same ms as the
+ * last one.
  */
 async function newest<T>(
   source: ClusterSource,
@@ -257,8 +261,8 @@ async function newest<T>(
 }
 
 /**
- * Returns the last messages of a queue in a time. They include all from `knownFromMs` on; 0 means
- * all of that time.
+ * Returns the last messages of a queue in a time range. They are complete from `knownFromMs` on; 0
+ * means for the whole range.
  */
 async function lastOf<T>(
   source: ClusterSource,

@@ -10,9 +10,9 @@ import { nameOf } from './sources.ts'
 const row = z.object({
   nameServers: z.string().describe('their addresses, host:port;host:port'),
   clusters: z.array(z.string()).describe('names of the clusters that they know'),
-  problem: z.string().describe('reason why they do not answer; else empty'),
-  isShown: z.boolean().describe('whether this answer comes from them'),
-  isDefault: z.boolean().describe('whether those see them who have chosen none'),
+  problem: z.string().describe('reason why they do not respond; else empty'),
+  isShown: z.boolean().describe('whether this response comes from them'),
+  isDefault: z.boolean().describe('whether viewers see them by default'),
   isAdded: z.boolean().describe('whether they can be removed')
 })
 type Row = z.output<typeof row>
@@ -118,7 +118,7 @@ export const removeNameServers = action({
   isComplete: true,
   effect: ({ servers }, { say }) =>
     Promise.resolve([
-      say('The console forgets {0} and its charts. Their clusters stay as they are.', servers)
+      say('The console removes {0} and its charts. Their clusters are not affected.', servers)
     ]),
   change: ({ servers }, { sources }) => sources.remove(nameOf(servers)),
   next: () => '/name-servers'
@@ -130,9 +130,7 @@ export const preferNameServers = action({
   fields: z.object({ servers }),
   isComplete: true,
   effect: ({ servers }, { say }) =>
-    Promise.resolve([
-      say('Viewers who have chosen nothing see {0}, until the console restarts.', servers)
-    ]),
+    Promise.resolve([say('Viewers see {0} by default, until the console restarts.', servers)]),
   change: ({ servers }, { sources }) => Promise.resolve(sources.prefer(nameOf(servers))),
   next: () => '/name-servers'
 })

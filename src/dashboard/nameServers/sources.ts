@@ -11,7 +11,7 @@ import type { Schemas } from '../schemas/schemas.ts'
 import { ClusterSource, type Sources } from '../source.ts'
 import type { TlsSwitch } from './tlsSwitch.ts'
 
-/** Most entries: each costs a client, and samples for the charts. */
+/** Maximum number of entries. Each needs a client and chart samples. */
 const ENTRIES_MAX = 50
 
 export interface SourcesOptions {

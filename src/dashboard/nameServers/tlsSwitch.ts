@@ -1,13 +1,13 @@
 import type { Network, TlsSettings } from '../../platform/index.ts'
 
-/** Network whose new connections to name servers and brokers use TLS or not, as `isOn` says. */
+/** A network whose new connections to name servers and brokers use TLS if `isOn` is set. */
 export class TlsSwitch {
   isOn: boolean
   readonly network: Network
 
   constructor(network: Network, settings: TlsSettings) {
     this.isOn = settings.connects
-    // One object for each choice, because the network keeps certificates by settings.
+    // Use one object per choice, because the network caches certificates by settings object.
     const [on, off] = [true, false].map(connects => ({ ...settings, connects }))
     this.network = {
       listen: (options, onConnection) => network.listen(options, onConnection),

@@ -3,7 +3,9 @@ import { seriesOf } from '../history/series.ts'
 import { userTopics } from '../topics/topics.ts'
 import type { ReadCall, Reads } from './endpoint.ts'
 
-/** Curves of a day: texts with the time in ms since 1970 and the figures, separated by commas. */
+/**
+ * A day's time series, as strings of the time in ms since 1970 and the values, separated by commas.
+ */
 export const CHART_READS: Reads = {
   'dashboard/broker.query': async call => {
     const { brokers } = await call.source.clusters()
@@ -33,7 +35,7 @@ export const CHART_READS: Reads = {
   }
 }
 
-/** Returns rate and count since the day's begin, of messages in and out. */
+/** Returns the rate and the count since midnight of incoming and outgoing messages. */
 async function topicCurve(call: ReadCall, topic: string): Promise<string[]> {
   const names = [seriesOf.topicIn(topic), seriesOf.topicOut(topic)]
   const { times, series, stepMs } = await read(call, names)

@@ -20,7 +20,7 @@ export const CLUSTER_READS: Reads = {
     const servers: Record<string, Record<string, unknown>> = {}
     for (const { brokerName, addresses } of known.brokers.values())
       for (const [id, address] of addresses) {
-        // A broker that does not answer costs its own row only.
+        // A broker that does not respond only affects its own row.
         const figures = await source.figures(address).catch(() => new Map<string, string>())
         servers[brokerName] = { ...servers[brokerName], [id]: Object.fromEntries(figures) }
       }
@@ -95,7 +95,7 @@ export const CLUSTER_CHANGES: Changes = {
     await call.run(switchTls, { on: call.of('useTLS').toLowerCase() === 'true' })
     return true
   },
-  // Brokers answer this console on the port of all clients, so that it is off for good.
+  // The console uses the brokers' regular client port, so the VIP channel is always off.
   'ops/updateIsVIPChannel.do': ({ of }) =>
     of('useVIPChannel').toLowerCase() === 'true'
       ? Promise.reject(new TextError('The console needs no VIP channel'))

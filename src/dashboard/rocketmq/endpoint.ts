@@ -1,7 +1,7 @@
 import type { Action } from '../action.ts'
 import type { ClusterSource } from '../source.ts'
 
-/** A request to an address of RocketMQ's dashboard. */
+/** A request to an endpoint of RocketMQ's dashboard API. */
 export interface ReadCall {
   readonly source: ClusterSource
   /** Returns a field of the query, the form or the JSON body as text; empty if missing. */
@@ -17,7 +17,7 @@ export interface ChangeCall extends ReadCall {
   readonly run: (action: Action, fields: Readonly<Record<string, unknown>>) => Promise<string>
 }
 
-/** Answers by path, which ends with `.query`. Readers may call them with any method. */
+/** Read handlers by path, which ends with `.query`. Readers may call them with any method. */
 export type Reads = Readonly<Record<string, (call: ReadCall) => Promise<unknown>>>
 
 /** Changes by path, which ends with `.do`. */

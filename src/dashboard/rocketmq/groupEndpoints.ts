@@ -25,7 +25,7 @@ import {
   type Reads
 } from './endpoint.ts'
 
-/** Groups whose members are asked for at the same time. */
+/** Number of groups whose members are queried concurrently. */
 const AT_ONCE = 50
 
 interface TopicProgress {
@@ -136,7 +136,7 @@ export const GROUP_CHANGES: Changes = {
     forEachGroup(call, group => {
       const time = call.of('resetTime')
       const fields = { group, topic: call.of('topic') }
-      // The original skips with -1.
+      // In RocketMQ's dashboard, -1 skips the backlog.
       return time === '-1'
         ? call.run(skipBacklog, fields)
         : call.run(resetOffset, { ...fields, time })

@@ -13,10 +13,10 @@ import { type Limits, messagesIn, queuesOf, searchBack } from '../messages/searc
 import type { FileContent } from '../page.ts'
 import type { Changes, ReadCall, Reads } from './endpoint.ts'
 
-/** Most messages of a list without bodies, as in RocketMQ's dashboard. */
+/** Limits of a list without bodies, as in RocketMQ's dashboard. */
 const LIST: Limits = { count: 2_000, ms: 10_000 }
 const PAGE_SIZE = 20
-/** Most characters of all bodies in an answer. */
+/** Maximum total length of the bodies in a response, characters. */
 const BODIES_MAX = 64 * 1024 * 1024
 
 /** Converts a message to the form of `MessageView`; `messageBody` is null if it is left out. */
@@ -58,7 +58,7 @@ async function fullViews(
     const body = reader.read(message).bytes.toString('utf8')
     characters += body.length
     if (characters > BODIES_MAX)
-      throw new TextError('These messages are too large together: ask for fewer')
+      throw new TextError('These messages are too large in total: request fewer')
     views.push(viewOf(message, body))
   }
   return views
@@ -82,10 +82,10 @@ async function listOf({ source, of }: ReadCall): Promise<readonly object[]> {
 }
 
 /**
- * Returns a page of the messages between the fields `begin` and `end`, in the form of Spring
- * Data; pages begin at 1 in the question and at 0 here. As in RocketMQ's dashboard, each page has
- * the next messages of all queues. `taskId` holds the ends of the queues, so that new messages move
- * no page.
+ * Returns a page of the messages between the fields `begin` and `end`, in Spring Data's format.
+ * Page numbers start at 1 in the request and at 0 in the response. As in RocketMQ's dashboard, each
+ * page has the next messages of all queues. `taskId` stores the end offsets of the queues, so that
+ * new messages do not shift the pages.
  */
 async function pageOf(call: ReadCall): Promise<object> {
   const { source, of } = call
@@ -136,7 +136,10 @@ async function pageOf(call: ReadCall): Promise<object> {
   }
 }
 
-/** Returns how many messages of each queue are among the first ones if the queues take turns. */
+/**
+ * Returns how many messages of each queue are among the first `count` if the queues are read round
+ * robin.
+ */
 export function inTurns(sizes: readonly number[], count: number): number[] {
   const taken = (rounds: number): number =>
     sizes.reduce((sum, size) => sum + Math.min(size, rounds), 0)
@@ -237,7 +240,7 @@ async function letterOf(
   return letter
 }
 
-/** Reads the line of `queryMsgById` with the consumer's answer. */
+/** Parses the line of `queryMsgById` that contains the consumer's result. */
 function resultOf(output: string): object {
   const [, order, autoCommit, consumeResult, remark, spentTimeMills] =
     /order=(\w+), autoCommit=(\w+), consumeResult=(\w+), remark=(.*), spentTimeMills=(\d+)\]/s.exec(

@@ -35,7 +35,7 @@ export function failure(errMsg: string): object {
   return { status: -1, data: null, errMsg }
 }
 
-/** Serves the addresses of RocketMQ's dashboard that only read, with any method. */
+/** Serves the read-only endpoints of RocketMQ's dashboard, with any method. */
 export function serveReads(app: Hono<Env>, logger: Logger): void {
   for (const [path, read] of Object.entries(READS))
     app.all(`/${path}`, async context =>
@@ -51,7 +51,7 @@ export function serveReads(app: Hono<Env>, logger: Logger): void {
     })
 }
 
-/** Serves those that change something. The caller has checked that the viewer may. */
+/** Serves the endpoints that make changes. The caller has already authorized the viewer. */
 export function serveChanges(app: Hono<Env>, runner: Runner, logger: Logger): void {
   for (const [path, change] of Object.entries(CHANGES))
     app.on(['POST', 'DELETE'], `/${path}`, async context => {
@@ -76,7 +76,7 @@ async function enveloped(logger: Logger, answer: () => Promise<unknown>): Promis
 
 function failureOf(logger: Logger, error: unknown): object {
   const reason = reasonOf(error).split('\n')[0]!
-  logger.warn('Request failed', { reason })
+  logger.warn('LMQ8105: Request failed', { reason })
   return failure(reason)
 }
 

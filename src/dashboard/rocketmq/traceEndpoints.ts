@@ -4,7 +4,7 @@ import type { ReadCall, Reads } from './endpoint.ts'
 
 /** Names of RocketMQ's `MessageType`, by their numbers. */
 const MESSAGE_TYPES = ['Normal_Msg', 'Trans_Msg_Half', 'Trans_msg_Commit', 'Delay_Msg', 'Order_Msg']
-/** Stands for unknown numbers. */
+/** Placeholder for unknown numbers. */
 const MISSING = -1
 
 /** A record in the form of `MessageTraceView`. */

@@ -5,8 +5,8 @@ import type { Work } from './decode.ts'
 const SIZES: Readonly<Record<string, number>> = { null: 0, boolean: 1, float: 4, double: 8 }
 
 /**
- * Walks through an Avro body and counts its values. Throws if it is cut or too much work. The
- * library would allocate and read all that a body announces before it looks at the body's end.
+ * Walks an Avro body and counts its values. Throws if it is truncated or too expensive. The library
+ * would allocate and read everything that a body declares before checking its length.
  */
 export function countAvro(root: avro.Type, body: Buffer, work: Work): void {
   let at = 0

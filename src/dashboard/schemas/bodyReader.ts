@@ -8,11 +8,11 @@ const BODY_MAX = 1024 * 1024
 const BODY_STEPS = 500_000
 /** Limit for all bodies of a request unless it names one, steps. */
 export const REQUEST_STEPS = 3_000_000
-/** Most steps without a pause for others. */
+/** Maximum number of steps before yielding to the event loop. */
 const TURN_STEPS = 100_000
 /** Steps for the fixed cost of a body. */
 const START_STEPS = 500
-/** Stops work inside the libraries that no step counts, ms of processor time. */
+/** CPU time limit for work inside the libraries that steps do not count, ms. */
 const BODY_CPU_MS = 2_000
 
 /** A body as it is shown. */
@@ -21,7 +21,7 @@ export interface ReadableBody {
   readonly bytes: Buffer
   /** Reason why the schema of the topic does not fit; else empty. */
   readonly problem: string
-  /** Whether there was none of the request's work left for it. */
+  /** Whether the request's work budget was exhausted before this body. */
   readonly isLate?: boolean
 }
 
@@ -31,7 +31,7 @@ export class BodyReader {
   readonly #known = new WeakMap<ReceivedMessage, ReadableBody>()
   readonly #clock: Clock
   #stepsLeft: number
-  /** Steps since the last pause. */
+  /** Steps since the last yield. */
   #turnSteps = 0
 
   constructor(clock: Clock, stepsMax: number, decoderOf: (topic: string) => Decode | null) {
@@ -45,7 +45,7 @@ export class BodyReader {
     return this.#stepsLeft <= 0
   }
 
-  /** Lets others be served if much was decoded since the last call that did. */
+  /** Yields to the event loop if a lot was decoded since the last yield. */
   async rest(): Promise<void> {
     if (this.#turnSteps < TURN_STEPS) return
     this.#turnSteps = 0

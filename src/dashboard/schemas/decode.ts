@@ -9,7 +9,7 @@ export const BYTES_PER_STEP = 32
 
 /**
  * Counts the work of decoding, so that a limit means the same on every machine. A step is one value
- * read or written. A few bytes can stand for any number of values, so their count is no limit.
+ * read or written. A few bytes can encode any number of values, so limiting the size is not enough.
  */
 export class Work {
   steps = 0

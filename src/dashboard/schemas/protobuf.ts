@@ -63,7 +63,7 @@ function countMessages(
 
 /**
  * Creates a reader that returns 64-bit integers as `bigint`. By default they are numbers in this
- * process, because gRPC and the members of a Raft group want them so.
+ * process, because gRPC and the Raft transport need them that way.
  */
 function exactReader(body: Buffer): protobuf.Reader {
   const reader = protobuf.Reader.create(body)
@@ -71,7 +71,7 @@ function exactReader(body: Buffer): protobuf.Reader {
     let value = 0n
     for (let shift = 0n; shift < 70n; shift += 7n) {
       const byte = reader.buf[reader.pos++]
-      if (byte === undefined) throw new Error('the message is cut')
+      if (byte === undefined) throw new Error('the message is truncated')
       value |= BigInt(byte & 0x7f) << shift
       if (byte < 0x80) return BigInt.asUintN(64, value)
     }

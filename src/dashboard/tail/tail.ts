@@ -8,29 +8,32 @@ import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
 import { routeOf } from '../topics/topics.ts'
 
-/** Messages of each queue that the first answer looks at, and those after a jump to the end. */
+/**
+ * Number of recent messages per queue that are read for the first response, and after a jump to the
+ * end.
+ */
 const RECENT = 32
-/** Messages of one answer. */
+/** Maximum number of messages per response. */
 const ROWS_MAX = 64
-/** Time for which one answer reads, ms. Messages that arrive faster are skipped. */
+/** Time spent reading for one response, ms. Messages that arrive faster are skipped. */
 const READ_MS = 500
 
 export const TAIL_FIELDS = {
   topic: 'name of the topic',
   ...FILTER_FIELDS,
-  after: 'field `next` of the last answer, for the messages since then'
+  after: 'field `next` of the last response, for the messages since then'
 }
 
 export const tailAnswer = z.object({
   rows: z.array(messageRow).describe('newest first'),
   skipped: z.int().describe('messages that were left out because too many arrived'),
-  next: z.string().describe('position behind these messages')
+  next: z.string().describe('position after these messages')
 })
 export type Tail = z.output<typeof tailAnswer>
 
 /**
- * Returns the messages of a topic since the last answer. The position is with the viewer, so that
- * open pages cost the console no memory. Rejects with NotFoundError if there is no such topic.
+ * Returns the messages of a topic since the last response. The viewer keeps the position, so open
+ * pages use no memory in the console. Rejects with NotFoundError if there is no such topic.
  */
 export async function loadTail(source: ClusterSource, question: Question): Promise<Tail> {
   const topic = question.of('topic').trim()

@@ -40,8 +40,8 @@ export const CHINESE = {
   'Page not found': '页面不存在',
   'Page unavailable': '页面暂时无法显示',
 
-  '{0} does not answer: its part is missing here.': '{0} 没有响应，此处缺少其数据。',
-  '{0} has no leader: it takes no messages and no changes.':
+  '{0} does not respond, so its data is missing here.': '{0} 没有响应，此处缺少其数据。',
+  '{0} has no leader: it accepts no messages or changes.':
     '{0} 没有 Leader，暂时无法写入消息，也无法更改设置。',
 
   // Actions
@@ -53,10 +53,10 @@ export const CHINESE = {
   'As a command': '等效命令',
   'Changes nothing.': '没有任何改动。',
   'Only administrators may do this': '只有管理员可以执行此操作',
-  'Somebody else has changed it meanwhile. Look at the effect again.':
+  'Someone else has changed it in the meantime. Review the effect again.':
     '其他人刚刚修改过配置，请重新确认影响。',
   'Cluster or broker': '集群或 Broker',
-  'A cluster stands for all of its brokers': '选择集群即作用于其中所有 Broker',
+  'A cluster applies to all of its brokers': '选择集群即作用于其中所有 Broker',
   '{0} has no leader': '{0} 没有 Leader',
 
   // Audit log
@@ -94,11 +94,11 @@ export const CHINESE = {
 
   Proxies: '代理',
   'No proxies.': '没有代理。',
-  'Answer, ms': '响应时间（毫秒）',
+  'Response time, ms': '响应时间（毫秒）',
   'In today': '今日写入',
   'Out today': '今日消费',
   'yesterday {0}': '昨日 {0}',
-  'Run-time figures': '运行状态',
+  'Runtime statistics': '运行状态',
   Item: '名称',
   Value: '值',
   'Nothing matches.': '没有匹配项。',
@@ -108,17 +108,18 @@ export const CHINESE = {
   'No setting {0}': '配置项 {0} 不存在',
   'Make leader': '设为 Leader',
   'Transfer leadership': '切换 Leader',
-  '{0} leads already': '{0} 已经是 Leader',
-  '{0} leads {1} instead of {2}. Clients notice nothing.':
+  '{0} is already the leader': '{0} 已经是 Leader',
+  '{0} replaces {2} as the leader of {1}. Clients are not affected.':
     '{1} 的 Leader 将由 {2} 切换为 {0}，客户端无感知。',
   'Add member': '添加成员',
-  'Its dLegerSelfId. It must run already': '该节点的 dLegerSelfId，节点须已启动',
+  'Its dLegerSelfId. The node must already be running': '该节点的 dLegerSelfId，节点须已启动',
   Priority: '优先级',
-  'The member with the highest one above 0 leads': '大于 0 的最高优先级成员优先担任 Leader',
+  'The member with the highest priority above 0 is the preferred leader':
+    '大于 0 的最高优先级成员优先担任 Leader',
   '{0} is a member already': '{0} 已经是成员',
   '{0} is not a member': '{0} 不是成员',
-  '{0} gets a copy of the log, then votes.': '{0} 将先同步日志，然后参与投票。',
-  'The group then has {0} voters and works without {1} of them.':
+  '{0} replicates the log, then becomes a voter.': '{0} 将先同步日志，然后参与投票。',
+  'The group then has {0} voters and tolerates the loss of {1}.':
     '之后该组有 {0} 个投票成员，最多允许 {1} 个故障。',
   Remove: '移除',
   'Remove member': '移除成员',
@@ -142,7 +143,7 @@ export const CHINESE = {
   'Largest topics': '主题 TOP 10',
   'Lag, messages': '堆积消息数',
   'Largest lags now': '当前堆积 TOP 10',
-  'No group is behind.': '没有消费组存在堆积。',
+  'No group has a lag.': '没有消费组存在堆积。',
   'In/s, mean of 24 hours': '生产 TPS（24 小时均值）',
   'Nothing was measured yet.': '暂无数据。',
 
@@ -184,7 +185,7 @@ export const CHINESE = {
   'Super users may do everything': '超级用户拥有全部权限',
   'The user {0} exists already': '用户 {0} 已存在',
   'Creates the user {0} on each broker of {1}.': '将在 {1} 的每个 Broker 上创建用户 {0}。',
-  'It may do nothing until it has a policy.': '在授予权限策略之前，该用户没有任何权限。',
+  'The user has no permissions until it has a policy.': '在授予权限策略之前，该用户没有任何权限。',
   'Clients that use the old password are rejected.': '使用旧密码的客户端将被拒绝。',
   'Deletes the user {0} with {1} policies.': '将删除用户 {0} 及其 {1} 条权限策略。',
   'No user {0}': '用户 {0} 不存在',
@@ -260,11 +261,11 @@ export const CHINESE = {
   'write only': '只写',
   'no access': '禁止读写',
   Ordered: '顺序主题',
-  'Keeps the number of queues while a broker is away': 'Broker 离线时队列数保持不变',
+  'Keeps the number of queues while a broker is offline': 'Broker 离线时队列数保持不变',
   'The topic {0} exists already': '主题 {0} 已存在',
   'Creates the topic {0} with {1} queues on each broker of {2}.':
     '将在 {2} 的每个 Broker 上创建主题 {0}，各 {1} 个队列。',
-  'Deletes the topic {0} with {1} messages. They cannot be brought back.':
+  'Deletes the topic {0} with {1} messages. This cannot be undone.':
     '将删除主题 {0} 及其 {1} 条消息，删除后无法恢复。',
   'Messages in the queues from {0} on can no longer be read.': '从队列 {0} 起的消息将无法再读取。',
   'No consumer group reads it.': '没有消费组订阅该主题。',
@@ -311,9 +312,9 @@ export const CHINESE = {
   'May consume': '允许消费',
   'May broadcast': '允许广播消费',
   'In order': '顺序消费',
-  'For clients of 5.x, which consume as the group says': '对按消费组配置消费的 5.x 客户端生效',
+  'For 5.x clients, which follow the settings of the group': '对按消费组配置消费的 5.x 客户端生效',
   Retries: '最大重试次数',
-  'Then a message becomes a dead letter': '超过后消息进入死信队列',
+  'After these, a message is dead-lettered': '超过后消息进入死信队列',
   'Retry queues': '重试队列数',
   'Create group': '新增消费组',
   'Change group': '修改消费组',
@@ -330,11 +331,11 @@ export const CHINESE = {
   'Skip backlog': '跳过堆积',
   'The group continues with the first message stored at this time or later':
     '消费组将从该时间点及之后存储的第一条消息继续消费',
-  '{0} gets {1} messages of {2} again, and skips {3}.':
+  '{0} receives {1} messages of {2} again, and skips {3}.':
     '{0} 将重新消费 {2} 的 {1} 条消息，并跳过 {3} 条。',
 
   // Clients
-  'The client {0} tells nothing about itself': '客户端 {0} 未返回运行信息',
+  'The client {0} reports no running info': '客户端 {0} 未返回运行信息',
   Waiting: '待消费',
   Locked: '已加锁',
   'Last pull': '上次拉取',
@@ -344,8 +345,8 @@ export const CHINESE = {
   'Consumed/s': '成功/秒',
   'Failed/s': '失败/秒',
   'Failed in the last hour': '最近一小时失败数',
-  'ms for a message': '每条消息耗时（毫秒）',
-  'ms for a pull': '每次拉取耗时（毫秒）',
+  'ms per message': '每条消息耗时（毫秒）',
+  'ms per pull': '每次拉取耗时（毫秒）',
   Threads: '线程',
   'Show the threads': '查看线程栈',
 
@@ -377,7 +378,7 @@ export const CHINESE = {
   'Message {0}': '消息 {0}',
   'No message {0}': '消息 {0} 不存在',
   'No messages found.': '没有找到消息。',
-  'These messages are too large together: ask for fewer': '消息总量过大，请减少查询数量',
+  'These messages are too large in total: request fewer': '消息总量过大，请减少查询数量',
   Older: '更早的消息',
   Stored: '存储时间',
   Sent: '发送时间',
@@ -420,11 +421,11 @@ export const CHINESE = {
   'No name servers {0}': 'NameServer {0} 不存在',
   '{0} is in the configuration': '{0} 来自配置文件，不能移除',
   'The console can then show the clusters of {0} too.': '控制台将可以查看 {0} 的集群。',
-  'The console forgets {0} and its charts. Their clusters stay as they are.':
+  'The console removes {0} and its charts. Their clusters are not affected.':
     '控制台将移除 {0} 及其图表数据，集群本身不受影响。',
-  'Viewers who have chosen nothing see {0}, until the console restarts.':
+  'Viewers see {0} by default, until the console restarts.':
     '控制台重启前，未选择 NameServer 的用户默认查看 {0}。',
-  'The name servers do not answer: {0}': 'NameServer 没有响应：{0}',
+  'The name servers do not respond: {0}': 'NameServer 没有响应：{0}',
   Connections: '连接',
   TLS: 'TLS',
   on: '已开启',
@@ -453,7 +454,7 @@ export const CHINESE = {
   'Header of a schema registry in front of the message, such as 5 bytes of Confluent':
     '消息体前 Schema Registry 头部的长度，例如 Confluent 为 5 字节',
   'Without a schema, bodies are shown as they are.': '未设置消息格式，消息体按原样显示。',
-  'The schema of the topic does not fit: {0}': '消息体与主题的消息格式不符：{0}',
+  'The body does not match the schema of the topic: {0}': '消息体与主题的消息格式不符：{0}',
   'The schema cannot be used: {0}': '消息格式不可用：{0}',
   'There are too many schemas: delete some': '消息格式过多，请先删除一部分',
   'The console decodes the messages of {0} with this schema.':
@@ -475,9 +476,9 @@ export const CHINESE = {
   'Without a selection, all that were found are exported.': '未选择时，导出所有查询到的消息。',
   'Without a selection, all that were not resent are resent, and all that were found are exported.':
     '未选择时，重发所有未重发的消息，导出所有查询到的消息。',
-  '{0} gets {1} dead letters again, with all retries. Other groups do not.':
+  '{0} receives {1} dead letters again, with a fresh retry count. Other groups do not.':
     '将向消费组 {0} 重新投递 {1} 条死信消息，并重新计算重试次数；其他消费组不受影响。',
-  '{0} has no dead letters that wait': '消费组 {0} 没有待重发的死信消息',
+  '{0} has no dead letters to resend': '消费组 {0} 没有待重发的死信消息',
   ...CHINESE_KEYS,
   ...CHINESE_FATES
 }

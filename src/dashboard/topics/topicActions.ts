@@ -38,7 +38,7 @@ const topicFields = z.object({
   ordered: labelled(
     z.boolean(),
     'Ordered',
-    'Keeps the number of queues while a broker is away'
+    'Keeps the number of queues while a broker is offline'
   ).default(false)
 })
 type Settings = Omit<z.output<typeof topicFields>, 'topic' | 'place'>
@@ -72,7 +72,7 @@ export const [createTopic, changeTopic] = settingsActions<Settings, PlacedTopic>
       : [],
   command: 'updateTopic',
   words: ({ readQueues, writeQueues, access, type, ordered }, before) => {
-    // The command would reset what it is not told.
+    // The command resets any setting that is not passed.
     const flags = before?.config.topicSysFlag ?? 0
     return [
       ...['-r', String(readQueues), '-w', String(writeQueues)],
@@ -104,7 +104,7 @@ export const deleteTopic = action({
         groups.add(group)
     }
     return [
-      say('Deletes the topic {0} with {1} messages. They cannot be brought back.', topic, messages),
+      say('Deletes the topic {0} with {1} messages. This cannot be undone.', topic, messages),
       ...readers(say, groups)
     ]
   },

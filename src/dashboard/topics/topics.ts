@@ -164,8 +164,8 @@ export async function topicConfigs(source: ClusterSource, topic: string): Promis
 }
 
 /**
- * Returns the number of messages that are not consumed yet. Dead letters wait for nobody; a group
- * has offsets among them if some were resent.
+ * Returns the number of messages that are not consumed yet. Dead letters are excluded; a group has
+ * offsets in that topic if some were resent.
  */
 export function lagOf(
   offsets: Iterable<

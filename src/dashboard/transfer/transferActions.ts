@@ -15,7 +15,7 @@ import type { Say, Text } from '../texts/texts.ts'
 import { type Content, contentOf, readFile } from './transfer.ts'
 
 const FILE_MAX = 16 * 1024 * 1024
-/** Most topics or groups that a broker takes in one request. */
+/** Maximum number of topics or groups that a broker accepts in one request. */
 const LIST_MAX = 1_000
 /** Names that the confirmation lists of each kind. */
 const NAMED_MAX = 10
@@ -118,7 +118,7 @@ function partsOf<T>(rows: readonly T[]): T[][] {
 
 function topicList(topics: readonly TopicConfig[]): string {
   const lines = topics.map(topic =>
-    // Brokers take attributes as changes.
+    // Brokers expect attributes as changes.
     TopicConfig.write({
       ...topic,
       attributes: new Map([...topic.attributes].map(([name, value]) => [`+${name}`, value]))
@@ -127,7 +127,7 @@ function topicList(topics: readonly TopicConfig[]): string {
   return `[${lines.join(',\n')}]`
 }
 
-/** Says how many objects are created and how many are changed, with some names. */
+/** Describes how many objects are created and how many are changed, listing some names. */
 function counted(
   say: Say,
   kind: Text,

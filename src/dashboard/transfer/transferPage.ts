@@ -7,7 +7,7 @@ import { actionLink } from '../views/html.ts'
 export const TRANSFER_PAGES = [
   page({
     path: '/transfer',
-    summary: 'Clusters and brokers whose content can be exported by way of /export',
+    summary: 'Clusters and brokers whose content can be exported through /export',
     answer: z.object({ places: z.array(z.string()).readonly() }),
     load: async source => ({ places: await places(source) }),
     show: ({ places }, view) => {

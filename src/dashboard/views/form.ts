@@ -55,7 +55,7 @@ export interface FormContent {
   readonly problems: readonly string[]
 }
 
-/** Creates the form of an action. Fields that the link has given cannot be changed. */
+/** Creates the form of an action. Fields that the link specified are read-only. */
 export function actionForm(
   action: Action,
   view: View,
@@ -114,7 +114,9 @@ function input(
   return html`<input type="${kind ?? 'text'}" id="${id}" name="${name}" value="${value}"${required} autocomplete="off">`
 }
 
-/** Asks for a confirmation that names the effect. `hidden` are the fields to send again. */
+/**
+ * Creates a confirmation form that describes the effect. `hidden` contains the fields to resubmit.
+ */
 export function confirmation(
   action: Action,
   { say }: View,

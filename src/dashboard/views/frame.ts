@@ -56,7 +56,7 @@ ${body}
 ${frame.isLive ? html`<a href="${live}">${isReloading ? say('Stop updating') : say('Update every {0} s', REFRESH_SECONDS)}</a>` : ''}</footer></body></html>`
 }
 
-/** Creates the search in all topics. The key `/` leads to it. */
+/** Creates the field that searches all topics. The `/` key focuses it. */
 function findField({ view: { say, to, question }, path }: Frame): Shown['body'] {
   const label = say('Find by key or id')
   return html`<form class="find" action="${to('/find')}"><input id="find" name="q" value="${path === '/find' ? question.of('q') : ''}" placeholder="${label}" aria-label="${label}" aria-keyshortcuts="/" enterkeyhint="search" autocapitalize="off" spellcheck="false" required><kbd aria-hidden="true">/</kbd></form>`

@@ -12,69 +12,69 @@ const day = time({ month: 'numeric', day: 'numeric' })
 const minute = time({ hour: '2-digit', minute: '2-digit' })
 const exact = time({ dateStyle: 'short', timeStyle: 'medium' })
 
-async function draw(place) {
-  const answer = await fetch(place.dataset.from)
-  if (!answer.ok) return
-  const { fromMs, stepMs, series } = await answer.json()
+async function draw(container) {
+  const response = await fetch(container.dataset.from)
+  if (!response.ok) return
+  const { fromMs, stepMs, series } = await response.json()
   if (!series.some(({ values }) => values.some(value => value !== null))) {
-    place.textContent = place.dataset.empty
+    container.textContent = container.dataset.empty
     return
   }
   const times = series[0].values.map((_, i) => (fromMs + i * stepMs) / 1000)
-  const titles = JSON.parse(place.dataset.titles)
-  const style = getComputedStyle(place)
+  const titles = JSON.parse(container.dataset.titles)
+  const style = getComputedStyle(container)
   const axis = { stroke: style.color, grid: { stroke: style.borderColor, width: 1 }, ticks: { show: false } }
   const height = 220
   const drawn = new uPlot({
-    width: place.clientWidth,
+    width: container.clientWidth,
     height,
     cursor: { drag: { x: true, y: false } },
     scales: { y: { range: (_, __, most) => [0, Math.max(1, most * 1.1)] } },
     axes: [{ ...axis, values: (_, marks) => marks.map(times.at(-1) - times[0] > 2 * 86_400 ? day : minute) }, { ...axis, size: 56, values: (_, marks) => marks.map(mark => short.format(mark)) }],
-    series: [{ label: place.dataset.time, value: (_, seconds) => seconds === null ? '–' : exact(seconds) }, ...titles.map((label, i) => ({
+    series: [{ label: container.dataset.time, value: (_, seconds) => seconds === null ? '–' : exact(seconds) }, ...titles.map((label, i) => ({
       label,
       stroke: colours[i % colours.length],
       width: 1.5,
       points: { show: false },
       value: (_, value) => value === null ? '–' : short.format(value)
     }))]
-  }, [times, ...series.map(({ values }) => values)], place)
-  addEventListener('resize', () => drawn.setSize({ width: place.clientWidth, height }))
+  }, [times, ...series.map(({ values }) => values)], container)
+  addEventListener('resize', () => drawn.setSize({ width: container.clientWidth, height }))
 }
 
-for (const place of document.querySelectorAll('.chart')) draw(place)
+for (const container of document.querySelectorAll('.chart')) draw(container)
 `
 
 /**
- * Adds new messages to a page. The rows come from the server, which has escaped them. A page that
- * is paused or not visible asks for nothing.
+ * Adds new messages to a page. The rows come from the server, which has escaped them. A paused or
+ * hidden page does not poll.
  */
 export const TAIL_SCRIPT = `
 const rowsMax = 500
-const place = document.querySelector('#tail')
+const container = document.querySelector('#tail')
 const pause = document.querySelector('#pause')
 
 async function more() {
   const startMs = performance.now()
   if (!pause.checked && !document.hidden) {
-    const answer = await fetch(place.dataset.next).catch(() => null)
-    if (answer?.ok) add(new DOMParser().parseFromString(await answer.text(), 'text/html').querySelector('#tail'))
+    const response = await fetch(container.dataset.next).catch(() => null)
+    if (response?.ok) add(new DOMParser().parseFromString(await response.text(), 'text/html').querySelector('#tail'))
   }
-  // A slow answer costs the brokers more.
+  // A slow response costs the brokers more.
   setTimeout(more, Math.min(10000, Math.max(1000, 20 * (performance.now() - startMs))))
 }
 
 function add(fresh) {
   // The session has ended.
   if (fresh === null) return location.reload()
-  place.dataset.next = fresh.dataset.next
+  container.dataset.next = fresh.dataset.next
   const rows = fresh.querySelectorAll('tbody tr')
   if (rows.length === 0) return
-  const body = place.querySelector('tbody')
-  if (body === null) return place.replaceChildren(...fresh.childNodes)
-  place.querySelector('.warn')?.remove()
+  const body = container.querySelector('tbody')
+  if (body === null) return container.replaceChildren(...fresh.childNodes)
+  container.querySelector('.warn')?.remove()
   const warning = fresh.querySelector('.warn')
-  if (warning !== null) place.prepend(warning)
+  if (warning !== null) container.prepend(warning)
   body.prepend(...rows)
   while (body.rows.length > rowsMax) body.lastElementChild.remove()
 }
@@ -82,7 +82,7 @@ function add(fresh) {
 setTimeout(more, 1000)
 `
 
-/** Lets the key `/` lead to the search in all topics, unless the viewer is typing. */
+/** Makes the `/` key focus the search field, unless the viewer is typing. */
 export const FIND_SCRIPT = `
 addEventListener('keydown', event => {
   const field = document.querySelector('#find')
