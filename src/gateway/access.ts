@@ -3,37 +3,43 @@ import { type AnyBroker, Recent } from '../client/parts.ts'
 import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
 import { AccessNews, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
 
-/** Time for which a permission is cached, ms. Brokers of 0.1.0 tell of no change before. */
+/**
+ * Time for which a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
+ * until then.
+ */
 const LIFE_MS = 20_000
-/** Interval at which a broker is asked which users have changed, ms. */
+/** Interval at which a broker is polled for changed users, ms. */
 const LOOK_MS = 250
-/** Clients whose permissions are asked for again at the same time. */
+/** Number of clients whose permissions are rechecked concurrently. */
 const REVIEWS_MAX = 500
-/** Largest question, bytes. Answers are cached by their question. */
+/** Maximum size of a query, bytes. Responses are cached by their query. */
 const QUESTION_BYTES_MAX = 8 * 1024
-/** Most permissions noted for a client. One that uses more is ended by any change of its user. */
+/**
+ * Maximum number of permissions recorded per client. A client that uses more is disconnected by any
+ * change to its user.
+ */
 const HELD_MAX = 10_000
 
-/** Permission of `doorPermissions`, with the names that it is about. */
+/** A permission kind, with the topic and group that it applies to. */
 export interface RequiredPermission {
   readonly kind: DoorPermission
   readonly topic?: string | undefined
   readonly group?: string | undefined
 }
 
-/** A client of a server before the brokers, with its proof to know the secret key. */
+/** A client of a proxy or gateway, with its proof that it knows the secret key. */
 export type Claimant = Omit<AccessQuestion, 'code' | 'fields'>
 
-/** Keeps decisions about a user. */
+/** Caches access decisions about a user. */
 export interface AccessWatcher {
-  /** Asks for them again, because the user may have changed. Is called again if it rejects. */
+  /** Rechecks the decisions, because the user may have changed. It is retried if it rejects. */
   review(): Promise<void>
 }
 
 /**
- * Lets brokers authorize the clients of a proxy or gateway: they have the accounts and permissions
- * of both kinds of RocketMQ access control, and the server knows no secret but its own. While no
- * broker answers, earlier decisions hold.
+ * Delegates the authorization of a proxy's or gateway's clients to the brokers. They have the
+ * accounts and permissions of both kinds of RocketMQ access control, so the server knows no secret
+ * but its own. While no broker responds, earlier decisions remain valid.
  */
 export class AccessCheck {
   readonly #brokers: AnyBroker
@@ -42,9 +48,9 @@ export class AccessCheck {
   readonly #answers: Recent<string | null>
   readonly #watchers = new Map<string, Set<AccessWatcher>>()
   readonly #due = new Set<AccessWatcher>()
-  /** Changes that are known; null before the first answer, and for a broker of 0.1.0. */
+  /** The last known change. Null before the first response, and for a broker of 0.1.0. */
   #known: Pick<AccessNews, 'epoch' | 'count'> | null = null
-  /** Monotonic time at which all decisions were last given up, ms. */
+  /** Monotonic time at which all decisions were last invalidated, ms. */
   #forgottenMs: number
   #looking: Timer | null = null
   #changes = 0
@@ -52,7 +58,7 @@ export class AccessCheck {
   readonly #reviews: PeriodicTask
   #isClosed: boolean = false
 
-  /** `demands`: fields of `Demand`, for checks that the brokers do not make by themselves. */
+  /** `demands` contains fields of `Demand`, for checks that the brokers do not make by default. */
   constructor(brokers: AnyBroker, clock: Clock, demands: Readonly<Record<string, string>> = {}) {
     this.#brokers = brokers
     this.#clock = clock
@@ -66,8 +72,8 @@ export class AccessCheck {
   }
 
   /**
-   * Resolves to the reason of a rejection; null if the operation is allowed. Rejects with a
-   * ClientError if no broker answers.
+   * Resolves to the reason for a rejection, or null if the operation is allowed. Rejects with a
+   * ClientError if no broker responds.
    */
   refusal(claimant: Claimant, { kind, topic, group }: RequiredPermission): Promise<string | null> {
     const fields = {
@@ -77,7 +83,7 @@ export class AccessCheck {
     return this.refusalOfRequest(claimant, doorPermissions[kind].code, fields)
   }
 
-  /** As `refusal`, for a request of `questionRules`. */
+  /** Like `rejection`, for a request code that brokers have an access rule for. */
   refusalOfRequest(
     claimant: Claimant,
     code: number,
@@ -90,14 +96,14 @@ export class AccessCheck {
     return this.#answers.get(String(question))
   }
 
-  /** Counts how often decisions were given up. */
+  /** Counts how often decisions were invalidated. */
   get changes(): number {
     return this.#changes
   }
 
   /**
-   * Has the watcher review its decisions after each change of the user or its policies. `since`:
-   * `changes` before its first decision.
+   * Makes the watcher review its decisions after each change to the user or its policies. `since`
+   * is the value of `changes` before its first decision.
    */
   watch(user: string, watcher: AccessWatcher, since: number = this.#changes): void {
     if (since !== this.#changes) this.#due.add(watcher)
@@ -122,14 +128,14 @@ export class AccessCheck {
     let refusal = await this.#ask(Buffer.from(question))
     if (this.#known === null && Object.keys(this.#demands).length > 0)
       refusal ??= 'the brokers cannot check clients for this proxy: upgrade them'
-    // Brokers of 0.1.0 know nobody without a signature.
+    // Brokers of 0.1.0 cannot authorize a client without a signature.
     if (this.#known === null && AccessQuestion.decode(question).isProven === true) refusal = null
-    // Brokers tell of no change of a user that did not exist.
+    // Do not cache rejections, because brokers report no changes for a user that did not exist.
     if (refusal !== null) this.#answers.forget(question)
     return refusal
   }
 
-  /** Asks a question, or none, and takes the news that come with each answer. */
+  /** Sends an optional query, and applies the updates that come with each response. */
   async #ask(body: Buffer | null): Promise<string | null> {
     const since = this.#known?.count ?? 0
     const answer = await this.#brokers.ask(CHECK_ACCESS, { since }, body === null ? {} : { body })
@@ -145,7 +151,7 @@ export class AccessCheck {
     this.#forget(known?.epoch === epoch ? users : null)
   }
 
-  /** Gives up the decisions about these users; null for all. */
+  /** Invalidates the decisions about these users, or about all if null. */
   #forget(users: readonly string[] | null): void {
     this.#answers.clear()
     this.#changes += 1
@@ -180,7 +186,7 @@ export class AccessCheck {
   }
 }
 
-/** Permissions that a connection or stream has used. It ends when it loses one of them. */
+/** The permissions that a connection or stream has used. It is closed when it loses one of them. */
 export class AccessPass implements AccessWatcher {
   readonly #check: AccessCheck
   readonly #claimant: Claimant
@@ -200,7 +206,7 @@ export class AccessPass implements AccessWatcher {
     return this.#claimant.accessKey
   }
 
-  /** As `AccessCheck.refusal`. A permission is noted. */
+  /** Like `AccessCheck.rejection`, but also records a granted permission. */
   async refusal(permission: RequiredPermission): Promise<string | null> {
     const reason = await this.#check.refusal(this.#claimant, permission)
     if (reason === null && this.#held.size <= HELD_MAX)
@@ -209,7 +215,7 @@ export class AccessPass implements AccessWatcher {
   }
 
   async review(): Promise<void> {
-    // An answer that came with the news is noted first.
+    // Wait, so that a decision that arrived together with the update is recorded first.
     await this.#check.refusal(this.#claimant, { kind: 'know' })
     const reasons =
       this.#held.size > HELD_MAX

@@ -26,7 +26,10 @@ export interface GatewayOptions<Settings extends GatewaySettings = GatewaySettin
   readonly logger: Logger
 }
 
-/** The brokers as a protocol sees them. Each gateway has one; `index.ts` says how to use it. */
+/**
+ * The interface between a protocol and the brokers. Each gateway has one; `index.ts` explains how
+ * to use it.
+ */
 export class Engine {
   readonly backend: ClientInstance
   /** null if the gateway has no account: the brokers have no access control then. */
@@ -34,13 +37,15 @@ export class Engine {
   readonly routes: Routes
   readonly pops: GatewayPops
   readonly tails: Tails
-  /** Most connections of clients, by the process's limit of open files. */
+  /** Maximum number of client connections, derived from the process's limit of open files. */
   readonly connectionsMax: number
   readonly #settings: GatewaySettings
   readonly #topic: string
   #storages: GatewayStorages | null = null
 
-  /** `topic`: the protocol's own one. Its broker group keeps what the gateways share. */
+  /**
+   * `topic` is the protocol's own topic. Its broker group stores the state that the gateways share.
+   */
   constructor({ nameServers, settings, platform, logger }: GatewayOptions, topic: string) {
     const { accessKey, secretKey } = settings
     const account =
@@ -58,7 +63,10 @@ export class Engine {
     this.#topic = topic
   }
 
-  /** Waits until a broker is there. Rejects with a ClientError if it rejects the gateway. */
+  /**
+   * Waits until a broker is available. Rejects with a ClientError if the broker rejects the
+   * gateway.
+   */
   async start(): Promise<GatewayStorages> {
     this.#storages = await GatewayStorages.open(this.backend, this.#topic)
     return this.#storages
@@ -88,7 +96,7 @@ export class Engine {
     await this.#storages?.flushed()
   }
 
-  /** Resolves when the brokers know the fate of all popped messages. Close the feeds before. */
+  /** Resolves when the brokers know the outcome of all popped messages. Close the feeds first. */
   async close(): Promise<void> {
     await this.pops.settled()
     this.#storages?.close()

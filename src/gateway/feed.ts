@@ -4,66 +4,72 @@ import { FIRST_PLACE, javaHash } from '../protocol/index.ts'
 import type { Item, Origin } from './origin.ts'
 import { PartReads } from './partReads.ts'
 
-/** Messages that a feed holds for its consumers, above which it reads no more. */
+/** Number of buffered messages above which a feed stops reading. */
 const READY_MAX = 1_000
 const READY_BYTES_MAX = 16 * 1024 * 1024
-/** Messages that no consumer with room can have, above which a feed needs `maySearch`. */
+/**
+ * Number of unmatched messages (which no consumer with capacity selects) above which a feed needs
+ * `maySearch`.
+ */
 const UNWANTED_MAX = 10_000
 const UNWANTED_BYTES_MAX = 64 * 1024 * 1024
-/** Such messages from which on a feed reads faster for a selector. */
+/** Number of unmatched messages at which a feed starts reading faster for a selector. */
 const SEARCH_FROM = 256
 /** Memory that a waiting message takes besides its stored size, bytes. */
 const ITEM_BYTES = 2_048
 /**
- * Numbers that the names of message groups share, a power of two. Messages of one go to one
- * consumer.
+ * Number of buckets that message group names are hashed into, a power of two. Each bucket goes to
+ * one consumer.
  */
 const GROUPS = 1_024
 
-/** A client that takes messages of a feed. */
+/** A client that receives messages from a feed. */
 export interface Consumer {
   readonly wants: boolean
-  /** Text of the client; empty for none. */
+  /** The client's selector expression; empty for none. */
   readonly selector: string
   /** This consumer has rejected all waiting messages up to this stamp. The feed sets it. */
   seen: number
   matches(message: ReceivedMessage): boolean
   take(item: Item): void
-  /** Answers `Feed.drain`. */
+  /** Called when `Feed.drain` completes. */
   idle?(): void
 }
 
 export interface FeedOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** Whether messages that match no selector are done with, as in a subscription of its own. */
+  /** Whether messages that match no selector are acknowledged, as in an unshared subscription. */
   readonly skipsUnwanted: boolean
-  /** Deliveries after which a message is dead. */
+  /** Number of deliveries after which a message is dead-lettered. */
   readonly deliveriesMax: number
-  /** Pauses after the first, second, … failed delivery, ms; the last one holds for later ones. */
+  /**
+   * Backoff after the first, second, … failed delivery, ms. The last value applies to all later
+   * ones.
+   */
   readonly pausesMs?: readonly number[]
   /** Returns a message's priority; higher ones go first. Default: the same for all. */
   readonly priorityOf?: (message: ReceivedMessage) => number
   /** Returns the name of a message's group, which stays with one consumer; null for none. */
   readonly groupOf?: (message: ReceivedMessage) => string | null
   /**
-   * Returns how many messages the consumers would take at once. With it, the feed does not read
-   * ahead, and leaves further messages to other gateways.
+   * Returns how many messages the consumers can accept now. If set, the feed does not prefetch,
+   * which leaves further messages to other gateways.
    */
   readonly roomOfConsumers?: () => number
-  /** Returns whether the gateway has memory for more messages that no selector wants. */
+  /** Returns whether the gateway has memory for more messages that match no selector. */
   readonly maySearch?: () => boolean
-  /** Called when new messages wait that none of the consumers selects. */
+  /** Called when new messages are buffered that none of the consumers selects. */
   readonly unwanted?: () => void
-  /** Called when a consumer has come. */
+  /** Called when a consumer has joined. */
   readonly joined?: () => void
-  /** Called, also repeatedly, while there is room for messages of other gateways. */
+  /** Called, possibly repeatedly, while there is capacity for messages from other gateways. */
   readonly roomy?: () => void
 }
 
 /**
- * Divides the messages of a queue or subscription among consumers of this gateway: by priority,
- * then as they were stored. Messages that come back keep their place.
+ * Distributes the messages of a queue or subscription among this gateway's consumers: by priority,
+ * then in store order. Requeued messages keep their position.
  */
 export class Feed {
   readonly consumers = new Set<Consumer>()
@@ -75,13 +81,16 @@ export class Feed {
   #ready: Item[] = []
   #readyBytes = 0
   #stamp = 0
-  /** Stamp up to which `unwanted` knows the messages. */
+  /** Stamp up to which `onUnmatched` has been notified. */
   #told = 0
   #isClosed: boolean = false
   #isOver: boolean = false
   readonly #reads: PartReads
   #isOffering: boolean = false
-  /** The first `count` waiting messages have no stamp above `stamp`: few consumers look at them. */
+  /**
+   * The first `count` buffered messages have no stamp above `stamp`, so most consumers can skip
+   * them.
+   */
   #checked = { count: 0, stamp: 0 }
   /** Waiting messages that have failed, with the end of their pause. */
   readonly #paused = new Map<Item, Timer>()
@@ -105,11 +114,11 @@ export class Feed {
       offer: () => this.offer()
     })
     this.opened = origin.open(part => void this.#reads.follow(part))
-    // Its users handle a failure.
+    // Callers that await `opened` handle the failure.
     this.opened.catch(() => {})
   }
 
-  /** Passes on nothing more, and counts no more failures: the gateway ends all connections. */
+  /** Stops delivering and counting failures, because the gateway is closing all connections. */
   stop(): void {
     this.#isStopping = true
   }
@@ -123,7 +132,10 @@ export class Feed {
     return this.#readyBytes + this.#ready.length * ITEM_BYTES
   }
 
-  /** Gives everything back that no consumer has. `isOver`: nobody may have it any more. */
+  /**
+   * Releases all messages that no consumer holds. With `isOver`, acknowledges them instead, because
+   * they must not be delivered any more.
+   */
   close(isOver = false): void {
     this.#isClosed = true
     this.#isOver = isOver
@@ -152,7 +164,7 @@ export class Feed {
     this.#checked.count = 0
     const groups = [...this.#owners].filter(([, owner]) => owner === consumer)
     for (const [group] of groups) this.#owners.delete(group)
-    // The others may have its groups now.
+    // Its message groups can now go to the other consumers.
     if (groups.length > 0) for (const other of this.consumers) other.seen = 0
   }
 
@@ -164,7 +176,7 @@ export class Feed {
     this.#origin.dead?.(item)
   }
 
-  /** A consumer did not take the messages; `hasFailed` if it had seen them. */
+  /** Requeues messages that a consumer did not accept. `hasFailed` means that it had seen them. */
   returned(items: readonly Item[], hasFailed: boolean): void {
     for (const item of items) {
       if (hasFailed) this.#count(item, true)
@@ -174,8 +186,8 @@ export class Feed {
   }
 
   /**
-   * A consumer's connection has ended. It may have seen any of the messages, but only `inHand` has
-   * failed: the others may have waited in its buffer.
+   * Requeues the messages of a consumer whose connection ended. It may have seen any of them, but
+   * only `inHand` counts as failed, because the others may have been waiting in its buffer.
    */
   interrupted(items: readonly Item[], inHand: Item | undefined): void {
     for (const item of items) {
@@ -190,7 +202,7 @@ export class Feed {
     if (item.failures === 0 || (hasFailed && !this.#isStopping)) item.failures += 1
   }
 
-  /** Returns whether the message waits here again. */
+  /** Returns whether the message was requeued locally. */
   #putBack(item: Item): boolean {
     if (item.failures >= this.#options.deliveriesMax) this.#origin.dead?.(item)
     else if (this.#isClosed) this.#leave(item)
@@ -215,7 +227,7 @@ export class Feed {
     const over = (): void => {
       this.#paused.delete(item)
       countGroup(-1)
-      // Consumers have passed over it, and over the rest of its group.
+      // Consumers have skipped it and the rest of its group, so restamp them.
       this.#stamp += 1
       for (const each of this.#ready)
         if (each === item || (group !== null && each.group === group)) each.stamp = this.#stamp
@@ -225,9 +237,9 @@ export class Feed {
     this.#paused.set(item, clock.after(pauseMs, over))
   }
 
-  /** Passes on what consumers want. Call it when one of them has room. */
+  /** Delivers messages to ready consumers. Call it when a consumer gains capacity. */
   offer(): void {
-    // A consumer may settle at once.
+    // A consumer may settle synchronously, which reenters this method.
     if (this.#isOffering) return
     this.#isOffering = true
     let wanting = this.#wanting
@@ -246,7 +258,7 @@ export class Feed {
       this.#readyBytes -= item.message.storeSizeBytes
       if (taker === undefined) this.#origin.accepted?.(item)
       else {
-        // Others have their turn with the next message.
+        // Move the consumer to the end, for round robin.
         this.consumers.delete(taker)
         this.consumers.add(taker)
         taker.take(item)
@@ -274,7 +286,7 @@ export class Feed {
     return taker
   }
 
-  /** `from`: place of the first message that may be new. */
+  /** `from` is the position of the first message that may be new. */
   #tell(from: number): void {
     const { unwanted, roomy } = this.#options
     if (unwanted !== undefined && this.consumers.size > 0) {
@@ -295,7 +307,7 @@ export class Feed {
     return this.#ready.some(item => this.#isUnwanted(item))
   }
 
-  /** Number of messages that other gateways may pass on. */
+  /** Number of messages that other gateways may forward to this feed. */
   get room(): number {
     if (this.#wanting.length === 0 || this.#readyBytes >= READY_BYTES_MAX) return 0
     return Math.max(0, READY_MAX - this.#ready.length)
@@ -305,7 +317,9 @@ export class Feed {
     return ![...this.consumers].some(consumer => consumer.matches(message))
   }
 
-  /** Removes and returns messages for another gateway: wanted there, and by nobody here. */
+  /**
+   * Removes and returns messages for another gateway: those that match there, but no consumer here.
+   */
   passOn(isWanted: (message: ReceivedMessage) => boolean, countMax: number): readonly Item[] {
     const passed = new Set<Item>()
     for (const item of this.#ready) {
@@ -322,15 +336,15 @@ export class Feed {
     return [...passed]
   }
 
-  /** Takes messages that another gateway has passed on. */
+  /** Accepts messages that another gateway has forwarded. */
   take(messages: readonly ReceivedMessage[]): void {
     this.#origin.taken?.(messages)
     this.#arrived(messages)
   }
 
   /**
-   * Calls `idle` of the consumer as soon as all is read that was there. It does not wait for a
-   * pause of the producers, and for a part that cannot be read only as long as for a new leader.
+   * Calls the consumer's `idle` as soon as all existing messages are read. It does not wait for
+   * producers to pause, and waits for an unreadable part only as long as an election takes.
    */
   async drain(consumer: Consumer): Promise<void> {
     const { clock } = this.#options
@@ -358,7 +372,7 @@ export class Feed {
     this.#readyBytes += item.message.storeSizeBytes
   }
 
-  /** Whether many messages wait that a consumer with a selector does not want. */
+  /** Whether many buffered messages do not match a consumer's selector. */
   get #isSearching(): boolean {
     const isMany = this.#ready.length >= SEARCH_FROM || this.#readyBytes >= READY_BYTES_MAX
     return isMany && this.#wanting.some(({ selector }) => selector !== '')
@@ -366,10 +380,11 @@ export class Feed {
 
   get #isFull(): boolean {
     const { length } = this.#ready
-    // A key that waits here is kept from the idle consumers of other gateways.
+    // A key buffered here is unavailable to idle consumers of other gateways.
     if (this.#wanting.length === 0)
       return this.byKey || length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
-    // Messages that wait although a consumer has room match no selector, or have failed.
+    // Messages that stay buffered although a consumer has capacity match no selector, or have
+    // failed.
     if (length < UNWANTED_MAX && this.#readyBytes < UNWANTED_BYTES_MAX) {
       this.#fullWarning.reset()
       return false
@@ -378,7 +393,7 @@ export class Feed {
     if (this.#options.maySearch?.() === true) return false
     if (this.#fullWarning.isFirst())
       this.#options.logger.warn(
-        'A selector finds nothing: consume the messages that it does not want',
+        'LMQ6101: A selector is stalled: consume the messages that it does not match',
         {
           topic: this.#ready[0]?.message.topic,
           unwanted: length
@@ -408,7 +423,10 @@ export class Feed {
   }
 }
 
-/** Returns where the message was stored first: one that a gateway gave back is stored again. */
+/**
+ * Returns where the message was first stored, because a message that a gateway released is stored
+ * again.
+ */
 function placeOf(message: ReceivedMessage): { storedMs: number; position: number } {
   const [storedMs = 0, position = 0] =
     message.properties.get(FIRST_PLACE)?.split(' ').map(Number) ?? []

@@ -12,20 +12,25 @@ import {
 } from './pops.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 
-/** Time until another gateway gets a message that nobody took here, ms. */
+/** Delay until a message that was not consumed here is redelivered to another gateway, ms. */
 const AGAIN_MS = 1
-/** Messages that came back and are read together, to be put into their old order. */
+/**
+ * Maximum number of redelivered messages that are read together, to restore their original order.
+ */
 const RETURNED_MAX = 10_000
 const RETURNED_BYTES_MAX = 64 * 1024 * 1024
-/** Most pops at a time while a selector searches: they wait for the same commit. */
+/** Maximum number of concurrent pops while a selector searches. They share the same commit. */
 const SEARCHING_POPS_MAX = 64
 /** Bytes of such a round, above which the next one has no more pops. */
 const SEARCHING_BYTES = 2 * 1024 * 1024
-/** Invisible time of their messages, ms. Most of them stay for long, and renewals cost an entry. */
+/**
+ * Invisible time of their messages, ms. Most of them stay buffered for long, and each renewal costs
+ * a log entry.
+ */
 const SEARCHED_INVISIBLE_MS = 600_000
-/** Most messages with a longer invisible time that are renewed at once. */
+/** Maximum number of messages with a long invisible time that are renewed at once. */
 const LONG_RENEWALS_MAX = 10_000
-/** Interval at which the brokers are asked whether the topic orders by key, ms. */
+/** Interval at which the brokers are polled for whether the topic is ordered by key, ms. */
 const ORDER_CHECK_MS = 20_000
 
 export function isPopped(message: ReceivedMessage): message is PoppedMessage {
@@ -33,30 +38,31 @@ export function isPopped(message: ReceivedMessage): message is PoppedMessage {
 }
 
 /**
- * Begin of a subscription: wall-clock time, ms; `now` for one that gets what is sent from now on.
+ * Start of a subscription: wall-clock time in ms, or `now` for one that receives only new messages.
  */
 export type Subscribed = number | 'now'
 
 export interface Membership {
   readonly group: string
   readonly topic: string
-  /** null for the consumers of a queue, who get everything. */
+  /** Null for the consumers of a queue, which receive everything. */
   readonly subscribed: Subscribed | Promise<Subscribed> | null
 }
 
-/** Pops at one broker group. */
+/** The pop state for one broker group. */
 interface Lane {
   /** One object for each pop of a round, see `GatewayPops.pop`. */
   readonly targets: Target[]
   /** Pops of the next round. */
   width: number
-  /** Monotonic time at which the topic's order is asked for again, ms. */
+  /** Monotonic time at which the topic's order is queried again, ms. */
   checkMs: number
 }
 
 /**
- * Messages that a consumer group shares: the one place where gateways pop. They stay hidden from
- * other consumers until they are acknowledged or given back, however long clients keep them.
+ * The messages that a consumer group shares. This is the only class in which gateways pop. Messages
+ * stay invisible to other consumers until they are acknowledged or released, however long clients
+ * keep them.
  */
 export class GroupOrigin implements Origin, LeaseHolder {
   byKey: boolean = false
@@ -103,13 +109,13 @@ export class GroupOrigin implements Origin, LeaseHolder {
     await this.#followed?.ready()
   }
 
-  /** Pops no more. Renewals go on while clients have messages. */
+  /** Stops popping. Renewals continue while clients hold messages. */
   close(): void {
     this.#isClosed = true
     this.#followed?.close()
   }
 
-  /** Messages that came back are popped first, in any order: they are returned together. */
+  /** Redelivered messages are popped first and in any order, so they are returned together. */
   async #read(lane: Lane, wish: Wish): Promise<readonly ReceivedMessage[]> {
     const { targets } = lane
     if (this.#pops.clock.monotonicMs() >= lane.checkMs) await this.#checkOrder(lane)
@@ -147,7 +153,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
         }
       }
       const isFull = all.length - before.count === lane.width * MESSAGES_PER_POP
-      // A pop without an answer is repeated: the next leader may have its messages.
+      // A pop without a response is retried, because the next leader may have its messages.
       if (results.every(({ status }) => status === 'fulfilled')) {
         if (!isSearching || !isFull) lane.width = 1
         else if (bytes - before.bytes < SEARCHING_BYTES)
@@ -192,7 +198,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
   }
 
   taken(messages: readonly ReceivedMessage[]): void {
-    // Without a renewal they would come again as soon as the other gateway ends.
+    // Without a renewal, they would be redelivered as soon as the other gateway stops.
     for (const message of messages.filter(isPopped))
       this.#pops.leases.renew(this.#hold(message, INVISIBLE_MS), INVISIBLE_MS)
   }

@@ -1,18 +1,19 @@
 /**
- * The engine below all protocols. A protocol's module parses packets and calls these parts:
+ * The engine that all protocol gateways share. A protocol's module parses packets and calls these
+ * parts:
  *
  *   to                                 use
- *   start, listen, stop                Engine; its file extends `gatewayForm`
- *   let a client in                    Engine.check, an AccessPass for each connection
- *   store a message, and confirm it    GatewayStorages.placeFor, GatewayStorage.send
- *   keep state that survives           GatewayStorages.home: change, read
- *   divide messages among consumers    Feed with a GroupOrigin; each client is a Consumer
- *   give a subscriber all messages     Feed with a ReadingOrigin
- *   read queues in a way of its own    Engine.routes.follow, a Tail for each queue
- *   tell other gateways                Engine.notices
+ *   start, listen, stop                Engine; its settings extend `gatewayForm`
+ *   authorize a client                 Engine.check, an AccessPass for each connection
+ *   store and confirm a message        GatewayStorages.locate, GatewayStorage.send
+ *   keep durable state                 GatewayStorages.home: change, read
+ *   share messages among consumers     Feed with a GroupOrigin; each client is a Consumer
+ *   deliver all messages to a client   Feed with a ReadingOrigin
+ *   read queues directly               Engine.routes.follow, a Tail for each queue
+ *   notify other gateways              Engine.notices
  *   take over from a dead gateway      Peers
  *
- * docs/internals/architecture.md has a picture, and the steps that add a protocol.
+ * docs/internals/architecture.md has a diagram, and the steps to add a protocol.
  */
 export { AccessCheck, AccessPass, type AccessWatcher, type Claimant } from './access.ts'
 export { Engine, type GatewayOptions, NO_HOST } from './engine.ts'

@@ -3,14 +3,14 @@ import { BoundedMap, type Clock } from '../platform/index.ts'
 
 /** Largest difference between a notice's time and this gateway's clock, ms. */
 const AGE_MAX_MS = 60_000
-/** Most gateways whose last notice is remembered. */
+/** Maximum number of gateways whose last notice is remembered. */
 const SENDERS_MAX = 10_000
 
-/** Parts that every notice gets. */
+/** Fields that are added to every notice. */
 interface Sent {
-  /** Client id of the gateway. */
+  /** Client id of the sending gateway. */
   readonly from: string
-  /** Time of sending, ms since 1970; each notice of a gateway has a later one. */
+  /** Send time, ms since 1970. It strictly increases for each gateway. */
   readonly sentMs: number
 }
 
@@ -27,21 +27,21 @@ export interface GatewayNoticesOptions {
 }
 
 /**
- * Signs what gateways tell each other through a topic that other clients may read and write. A copy
- * that is stored again is rejected: notices of one gateway arrive in their order, each with a later
- * time than the one before.
+ * Signs the notices that gateways exchange through a topic that other clients may read and write.
+ * Replays are rejected, because the notices of one gateway arrive in order with increasing
+ * timestamps.
  */
 export class GatewayNotices<Notice extends object> {
   readonly #options: GatewayNoticesOptions
   #lastMs = 0
-  /** Time of each gateway's last notice, those with the newest at the end. */
+  /** Time of each gateway's last notice, most recent last. */
   readonly #heard = new BoundedMap<string, number>(SENDERS_MAX)
 
   constructor(options: GatewayNoticesOptions) {
     this.#options = options
   }
 
-  /** Tells all gateways that read the topic. */
+  /** Sends a notice to all gateways that read the topic. */
   tell(notice: Notice): void {
     this.#options.store(this.sign(notice))
   }
@@ -49,15 +49,16 @@ export class GatewayNotices<Notice extends object> {
   /** Returns the notice as it is stored. */
   sign(notice: Notice): string {
     const nowMs = Math.round(this.#options.clock.wallMs())
-    // After the clock was put right, others would reject times that go on from the wrong one.
+    // After the clock was corrected, others would reject timestamps that continue from the wrong
+    // time.
     this.#lastMs = this.#lastMs - nowMs >= AGE_MAX_MS ? nowMs : Math.max(this.#lastMs + 1, nowMs)
     const text = JSON.stringify({ ...notice, from: this.#options.id, sentMs: this.#lastMs })
     return `${this.#proofOf(text).toString('hex')} ${text}`
   }
 
   /**
-   * Returns the notice of another gateway; null for one of this gateway. Throws an Error if it is
-   * not from a gateway with the same account, too old or a copy.
+   * Returns the notice of another gateway, or null for this gateway's own. Throws an Error if it is
+   * not from a gateway with the same account, is too old, or is a replay.
    */
   read(signed: string): (Notice & Sent) | null {
     const end = signed.indexOf(' ')
@@ -73,7 +74,7 @@ export class GatewayNotices<Notice extends object> {
     if (!(Math.abs(ageMs) <= AGE_MAX_MS))
       throw new Error(`a notice is ${ageMs} ms old: it is a copy, or the gateways' clocks differ`)
     const heardMs = this.#heard.get(from) ?? 0
-    // A time that is too far ahead to be accepted now stems from wrong clocks.
+    // A recorded time that is too far ahead to be accepted now came from a wrong clock.
     const isMisdated = heardMs - (sentMs + ageMs) > AGE_MAX_MS
     if (sentMs <= heardMs && !isMisdated) throw new Error('a notice was stored again')
     this.#heard.set(from, sentMs)

@@ -4,51 +4,51 @@ import type { ReceivedMessage } from '../client/index.ts'
 export interface Item {
   readonly message: ReceivedMessage
   readonly priority: number
-  /** Number of the message group; null for none. */
+  /** Bucket of the message group; null for none. */
   readonly group: number | null
   /** Time and log position at which it was stored first. */
   readonly storedMs: number
   readonly position: number
   /** Number of deliveries that failed. */
   failures: number
-  /** Number of this arrival or return, see `Consumer.seen`. */
+  /** Sequence number of this arrival or requeue; see `Consumer.seen`. */
   stamp: number
 }
 
-/** Source of a feed's messages, in parts that are read side by side. */
+/** The source of a feed's messages. It has parts that are read concurrently. */
 export interface Origin {
-  /** Whether all parts have an end, as for a browser. */
+  /** Whether all parts are finite, as for a queue browser. */
   readonly ends?: boolean
-  /** Whether the brokers order by key: they give out one message of a message group at a time. */
+  /** Whether the brokers order by key, delivering one message of a message group at a time. */
   readonly byKey?: boolean
   /** Calls `add` for each part, also for those that appear later. */
   open(add: (part: OriginPart) => void): Promise<void>
   close?(): void
   accepted?(item: Item): void
-  /** Takes back a message that no consumer here will get. */
+  /** Releases a message that no consumer here will receive. */
   givenBack?(item: Item): void
-  /** Takes a message that failed too often, or that its consumer rejected. */
+  /** Dead-letters a message that failed too often, or that its consumer rejected. */
   dead?(item: Item): void
-  /** Leaves a message to another gateway. */
+  /** Hands a message over to another gateway. */
   passedOn?(item: Item): void
-  /** Takes over messages that another gateway has passed on. */
+  /** Takes over messages that another gateway has forwarded. */
   taken?(messages: readonly ReceivedMessage[]): void
 }
 
 export interface Wish {
-  /** Whether most of the messages will be unwanted. */
+  /** Whether most of the messages will match no selector. */
   readonly isSearching: boolean
-  /** Missing if the feed reads ahead. */
+  /** Undefined if the feed prefetches. */
   readonly countMax?: number | undefined
-  /** The part calls it when it has found nothing, before it waits for new messages. */
+  /** Called by the part when it has found nothing, before it waits for new messages. */
   readonly waits?: () => void
 }
 
 export interface OriginPart {
   /**
-   * Resolves to new messages, after a while also to none; null at the end of a part that has one.
-   * Without an end, fewer than `READ_FULL` of `PartReads` mean that no others were there.
-   * Rejects if the part cannot be read now.
+   * Resolves to new messages, or to none after a timeout. Resolves to null at the end of a finite
+   * part. For other parts, fewer than `READ_FULL` (see `PartReads`) means that no more were
+   * available. Rejects if the part cannot be read now.
    */
   read(wish: Wish): Promise<readonly ReceivedMessage[] | null>
 }

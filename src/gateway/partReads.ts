@@ -4,21 +4,24 @@ import { type Clock, type Logger, pause, reasonOf } from '../platform/index.ts'
 import type { OriginPart } from './origin.ts'
 
 const RETRY_MS = 200
-/** Time after which a read that waits for new messages means that nothing is there, ms. */
+/** Time after which a waiting read is taken to mean that nothing is available, ms. */
 const NOTHING_MS = 100
-/** Longest time for which a read reserves room, ms: a silent broker must not stop the others. */
+/**
+ * Longest time for which a read reserves capacity, ms. An unresponsive broker must not block the
+ * others.
+ */
 const RESERVE_MS = 500
-/** Messages of a read that may have left others behind. */
+/** A read that returns this many messages may have left more behind. */
 const READ_FULL = 32
 
 /** State of a part's last read. Times are monotonic, ms. */
 interface Read {
   begunMs: number
-  /** Begin of the last read that found the end. */
+  /** Start time of the last read that reached the end. */
   endSeenMs: number
-  /** Time from which on a drain does not wait for this part. */
+  /** Time after which a drain no longer waits for this part. */
   quietMs: number
-  /** Room of the consumers that is kept for its messages. */
+  /** Consumer capacity that is reserved for its messages. */
   reserved: number
 }
 
@@ -27,18 +30,20 @@ export interface PartReadsHost {
   readonly clock: Clock
   readonly logger: Logger
   isClosed(): boolean
-  /** Whether it takes no more messages now. */
+  /** Whether it currently accepts no more messages. */
   isFull(): boolean
-  /** See `Wish`. */
+  /** See `Demand`. */
   isSearching(): boolean
-  /** Returns how many more messages the consumers would take; undefined if it reads ahead. */
+  /**
+   * Returns how many more messages the consumers can accept, or undefined if the feed prefetches.
+   */
   room(): number | undefined
   arrived(messages: readonly ReceivedMessage[]): void
   /** See `Feed.offer`. */
   offer(): void
 }
 
-/** Reads the parts of an origin side by side, while their feed has room. */
+/** Reads the parts of an origin concurrently while their feed has capacity. */
 export class PartReads {
   readonly #host: PartReadsHost
   readonly #reads = new Set<Read>()
@@ -53,7 +58,9 @@ export class PartReads {
     return this.#reads.size === 0
   }
 
-  /** Whether each part has found its end since that monotonic time, or is no longer waited for. */
+  /**
+   * Whether each part has reached its end since that monotonic time, or is no longer waited for.
+   */
   areRead(sinceMs: number): boolean {
     const nowMs = this.#host.clock.monotonicMs()
     return [...this.#reads].every(
@@ -61,7 +68,7 @@ export class PartReads {
     )
   }
 
-  /** Room of the consumers that reads under way may fill. */
+  /** Consumer capacity reserved by reads in flight. */
   get #reserved(): number {
     const sinceMs = this.#host.clock.monotonicMs() - RESERVE_MS
     let count = 0
@@ -82,13 +89,14 @@ export class PartReads {
       read.quietMs = untilMs
     }
     const waits = (): void => release(clock.monotonicMs() + NOTHING_MS)
-    /** End of the patience with reads that fail; null if the last one succeeded. */
+    /** Deadline for waiting on failing reads; null if the last one succeeded. */
     let patienceMs: number | null = null
     while (!host.isClosed()) {
       const room = host.room()
       const countMax = room === undefined ? undefined : room - this.#reserved
       if (host.isFull() || (countMax ?? 1) <= 0) {
-        // Clients also get room when messages of other feeds end, which nobody tells this one.
+        // Poll, because clients also gain capacity when messages of other feeds are settled, and
+        // this feed is not notified.
         const timer = room === undefined ? null : clock.after(RETRY_MS, () => host.offer())
         await new Promise<void>(resolve => this.#waiting.push(resolve))
         timer?.cancel()
@@ -96,7 +104,7 @@ export class PartReads {
       }
       read.begunMs = clock.monotonicMs()
       read.quietMs = patienceMs ?? read.begunMs + LEADER_WITHIN_MS
-      // Only messages that came back are read in larger numbers.
+      // Only redelivered messages are read in larger batches.
       read.reserved = Math.min(countMax ?? 0, READ_FULL)
       try {
         const messages = await part.read({ isSearching: host.isSearching(), countMax, waits })
@@ -105,7 +113,7 @@ export class PartReads {
         patienceMs = null
         release(read.begunMs + NOTHING_MS)
         host.arrived(messages)
-        // Parts that waited for room go first.
+        // Parts that were waiting for capacity go first.
         if (room !== undefined) await Promise.resolve()
       } catch (error) {
         if (host.isClosed()) break
@@ -118,7 +126,7 @@ export class PartReads {
     this.#reads.delete(read)
   }
 
-  /** Lets the parts that wait for room look again. */
+  /** Wakes the parts that wait for capacity. */
   wake(): void {
     const waiting = this.#waiting
     this.#waiting = []

@@ -3,38 +3,41 @@ import { PeriodicTask, pause, reasonOf } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 import type { GatewayStorages } from './storages.ts'
 
-/** Requests of each gateway, see `gatewayStore` of the broker. */
+/** Namespace of each gateway's request sequence numbers; see the broker's `gatewayStore`. */
 const SEQUENCES_SPACE = `${GATEWAY_SPACE}sequences`
 const BEAT_MS = 2_000
 /** Suffix of a heartbeat's version: the gateway has shut down cleanly. */
 const STOPPED = '!'
 const STOP_LOOK_MS = 10
-/** Time after which another gateway joins a takeover, ms: the heir may live, but hang. */
+/**
+ * Time after which another gateway joins a takeover, because the successor may be alive but hung,
+ * ms.
+ */
 const HEIR_WITHIN_MS = 10_000
 
 /** Offset by queue. */
 export type Positions = Readonly<Record<string, number>>
 
 /**
- * Report of a gateway: all its sessions that were stored in an earlier round have got everything up
- * to these positions, except for queues in which they are late.
+ * A gateway's checkpoint. All of its sessions that were stored in an earlier round have received
+ * everything up to these positions, except in queues where they lag.
  */
 interface Round {
   readonly round: number
   /** Wall-clock time, ms; missing from older gateways. */
   readonly atMs?: number | undefined
   readonly positions: Positions
-  /** Client id of the gateway that is taking over its sessions. */
+  /** Client id of the successor: the gateway that is taking over its sessions. */
   readonly heir?: string
 }
 
 interface Beat extends Round {
   readonly version: string
-  /** Whether the leader takes the gateway for dead; its heir, if it has one. */
+  /** Whether the leader considers the gateway dead, or its successor if it has one. */
   readonly isDead: boolean
-  /** Whether the gateway has let a request of this one go unanswered since this heartbeat. */
+  /** Whether a request to the gateway has timed out since this heartbeat. */
   isSilent: boolean
-  /** Monotonic time since which it has the same heir, or none, ms. */
+  /** Monotonic time since which its successor has not changed, ms. */
   readonly heirMs: number
 }
 
@@ -43,11 +46,11 @@ export interface PeersHost {
   readonly storages: GatewayStorages
   /** Namespace of the heartbeats of this protocol's gateways. */
   readonly space: string
-  /** Stores all changed sessions, and resolves to the positions from before. */
+  /** Stores all changed sessions, and resolves to the positions from before the save. */
   checkpoint(): Promise<Positions>
   /** Takes over all sessions of a dead gateway. */
   adopt(gateway: string): Promise<void>
-  /** The others took this gateway for dead, and its sessions. */
+  /** Called when the others have declared this gateway dead and taken over its sessions. */
   lost(): void
 }
 
@@ -90,7 +93,7 @@ export class Peers {
     this.#heartbeat.every(BEAT_MS)
   }
 
-  /** Stores the sessions and lets the others have them at once. */
+  /** Stores the sessions and hands them over to the others immediately. */
   async stop(): Promise<void> {
     await this.#heartbeat.stop()
     await this.#takeover.stop()
@@ -103,12 +106,12 @@ export class Peers {
     return beat !== undefined && beat.heir === undefined && !hasEnded(beat)
   }
 
-  /** Whether it is worth while to wait for an answer of the gateway. */
+  /** Whether the gateway is expected to respond. */
   answers(gateway: string): boolean {
     return this.isAlive(gateway) && this.#others.get(gateway)?.isSilent === false
   }
 
-  /** The gateway did not answer in time: nobody waits for it until it says that it lives. */
+  /** Marks a gateway that timed out. It is not waited for again until its next heartbeat. */
   unanswered(gateway: string): void {
     const beat = this.#others.get(gateway)
     if (beat !== undefined) beat.isSilent = true
@@ -134,7 +137,7 @@ export class Peers {
       await this.#look()
       for (const [gateway, beat] of this.#others) {
         if (this.#burying.has(gateway) || !this.#needsHeir(beat)) continue
-        // A takeover may hang, and must not keep this gateway from watching the others.
+        // A takeover may hang, and must not stop this gateway from monitoring the others.
         this.#burying.add(gateway)
         void this.#warned(() => this.#bury(gateway, beat)).then(() => this.#burying.delete(gateway))
       }
@@ -143,9 +146,10 @@ export class Peers {
 
   #needsHeir(beat: Beat): boolean {
     const { clientId, platform } = this.#host.backend
-    // This gateway is the heir if its last attempt failed.
+    // This gateway is still the successor if its last attempt failed.
     if (hasEnded(beat) || beat.heir === clientId) return true
-    // Two heirs do no harm: each session goes to the first one that changes its version.
+    // Two successors are harmless, because each session goes to the first one that changes its
+    // version.
     return beat.heir !== undefined && platform.clock.monotonicMs() - beat.heirMs >= HEIR_WITHIN_MS
   }
 
@@ -154,7 +158,7 @@ export class Peers {
       await act()
     } catch (error) {
       const { logger } = this.#host.backend
-      logger.warn('The state of the gateways is unknown', { reason: reasonOf(error) })
+      logger.warn('LMQ6102: The state of the gateways is unknown', { reason: reasonOf(error) })
     }
   }
 
@@ -168,15 +172,18 @@ export class Peers {
     const { space, storages } = this.#host
     const conflict = await storages.home.change({ space, key: this.id, value, version })
     if (conflict === null) return
-    this.#host.backend.logger.error('Other gateways took over all sessions: starting anew', {
-      gateway: this.id
-    })
+    this.#host.backend.logger.error(
+      'LMQ6103: Other gateways took over all sessions: starting over',
+      {
+        gateway: this.id
+      }
+    )
     this.id = this.#newId()
     this.#version = 0
     this.#host.lost()
   }
 
-  /** Reads the heartbeats of the others, and asks the leader who is dead. */
+  /** Reads the heartbeats of the others, and queries the leader for dead gateways. */
   async #look(): Promise<void> {
     const { storages, space, backend } = this.#host
     const present = new Map<string, Round & { version: string }>()
@@ -202,15 +209,17 @@ export class Peers {
   async #bury(gateway: string, { version, round, atMs, positions }: Beat): Promise<void> {
     const { storages, backend, space } = this.#host
     const { home } = storages
-    // The first gateway to change the version does it. The dead one notices if it still lives.
+    // The first gateway to change the version wins. This also fences the old one if it is still
+    // alive.
     const next = `${version}+`
     const said: Round = { round, atMs, positions, heir: backend.clientId }
     const value = `${next} ${JSON.stringify(said)}`
     const place = { space, key: gateway }
     if ((await home.change({ ...place, value, version })) !== null) return
-    backend.logger.warn('A gateway is dead, taking over its sessions', { gateway })
+    backend.logger.warn('LMQ6104: A gateway is dead, taking over its sessions', { gateway })
     await this.#host.adopt(gateway)
-    // A gateway that was only cut off will repeat its last requests: their numbers stay.
+    // A gateway that was only partitioned will retry its last requests, so keep their sequence
+    // numbers.
     if (version.includes(STOPPED)) await this.#forgetRequests(requesterOf(gateway))
     await home.change({ ...place, version: next })
     this.#others.delete(gateway)
@@ -221,7 +230,7 @@ export class Peers {
       await storage.change({ space: SEQUENCES_SPACE, key })
   }
 
-  /** A gateway whose sessions were taken over begins anew under another name. */
+  /** A gateway whose sessions were taken over restarts under a new name. */
   #newId(): string {
     this.#lives += 1
     return `${this.#host.backend.clientId} ${this.#lives}`

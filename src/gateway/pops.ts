@@ -25,27 +25,30 @@ import {
 } from '../protocol/index.ts'
 import { beginOf } from './tail.ts'
 
-/** Time after which a message without an answer or a renewal comes again, ms. */
+/** Time after which a message that is neither acknowledged nor renewed is redelivered, ms. */
 export const INVISIBLE_MS = 60_000
-/** Longest wait of a gateway that stops until the brokers know it, ms. */
+/** Longest time that a stopping gateway waits to notify the brokers, ms. */
 const ANNOUNCE_WITHIN_MS = 2_000
 export const MESSAGES_PER_POP = 32
 /**
- * Time for which a broker holds a question for new messages, ms. It tells one gateway of a message,
- * which may just have lost its last client.
+ * Long polling timeout of a notification request, ms. The broker notifies only one gateway of a
+ * message, and that one may just have lost its last client.
  */
 const WAIT_MS = 2_000
 /**
- * Time in which acknowledgements are gathered, ms. Each request is an entry of the log, which costs
- * the brokers as much as dozens of messages.
+ * Time for which acknowledgements are batched, ms. Each request is a log entry, which costs the
+ * brokers as much as dozens of messages.
  */
 const GATHER_MS = 10
 /** Interval at which messages are renewed, ms. */
 export const RENEW_MS = 20_000
 const RETRY_WITHIN_MS = 10_000
-/** Interval at which brokers learn that the gateway lives, while it has messages of theirs, ms. */
+/** Interval of the gateway's heartbeats to brokers while it holds messages from them, ms. */
 const REPORT_MS = 1_000
-/** Topic of every broker group, for its leader: that of a message may have been deleted. */
+/**
+ * A topic that every broker group has, used to find its leader. A message's own topic may have been
+ * deleted.
+ */
 const ROUTE_TOPIC = SystemTopic.SELF_TEST
 
 /** A topic on one broker group, and whether it is read by key. */
@@ -54,18 +57,20 @@ export interface Target extends PopTarget {
 }
 
 /**
- * Pops messages for the clients of a gateway, and tells the brokers what became of them. A gateway
- * has one for all consumer groups: the last answers of a group are often under way when nobody
- * reads it any more, and the gateway's stop has to wait for them too.
+ * Pops messages for the clients of a gateway, and reports their outcomes to the brokers. A gateway
+ * has one instance for all consumer groups, because a group's last responses are often still in
+ * flight after its last reader has left, and shutdown has to wait for them too.
  */
 export class GatewayPops {
   readonly leases: PopLeases
   readonly #backend: ClientInstance
-  /** Pops and dead letters without a response. */
+  /** Pop and dead-letter requests in flight. */
   readonly #underWay = new Set<Promise<void>>()
-  /** Attempts without an answer. The next leader answers them with the same messages. */
+  /**
+   * Ids of attempts that got no response. The next leader responds to them with the same messages.
+   */
   readonly #attempts = new WeakMap<PopTarget, string>()
-  /** Broker groups that were asked for messages. */
+  /** Broker groups that were popped from. */
   readonly #asked = new Set<string>()
   /** Readers with unacknowledged messages. */
   readonly #holders = new Set<object>()
@@ -90,8 +95,8 @@ export class GatewayPops {
   }
 
   /**
-   * Gives a new group its place in a queue (`beginOf`). A pop would begin at the start of
-   * a young queue. Rejects with a ClientError if there is no leader for ten seconds.
+   * Sets a new group's start position in a queue (`beginOf`), because a pop would begin at the
+   * start of a young queue. Rejects with a ClientError if there is no leader for ten seconds.
    */
   place(group: string, queue: MessageQueue, sinceMs: number | null): Promise<void> {
     return patiently(this.#backend, queue.topic, RETRY_WITHIN_MS, async () => {
@@ -102,9 +107,9 @@ export class GatewayPops {
   }
 
   /**
-   * Resolves to messages that wait. They come again after `invisibleMs`, unless they are renewed or
-   * their fate is told. Rejects with a ClientError; call it again with the same `target` object,
-   * because the answer may have been lost.
+   * Resolves to the available messages. They are redelivered after `invisibleMs` unless they are
+   * renewed or settled. Rejects with a ClientError; retry with the same `target` object, because
+   * the response may have been lost.
    */
   pop(
     group: string,
@@ -120,7 +125,7 @@ export class GatewayPops {
       subscription: tagSubscription(target.topic, '*', 0),
       maxMessages: Math.min(maxMessages, MESSAGES_PER_POP),
       invisibleMs,
-      // A pop that waited would take messages after the last client has left.
+      // A long poll could take messages after the last client has left.
       waitMs: 0,
       attemptId,
       gateway: clientId
@@ -128,7 +133,7 @@ export class GatewayPops {
       this.#attempts.delete(target)
       return popped
     })
-    // The reader may be closed before they are here, and then gives them back.
+    // The reader may be closed before they arrive, and then releases them.
     this.#await(popping.catch(() => {}))
     popping.catch(() => this.#backend.routes.refresh(target.topic)).catch(() => {})
     return popping
@@ -149,7 +154,7 @@ export class GatewayPops {
     return popNotification(this.#backend, optionsOf(group, target), target, WAIT_MS)
   }
 
-  /** Tells the brokers that the gateway lives, until the same `holder` has no messages any more. */
+  /** Sends heartbeats to the brokers until `holdsNone` is called with the same `holder`. */
   holds(holder: object): void {
     this.#holders.add(holder)
     this.#reporting ??= this.clock.every(REPORT_MS, () => this.#report())
@@ -167,7 +172,7 @@ export class GatewayPops {
     void this.#send()
   }
 
-  /** Makes other gateways wait for the messages that this one is about to give back. */
+  /** Makes other gateways wait for the messages that this one is about to release. */
   async announceStop(): Promise<void> {
     this.#isStopping = true
     if (this.#holders.size > 0) await atMost(this.clock, ANNOUNCE_WITHIN_MS, this.#send())
@@ -181,7 +186,8 @@ export class GatewayPops {
         this.#backend
           .leader(ROUTE_TOPIC, brokerName)
           .then(address => caller.ask(address, GATEWAY_STORE, {}, { body }))
-          // The next report may reach another leader. RocketMQ's own brokers do not know it.
+          // The next heartbeat may reach another leader. RocketMQ brokers do not support the
+          // request.
           .catch((error: unknown) => (isCuredByLeader(error) ? routes.refresh(ROUTE_TOPIC) : null))
           .catch(() => {})
       )
@@ -193,19 +199,19 @@ export class GatewayPops {
     this.#reporting = null
   }
 
-  /** Acknowledges the message, together with others. */
+  /** Acknowledges the message in the next batch. */
   acknowledge(group: string, message: PoppedMessage): void {
     this.leases.acknowledge(deliveryOf(group, message))
   }
 
   /**
-   * Lets another consumer have the message after `delayMs`, with so many more failed deliveries.
+   * Releases the message for redelivery after `delayMs`, adding `failures` to its delivery count.
    */
   giveBack(group: string, message: PoppedMessage, delayMs: number, failures: number): void {
     this.leases.release(deliveryOf(group, message), { delayMs, failures })
   }
 
-  /** Makes the message a dead letter. */
+  /** Dead-letters the message. */
   bury(group: string, message: PoppedMessage): void {
     const { topic, queue, commitLogOffset, messageId } = message
     const burying = patiently(this.#backend, ROUTE_TOPIC, RETRY_WITHIN_MS, async () => {
@@ -213,7 +219,7 @@ export class GatewayPops {
       await this.#backend.caller.ask(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
         offset: commitLogOffset,
         group,
-        // The broker makes it a dead letter.
+        // This level makes the broker dead-letter it.
         delayLevel: -1,
         originMsgId: messageId,
         originTopic: topic,
@@ -221,27 +227,30 @@ export class GatewayPops {
         maxReconsumeTimes: 0,
         extraInfo: message.handle
       })
-      this.#backend.logger.warn('A message became a dead letter', { group, messageId })
+      this.#backend.logger.warn('LMQ6105: A message was dead-lettered', { group, messageId })
       this.acknowledge(group, message)
     })
     this.#await(
       burying.catch((error: unknown) =>
-        this.#backend.logger.info('Messages may come again', { group, reason: reasonOf(error) })
+        this.#backend.logger.info('Messages may be redelivered', { group, reason: reasonOf(error) })
       )
     )
   }
 
-  /** Resolves when the brokers know what became of the messages until now. */
+  /** Resolves when the brokers have received all outcomes so far. */
   async told(): Promise<void> {
     await Promise.all([this.leases.flush(), ...this.#underWay])
   }
 
-  /** Resolves when the brokers know what became of all messages. Close their readers before. */
+  /**
+   * Resolves when the brokers have received the outcomes of all messages. Close their readers
+   * first.
+   */
   async settled(): Promise<void> {
     const { clock } = this.#backend.platform
     do {
       await this.told()
-      // Readers give back what has just arrived.
+      // Let readers release messages that have just arrived.
       await endOfTurn(clock)
     } while (this.#underWay.size > 0 || !this.leases.isFlushed)
     this.leases.close()

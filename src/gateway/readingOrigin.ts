@@ -4,10 +4,10 @@ import type { Origin, OriginPart } from './origin.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 import { beginOf, Tail } from './tail.ts'
 
-/** Tag of readers that want all messages. */
+/** Tag of readers that receive all messages. */
 const ALL = ''
 
-/** A subscriber's place in one queue. */
+/** A subscriber's position in one queue. */
 interface Reader {
   readonly queue: MessageQueue
   readonly subscription: Subscription
@@ -61,7 +61,7 @@ export class ReadingOrigin implements Origin {
   }
 }
 
-/** The tails at which readers wait. Each lasts while somebody waits there. */
+/** The tails at which readers wait. Each exists only while it has a waiting reader. */
 export class Tails {
   readonly #backend: ClientInstance
   readonly #byQueue = new Map<string, Waiting>()
@@ -113,7 +113,7 @@ export class Tails {
   }
 
   #arrived({ tail, byTag }: Waiting, messages: readonly ReceivedMessage[], next: number): void {
-    // The topic was deleted and made again.
+    // The topic was deleted and recreated.
     if (next < tail.position)
       for (const readers of byTag.values())
         for (const reader of readers.keys()) reader.offset = next

@@ -9,9 +9,12 @@ import {
 import type { ClientInstance } from '../client/parts.ts'
 import { PeriodicTask, pause, reasonOf } from '../platform/index.ts'
 
-/** Interval at which topics that do not exist yet are looked for, ms. */
+/** Interval at which missing topics are polled, ms. */
 const LOOK_MS = 500
-/** Missing topics that are asked for one by one. For more, the list of all topics is cheaper. */
+/**
+ * Maximum number of missing topics that are queried individually. For more, listing all topics is
+ * cheaper.
+ */
 const ASKED_MAX = 16
 const RETRY_MS = 1_000
 
@@ -20,8 +23,9 @@ export interface Added {
   readonly queues: readonly MessageQueue[]
   readonly brokerNames: readonly string[]
   /**
-   * Wall-clock time from which on their messages count, ms: a broker group that was away has old
-   * ones, too. null if the topic had these parts at first, so that reading begins at their ends.
+   * Wall-clock time from which their messages count, ms, because a broker group that was offline
+   * also has old ones. Null if the topic had these parts from the start, so that reading begins at
+   * their ends.
    */
   readonly sinceMs: number | null
 }
@@ -44,8 +48,8 @@ export class Routes {
   }
 
   /**
-   * Calls `found` for the topic's queues, and for all that appear later. `madeMs`: wall-clock time
-   * at which the topic was still missing, if its reader wants all messages since then.
+   * Calls `found` for the topic's queues, and for all that appear later. `madeMs` is a wall-clock
+   * time at which the topic was still missing, if the reader needs all messages since then.
    */
   follow(topic: string, found: Found, madeMs: number | null = null): FollowedTopic {
     const others = this.#followed.get(topic) ?? new Set()
@@ -58,7 +62,7 @@ export class Routes {
     return followed
   }
 
-  /** Looks for a topic at once, because a message may have created it. */
+  /** Looks a topic up immediately, because a message may have created it. */
   made(topic: string): void {
     for (const each of this.#followed.get(topic) ?? []) void each.look()
   }
@@ -75,7 +79,7 @@ export class Routes {
       }
       await Promise.all(missing.map(topic => routes.refresh(topic)))
     } catch (error) {
-      logger.warn('Topics could not be looked for, trying again', { reason: reasonOf(error) })
+      logger.warn('LMQ6106: Topics could not be looked up, retrying', { reason: reasonOf(error) })
     }
   }
 }
@@ -83,8 +87,8 @@ export class Routes {
 /** One reader's view of a topic. */
 export class FollowedTopic {
   /**
-   * Resolves like `ready`, but rejects as soon as the first lookup fails, or `found` for its route.
-   * The topic is followed all the same until `close`.
+   * Resolves like `ready`, but rejects as soon as the first lookup, or `found` for its route,
+   * fails. The topic is still followed until `close`.
    */
   readonly opened: Promise<void>
   /** Broker groups that were passed to `found`. */
@@ -122,7 +126,7 @@ export class FollowedTopic {
       (error: unknown) => {
         if (this.#state === 'closed') return
         this.#state = 'missing'
-        backend.logger.warn('A topic cannot be read, trying again', {
+        backend.logger.warn('LMQ6107: The route of a topic cannot be read, retrying', {
           topic,
           reason: reasonOf(error)
         })
@@ -136,7 +140,9 @@ export class FollowedTopic {
     return this.#state === 'found'
   }
 
-  /** Resolves when `found` has taken all known queues, however long that takes. Never rejects. */
+  /**
+   * Resolves when `found` has accepted all known queues, however long that takes. Never rejects.
+   */
   async ready(): Promise<void> {
     await this.#searched
     await this.#taken
@@ -158,7 +164,10 @@ export class FollowedTopic {
     this.#forget()
   }
 
-  /** Resolves to null if the topic is missing. Rejects if no name server tells, and none has. */
+  /**
+   * Resolves to null if the topic is missing. Rejects if no name server responds and no route is
+   * cached.
+   */
   #route(): Promise<TopicRoute | null> {
     const { routes } = this.#backend
     return routes
@@ -189,7 +198,7 @@ export class FollowedTopic {
       } catch (error) {
         if (isOver()) return
         const reason = reasonOf(error)
-        logger.warn('A topic cannot be read, trying again', { topic: this.#topic, reason })
+        logger.warn('LMQ6108: A topic cannot be read, retrying', { topic: this.#topic, reason })
         await pause(platform.clock, RETRY_MS)
         if (isOver()) return
       }

@@ -4,19 +4,24 @@ import { parsePropertiesFile } from '../protocol/index.ts'
 /** Port 0 is any free one. */
 export const portSetting = z.coerce.number().int().min(0).max(65_535)
 
-/** Keys that the file of every gateway has. */
+/** Settings that every gateway has. */
 export const gatewayForm = z.object({
+  /** Name servers, separated by ";". The option `-n` takes precedence. Default: `NAMESRV_ADDR`. */
   namesrvAddr: z.string().optional(),
   /** Address to listen on; empty for all. */
   bindAddress: z.string().default(''),
   /** The gateway's own account, if brokers require one; clients are then authenticated too. */
   accessKey: z.string().optional(),
+  /** Secret of `accessKey`. */
   secretKey: z.string().optional()
 })
 
 export type GatewaySettings = z.output<typeof gatewayForm>
 
-/** Parses a gateway's file. `others`: entries that the form lacks. Throws for an invalid value. */
+/**
+ * Parses a gateway's configuration file. `others` contains the entries that the form does not
+ * define. Throws for an invalid value.
+ */
 export function parseSettings<Form extends z.ZodObject>(
   form: Form,
   text: string

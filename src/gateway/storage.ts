@@ -23,15 +23,15 @@ const REQUEST_BYTES = 1024 * 1024
 const REQUEST_MESSAGES_MAX = 4_096
 /** Largest body that fits into a frame with its header. */
 const BODY_BYTES_MAX = 15 * 1024 * 1024
-/** Values are small, so that one answer has room for all. */
+/** Values are small, so one response can contain this many. */
 const KEYS_PER_READ = 500
 /** Every broker group has it, so that its route names all leaders. */
 const ROUTE_TOPIC = SystemTopic.SELF_TEST
-/** Bytes of messages that wait for their storage, above which their publishers are not read. */
+/** Bytes of messages waiting to be stored, above which their publishers are paused. */
 const PENDING_BYTES_MAX = 32 * 1024 * 1024
 const CALL_TIMEOUT_MS = 5_000
 const RETRY_MS = 50
-/** Interval of log lines about a broker group that stores nothing, ms. */
+/** Interval between log lines about a broker group that fails to store, ms. */
 const LOG_INTERVAL_MS = 10_000
 
 /** Reason why brokers rejected a message. */
@@ -50,7 +50,9 @@ const FOREIGN: StoreRefusal = {
   reason: "the brokers are RocketMQ's own, which store nothing for gateways"
 }
 
-/** Learns what became of a message. An object of a class, not a closure for each message. */
+/**
+ * Receives the outcome of a message. Implement it with a class rather than a closure per message.
+ */
 export interface StoreWaiter {
   /** The message is committed. */
   stored(): void
@@ -58,9 +60,8 @@ export interface StoreWaiter {
 }
 
 /**
- * Tells whether a message is found again by its id, which is its KEYS: `new` for one that its
- * client has sent to no other gateway before, `repeated` for one that it may have; null for a
- * message without an id.
+ * Controls deduplication by a message's id, which is its KEYS. `new`: the client has not sent it to
+ * another gateway. `repeated`: it may have. Null: the message has no id.
  */
 export type Identity = 'new' | 'repeated' | null
 
@@ -71,7 +72,7 @@ interface Sending {
   readonly identity: Identity
 }
 
-/** Messages and acknowledgements that are stored together or not at all. */
+/** Messages and acknowledgements that are stored atomically. */
 export interface StoredTogether {
   readonly messages: readonly GatewayMessage[]
   /** Popped messages of this broker group. */
@@ -95,9 +96,9 @@ interface Changing {
 }
 
 /**
- * State of a gateway in the log of one broker group. Messages are sent one request after the other,
- * each with all that arrived meanwhile, so that their order survives every failure. Requests wait
- * while the group has no leader, however long.
+ * A gateway's storage in the log of one broker group. Only one request is in flight at a time,
+ * containing all messages that arrived meanwhile, so their order survives any failure. Requests
+ * wait indefinitely while the group has no leader.
  */
 export class GatewayStorage {
   readonly brokerName: string
@@ -108,8 +109,8 @@ export class GatewayStorage {
   #reading: Reading[] = []
   #sequence = 0
   /**
-   * Number of sends that were queued while a request timed out. Their clients may have repeated
-   * them through another gateway, so the broker looks for duplicates.
+   * Number of sends that were queued while a request timed out. Their clients may have retried them
+   * through another gateway, so the broker checks for duplicates.
    */
   #late = 0
   #isSending: boolean = false
@@ -122,7 +123,7 @@ export class GatewayStorage {
   #isForeign: boolean = false
   /** Bytes of messages that are not stored yet. */
   #pendingBytes = 0
-  /** Free room for sessions and subscriptions at the last change, characters. */
+  /** Free space for sessions and subscriptions as of the last change, characters. */
   freeLength = Number.POSITIVE_INFINITY
   /** Called whenever messages were stored. */
   readonly #relieved: () => void
@@ -136,14 +137,14 @@ export class GatewayStorage {
   }
 
   /**
-   * Whether the group consists of RocketMQ's own brokers: nothing is stored there. false until one
-   * of them has answered.
+   * Whether the group consists of RocketMQ brokers, which store nothing for gateways. False until
+   * one of them has responded.
    */
   get isForeign(): boolean {
     return this.#isForeign
   }
 
-  /** Finds out whether the group is foreign. Resolves when its leader has answered. */
+  /** Determines whether the group is foreign. Resolves when its leader has responded. */
   async probe(): Promise<void> {
     await this.#readPart({ space: GATEWAY_SPACE, keys: [''] })
   }
@@ -154,8 +155,8 @@ export class GatewayStorage {
   }
 
   /**
-   * Stores a message, and with it changes that are not made if it is rejected. null for changes that
-   * must keep their order with those of messages.
+   * Stores a message together with changes, which are not applied if it is rejected. Pass a null
+   * message for changes that must stay in order with those of messages.
    */
   send(
     message: GatewayMessage | null,
@@ -190,8 +191,8 @@ export class GatewayStorage {
   }
 
   /**
-   * Changes a value. Resolves to null, or to the present value if it has another version. Rejects
-   * with a RangeError if the value is too large for the log.
+   * Changes a value. Resolves to null, or to the current value if its version differs. Rejects with
+   * a RangeError if the value is too large for the log.
    */
   change(change: GatewayChange): Promise<{ readonly value: string | undefined } | null> {
     return new Promise((resolve, reject) => {
@@ -237,7 +238,7 @@ export class GatewayStorage {
     }
   }
 
-  /** Resolves to those of the gateways, by client id, that the group's leader takes for dead. */
+  /** Resolves to the client ids of those gateways that the group's leader considers dead. */
   async dead(gateways: readonly string[]): Promise<readonly string[]> {
     if (gateways.length === 0) return []
     return (await this.#readPart({ space: GATEWAY_SPACE, gateways: [...gateways] })).dead
@@ -261,7 +262,7 @@ export class GatewayStorage {
       const part = this.#reading.filter(each => each.space === space).slice(0, KEYS_PER_READ)
       const { values, more } = await this.#readPart({ space, keys: part.map(({ key }) => key) })
       const found = new Map(values.map(({ key, value }) => [key, value]))
-      // An answer without room for all ends with a value.
+      // A truncated response ends with a value.
       const end = more ? part.findLastIndex(({ key }) => found.has(key)) + 1 : part.length
       const answered = new Set(part.slice(0, end))
       this.#reading = this.#reading.filter(each => !answered.has(each))
@@ -337,9 +338,11 @@ export class GatewayStorage {
         if (refusal === undefined) waiter?.stored()
         else waiter?.refused(refusal)
       } catch (error) {
-        // It must not hold up the messages of all others.
+        // One waiter must not block the messages of all others.
         const { logger } = this.#backend
-        logger.error('A client did not learn what became of its message', { error })
+        logger.error('LMQ6109: A client could not be notified of the outcome of its message', {
+          error
+        })
       }
     }
   }
@@ -403,8 +406,8 @@ export class GatewayStorage {
   }
 
   /**
-   * Repeats a request until the group's leader has done it, or cannot do such a thing. `bodyOf`:
-   * returns its body, for the first attempt or a later one.
+   * Retries a request until the group's leader has executed it, or does not support it. `bodyOf`
+   * returns the body for the first attempt or a later one.
    */
   async #ask(code: number, bodyOf: (isLate: boolean) => Buffer): Promise<Buffer | null> {
     const { caller, routes, platform } = this.#backend
@@ -430,18 +433,21 @@ export class GatewayStorage {
     }
   }
 
-  /** Logs rejections now and then: a client that waits for no answer does not learn of them. */
+  /**
+   * Logs rejections at a limited rate, because a client that expects no response never learns of
+   * them.
+   */
   #sayRefusal(topic: string, reason: string): void {
     const { logger } = this.#backend
     if (!this.#warnings.isDue('rejected')) return
-    logger.warn('Brokers reject messages', { topic, reason })
+    logger.warn('LMQ6110: Brokers reject messages', { topic, reason })
   }
 
   #failed(error: unknown): void {
     const { logger } = this.#backend
     if (!this.#warnings.isDue('failed')) return
     const { brokerName } = this
-    logger.warn('A broker group stores nothing, trying again', {
+    logger.warn('LMQ6111: Storing on a broker group fails, retrying', {
       brokerName,
       reason: reasonOf(error)
     })

@@ -12,16 +12,18 @@ import { ResponseCode, SystemTopic } from '../protocol/index.ts'
 import { GatewayStorage } from './storage.ts'
 
 const ROUTE_LOOK_MS = 100
-/** Looks for a first broker between two warnings. */
+/** Number of polls for a first broker between two warnings. */
 const WARN_LOOKS = 100
 /** Every broker group has it. */
 const EVERYWHERE = SystemTopic.SELF_TEST
 const HOME_QUEUES = 4
 /** Namespace of the name servers' configuration with the home of each kind of gateway, by topic. */
 const HOMES = 'LEDGERMQ_GATEWAYS'
-/** Time for a broker group to say whether it stores for gateways, ms. */
+/** Timeout for a broker group to report whether it supports gateways, ms. */
 const PROBE_WITHIN_MS = 1_000
-/** Interval at which RocketMQ's own brokers are asked again: one of ours may replace them. */
+/**
+ * Interval at which RocketMQ brokers are probed again, because LedgerMQ brokers may replace them.
+ */
 const PROBE_AGAIN_MS = 10_000
 
 /** Connection of a gateway's client. */
@@ -32,13 +34,16 @@ export interface Readable {
 
 /** Storage of a gateway in the logs of all broker groups. */
 export class GatewayStorages {
-  /** Storage of the broker group with the gateways' own topic: what all gateways share is there. */
+  /**
+   * Storage on the broker group that hosts the gateways' own topic. It holds the state that all
+   * gateways share.
+   */
   readonly home: GatewayStorage
   readonly #backend: ClientInstance
   readonly #used = new Map<string, GatewayStorage>()
   readonly #byRoute = new WeakMap<TopicRoute, readonly GatewayStorage[]>()
   readonly #probing: Timer
-  /** Connections that are not read because brokers store too slowly. */
+  /** Connections that are paused for backpressure, because brokers store too slowly. */
   readonly #held = new Set<Readable>()
 
   private constructor(backend: ClientInstance, home: string) {
@@ -49,7 +54,7 @@ export class GatewayStorages {
     })
   }
 
-  /** Makes the gateways' topic if it is missing. Waits for name servers and a broker. */
+  /** Creates the gateways' topic if it is missing. Waits for name servers and a broker. */
   static async open(backend: ClientInstance, topic: string): Promise<GatewayStorages> {
     const { routes } = backend
     const storages = new GatewayStorages(backend, await awaitedHome(backend, topic))
@@ -77,8 +82,9 @@ export class GatewayStorages {
   }
 
   /**
-   * Returns the broker group for a message to the topic, and the number that chooses the queue
-   * there. Messages with the same `spread` stay in order. A missing topic is made at home.
+   * Returns the broker group for a message to the topic, and the number that selects the queue
+   * there. Messages with the same `spread` stay in order. A missing topic is created on the home
+   * group.
    */
   placeFor(
     topic: string,
@@ -103,13 +109,16 @@ export class GatewayStorages {
       : storages
   }
 
-  /** Returns those of the broker groups that have the topic. */
+  /** Returns the storages of the broker groups that host the topic. */
   having(topic: string): readonly GatewayStorage[] {
     const { brokers = [] } = this.#backend.routes.known(topic) ?? {}
     return brokers.map(({ brokerName }) => this.of(brokerName))
   }
 
-  /** Returns those of all broker groups: any may have something of a client of another gateway. */
+  /**
+   * Returns the storages of all broker groups, because any of them may have state for a client of
+   * another gateway.
+   */
   all(): Iterable<GatewayStorage> {
     for (const { brokerName } of this.#backend.routes.brokers([EVERYWHERE])) this.of(brokerName)
     return this.#used.values()
@@ -121,7 +130,7 @@ export class GatewayStorages {
     this.#held.add(connection)
   }
 
-  /** The connection has ended. */
+  /** Removes a connection that has ended. */
   forget(connection: Readable): void {
     this.#held.delete(connection)
   }
@@ -152,15 +161,15 @@ async function awaitedHome(backend: ClientInstance, topicName: string): Promise<
       if (!(error instanceof ClientError && error.retryable) || error.code === 'REFUSED')
         throw error
       if (looks % WARN_LOOKS === 0)
-        backend.logger.warn('Waiting for a name server', { problem: error.message })
+        backend.logger.warn('LMQ6112: Waiting for a name server', { problem: error.message })
     }
     await pause(backend.platform.clock, ROUTE_LOOK_MS)
   }
 }
 
 /**
- * Returns the name of the broker group with all that gateways share. The name servers note it: a
- * group that starts later than the others stays the home.
+ * Returns the name of the broker group that stores the gateways' shared state. The name servers
+ * record it, so it stays the home even if it starts later than the others.
  */
 async function homeOf(backend: ClientInstance, topicName: string): Promise<string> {
   const { routes, platform, logger } = backend
@@ -182,16 +191,19 @@ async function homeOf(backend: ClientInstance, topicName: string): Promise<strin
       leader === undefined ? 'it has no leader' : await makeTopic(backend, leader, topicName)
     if (problem !== null) {
       if (looks % WARN_LOOKS === 0)
-        logger.warn('The broker group that serves the gateways is not ready: waiting for it', {
-          brokerName: home ?? 'none yet',
-          problem
-        })
+        logger.warn(
+          'LMQ6113: The broker group that serves the gateways is not ready: waiting for it',
+          {
+            brokerName: home ?? 'none yet',
+            problem
+          }
+        )
     } else if (noted === null) await nameServers.putKv(HOMES, topicName, home!)
     await pause(platform.clock, ROUTE_LOOK_MS)
   }
 }
 
-/** Makes the gateways' topic. Returns null, or why it has to be tried again. */
+/** Creates the gateways' topic. Returns null, or the reason why it must be retried. */
 async function makeTopic(
   backend: ClientInstance,
   leader: string,
@@ -202,14 +214,14 @@ async function makeTopic(
     await new TopicAdmin(backend).put(leader, topic)
     return null
   } catch (error) {
-    // Only its operator can give a gateway an account.
+    // Retrying is pointless, because only an operator can give the gateway an account.
     const isOver = isRefusal(error, ResponseCode.NO_PERMISSION)
     if (isOver || !(error instanceof ClientError && error.retryable)) throw error
     return error.message
   }
 }
 
-/** Returns the first broker group by name that can store for gateways; null if none leads. */
+/** Returns the first broker group by name that supports gateways, or null if none has a leader. */
 async function firstGroup(
   backend: ClientInstance,
   nameServers: NameServerAdmin

@@ -14,20 +14,23 @@ import {
 import { pause, reasonOf } from '../platform/index.ts'
 import { GATEWAY_GROUP, RequestCode } from '../protocol/index.ts'
 
-/** Time for which a broker holds a pull without messages, ms. */
+/** Long polling timeout of a pull, ms. */
 const SUSPEND_MS = 15_000
 const MESSAGES_PER_PULL = 1_024
-/** Messages that are read behind a single wanted one: its reader often wants them next. */
+/**
+ * Number of messages prefetched after a single requested one, because its reader often needs them
+ * next.
+ */
 const READ_AHEAD = 32
-/** Most pulls for single messages that run at the same time. */
+/** Maximum number of concurrent pulls for single messages. */
 const FETCHES_MAX = 8
 const RETRY_MS = 100
-/** Most by which the clocks of gateways and brokers should differ, ms. */
+/** Tolerated clock skew between gateways and brokers, ms. */
 export const CLOCK_SLACK_MS = 10_000
 
 /**
- * Resolves to the offset at which a subscription begins, see `Added.sinceMs`. Rejects with a
- * ClientError if no leader tells it in time.
+ * Resolves to the offset at which a subscription begins; see `Added.sinceMs`. Rejects with a
+ * ClientError if no leader responds in time.
  */
 export function beginOf(
   backend: ClientInstance,
@@ -43,12 +46,13 @@ export function beginOf(
 }
 
 /**
- * Reads a queue once for all its readers at this gateway: a broker holds a limited number of pulls.
- * Readers that are behind `position` read the past, and hold nobody up.
+ * Reads a queue once for all of its readers on this gateway, because a broker holds a limited
+ * number of long polls. Readers that lag behind `position` read older messages without blocking the
+ * others.
  */
 export class Tail<Message extends { readonly queueOffset: number }> {
   readonly queue: MessageQueue
-  /** Offset of the next new message. The owner moves it when it has passed messages on. */
+  /** Offset of the next new message. The owner advances it after delivering messages. */
   position: number
   readonly #backend: ClientInstance
   readonly #read: PulledReader<Message>
@@ -57,7 +61,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   #failingMs: number | null = null
   /** Callers of `messageAt` by offset, oldest first. */
   readonly #wanted = new Map<number, ((message: Message | null) => void)[]>()
-  /** Offset that was wanted last. */
+  /** The most recently requested offset. */
   #newest = 0
   /** Offsets that running pulls cover, `end` excluded. */
   readonly #fetching = new Set<{ readonly first: number; readonly end: number }>()
@@ -96,7 +100,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
 
   /** Waits for messages at `position`. Resolves to null after a pause if that fails. */
   readNew(): Promise<PullResult<Message> | null> {
-    // A held pull would not show for long that the queue can be read again.
+    // After a failure, do not long poll, or recovery would go unnoticed for a long time.
     const suspendMs = this.#failingMs === null ? SUSPEND_MS : 0
     return this.#once(() => this.#pull(this.position, MESSAGES_PER_PULL, this.#all, suspendMs))
   }
@@ -109,7 +113,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   ): Promise<PullResult<Message> | null> {
     return this.#once(async () => {
       const result = await this.#pull(offset, maxMessages, subscription, 0)
-      // While there is no leader, the member that answers may not have them yet.
+      // While there is no leader, the responding member may not have them yet.
       if (result.nextOffset === offset && offset < this.position)
         throw new Error(`the queue seems to end at ${offset}, before ${this.position}`)
       return result
@@ -137,7 +141,10 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     return (await this.#insist(() => this.#once(ask))) ?? 0
   }
 
-  /** Starts pulls for the oldest and the newest caller in turns: none waits for all others. */
+  /**
+   * Starts pulls alternately for the oldest and the newest caller, so that none has to wait for all
+   * others.
+   */
   #fetchWanted(): void {
     while (this.#fetching.size < FETCHES_MAX) {
       const offset =
@@ -148,7 +155,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     }
   }
 
-  /** Whether the offset is wanted, and no running pull covers it. */
+  /** Whether the offset is requested and no running pull covers it. */
   #isOpen(offset: number): boolean {
     if (!this.#wanted.has(offset)) return false
     for (const { first, end } of this.#fetching) if (first <= offset && offset < end) return false
@@ -160,7 +167,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     return null
   }
 
-  /** Reads a wanted message, and those close to it with the same pull. */
+  /** Reads a requested message, and nearby ones in the same pull. */
   async #fetchAround(offset: number): Promise<void> {
     let first = offset
     for (let at = offset - 1; at >= first - READ_AHEAD && offset - at < MESSAGES_PER_PULL / 2; at--)
@@ -191,7 +198,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     return pullAs(this.#backend, options, this.#read)
   }
 
-  /** Repeats a call until it has a result. Resolves to null if the tail is closed before. */
+  /** Retries a call until it has a result. Resolves to null if the tail is closed first. */
   async #insist<T>(call: () => Promise<T | null>): Promise<T | null> {
     for (;;) {
       const result = await call()

@@ -10,9 +10,9 @@ import type { MqttSession } from './session.ts'
 import type { Will } from './will.ts'
 
 const rules = doorRules.mqtt
-/** Most decisions kept for a client, on reading and on publishing each. */
+/** Maximum number of cached decisions per client, for reading and for publishing each. */
 const DECISIONS_MAX = 10_000
-/** Pause before a question that no broker has answered is asked again, ms. */
+/** Pause before retrying a query that no broker responded to, ms. */
 const AGAIN_MS = 500
 /** Base64 of an HmacSHA1. */
 const SIGNATURE = /^[A-Za-z0-9+/]{27}=$/
@@ -57,11 +57,11 @@ export class Access implements ReadAccess {
   }
 
   /**
-   * Resolves to whether the account may have a client id whose session belongs to `user`. Operators
-   * may, so that a device can get another user.
+   * Resolves to whether the account may use a client id whose session belongs to `user`. Operators
+   * may, so that a device can be moved to another user.
    */
   async mayReplace({ name, claimant }: Account, user: string): Promise<boolean> {
-    // Sessions without a user are from a time without access control.
+    // Sessions without a user predate access control.
     if (this.#check === null || claimant === null || user === '' || user === name) return true
     return (
       (await this.#check.refusal(claimant, {
@@ -77,7 +77,7 @@ export class Access implements ReadAccess {
     return (await this.#check.refusal(claimant, { kind })) === null
   }
 
-  /** Resolves to whether the user who left the will may publish it now. */
+  /** Resolves to whether the user who set the will may publish it now. */
   async mayLeave({ publication, sender }: Will): Promise<boolean> {
     if (this.#check === null || sender === undefined) return true
     const claimant = { ...sender, isProven: true, signature: '', signedText: '' }
@@ -86,7 +86,10 @@ export class Access implements ReadAccess {
     return (await this.#check.refusal(claimant, permission)) === null
   }
 
-  /** Returns null if the client may publish to the topic, else resolves to the reason or null. */
+  /**
+   * Returns null if the client is known to be allowed to publish to the topic. Otherwise resolves
+   * to the reason for a rejection, or null.
+   */
   publishRefusal(
     { claimant, writable }: Account,
     rocketTopic: string
@@ -100,7 +103,7 @@ export class Access implements ReadAccess {
     })
   }
 
-  /** Resolves to whether the client may read a RocketMQ topic. Rejects if no broker answers. */
+  /** Resolves to whether the client may read a RocketMQ topic. Rejects if no broker responds. */
   async mayRead({ claimant, readable }: Account, topic: string): Promise<boolean> {
     if (this.#check === null || claimant === null) return true
     const known = readable.get(topic)
@@ -113,7 +116,7 @@ export class Access implements ReadAccess {
   }
 
   known({ account }: MqttSession, rocketTopic: string): boolean | null {
-    // While the client is away, only positions are noted: `ask` decides when it is back.
+    // While the client is offline, only positions are recorded. `check` decides when it reconnects.
     if (this.#check === null || account === null) return true
     return account.readable.get(rocketTopic) ?? null
   }
@@ -130,9 +133,9 @@ export class Access implements ReadAccess {
   }
 
   /**
-   * Keeps the permissions of a connected client up to date, until the returned function is called.
-   * Drops a will that it may no longer publish. Calls `lost` if its user is gone, or may no longer
-   * read what it has read.
+   * Keeps the permissions of a connected client up to date until the returned function is called.
+   * Drops a will that it may no longer publish. Calls `lost` if its user was deleted, or may no
+   * longer read a topic that it has read.
    */
   watch(session: MqttSession, account: Account, lost: () => void): (() => void) | null {
     const check = this.#check
@@ -167,7 +170,7 @@ export class Access implements ReadAccess {
   }
 }
 
-/** Returns whether clients may send this kind of packet. Not even operators need others. */
+/** Returns whether clients may send this kind of packet. Even operators need no others. */
 export function isRuled(packet: string): boolean {
   return doorRuleOf('mqtt', packet) !== 'operate'
 }

@@ -1,6 +1,6 @@
 import type { Claimant } from '../gateway/index.ts'
 
-/** Permissions of a connected client. They hold until its user changes. */
+/** Permissions of a connected client. They are valid until its user changes. */
 export class Account {
   /** User name; empty if the brokers have no access control. */
   readonly name: string

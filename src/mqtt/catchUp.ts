@@ -1,31 +1,36 @@
 import { type Clock, endOfTurn, pause } from '../platform/index.ts'
 import type { PulledMessage } from './pulled.ts'
 
-/** Readers that come back within `GATHER_MS`, from which on more are expected. */
+/**
+ * Number of readers reconnecting within `GATHER_MS` that counts as a burst, so that more are
+ * expected.
+ */
 const CROWD = 16
 const GATHER_MS = 50
-/** Longest lull within a crowd, ms. TCP repeats a dropped SYN after a second. */
+/** Longest lull within a burst, ms. TCP retransmits a dropped SYN after a second. */
 const LULL_MAX_MS = 1_200
-/** Longest wait for the rest of a crowd, besides two lulls, ms. */
+/** Longest wait for the rest of a burst, in addition to two lulls, ms. */
 const GATHER_MAX_MS = 2_000
 /** Rough speed of a pass. */
 const MESSAGES_PER_MS = 150
-/** Longest wait of a few readers for a pass of many that is beyond their positions, ms. */
+/**
+ * Longest time that a few readers wait for a large pass that is already beyond their positions, ms.
+ */
 const PASS_MAX_MS = 5_000
 /**
- * A round reads on in a queue until it has found so many messages or one for each reader, or has
- * read so many bytes.
+ * A round keeps reading a queue until it has found this many messages or one per reader, or has
+ * read this many bytes.
  */
 const ROUND_MESSAGES = 512
 const ROUND_BYTES = 4 * 1_024 * 1_024
 /**
- * A round serves a crowd in shifts, each in a turn of the event loop: other clients wait less, and
- * the output is written before a collection has to copy it. Each shift looks at all messages.
+ * A round serves many readers in shifts, one per event loop tick. Other clients wait less, and the
+ * output is written before garbage collection has to copy it. Each shift scans all messages.
  */
 const SHIFT_READERS_MIN = 1_024
 const SHIFTS_MAX = 8
 
-/** Messages of a queue that late readers have missed. */
+/** Messages of a queue that lagging readers have missed. */
 export interface Part {
   /** Offsets of the first message, and of the one after the last. */
   readonly offset: number
@@ -43,7 +48,7 @@ interface Found<Reader> {
   readonly message: PulledMessage
 }
 
-/** A queue with late readers; see `Source`. */
+/** A queue with lagging readers; see `Source`. */
 interface Missed<Reader> {
   readonly position: number
   readonly isStuck: boolean
@@ -54,27 +59,28 @@ interface Missed<Reader> {
 }
 
 /**
- * Serves the readers that have missed messages of one broker group: together, and each in the order
- * of the log. A reader that is late in one queue gets no new messages of the others.
+ * Serves the readers that have missed messages of one broker group. They are served together, each
+ * in log order. A reader that lags in one queue receives no new messages from the others.
  *
- * A pass reads from the earliest position of its readers to the ends of the queues, in rounds.
- * Readers that come later join it, unless it is beyond them: then they wait for the next one.
+ * A pass reads in rounds, from the earliest position of its readers to the ends of the queues.
+ * Later readers join it unless it is already beyond their position, in which case they wait for the
+ * next one.
  */
 export class CatchUp<Reader> {
-  /** Queues in which each reader is late. */
+  /** The queues in which each reader lags. */
   readonly #sources = new Map<Reader, Set<Missed<Reader>>>()
-  /** Late readers that have room. */
+  /** Lagging readers that have capacity. */
   readonly #awake = new Set<Reader>()
-  /** Those of them that the present pass serves. They join between two rounds only. */
+  /** Those that the current pass serves. They only join between rounds. */
   readonly served = new Set<Reader>()
   /** Those that are offered messages at this moment; some may have left `served`. */
   shift: ReadonlySet<Reader> = this.served
-  /** Late readers that a pass has filled up: they are slow, and no sign of a crowd. */
+  /** Lagging readers that a pass has filled up. They are slow, and do not indicate a burst. */
   readonly #slow = new Set<Reader>()
   /** Monotonic time at which the pass began, ms. */
   #passMs = 0
   readonly #clock: Clock
-  /** Readers that have got room since the last pass or pause began. */
+  /** Number of readers that gained capacity since the last pass or pause began. */
   #arrivals = 0
   #isRunning: boolean = false
 
@@ -114,7 +120,7 @@ export class CatchUp<Reader> {
   async #run(): Promise<void> {
     this.#isRunning = true
     while (this.#awake.size > 0) {
-      // Going back for each newcomer would read the same messages again and again.
+      // Rewinding for each new reader would read the same messages repeatedly.
       const waiting = this.#awake.size - this.served.size
       const isDue = waiting > 0 && this.#clock.monotonicMs() - this.#passMs >= PASS_MAX_MS
       if (waiting >= this.served.size || isDue) {
@@ -128,7 +134,7 @@ export class CatchUp<Reader> {
     this.#isRunning = false
   }
 
-  /** Waits for the rest of a crowd. A lull may be as long as the pass that it would save. */
+  /** Waits for the rest of a burst. A lull may be as long as the pass that it would save. */
   async #gather(): Promise<void> {
     const newcomers = [...this.#awake].filter(reader => !this.#slow.has(reader))
     let messages = 0
@@ -144,7 +150,7 @@ export class CatchUp<Reader> {
     }
   }
 
-  /** Lets those readers join the pass that need not send it back. */
+  /** Admits the readers that can join the pass without rewinding it. */
   #admit(): void {
     const earliest = this.#earliest()
     for (const reader of this.#awake) {
@@ -167,7 +173,10 @@ export class CatchUp<Reader> {
     return earliest
   }
 
-  /** Returns the median of the served readers' positions behind an offset; undefined if none. */
+  /**
+   * Returns the median of the served readers' positions after an offset, or undefined if there are
+   * none.
+   */
   #medianAfter(source: Missed<Reader>, offset: number): number | undefined {
     const positions = [...this.served]
       .filter(reader => this.#sources.get(reader)!.has(source))
@@ -177,7 +186,9 @@ export class CatchUp<Reader> {
     return positions[positions.length >>> 1]
   }
 
-  /** Reads a round. It has many pulls if they find little: each round visits all readers. */
+  /**
+   * Reads a round. It uses many pulls if they find little, because each round visits all readers.
+   */
   async #read(): Promise<ReadonlyMap<Missed<Reader>, Part>> {
     const parts = new Map<Missed<Reader>, Part>()
     /** Position in the log at which a queue has stopped: the others need not read beyond it. */
@@ -189,7 +200,7 @@ export class CatchUp<Reader> {
         for (let offset = earliest, nextOffset = offset, bytes = 0; ; ) {
           const part = await source.readPast(nextOffset)
           if (part === null) {
-            // Old messages may be in a bucket that is away. Readers of newer ones need not wait.
+            // Old messages may be in an unavailable bucket. Readers of newer ones need not wait.
             const later = parts.has(source) ? undefined : this.#medianAfter(source, offset)
             if (later === undefined) return
             offset = nextOffset = later
@@ -252,7 +263,7 @@ export class CatchUp<Reader> {
     let limit = Number.POSITIVE_INFINITY
     for (const source of this.#sources.get(reader)!) {
       const part = parts.get(source)
-      // The reader has fallen behind here meanwhile, and is for the next round.
+      // The reader has fallen behind here in the meantime, and is served in the next round.
       if (part === undefined || source.positionOf(reader) < part.offset) {
         if (!source.isStuck) return -1
       } else if (part.nextOffset < source.position)
@@ -262,7 +273,7 @@ export class CatchUp<Reader> {
   }
 }
 
-/** Returns the offset of the part's first message behind a position of the log. */
+/** Returns the offset of the part's first message after a log position. */
 function offsetAfter({ messages, nextOffset }: Part, position: number): number {
   let at = 0
   for (let end = messages.length; at < end; ) {

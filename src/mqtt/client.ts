@@ -75,7 +75,7 @@ export class Client implements SessionLink {
     const alias = this.#aliasOf(packet)
     const bytes = encoded(packet, this.#version)
     if (bytes === null || bytes.length > this.#packetBytesMax) {
-      // The client does not learn this alias.
+      // The packet is not sent, so the client never learns this alias.
       if (alias === 'new') this.#aliases?.delete(topic)
       return false
     }
@@ -83,7 +83,7 @@ export class Client implements SessionLink {
     return true
   }
 
-  /** Replaces the topic by an alias that the client knows, or gives it one. */
+  /** Replaces the topic with an alias that the client knows, or assigns a new one. */
   #aliasOf(packet: IPublishPacket): 'new' | 'known' | null {
     if (this.#aliasesMax === 0 || packet.properties === undefined) return null
     this.#aliases ??= new Map()
@@ -100,7 +100,10 @@ export class Client implements SessionLink {
   }
 }
 
-/** Returns null if the message has no encoding: a RocketMQ producer may have written anything. */
+/**
+ * Returns null if the message cannot be encoded, because a RocketMQ producer may have written
+ * anything.
+ */
 function encoded(packet: IPublishPacket, version: Version): Buffer | null {
   try {
     return encodePacket(packet, version)

@@ -48,7 +48,10 @@ const PROPERTIES: Readonly<Record<string, readonly string[]>> = {
 }
 const OF_ANSWERS = ['reasonString']
 
-/** Whether all fields are there and allowed, and each property once. The parser accepts others. */
+/**
+ * Whether all fields are present and allowed, and no property is repeated. The parser does not
+ * check this.
+ */
 function isWhole(packet: Packet): boolean {
   if (packet.messageId === -1 || packet.messageId === 0) return false
   if (packet.cmd === 'connect' && packet.will !== undefined) {
@@ -58,7 +61,7 @@ function isWhole(packet: Packet): boolean {
   return !('properties' in packet) || areWhole(packet.cmd, packet.properties)
 }
 
-/** A property that is cut is null, -1 or, of a subscription, false; a repeated one is a list. */
+/** A truncated property is null, -1 or, for a subscription, false. A repeated one is a list. */
 function areWhole(place: string, properties: object = {}): boolean {
   const allowed = PROPERTIES[place] ?? OF_ANSWERS
   return Object.entries(properties).every(
@@ -90,13 +93,13 @@ export class PacketParser {
       if ((packet.length ?? 0) > packetBytesMax)
         this.#receiver?.malformed(new PacketTooLargeError())
       else if (!isWhole(packet))
-        this.#receiver?.malformed(new Error('a field is cut, repeated or not allowed'))
+        this.#receiver?.malformed(new Error('a field is truncated, repeated or not allowed'))
       else this.#receiver?.packet(packet)
     })
     this.#parser.on('error', error => this.#receiver?.malformed(error as Error))
   }
 
-  /** Returns the size of the packet whose rest is missing; 0 if none is. */
+  /** Returns the size of the incomplete packet, or 0 if there is none. */
   parse(bytes: Buffer, receiver: PacketReceiver): number {
     this.#receiver = receiver
     const rest = this.#parser.parse(bytes)
@@ -183,14 +186,15 @@ const OPTIONS = {
   5: { protocolVersion: 5 }
 } as const
 
-/** Throws an Error if a field has no encoding. */
+/** Throws an Error if a field cannot be encoded. */
 export function encodePacket(packet: Packet, version: Version): Buffer {
   const hot = encodeHot(packet, version === 5)
   if (hot !== null) return hot
   try {
     writeToStream(packet, sink as unknown as NodeJS.WritableStream, OPTIONS[version])
   } catch (error) {
-    // The part that is written already must not begin the next packet, which is another client's.
+    // Discard the partial output, or it would prefix the next packet, which belongs to another
+    // client.
     sink.destroy(error as Error)
   }
   return sink.take()

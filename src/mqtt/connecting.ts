@@ -13,12 +13,15 @@ import { willOf } from './will.ts'
 const CLIENT_ID_BYTES_MAX = 1_024
 const RECEIVE_MAXIMUM_DEFAULT = 65_535
 
-/** A client that was let in. */
+/** A client that was accepted. */
 export interface Connected {
   readonly session: MqttSession
   readonly client: Client
   readonly account: Account
-  /** Whether the client is another server, which gets retained messages as such. */
+  /**
+   * Whether the client is a bridge (another server), which receives messages with their retain
+   * flag.
+   */
   readonly isBridge: boolean
 }
 
@@ -96,7 +99,9 @@ export async function connect(
 
 type User = Parameters<GatewayContext['access']['login']>[1]
 
-/** Clients of MQTT 5 can be told to be heard of more often; others have their wish. */
+/**
+ * MQTT 5 clients can be assigned a shorter keep alive. Older clients get the one that they request.
+ */
 function keepAliveOf({ protocolVersion, keepalive = 0 }: IConnectPacket, max: number): number {
   if (protocolVersion !== 5 || max === 0) return keepalive
   return keepalive === 0 ? max : Math.min(keepalive, max)

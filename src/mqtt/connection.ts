@@ -11,12 +11,12 @@ import { encodePacket, type PacketParser, PacketTooLargeError } from './codec.ts
 import { Reason } from './reasons.ts'
 
 const ROOM_BYTES = 64 * 1024
-/** Packets that wait for an earlier one, above which a connection is not read. */
+/** Number of packets waiting for an earlier one, above which the connection is paused. */
 const WAITING_MAX = 64
 const WAITING_BYTES_MAX = 1024 * 1024
-/** Output that a client has not taken, above which it gets no more messages. */
+/** Unsent output above which a client receives no more messages (backpressure). */
 const CHOKED_BYTES = 128 * 1024
-/** Output of one turn, above which it gets no more messages either. */
+/** Output within one event loop tick above which it also receives no more messages. */
 const TURN_BYTES = 4 * 1024 * 1024
 /** Output above which the connection is closed: acknowledgements pile up too. */
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
@@ -27,17 +27,17 @@ const CONNECT_WITHIN_MS = 10_000
 
 /** Handles the packets of one connection. */
 export interface PacketHandler {
-  /** A promise holds up the packets behind. */
+  /** A returned promise blocks the following packets. */
   handle(packet: Packet): void | Promise<void>
-  /** The client takes messages again. */
+  /** Called when the client can receive messages again. */
   drained(): void
   /** Called as soon as the connection is closed on this side. */
   ended(): void
-  /** Called once, when the socket is gone, too. */
+  /** Called once, when the socket has closed too. */
   closed(): void
 }
 
-/** Writes the output of all connections once a turn. */
+/** Flushes the output of all connections once per event loop tick. */
 export class Outputs {
   readonly #clock: Clock
   #connections: MqttConnection[] = []
@@ -56,7 +56,7 @@ export class Outputs {
   }
 }
 
-/** Memory that all connections read into, one after the other. */
+/** The receive buffer that all connections share. */
 const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
 
 /** A client's connection: packets in both directions, in their order. */
@@ -72,7 +72,7 @@ export class MqttConnection implements PacketReceiver, Reception {
   #waiting: Packet[] | null = null
   #waitingBytes = 0
   #isBusy: boolean = false
-  /** `ended`: all that the client sends from now on is for another gateway. */
+  /** `ended` means that anything the client sends from now on is left for another gateway. */
   #reading: 'on' | 'paused' | 'ended' = 'on'
   #isClosed: boolean = false
   #output: Buffer[] = []
@@ -121,7 +121,7 @@ export class MqttConnection implements PacketReceiver, Reception {
 
   received(bytes: number): void {
     if (this.#isClosed) return
-    // Payloads are views of it.
+    // Copy the bytes, because payloads are views of them.
     this.#reader.read(Buffer.from(room.subarray(0, bytes)), this)
   }
 
@@ -142,7 +142,7 @@ export class MqttConnection implements PacketReceiver, Reception {
       address: this.socket.remoteAddress,
       reason: error.message
     })
-    // The parser's words for a protocol level that it does not know.
+    // The parser's message for an unknown protocol level.
     if (this.version === null && error.message === 'Invalid protocol version')
       this.send({ cmd: 'connack', returnCode: 1, sessionPresent: false })
     this.close(error instanceof PacketTooLargeError ? Reason.PACKET_TOO_LARGE : Reason.MALFORMED)
@@ -150,7 +150,7 @@ export class MqttConnection implements PacketReceiver, Reception {
 
   /** Closes the connection if the client was silent for too long. */
   check(nowMs: number): void {
-    // A client that is not read cannot be heard.
+    // A paused connection cannot receive pings.
     if (this.#reading !== 'on') return
     if (nowMs - this.#heardMs > this.silenceMs) this.close(Reason.KEEP_ALIVE_TIMEOUT)
   }
@@ -169,9 +169,9 @@ export class MqttConnection implements PacketReceiver, Reception {
     this.socket.resume()
   }
 
-  /** Stops reading for good. What was read is still answered. */
+  /** Stops reading permanently. Packets that were already read still get their responses. */
   endReading(): void {
-    // One that is closed reads on until the client closes its side.
+    // A closed connection keeps reading until the client closes its side.
     if (this.#isClosed) return
     this.#reading = 'ended'
     this.socket.pause()
@@ -199,11 +199,11 @@ export class MqttConnection implements PacketReceiver, Reception {
     this.#outputBytes = 0
     this.socket.write(output)
     if (this.socket.bufferedBytes > OUTPUT_BYTES_MAX) this.socket.destroy()
-    // The system has taken all at once: a WebSocket does not call back then.
+    // The OS accepted everything at once, in which case a WebSocket does not call back.
     else if (wasChoked && !this.isChoked) this.#handler?.drained()
   }
 
-  /** Ends the connection. Clients of MQTT 5 are told why. */
+  /** Ends the connection. MQTT 5 clients receive the reason. */
   close(reasonCode: Reason | null): void {
     if (this.#isClosed) return
     if (reasonCode !== null && this.version === 5) this.send({ cmd: 'disconnect', reasonCode })
@@ -214,7 +214,8 @@ export class MqttConnection implements PacketReceiver, Reception {
     this.socket.end()
     // A paused socket would not notice that the client closes its side.
     this.socket.resume()
-    // Not at once: what the client still sends would make the system drop what it has not read.
+    // Linger, or further data from the client would make the OS discard output that it has not read
+    // yet.
     this.#clock.after(LINGER_MS, () => this.socket.destroy())
   }
 
@@ -249,7 +250,10 @@ export class MqttConnection implements PacketReceiver, Reception {
 
   #failed(error: unknown): void {
     const { remoteAddress: address } = this.socket
-    this.#logger.warn('A packet could not be handled', { address, reason: reasonOf(error) })
+    this.#logger.warn('LMQ6201: A packet could not be handled', {
+      address,
+      reason: reasonOf(error)
+    })
     this.close(Reason.UNSPECIFIED)
   }
 }

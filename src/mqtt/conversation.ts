@@ -73,7 +73,7 @@ export class Conversation implements PacketHandler {
     this.#hasBegun = true
     const connected = await connect(this.#gateway, this.#connection, packet)
     this.#connected = connected
-    // The client went before it was let in.
+    // The client disconnected before it was accepted.
     if (this.#connection.isClosed) this.ended()
     else if (connected !== null)
       this.#unwatch = this.#gateway.access.watch(connected.session, connected.account, () => {

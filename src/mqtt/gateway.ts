@@ -29,22 +29,25 @@ import { Sessions } from './sessions.ts'
 import type { MqttSettings } from './settings.ts'
 import { Shares } from './shares.ts'
 
-/** Interval at which silent clients are looked for, ms. */
+/** Interval at which keep alive timeouts are checked, ms. */
 const CHECK_MS = 1_000
 
-/** Message between gateways: `owner` is to give up a client's session, or a topic may be new. */
+/**
+ * A message between gateways: `owner` should release a client's session, or a topic may have been
+ * created.
+ */
 type Notice = { readonly release: string; readonly owner: string } | { readonly made: string }
 
 export interface MqttGatewayOptions extends GatewayOptions<MqttSettings> {
-  /** Network whose ports take TLS only. */
+  /** Network whose ports accept TLS only. */
   readonly secure: Network
   /** TLS of the port for WebSockets. */
   readonly tls: TlsSettings
 }
 
 /**
- * Serves MQTT clients, and is itself a client of the brokers. The brokers' log has everything that
- * must survive, so that any gateway can continue for another one.
+ * Serves MQTT clients, and is itself a client of the brokers. All durable state is in the brokers'
+ * log, so any gateway can take over from another.
  */
 export class MqttGateway {
   readonly #options: MqttGatewayOptions
@@ -89,7 +92,7 @@ export class MqttGateway {
     return listener.port
   }
 
-  /** Rejects if a port is taken, or if no broker is there. */
+  /** Rejects if a port is in use, or if no broker is available. */
   async start(): Promise<void> {
     const { settings, platform, secure } = this.#options
     const context = this.#join(await this.#engine.start())
@@ -122,7 +125,7 @@ export class MqttGateway {
   }
 
   /**
-   * Answers for what was received, stores the sessions for the other gateways, and closes all
+   * Acknowledges what was received, stores the sessions for the other gateways, and closes all
    * connections.
    */
   stop(): Promise<void> {
@@ -164,7 +167,9 @@ export class MqttGateway {
         if ('release' in notice) sessions.release(notice.release, notice.owner)
         else made(notice.made)
       } catch (error) {
-        logger.warn('A notice of another gateway is ignored', { reason: reasonOf(error) })
+        logger.warn('LMQ6202: A notice from another gateway is ignored', {
+          reason: reasonOf(error)
+        })
       }
     }
     const readTopics = new ReadTopics<MqttSession>({

@@ -1,6 +1,6 @@
 /**
- * PUBLISH and PUBACK without properties, nearly all packets of a busy server, in a fraction of the
- * codec's time. Everything unusual is left to the codec, which also says what is wrong with it.
+ * A fast path for PUBLISH and PUBACK without properties, which are nearly all packets of a busy
+ * server. Anything unusual is left to the codec, which also reports errors.
  */
 import type { IPubackPacket, IPublishPacket, Packet, QoS } from 'mqtt-packet'
 

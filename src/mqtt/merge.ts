@@ -1,7 +1,7 @@
 /**
- * Keeps the order of what one client publishes to several topics. Its messages are in different
- * queues, but in one log: the publisher's gateway notes where predecessors may be, and the
- * subscribers' gateways pass on those queues in the order of the log.
+ * Preserves the order of what one client publishes to several topics. Its messages are in different
+ * queues but in one log. The publisher's gateway records where predecessors may be, and the
+ * subscribers' gateways deliver those queues in log order.
  */
 import { atMostAwake, type Clock } from '../platform/index.ts'
 import { rocketTopicOf } from './names.ts'
@@ -9,7 +9,7 @@ import type { PulledMessage } from './pulled.ts'
 
 /** Longest wait of messages for their predecessors in a queue that cannot be read, ms. */
 export const ORDER_WITHIN_MS = 5_000
-/** Most RocketMQ topics that a message names. Earlier messages name the ones before. */
+/** Maximum number of RocketMQ topics that a message lists. Earlier messages list the older ones. */
 const TRAIL_MAX = 16
 
 /** The RocketMQ topics to which a connection has published lately. */
@@ -19,8 +19,8 @@ export class Trail {
   #text = ''
 
   /**
-   * Notes a message. Returns the RocketMQ topics of its predecessors, separated by commas; empty if
-   * it is the first one, or follows the last one in the same queue.
+   * Records a message. Returns the RocketMQ topics of its predecessors, separated by commas.
+   * Returns '' if it is the first message, or follows the last one in the same queue.
    */
   next(topic: string, rocketTopic: string): string {
     if (topic === this.#last) return ''
@@ -42,14 +42,14 @@ export interface Merged {
   pass(message: PulledMessage): void
 }
 
-/** Messages of one pull that wait for their turn. */
+/** Messages of one pull that are waiting to be merged. */
 interface Batch {
   readonly messages: readonly PulledMessage[]
   at: number
   readonly passed: () => void
 }
 
-/** Passes on the new messages of one broker group's queues. */
+/** Delivers the new messages of one broker group's queues. */
 export class Merge {
   readonly #clock: Clock
   readonly #sourcesOf: (topic: string) => Promise<readonly Merged[]>
@@ -63,7 +63,10 @@ export class Merge {
     this.#sourcesOf = sourcesOf
   }
 
-  /** Resolves when the messages are passed on; at once if none has a predecessor elsewhere. */
+  /**
+   * Resolves when the messages are delivered, which is immediately if none has a predecessor
+   * elsewhere.
+   */
   async pass(source: Merged, messages: readonly PulledMessage[]): Promise<void> {
     if (messages.every(message => message.after === undefined)) {
       for (const message of messages) source.pass(message)
@@ -76,7 +79,7 @@ export class Merge {
     })
   }
 
-  /** Called when a source has read on. */
+  /** Called when a source has advanced. */
   moved(): void {
     this.#wake()
   }
@@ -87,12 +90,15 @@ export class Merge {
     this.#isRunning = false
   }
 
-  /** Passes on what waits now, and all that the log has before it in the queues of predecessors. */
+  /**
+   * Delivers the waiting messages, and everything before them in the log from the queues of their
+   * predecessors.
+   */
   async #round(): Promise<void> {
     let last = 0
     for (const { messages } of this.#waiting.values())
       for (const { commitLogOffset } of messages) last = Math.max(last, commitLogOffset)
-    /** Topics, and lists of them, whose queues were asked for their ends in this round. */
+    /** Topics, and topic lists, whose end offsets were queried in this round. */
     const asked = new Set<string>()
     const ends = new Map<Merged, number>()
     for (let first = this.#first(); first !== null; first = this.#first()) {
@@ -153,7 +159,7 @@ export class Merge {
     )
   }
 
-  /** Whether a queue has messages before its end that are not here yet. */
+  /** Whether a queue has messages before its end that have not arrived yet. */
   #isBehind(ends: Map<Merged, number>): boolean {
     for (const [source, end] of ends) {
       if (source.position >= end || source.isStuck) ends.delete(source)
@@ -170,7 +176,7 @@ export class Merge {
   }
 }
 
-/** Returns the number of messages before the ends that are not passed on yet. */
+/** Returns the number of messages before the ends that are not delivered yet. */
 function missingOf(ends: ReadonlyMap<Merged, number>): number {
   let missing = 0
   for (const [{ position }, end] of ends) missing += Math.max(0, end - position)

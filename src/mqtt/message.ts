@@ -22,11 +22,11 @@ export interface MqttMessage {
   readonly publisher: string | null
   /** Time at which it was published, ms since 1970. */
   readonly bornMs: number
-  /** Time of its end, ms since 1970; null if it does not expire. */
+  /** Expiry time, ms since 1970; null if it does not expire. */
   readonly expiresMs: number | null
   /** Properties except for expiry, topic alias and subscription identifiers. */
   readonly properties: PublishProperties | null
-  /** Copies its bytes, so that keeping it does not keep the whole answer of a pull. */
+  /** Copies its bytes, so that keeping it does not retain the whole pull response. */
   detach?(): void
 }
 
@@ -50,7 +50,7 @@ export const Name = {
   userProperties: 'mqttUserProperties'
 } as const
 
-/** Properties of stored messages that are none of the user's. */
+/** Properties of stored messages that are not user properties. */
 const OWN: ReadonlySet<string> = new Set([
   ...Object.values(Name),
   ...Object.values(MessageProperty),
@@ -157,7 +157,7 @@ export abstract class ReadMessage implements MqttMessage {
     return this.stored.get(Name.publisher) ?? null
   }
 
-  /** Read once for all subscribers of MQTT 5; the others have none. */
+  /** Parsed once for all MQTT 5 subscribers. Older versions have no properties. */
   get properties(): PublishProperties | null {
     if (this.#properties === undefined) this.#properties = publishProperties(this.stored)
     return this.#properties

@@ -15,10 +15,13 @@ export const GATEWAY_TOPIC = 'MQTT_GATEWAY'
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: MQTT 1.5.4 lets servers reject them
 const CONTROL = /[\u0000-\u001f\u007f-\u009f]/
-/** Stands for bytes that are not UTF-8: with it, different names would be the same. */
+/**
+ * The replacement character for invalid UTF-8. If it were allowed, different names could become
+ * equal.
+ */
 export const NOT_UTF8 = '\ufffd'
 const LIGHT_QUEUE_PREFIX = '%LMQ%'
-/** MQTT allows 65 535 bytes, and RocketMQ has room for 32 767 bytes of properties. */
+/** MQTT allows 65 535 bytes, but RocketMQ limits properties to 32 767 bytes. */
 const NAME_BYTES_MAX = 4_096
 /** Limits recursion and the work for one message. */
 const LEVELS_MAX = 128
@@ -74,10 +77,10 @@ export const TOPIC_PROPERTIES: readonly string[] = [
 ]
 
 /**
- * Returns the MQTT topic of a stored message. One that a RocketMQ producer sent has the topic in
- * `originMqttTopic`, in the light queue that it names (`%LMQ%Topic%a%b`, as for
- * apache/rocketmq-mqtt), or in its tag: tag `a/b` of `Topic` is `Topic/a/b`. A tag that MQTT does
- * not allow does not count: strict clients would disconnect, and get the message again.
+ * Returns the MQTT topic of a stored message. For a message from a RocketMQ producer, it comes from
+ * `originMqttTopic`, from its light message queue (`%LMQ%Topic%a%b`, as in apache/rocketmq-mqtt),
+ * or from its tag: tag `a/b` of `Topic` is `Topic/a/b`. A tag that MQTT does not allow is ignored,
+ * because strict clients would disconnect and receive the message again.
  */
 export function mqttTopicOf(rocketTopic: string, properties: Properties): string {
   const named = properties.get(ORIGIN_MQTT_TOPIC)

@@ -3,16 +3,19 @@ import type { MqttMessage } from './message.ts'
 import { rocketTopicOf } from './names.ts'
 import type { Source } from './source.ts'
 
-/** Most packet identifiers in use, whatever the client allows. */
+/** Maximum number of packet identifiers in use, whatever the client allows. */
 const WINDOW_MAX = 1_000
 const ID_MAX = 65_535
 /** Packet identifiers after which the Map of messages in flight is replaced. */
 const RENEW_IDS = 2_048
-/** Positions of waiting messages; for further ones the queue is searched again. */
+/** Maximum number of backlog positions. Further messages are read from the queue again later. */
 const BACKLOG_MAX = 256
-/** Positions while the client is connected, which needs them soon. */
+/** The same limit for a connected client, which needs them soon. */
 const CONNECTED_BACKLOG_MAX = 1_024
-/** Waiting messages that are kept in memory whatever their size, not only their positions. */
+/**
+ * Number of backlog messages that are kept in memory regardless of size, rather than only as
+ * positions.
+ */
 const HELD_MAX = 32
 /** Size up to which the others are kept too, bytes. */
 const HELD_BYTES_MAX = 1_024
@@ -33,7 +36,7 @@ export interface Delivery<Reader> {
   message: MqttMessage | null
   /** Whether the present connection may read `message`. Permissions can change between two. */
   isAllowed?: boolean
-  /** null to ask the subscriptions. */
+  /** Null to derive it from the subscriptions. */
   grant: Grant | null
   qos: QoS
   /** Whether the client has confirmed a QoS 2 message (PUBREC). */
@@ -42,7 +45,7 @@ export interface Delivery<Reader> {
   readonly id?: number
   /**
    * Called once for a message of a shared subscription, with whether the client acknowledged it. If
-   * not, another client gets it.
+   * not, it is redelivered to another client.
    */
   readonly settled?: (isAcknowledged: boolean) => void
 }
@@ -51,7 +54,7 @@ export interface Delivery<Reader> {
 export interface Link {
   /** Receive Maximum of MQTT 5. */
   readonly receiveMaximum: number
-  /** Whether the client reads more slowly than it is sent to. */
+  /** Whether the client reads more slowly than messages are sent to it. */
   readonly isChoked: boolean
   /** Sends a message. Returns false if it has expired or is too large for the client. */
   publish(
@@ -62,7 +65,10 @@ export interface Link {
 }
 
 export interface OutboxHost {
-  /** Lower limit than `BACKLOG_MAX` while the client is away: many sessions share the memory. */
+  /**
+   * A lower limit than `BACKLOG_MAX` while the client is offline, because many sessions share the
+   * memory.
+   */
   readonly awayPositionsMax?: number | undefined
   /** null if the client has no subscription for the message any more. */
   grantOf(message: MqttMessage): Grant | null
@@ -72,11 +78,11 @@ export interface OutboxHost {
   mayRead(rocketTopic: string): Promise<boolean>
   /** Called when something was acknowledged. */
   changed(): void
-  /** Called when there is room after `offer` has returned false. */
+  /** Called when there is capacity again after `offer` returned false. */
   roomy(): void
 }
 
-/** Messages for one client: those that it has not acknowledged, and positions of those after. */
+/** The messages for one client: those in flight, and the positions of the following ones. */
 export class Outbox<Reader> {
   readonly #host: OutboxHost
   inFlight = new Map<number, Delivery<Reader>>()
@@ -98,7 +104,7 @@ export class Outbox<Reader> {
     this.#host = host
   }
 
-  /** Takes a message of a queue. Returns false if there is no room. */
+  /** Accepts a message from a queue. Returns false if the backlog is full. */
   offer(source: Source<Reader>, offset: number, message: MqttMessage, grant: Grant): boolean {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
@@ -134,7 +140,9 @@ export class Outbox<Reader> {
     return this.backlog.length === 0 && !this.#isPumping && this.#deferred === null
   }
 
-  /** Keeps a packet identifier for a message that is repeated later, when its queue is read. */
+  /**
+   * Reserves a packet identifier for a message that is retransmitted later, when its queue is read.
+   */
   reserve(id: number): void {
     this.#reserved ??= new Set()
     this.#reserved.add(id)
@@ -145,7 +153,7 @@ export class Outbox<Reader> {
     this.pump()
   }
 
-  /** Number of messages that would be sent at once. */
+  /** Number of messages that could be sent immediately. */
   get room(): number {
     if (this.backlog.length > 0 || this.#isPumping) return 0
     return Math.max(0, this.#window)
@@ -172,7 +180,7 @@ export class Outbox<Reader> {
     return true
   }
 
-  /** Takes a retained message for a new subscription. */
+  /** Accepts a retained message for a new subscription. */
   offerRetained(message: MqttMessage, grant: Grant): void {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
@@ -180,7 +188,7 @@ export class Outbox<Reader> {
       if (link !== null) this.#publish(link, message, grant, 0, false, true)
       return
     }
-    // A client may subscribe again and again, and take nothing.
+    // Deduplicate, because a client may subscribe repeatedly without reading anything.
     this.#retained ??= new Set()
     if (this.#retained.has(message)) return
     this.#retained.add(message)
@@ -188,7 +196,7 @@ export class Outbox<Reader> {
     this.#wait({ source: null, offset: 0, message, isAllowed, grant, qos, isReceived: false })
   }
 
-  /** Repeats what the client has not acknowledged, then continues. */
+  /** Retransmits the unacknowledged messages, then continues. */
   attach(link: Link): void {
     this.#link = link
     void this.#repeat(link)
@@ -198,7 +206,7 @@ export class Outbox<Reader> {
     this.#link = null
     // Messages of QoS 0 are for this connection only.
     this.backlog = this.backlog.filter(({ qos }) => qos > 0)
-    // The next connection may have other permissions: it reads them again.
+    // The next connection may have different permissions, so the messages are read again.
     for (const delivery of [...this.backlog, ...this.inFlight.values()]) {
       delivery.isAllowed = false
       if (delivery.source !== null) delivery.message = null
@@ -235,7 +243,7 @@ export class Outbox<Reader> {
     return true
   }
 
-  /** Sends as much as the client takes. */
+  /** Sends as much as the client can receive. */
   pump(): void {
     if (!this.#isPumping && this.#hasRoom && this.backlog.length > 0) {
       this.#isPumping = true
@@ -243,12 +251,12 @@ export class Outbox<Reader> {
     }
   }
 
-  /** Whether the client takes the next message. One of QoS 0 needs no acknowledgement. */
+  /** Whether the client can receive the next message. QoS 0 needs no acknowledgement. */
   get #hasRoom(): boolean {
     return this.#window > 0 || (this.backlog[0]?.qos === 0 && this.#link?.isChoked === false)
   }
 
-  /** Number of messages that the client takes before it acknowledges one. */
+  /** Number of messages that the client can receive before it must acknowledge one. */
   get #window(): number {
     const link = this.#link
     if (link === null || link.isChoked) return 0
@@ -266,7 +274,7 @@ export class Outbox<Reader> {
           .slice(0, Math.max(1, Math.min(this.#window, HELD_MAX)))
           .filter(({ source, isAllowed }) => source === next.source && isAllowed !== true)
         const fetched = Promise.all(Array.from(new Set([next, ...some]), each => this.#fetch(each)))
-        // A new connection begins with what was not acknowledged.
+        // A new connection starts with the unacknowledged messages.
         void fetched.then(() => (this.#link === link ? this.#pump() : undefined))
         return
       }
@@ -280,7 +288,7 @@ export class Outbox<Reader> {
     this.#host.roomy()
   }
 
-  /** Reads a message again; null if it is gone, or the client may no longer have it. */
+  /** Reads a message again. Returns null if it was deleted, or the client may no longer read it. */
   async #read({ source, offset, message }: Delivery<Reader>): Promise<MqttMessage | null> {
     if (source !== null)
       return (await this.#host.mayRead(source.queue.topic)) ? source.messageAt(offset) : null
@@ -291,7 +299,7 @@ export class Outbox<Reader> {
   async #fetch(delivery: Delivery<Reader>): Promise<void> {
     const link = this.#link
     const message = await this.#read(delivery)
-    // The answer holds for the connection that asked.
+    // The result only applies to the connection that requested it.
     if (this.#link !== link) return
     if (message === null) {
       this.backlog = this.backlog.filter(each => each !== delivery)
@@ -318,7 +326,7 @@ export class Outbox<Reader> {
     this.inFlight.set(id, delivery)
     const transmit = (): void => {
       const link = this.#link
-      // A new connection repeats it.
+      // A new connection retransmits it.
       if (link === null || delivery.isAllowed !== true || this.inFlight.get(id) !== delivery) return
       const isSent = this.#publish(link, message, grant, id, isRepeated, delivery.source === null)
       if (!isSent) {
@@ -382,8 +390,9 @@ export class Outbox<Reader> {
   }
 
   #newId(): number {
-    // After a full collection, V8 allocates a Map's tables in the old generation for good. Even
-    // discarded ones then keep their deliveries, and each young collection has to copy them.
+    // After a full garbage collection, V8 permanently allocates a Map's tables in the old
+    // generation. Even discarded tables then retain their deliveries, and each young collection has
+    // to copy them.
     if (this.#lastId % RENEW_IDS === RENEW_IDS - 1) this.inFlight = new Map(this.inFlight)
     do this.#lastId = (this.#lastId % ID_MAX) + 1
     while (this.inFlight.has(this.#lastId) || this.#reserved?.has(this.#lastId))

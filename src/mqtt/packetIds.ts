@@ -1,4 +1,6 @@
-/** Returns packet identifiers as text, such as `7,9-12`: clients count them up. */
+/**
+ * Formats packet identifiers as ranges, such as `7,9-12`, because clients assign them sequentially.
+ */
 export function idsText(ids: readonly number[]): string {
   const parts: string[] = []
   let first = 0

@@ -14,11 +14,12 @@ interface Resumed<Session> {
 }
 
 /**
- * The state of a restored session in queues that this gateway does not read. They may only be
- * absent from the route, so it is stored with the session until they appear or it unsubscribes.
+ * The state of a restored session in queues that this gateway does not read. They may be only
+ * temporarily missing from the route, so the state is stored with the session until they appear or
+ * it unsubscribes.
  */
 export class Parked<Session extends Resumed<Session>> {
-  /** Wall-clock time from which on the messages of `missing` topics are for the session, ms. */
+  /** Wall-clock time from which the messages of `missing` topics belong to the session, ms. */
   readonly sinceMs: number
   /** Subscribed RocketMQ topics without any queue. */
   readonly missing = new Set<string>()
@@ -27,7 +28,7 @@ export class Parked<Session extends Resumed<Session>> {
   /** Waiting messages, with their packet identifiers if they were sent. */
   deliveries: { readonly place: StoredPlace; readonly id: number | null }[] = []
   readonly #readTopics: ReadTopics<Session>
-  /** Filters from before the move: later ones get no old messages. */
+  /** Filters from before the takeover. Later ones receive no old messages. */
   readonly #filters: Set<string>
   /** RocketMQ topics of all the above. */
   readonly #topics = new Set<string>()
@@ -74,8 +75,8 @@ export class Parked<Session extends Resumed<Session>> {
   }
 
   /**
-   * Continues the session in new queues of a topic, which pass on nothing yet. `offsetAt`: see
-   * `Source.offsetAt`.
+   * Resumes the session in new queues of a topic, which do not deliver anything yet. For
+   * `offsetAt`, see `Source.offsetAt`.
    */
   async resume(
     session: Session,

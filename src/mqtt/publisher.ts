@@ -48,20 +48,20 @@ export interface PublisherHost {
   made(rocketTopic: string): void
 }
 
-/** Most topics that are remembered as missing. */
+/** Maximum number of topics that are remembered as missing. */
 const MISSING_MAX = 10_000
 
 /** Stores messages in RocketMQ topics. */
 export class Publisher {
   readonly #host: PublisherHost
-  /** RocketMQ topics that did not exist when somebody published there. */
+  /** RocketMQ topics that did not exist when a client published to them. */
   readonly #missing = new BoundedMap<string, true>(MISSING_MAX)
 
   constructor(host: PublisherHost) {
     this.#host = host
   }
 
-  /** Returns null if the topic's place is known, else resolves when it is. */
+  /** Returns null if the topic's route is known, else a promise that resolves when it is. */
   prepare({ rocketTopic }: Destination): Promise<void> | null {
     const { routes } = this.#host.backend
     if (routes.known(rocketTopic) !== null || this.#missing.has(rocketTopic)) return null
@@ -79,7 +79,7 @@ export class Publisher {
     return this.#host.storages.placeFor(rocketTopic, hash)
   }
 
-  /** Stores a message. `changes` are made with it, or not at all. */
+  /** Stores a message. `changes` are applied atomically with it. */
   publish(
     publication: Publication,
     destination: Destination,
@@ -104,12 +104,13 @@ export class Publisher {
     const isMissing = this.#missing.has(rocketTopic)
     storage.send(message, all, isMissing ? new FirstWaiter(this, rocketTopic, waiter) : waiter)
     if (!publication.retain) return
-    // Before the topic had its present broker groups, another one was the place for the last one.
+    // The previous retained message may be on another broker group, from before the topic's groups
+    // changed.
     for (const other of this.#host.storages.having(rocketTopic))
       if (other !== storage) other.remove(retainedSpace(rocketTopic), topic)
   }
 
-  /** The topic exists now. */
+  /** Records that the topic now exists. */
   made(rocketTopic: string): void {
     if (!this.#missing.delete(rocketTopic)) return
     this.#host.backend.routes.refreshSoon(rocketTopic)
@@ -117,7 +118,7 @@ export class Publisher {
   }
 }
 
-/** Tells of a topic that a message has created. */
+/** Reports a topic that a message has created. */
 class FirstWaiter implements StoreWaiter {
   readonly #publisher: Publisher
   readonly #rocketTopic: string

@@ -20,10 +20,10 @@ export class Publishing {
   readonly #connected: Connected
   readonly #origin: Origin
   readonly #trail = new Trail()
-  /** Reasons of rejections that the log has, one line for each. */
+  /** Rejection reasons that were already logged, once each. */
   #rejections: LogOnce | null = null
   #aliases: Map<number, string> | null = null
-  /** QoS 1 messages without an answer. */
+  /** Number of QoS 1 messages that are not acknowledged yet. */
   #pending = 0
 
   constructor(
@@ -48,7 +48,7 @@ export class Publishing {
     const unsupported = whyUnsupported(packet.topic)
     if (unsupported !== null) {
       this.#say(Reason.TOPIC_INVALID, packet.topic, unsupported)
-      // A message of QoS 0 has no answer that could name the reason.
+      // QoS 0 has no acknowledgement that could contain the reason.
       if (packet.qos === 0) this.#connection.close(Reason.TOPIC_INVALID)
       else this.#refuse(packet.messageId ?? 0, packet.qos, Reason.TOPIC_INVALID)
       return undefined
@@ -66,7 +66,7 @@ export class Publishing {
     })
   }
 
-  /** Checks the packet and puts the topic of an alias into it. */
+  /** Validates the packet, and resolves its topic alias in place. */
   #problemOf(packet: IPublishPacket): Reason | null {
     const { topicAlias } = packet.properties ?? {}
     if (topicAlias !== undefined) {
@@ -99,7 +99,7 @@ export class Publishing {
     }
     const known = session.received.get(id)
     if (known !== undefined) {
-      // A repeated message. The first one is confirmed when it is stored.
+      // A duplicate. The original is confirmed when it is stored.
       if (known.isStored) this.#connected.client.confirm(id, qos)
       return
     }
@@ -120,8 +120,8 @@ export class Publishing {
   }
 
   /**
-   * Enforces the Receive Maximum for QoS 2, whose messages take memory until they are released. QoS
-   * 1 is slowed down only: clients such as mqtt.js 5 ignore the limit after a reconnect.
+   * Enforces the Receive Maximum for QoS 2, whose messages use memory until they are released. QoS
+   * 1 is only throttled, because clients such as mqtt.js 5 ignore the limit after a reconnect.
    */
   #admits(): boolean {
     const { receiveMaximum } = this.#gateway.settings
@@ -139,7 +139,8 @@ export class Publishing {
     }
     const received = session.received.get(id)
     if (received !== undefined) received.isStored = true
-    // The client may have another connection by now, and may have repeated the message there.
+    // The client may have reconnected by now, and may have resent the message on the new
+    // connection.
     session.link?.confirm(id, qos)
   }
 
@@ -150,7 +151,7 @@ export class Publishing {
 
   #refuse(id: number, qos: QoS, reason: Reason): void {
     this.#connected.session.received.delete(id)
-    // MQTT 3.1.1 has no negative answer (3.3.5).
+    // MQTT 3.1.1 has no negative acknowledgement (3.3.5).
     if (this.#connection.version !== 5) this.#connection.close(null)
     else if (qos > 0) this.#connected.client.confirm(id, qos, reason)
   }
@@ -159,7 +160,7 @@ export class Publishing {
   #say(reason: Reason, topic: string, why: string): void {
     this.#rejections ??= new LogOnce()
     if (!this.#rejections.isFirst(String(reason))) return
-    this.#gateway.logger.warn('A message was rejected', {
+    this.#gateway.logger.warn('LMQ6203: A message was rejected', {
       clientId: this.#origin.clientId,
       topic: topic.slice(0, LOGGED_LENGTH),
       reason: `0x${reason.toString(16)}`,
@@ -176,7 +177,8 @@ export class Publishing {
   release(messageId: number): void {
     const { session } = this.#connected
     const received = session.received.get(messageId)
-    // Unknown ones too: the answer to the first PUBREL may have been lost with its gateway.
+    // Also complete unknown ids, because the response to the first PUBREL may have been lost with
+    // its gateway.
     const done = (): void =>
       this.#connection.send({ cmd: 'pubcomp', messageId, reasonCode: Reason.SUCCESS })
     session.received.delete(messageId)
@@ -189,7 +191,7 @@ export class Publishing {
   }
 }
 
-/** Returns the change that notes which messages the client has not released. */
+/** Returns the change that records which messages the client has not released. */
 function markOf({ received, clientId }: MqttSession, storage: GatewayStorage): GatewayChange {
   const ids = [...received].filter(([, each]) => each.storage === storage).map(([id]) => id)
   return {

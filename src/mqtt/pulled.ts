@@ -1,6 +1,6 @@
 /**
  * Pulled messages, read in place. Decoding all their fields would be a seventh of a gateway's work,
- * and a session that catches up wants few of them.
+ * and a session that is catching up needs few of them.
  */
 import { type PulledReader, unpackBody } from '../client/parts.ts'
 import {
@@ -23,7 +23,7 @@ import { Name, READ_AT_ONCE, ReadMessage } from './message.ts'
 const found = new PropertyFinder([...READ_AT_ONCE, Name.after, MessageProperty.RETRY_TOPIC])
 const range = new ByteRange()
 
-/** A message of a queue, with its place there. */
+/** A message of a queue, with its position. */
 export class PulledMessage extends ReadMessage {
   readonly queueOffset: number
   readonly commitLogOffset: number

@@ -13,7 +13,10 @@ import { type Lane, Source, type SourceHost } from './source.ts'
 export interface ReadTopicHost<Reader> extends SourceHost<Reader> {
   readonly storages: GatewayStorages
   readonly routes: Routes
-  /** Places the readers that have waited for new queues. Those are not read until it resolves. */
+  /**
+   * Positions the readers that were waiting for new queues. The queues are not read until it
+   * resolves.
+   */
   opening?(topic: string, sources: readonly Source<Reader>[]): Promise<void>
 }
 
@@ -25,7 +28,7 @@ export class ReadTopic<Reader> {
   readonly sources: Source<Reader>[] = []
   readonly #host: ReadTopicHost<Reader>
   readonly #laneOf: (brokerName: string) => Lane<Reader>
-  /** Filters that need it, besides those that begin with a wildcard. */
+  /** Number of filters that need it, excluding those that begin with a wildcard. */
   users = 0
   #closed: boolean = false
   /** Checks for messages that subscribers may have missed, and the next one to begin. */
@@ -46,7 +49,7 @@ export class ReadTopic<Reader> {
     this.followed = host.routes.follow(topic, added => this.#read(added), madeMs)
   }
 
-  /** Resolves to the queues of one broker group, also if the topic was made a moment ago. */
+  /** Resolves to the queues of one broker group, even if the topic was just created. */
   async sourcesAt(brokerName: string): Promise<readonly Source<Reader>[]> {
     const own = (): Source<Reader>[] =>
       this.sources.filter(({ queue }) => queue.brokerName === brokerName)
@@ -58,7 +61,7 @@ export class ReadTopic<Reader> {
   async #read({ queues, brokerNames, sinceMs }: Added): Promise<void> {
     const { backend, storages } = this.#host
     const offsets = await Promise.all(queues.map(queue => beginOf(backend, queue, sinceMs)))
-    // The positions are known before, so that no message falls between both.
+    // Fetch the offsets first, so that no message is missed between them and the retained messages.
     const space = retainedSpace(this.topic)
     const load = (_: string, value: string): void => this.retained.load(value)
     await Promise.all(brokerNames.map(name => storages.of(name).readAll(space, load)))
@@ -72,8 +75,8 @@ export class ReadTopic<Reader> {
   }
 
   /**
-   * Resolves when everything that was stored before the call was passed on. Many subscribers at
-   * once share the questions to the brokers.
+   * Resolves when everything stored before the call has been delivered. Concurrent subscribers
+   * share the broker requests.
    */
   caughtUp(): Promise<void> {
     this.#nextCatchUp ??= this.#catchingUp.run(async () => {

@@ -8,11 +8,11 @@ import { firstLevelOf, rocketTopicOf } from './names.ts'
 import { ReadTopic, type ReadTopicHost } from './readTopic.ts'
 import type { Lane, Source } from './source.ts'
 
-/** Interval at which new topics are looked for, ms. Gateways also tell each other. */
+/** Interval at which new topics are polled, ms. Gateways also notify each other. */
 const LOOK_MS = 1_000
 /** Interval at which unused topics are closed and expired messages removed, ms. */
 const SWEEP_MS = 60_000
-/** Most RocketMQ topics that a gateway reads. */
+/** Maximum number of RocketMQ topics that a gateway reads. */
 const TOPICS_MAX = 10_000
 
 /** The RocketMQ topics that this gateway's subscribers need, each read once. */
@@ -23,7 +23,10 @@ export class ReadTopics<Reader> {
   readonly #lanes = new Map<string, Lane<Reader>>()
   /** Number of filters that begin with a wildcard: they need all topics. */
   #wildcards = 0
-  /** Settles when all topics of that time are read for them; null if there are none. */
+  /**
+   * Settles when all topics that existed at the time are being read for those filters. Null if
+   * there are no such filters.
+   */
   #all: Promise<void> | null = null
   readonly #timers: readonly Timer[]
   /** Wall-clock time of the last list of topics, ms. Topics that were missing there are new. */
@@ -106,7 +109,9 @@ export class ReadTopics<Reader> {
     await Promise.all([...readTopics].map(read => read.caughtUp()))
   }
 
-  /** Topics stay open for a while: other subscribers may want them. */
+  /**
+   * Removes a filter. Its topics stay open for a while, because other subscribers may need them.
+   */
   remove(filter: string): void {
     if (!beginsWithWildcard(filter)) {
       const read = this.#byName.get(rocketTopicOf(filter))
@@ -129,7 +134,7 @@ export class ReadTopics<Reader> {
   #open(topic: string, madeMs: number | null): ReadTopic<Reader> | null {
     if (this.#byName.size >= TOPICS_MAX) this.#closeUnused()
     if (this.#byName.size >= TOPICS_MAX) {
-      this.#host.backend.logger.error('Too many topics: one is not read', { topic })
+      this.#host.backend.logger.error('LMQ6204: Too many topics: one is not read', { topic })
       return null
     }
     const read = new ReadTopic(topic, this.#host, madeMs, name => this.#laneOf(name))
@@ -148,7 +153,7 @@ export class ReadTopics<Reader> {
     return lane
   }
 
-  /** Resolves to a topic's queues that subscribers need, also if it was made a moment ago. */
+  /** Resolves to the queues of a topic that subscribers need, even if it was just created. */
   async #sourcesAt(topic: string, brokerName: string): Promise<readonly Source<Reader>[]> {
     if (this.#wildcards > 0 && !this.#byName.has(topic)) {
       const route = await this.#host.backend.routes.refresh(topic).catch(() => null)
@@ -193,7 +198,7 @@ export class ReadTopics<Reader> {
     return new NameServerAdmin(this.#host.backend).topics()
   }
 
-  /** Looks for new topics, which filters with a wildcard at their beginning need. */
+  /** Polls for new topics, which filters that begin with a wildcard need. */
   async #look(): Promise<void> {
     if (this.#wildcards === 0) return
     try {
@@ -203,7 +208,7 @@ export class ReadTopics<Reader> {
       this.#lookedMs = lookedMs
     } catch (error) {
       const reason = reasonOf(error)
-      this.#host.backend.logger.warn('Topics could not be looked for, trying again', { reason })
+      this.#host.backend.logger.warn('LMQ6205: Topics could not be listed, retrying', { reason })
     }
   }
 }

@@ -12,7 +12,7 @@ export function recordOf(
   const { user, expirySeconds, leftMs, isDurable } = session
   const parked = isDurable ? session.parked : null
   const will = session.will === null ? null : storedWill(session.will)
-  // The session was restored, but does not continue yet.
+  // The session was restored, but has not resumed yet.
   if (session.restored !== null) {
     const base = { owner, user, expirySeconds, leftMs, will }
     return { ...session.restored, ...base, round: Number.MAX_SAFE_INTEGER }
@@ -25,10 +25,10 @@ export function recordOf(
       late[source.key] = source.positionOf(session)
     else positions[source.key] = source.position
   const outbox = isDurable && session.hasOutbox ? session.outbox : null
-  // Those of QoS 0 are for the present connection only.
+  // QoS 0 messages are for the current connection only.
   const backlog =
     outbox?.backlog.filter(({ qos, id }) => qos > 0 && id === undefined).map(placeOf) ?? []
-  // Messages of shares are for any member.
+  // Messages of shared subscriptions can go to any member.
   const inFlight = [...(outbox?.inFlight ?? [])]
     .filter(([, { settled }]) => settled === undefined)
     .map(([id, delivery]) => [id, delivery.isReceived, placeOf(delivery)] as const)

@@ -27,9 +27,9 @@ export function sourcesOf(
 }
 
 /**
- * Continues a stored session where it was, at this gateway. In queues that the session does not
- * know, it begins with the messages stored from `sinceMs` on (wall clock). Its state in queues
- * that this gateway does not know is left in `session.parked`, and it joins `waiting`.
+ * Resumes a stored session on this gateway. In queues that the session does not know, it starts
+ * with the messages stored since `sinceMs` (wall clock). Its state in queues that this gateway does
+ * not know is kept in `session.parked`, and the session is added to `waiting`.
  */
 export async function restore(
   { readTopics, router, storages }: RestoreHost,
@@ -53,7 +53,7 @@ export async function restore(
     for (const id of readIds(marks)) session.received.set(id, { storage, isStored: true })
   }
   const offsets = new Map<Source<MqttSession>, number>()
-  // Further queues may appear while the brokers are asked.
+  // More queues may appear while the brokers are being queried.
   for (;;) {
     const unknown: Source<MqttSession>[] = []
     for (const source of sourcesOf(readTopics, session)) {

@@ -2,8 +2,9 @@ import type { GatewayStorage } from '../gateway/index.ts'
 import type { MqttSession } from './session.ts'
 
 /**
- * Divides the brokers' room for sessions: at each gateway, no owner takes more than is still free.
- * An owner is a user, or an address without access control. Lengths are characters.
+ * Enforces fair use of the brokers' session storage: on each gateway, no owner may use more than is
+ * still free. An owner is a user, or an address if there is no access control. Lengths are in
+ * characters.
  */
 export class Room {
   readonly #home: Pick<GatewayStorage, 'freeLength'>

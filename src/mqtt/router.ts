@@ -7,13 +7,13 @@ import { joinGrants, type Subscription } from './subscription.ts'
 
 /** Permissions of clients to read RocketMQ topics. */
 export interface ReadAccess {
-  /** null if it has to be asked for. */
+  /** Returns null if the brokers must be queried. */
   known(session: MqttSession, rocketTopic: string): boolean | null
-  /** Resolves when the answer is known. */
+  /** Resolves when the decision is known. */
   ask(session: MqttSession, rocketTopic: string): Promise<unknown>
 }
 
-/** Subscribers of one filter from which on it pays to keep a list of those that are not late. */
+/** Number of subscribers of one filter at which it pays to cache those that are not lagging. */
 const MANY = 64
 
 /** The sessions with one filter. */
@@ -21,8 +21,8 @@ class Subscribers extends Map<MqttSession, Subscription> {
   #onTime: WeakMap<Source<MqttSession>, { returns: number; sessions: MqttSession[] }> | null = null
 
   /**
-   * Returns at least those that are not late: a message for a fleet must not visit all who are
-   * away.
+   * Returns at least the sessions that are not lagging. A message for a fleet of devices must not
+   * visit all the offline ones.
    */
   onTime(source: Source<MqttSession>): Iterable<MqttSession> {
     if (this.size < MANY) return this.keys()
@@ -47,7 +47,7 @@ class Subscribers extends Map<MqttSession, Subscription> {
   }
 }
 
-/** Finds the sessions that want a message. */
+/** Finds the sessions that subscribe to a message. */
 export class Router {
   readonly #filters = new LevelTree<Subscribers>()
   readonly #access: ReadAccess
@@ -70,7 +70,7 @@ export class Router {
       this.#filters.delete(filter)
   }
 
-  /** Offers a new message to all sessions that are not late. */
+  /** Offers a new message to all sessions that are not lagging. */
   arrived(source: Source<MqttSession>, offset: number, message: MqttMessage): void {
     for (const [session, grant] of this.#match(message, source, null)) {
       if (source.isAhead(session, offset)) continue
@@ -89,7 +89,7 @@ export class Router {
     return isWanted
   }
 
-  /** Offers a message to those late sessions that `wants` names. */
+  /** Offers a message to the lagging sessions that `shouldDeliver` selects. */
   missed(
     source: Source<MqttSession>,
     offset: number,
@@ -117,8 +117,8 @@ export class Router {
   }
 
   /**
-   * `missedAt`: offset of a message for late sessions, whose newer subscriptions do not count; null
-   * for a new message, which is for the others.
+   * `missedAt` is the offset of a message for lagging sessions, whose newer subscriptions do not
+   * count. It is null for a new message, which is for the other sessions.
    */
   #match(
     message: MqttMessage,

@@ -33,7 +33,7 @@ export interface SessionHost {
   readonly awayPositionsMax?: number
   /** Stores the session. Resolves when that is done. */
   save(session: MqttSession): Promise<void>
-  /** The session has room for messages that it missed. */
+  /** Called when the session has capacity for messages that it missed. */
   roomy(session: MqttSession): void
   /** A connection of the client has begun or ended. */
   linked(session: MqttSession): void
@@ -41,7 +41,7 @@ export interface SessionHost {
   mayRead(session: MqttSession, rocketTopic: string): Promise<boolean>
 }
 
-/** A client's state, which outlives its connections if the client wants that. */
+/** A client's state, which outlives its connections if the client requests that. */
 export class MqttSession {
   readonly clientId: string
   readonly #host: SessionHost
@@ -61,7 +61,7 @@ export class MqttSession {
   will: Will | null = null
   readonly subscriptions = new Map<string, Subscription>()
   #received: Map<number, Received> | null = null
-  /** Whether the stored session lacks something that may wait. */
+  /** Whether there are changes that can wait until the next checkpoint. */
   isChanged: boolean = false
   /** Whether the session has ended, or another gateway has it. */
   isOver: boolean = false
@@ -116,7 +116,7 @@ export class MqttSession {
     this.#host.linked(this)
   }
 
-  /** Returns false if there is no room. */
+  /** Returns false if the outbox is full. */
   offer(source: Source<MqttSession>, offset: number, message: MqttMessage, grant: Grant): boolean {
     return this.outbox.offer(source, offset, message, grant)
   }

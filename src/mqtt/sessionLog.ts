@@ -14,7 +14,7 @@ export interface SessionLogHost {
   readonly storages: GatewayStorages
   readonly readTopics: ReadTopics<MqttSession>
   readonly gateways: Peers
-  /** Another gateway has the session. */
+  /** Called when another gateway has taken over the session. */
   lost(session: MqttSession): void
   /** The session is too large for the log, and ends. */
   tooLarge(session: MqttSession): void
@@ -25,12 +25,12 @@ export interface StoredSession {
   readonly record: SessionRecord
 }
 
-/** Sessions in the log, each with a version that every change raises. */
+/** Stores sessions in the log. Every change increments a session's version. */
 export class SessionLog {
   readonly room: Room
   readonly #host: SessionLogHost
   readonly #saving = new Map<MqttSession, { running: Promise<void>; next: Promise<void> | null }>()
-  /** Sessions that were given up. */
+  /** Sessions that were released to another gateway. */
   readonly #released = new WeakSet<MqttSession>()
 
   constructor(host: SessionLogHost) {
@@ -70,7 +70,7 @@ export class SessionLog {
 
   async #store(session: MqttSession): Promise<void> {
     session.isChanged = false
-    // One that was replaced here has nothing to say any more.
+    // Do not store a session that was replaced on this gateway.
     const isLost =
       this.#released.has(session) || (!session.isOver && (await this.put(session)) !== null)
     if (this.#saving.get(session)?.next === null) this.#saving.delete(session)
@@ -78,8 +78,8 @@ export class SessionLog {
   }
 
   /**
-   * Stores a session for the gateway that takes it over. Later saves are void: they would name this
-   * gateway again, which no longer delivers anything.
+   * Stores a session for the gateway that takes it over. Later saves are ignored, because they
+   * would make this gateway the owner again although it no longer delivers anything.
    */
   async release(session: MqttSession): Promise<void> {
     this.#released.add(session)
@@ -87,8 +87,8 @@ export class SessionLog {
   }
 
   /**
-   * Stores the session under its next version. Resolves to null, or to what is there instead; that
-   * is null if the session was removed, as one that is too large is.
+   * Stores the session under its next version. Resolves to null on success. On a conflict,
+   * `present` is the stored session, or null if it was removed, as an oversized one is.
    */
   async put(
     session: MqttSession,
@@ -113,7 +113,8 @@ export class SessionLog {
     } catch (error) {
       this.room.forget(session)
       if (!(error instanceof RangeError)) throw error
-      // An older state would skip messages. Without one, the client learns that it begins anew.
+      // An older state would skip messages. With no stored state, the client learns that its
+      // session starts over.
       await storages.home.change({ space: SESSIONS_SPACE, key, version })
       this.#host.tooLarge(session)
       return { present: null }
@@ -121,8 +122,8 @@ export class SessionLog {
   }
 
   /**
-   * Returns a version that no other gateway gives. Otherwise the next save of a session that
-   * another one has taken could replace it there.
+   * Returns a version that no other gateway generates. Otherwise the next save of a session that
+   * another gateway has taken over could overwrite it.
    */
   #versionAfter(version: string): string {
     const writer = (javaHash(this.#host.gateways.id) >>> 0).toString(36)
@@ -137,8 +138,8 @@ export class SessionLog {
   }
 
   /**
-   * Removes the marks of a client's open QoS 2 messages. A later message with the same identifier
-   * would be taken for a repetition.
+   * Removes the markers of a client's unreleased QoS 2 messages. Otherwise a later message with the
+   * same identifier would be mistaken for a duplicate.
    */
   forgetReceived(clientId: string): void {
     for (const storage of this.#host.storages.all())

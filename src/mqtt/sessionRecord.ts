@@ -8,7 +8,7 @@ export type StoredPlace = readonly [key: string, offset: number, qos: QoS]
 
 /** A session in the log. */
 export interface SessionRecord {
-  /** Gateway that serves the session; empty if it was given up for another one. */
+  /** The gateway that serves the session; empty if it was released to another one. */
   readonly owner: string
   /** User who may continue it. */
   readonly user: string
@@ -21,11 +21,14 @@ export interface SessionRecord {
   readonly round: number
   /** Offset by queue, up to which all messages were acknowledged or are listed below. */
   readonly positions: Positions
-  /** Offset by queue in which the session is late: the gateway's positions are not its own. */
+  /**
+   * Offsets of the queues in which the session lags, so that the gateway's positions do not apply.
+   */
   readonly late: Positions
   /**
-   * Time from which on messages in other queues are for the session, ms since 1970. Only set while
-   * a gateway takes the session over, or misses one of its topics: else its reports tell it.
+   * Time from which messages in other queues belong to the session, ms since 1970. Set only while a
+   * gateway is taking the session over or is missing one of its topics. Otherwise the gateway's
+   * checkpoints provide it.
    */
   readonly sinceMs?: number | undefined
   readonly backlog: readonly StoredPlace[]

@@ -19,23 +19,30 @@ import type { Subscription } from './subscription.ts'
 import type { Will } from './will.ts'
 import { Wills } from './wills.ts'
 
-/** Time for another gateway to give up a session, ms. */
+/** Time for another gateway to release a session, ms. */
 const RELEASE_WITHIN_MS = 1_500
-/** The same with the time that reads take: a CONNECT must be answered within ten seconds. Ms. */
-const RELEASE_MAX_MS = 7_000
 /**
- * Interval at which this gateway looks whether that has happened: the first one, and the longest.
+ * The same including the time that reads take, ms. A CONNECT must get its response within ten
+ * seconds.
  */
+const RELEASE_MAX_MS = 7_000
+/** The first and the longest interval at which this gateway polls for the release. */
 const RELEASE_LOOK_MS = { first: 20, longest: 200 }
-/** Interval at which sessions and wills end, ms. */
+/** Interval at which expired sessions and due wills are processed, ms. */
 const SWEEP_MS = 500
 /** Sessions of a dead gateway that are taken over at the same time. */
 const ADOPTIONS_MAX = 500
-/** Time after which the next ones follow all the same, ms: some may wait for a broker group. */
+/**
+ * Time after which the next batch starts regardless, because some sessions may wait for a broker
+ * group, ms.
+ */
 const ADOPTIONS_WITHIN_MS = 10_000
-/** Changed sessions that are stored at the same time. A client that connects waits behind them. */
+/**
+ * Number of changed sessions that are stored concurrently. A connecting client has to wait for
+ * them.
+ */
 const SAVES_MAX = 1_000
-/** Positions of waiting messages that the sessions without a connection share. */
+/** Number of backlog positions that all offline sessions share. */
 const AWAY_POSITIONS_MAX = 200_000
 
 export interface SessionsHost {
@@ -48,11 +55,11 @@ export interface SessionsHost {
   readonly shares: Shares
   /** Time after which any session ends without a connection. */
   readonly expiryMaxSeconds: number
-  /** Asks the gateway that has a session to give it up. */
+  /** Requests that the gateway that owns a session release it. */
   askFor(clientId: string, owner: string): void
 }
 
-/** Session that a client asks for in CONNECT. */
+/** The session that a client requests in CONNECT. */
 export interface SessionWish {
   readonly clientId: string
   readonly account: Account
@@ -62,15 +69,16 @@ export interface SessionWish {
   readonly will: Will | null
 }
 
-/** Returns a client's wish; 3.1.1 has no expiry, but sessions that last or do not. */
+/** Returns the requested expiry. MQTT 3.1.1 has no expiry, only persistent and clean sessions. */
 export function expiryOf({ protocolVersion, clean, properties }: IConnectPacket): number {
   if (protocolVersion === 5) return properties?.sessionExpiryInterval ?? 0
   return clean === false ? NEVER_SECONDS : 0
 }
 
 /**
- * The sessions that this gateway has, connected or not. Every session is in the log with the name
- * of its gateway; only that one serves it, and whoever takes it over changes the name first.
+ * The sessions that this gateway owns, connected or not. Each is stored in the log with the name of
+ * its gateway. Only that gateway serves it, and another one that takes it over changes the name
+ * first.
  */
 export class Sessions implements SessionHost {
   readonly gateways: Peers
@@ -78,7 +86,7 @@ export class Sessions implements SessionHost {
   readonly #sessions = new Map<string, MqttSession>()
   /** Sessions that wait for queues, see `Parked`. */
   readonly #parked = new Set<MqttSession>()
-  /** Changes of sessions that are being opened, ended or given up, by client id. */
+  /** Serializes opening, ending and releasing a session, by client id. */
   readonly #mutex = new KeyedMutex()
   readonly #sweeping: Timer
   #isClosed: boolean = false
@@ -104,7 +112,9 @@ export class Sessions implements SessionHost {
       lost: session => this.#lose(session),
       tooLarge: session => {
         const { clientId } = session
-        host.backend.logger.error('A session is too large for the log, and ends', { clientId })
+        host.backend.logger.error('LMQ6206: A session is too large for the log and was ended', {
+          clientId
+        })
         this.#lose(session)
       }
     })
@@ -112,12 +122,12 @@ export class Sessions implements SessionHost {
     this.#sweeping = host.backend.platform.clock.every(SWEEP_MS, () => this.#sweep())
   }
 
-  /** Stores all sessions. What happens to their connections from now on is up to others. */
+  /** Stores all sessions. Other gateways handle their connections from now on. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#sweeping.cancel()
     await this.#mutex.settled()
-    // Sessions that have ended meanwhile leave wills and marks.
+    // Sessions that have ended meanwhile leave wills and markers to be written.
     await this.#wills.sent()
     await this.#host.storages.flushed()
     await this.gateways.stop()
@@ -134,7 +144,10 @@ export class Sessions implements SessionHost {
     return Math.floor(AWAY_POSITIONS_MAX / this.#sessions.size)
   }
 
-  /** Resolves to whether there is room for the wish. A stored session may always be continued. */
+  /**
+   * Resolves to whether there is capacity for the requested session. A stored session can always be
+   * resumed.
+   */
   async hasRoomFor({
     clientId,
     account,
@@ -148,7 +161,7 @@ export class Sessions implements SessionHost {
     return ((await this.#log.read(clientId))?.record.expirySeconds ?? 0) > 0
   }
 
-  /** Returns whether there is room for another subscription of the session. */
+  /** Returns whether there is capacity for another subscription of the session. */
   mayGrow({ user, address }: MqttSession): boolean {
     return this.#log.room.admits(user || address)
   }
@@ -248,7 +261,7 @@ export class Sessions implements SessionHost {
     }
   }
 
-  /** Waits until a living gateway has given up the session. Returns what is stored then. */
+  /** Waits until a live gateway has released the session. Returns the session as stored then. */
   async #free(clientId: string, present: StoredSession): Promise<StoredSession | null> {
     let stored: StoredSession | null = present
     const { backend, askFor } = this.#host
@@ -258,7 +271,8 @@ export class Sessions implements SessionHost {
     askFor(clientId, owner)
     let lookMs = RELEASE_LOOK_MS.first
     const endMs = clock.monotonicMs() + RELEASE_MAX_MS
-    // The pauses count first: the other gateway has to wait for a slow broker too.
+    // Count the pauses rather than elapsed time, because a slow broker also delays the other
+    // gateway.
     let pausedMs = 0
     while (stored?.record.owner === owner && this.gateways.answers(owner)) {
       await pause(clock, lookMs)
@@ -269,8 +283,8 @@ export class Sessions implements SessionHost {
       if (isLate && stored?.record.owner === owner) this.gateways.unanswered(owner)
     }
     if (stored === null) return null
-    // Another user may have begun one there meanwhile, or a third gateway may have taken it: a
-    // stale version makes the caller look again.
+    // Another user may have started a session there meanwhile, or a third gateway may have taken it
+    // over. Returning the stale version makes the caller retry.
     const isMoved = stored.record.owner !== '' && stored.record.owner !== owner
     return isMoved || stored.record.user !== present.record.user ? present : stored
   }
@@ -280,7 +294,7 @@ export class Sessions implements SessionHost {
     return isConnected || !isOver(record, this.#nowMs())
   }
 
-  /** Gives up a session, because its client has connected to another gateway than `owner`. */
+  /** Releases a session, because its client has connected to a gateway other than `owner`. */
   release(clientId: string, owner: string): void {
     if (owner !== this.gateways.id) return
     void this.#mutex.run(clientId, async () => {
@@ -301,8 +315,8 @@ export class Sessions implements SessionHost {
   }
 
   /**
-   * A connection has ended. `isOrderly`: without a will. `expirySeconds` replaces that of the
-   * session.
+   * Handles the end of a connection. With `isOrderly`, the will is discarded. `expirySeconds`
+   * replaces that of the session.
    */
   left(session: MqttSession, link: SessionLink, isOrderly: boolean, expirySeconds?: number): void {
     if (session.link !== link || this.#isClosed) return
@@ -347,7 +361,7 @@ export class Sessions implements SessionHost {
 
   /** Continues the sessions that have waited for these queues of a topic. */
   async opening(topic: string, sources: readonly Source<MqttSession>[]): Promise<void> {
-    // The sessions of one gateway ask for the same time.
+    // The sessions of one gateway all query the same time.
     const asked = new Map<string, Promise<number>>()
     const offsetAt = (source: Source<MqttSession>, timeMs: number): Promise<number> => {
       const key = `${source.key} ${timeMs}`
@@ -365,7 +379,7 @@ export class Sessions implements SessionHost {
       await Promise.all(waiting.slice(at, at + ADOPTIONS_MAX).map(resume))
   }
 
-  /** Returns a session of another gateway with what that one said last of its positions. */
+  /** Returns a session of another gateway, updated with that gateway's last checkpoint. */
   #settled(record: SessionRecord): SessionRecord {
     const { owner, round, positions, late } = record
     const newer = this.gateways.positionsOf(owner, round)
@@ -393,7 +407,7 @@ export class Sessions implements SessionHost {
     void this.#mutex.run(session.clientId, () => this.#log.remove(session))
   }
 
-  /** Another gateway has the session. */
+  /** Drops a session that another gateway has taken over. */
   #lose(session: MqttSession): void {
     const { link } = session
     session.detach(this.#nowMs())
@@ -421,7 +435,7 @@ export class Sessions implements SessionHost {
     for (const session of this.#sessions.values()) {
       if (session.leftMs === null) continue
       const goneSeconds = (nowMs - session.leftMs) / 1_000
-      // The limit may have been lowered, to make room.
+      // The limit may have been lowered to free up space.
       const expirySeconds = Math.min(session.expirySeconds, this.#host.expiryMaxSeconds)
       if (expirySeconds !== NEVER_SECONDS && goneSeconds >= expirySeconds) this.#end(session)
       else if (session.will !== null && goneSeconds >= session.will.delaySeconds) {

@@ -6,24 +6,26 @@ const whole = (min: number, max: number) => z.coerce.number().int().min(min).max
 
 /** Keys of `conf/mqtt.conf`. */
 const form = gatewayForm.extend({
+  /** Port for MQTT over TCP. */
   mqttPort: portSetting.default(1_883),
-  /** Takes TLS only; the other ports take both. */
+  /** Accepts TLS only. The other ports accept both TLS and plaintext. */
   mqttTlsPort: portSetting.default(8_883),
+  /** Port for MQTT over WebSocket. */
   mqttWebSocketPort: portSetting.default(8_083),
   /** Largest packet in bytes. Brokers store messages up to their `maxMessageSize`. */
   packetBytesMax: whole(1_024, 0xfff_ffff).default(4 * 1024 * 1024),
-  /** QoS 1 and 2 messages that a client may send without an answer. */
+  /** Number of unacknowledged QoS 1 and 2 messages that a client may send. */
   receiveMaximum: whole(1, 65_535).default(1_000),
   /**
    * Topic aliases that a client may send. Paho's clients repeat messages with aliases of their
    * former connection (paho.mqtt.java 1.2.5), and are rejected again and again.
    */
   topicAliasMaximum: whole(0, 65_535).default(0),
-  /** Longest keep alive that MQTT 5 clients get; 0 for their own. */
+  /** Longest keep alive granted to MQTT 5 clients; 0 grants whatever they request. */
   keepAliveMaxSeconds: whole(0, 65_535).default(0),
   /** Time after which any session ends without a connection. Default: never. */
   sessionExpiryMaxSeconds: whole(0, NEVER_SECONDS).default(NEVER_SECONDS),
-  /** Topic filters, separated by commas, to which nobody may subscribe. */
+  /** Topic filters that clients may not subscribe to, separated by commas. */
   forbiddenFilters: z
     .string()
     .default('')

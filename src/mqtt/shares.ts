@@ -14,7 +14,7 @@ import { mqttTopicOf, rocketTopicOf } from './names.ts'
 import type { MqttSession } from './session.ts'
 import type { Subscription } from './subscription.ts'
 
-/** Most unacknowledged messages of a share at this gateway. */
+/** Maximum number of unacknowledged messages per shared subscription on this gateway. */
 const OPEN_MAX = 1_024
 
 type SharesEngine = Pick<Engine, 'backend' | 'pops' | 'routes'>
@@ -34,7 +34,8 @@ export function groupOfShare(share: string, filter: string): string {
 }
 
 /**
- * Shared subscriptions: consumer groups, whose messages the gateways divide among their clients.
+ * Shared subscriptions are consumer groups whose messages the gateways distribute among their
+ * clients.
  */
 export class Shares {
   readonly #engine: SharesEngine
@@ -72,7 +73,7 @@ export class Shares {
     this.#shares.delete(group)
   }
 
-  /** Passes on nothing more. */
+  /** Stops delivering. */
   close(): void {
     for (const { feed } of this.#shares.values()) feed.close()
   }
@@ -81,8 +82,8 @@ export class Shares {
     const { platform, logger } = this.#engine.backend
     const { clock } = platform
     const value = `${Math.round(clock.wallMs())} `
-    // The log keeps the time of the first subscription: queues may appear while nobody is
-    // connected.
+    // The log stores the time of the first subscription, because queues may appear while no client
+    // is connected.
     const subscribed = this.#home
       .read(SHARES_SPACE, group)
       .then(stored => (stored === undefined ? ('now' as const) : Number.parseInt(stored, 10)))
@@ -96,7 +97,8 @@ export class Shares {
     const options = { clock, logger, skipsUnwanted: true, deliveriesMax: Number.POSITIVE_INFINITY }
     const feed = new Feed(origin, { ...options, roomOfConsumers })
     const begun = Promise.all([subscribed, origin.ready()]).then(async ([since]) => {
-      // Only now: another gateway would place the group by this time, which is less exact.
+      // Store the time only now, or another gateway would position the group by it, which is less
+      // exact.
       if (since === 'now' && members.size > 0)
         await this.#home.change({ space: SHARES_SPACE, key: group, value, version: '' })
     })

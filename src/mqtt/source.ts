@@ -7,9 +7,12 @@ import { type Merge, ORDER_WITHIN_MS } from './merge.ts'
 import type { MqttMessage } from './message.ts'
 import { type PulledMessage, readPulled } from './pulled.ts'
 
-/** Longest wait of a new subscriber for a source that does not move, ms. */
+/** Longest wait of a new subscriber for a stalled source, ms. */
 const STANDSTILL_MAX_MS = 2_000
-/** The same for one that moves: the subscriber's other packets wait meanwhile, pings too. Ms. */
+/**
+ * Longest wait for a source that is advancing, ms. The subscriber's other packets, including pings,
+ * wait meanwhile.
+ */
 const CATCH_UP_MAX_MS = 6_000
 
 /** Parts that the queues of one broker group share, because they are in one log. */
@@ -27,13 +30,13 @@ interface Late {
 
 export interface SourceHost<Reader> {
   readonly backend: ClientInstance
-  /** Passes a new message to all readers, except for late ones. */
+  /** Delivers a new message to all readers that are not lagging. */
   arrived(source: Source<Reader>, offset: number, message: MqttMessage): void
   /** Whether a reader of `catchingUp` subscribes to the message. Default: true. */
   isWanted?(source: Source<Reader>, message: MqttMessage): boolean
   /**
-   * Passes a message to those readers that `wants` names. Calls `full` for each that had no room
-   * for it.
+   * Delivers a message to the readers that `shouldDeliver` selects. Calls `full` for each that had
+   * no capacity for it.
    */
   missed(
     source: Source<Reader>,
@@ -45,8 +48,9 @@ export interface SourceHost<Reader> {
 }
 
 /**
- * Passes a queue's messages to this gateway's subscribers, in order with those of other queues. A
- * reader that cannot follow has a position of its own; late readers are served together.
+ * Delivers a queue's messages to this gateway's subscribers, in order with those of other queues. A
+ * reader that cannot keep up gets its own position. Such lagging (late) readers are served
+ * together.
  */
 export class Source<Reader> extends Tail<PulledMessage> {
   /** Name in stored sessions. */
@@ -56,7 +60,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
   readonly #late = new Map<Reader, Late>()
   /** Offsets of readers that another gateway has served beyond `position`. */
   readonly #ahead = new Map<Reader, number>()
-  /** Counts the readers that have stopped being late. */
+  /** Counts the readers that have caught up. */
   returns = 0
   /** Subscribers that wait for `position` to reach an offset. */
   readonly #awaited = new Set<{ readonly offset: number; readonly reached: () => void }>()
@@ -68,14 +72,14 @@ export class Source<Reader> extends Tail<PulledMessage> {
     this.#host = host
   }
 
-  /** Passes on new messages until the source is closed. */
+  /** Delivers new messages until the source is closed. */
   async follow(): Promise<void> {
     while (!this.isClosed) {
       const result = await this.readNew()
       if (result === null) continue
       await this.#lane.merge.pass(this, result.messages)
       if (this.isClosed) return
-      // The offsets of a queue that was made anew mean other messages.
+      // In a recreated queue, the same offsets refer to different messages.
       const isNew = result.nextOffset < this.position
       this.position = result.nextOffset
       for (const [reader, offset] of this.#ahead)
@@ -97,7 +101,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
     return this.isClosed || this.failedForMs > ORDER_WITHIN_MS
   }
 
-  /** Readers that are late in a queue of this broker group, and are being served. */
+  /** Readers that lag in a queue of this broker group and are being served. */
   get catchingUp(): ReadonlySet<Reader> {
     return this.#lane.catchUp.served
   }
@@ -121,7 +125,10 @@ export class Source<Reader> extends Tail<PulledMessage> {
     return this.#late.get(reader)?.offset ?? Math.max(this.#ahead.get(reader) ?? 0, this.position)
   }
 
-  /** Resolves to a stored offset; to `position` if the queue ends before: it was made anew. */
+  /**
+   * Resolves to the stored offset, or to `position` if the queue ends before it because it was
+   * recreated.
+   */
   async checked(offset: number): Promise<number> {
     const { position } = this
     if (offset <= position) return offset
@@ -141,7 +148,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
     else this.resume(reader)
   }
 
-  /** Lets a new message wait if the reader is late in another queue. Returns whether it does. */
+  /** Defers a new message if the reader lags in another queue. Returns whether it did. */
   defers(reader: Reader, offset: number): boolean {
     const isLate = this.#lane.catchUp.isLate(reader)
     if (isLate) this.#fallBehind(reader, offset)
@@ -153,7 +160,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
     this.#lane.catchUp.add(reader, this)
   }
 
-  /** Notes that a late reader was offered everything before `offset`. */
+  /** Records that a lagging reader was offered everything before `offset`. */
   advance(reader: Reader, offset: number): void {
     const late = this.#late.get(reader)
     if (late === undefined) return
@@ -161,7 +168,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
     if (late.offset >= this.position) this.forget(reader)
   }
 
-  /** Keeps older messages from a new subscription of a late reader. */
+  /** Keeps a lagging reader's new subscription from receiving older messages. */
   subscribed(reader: Reader, filter: string): void {
     const late = this.#late.get(reader)
     if (late === undefined) return
@@ -169,14 +176,17 @@ export class Source<Reader> extends Tail<PulledMessage> {
     late.begins.set(filter, this.position)
   }
 
-  /** Whether a late reader with room waits for this offset, for a subscription that is older. */
+  /**
+   * Whether a lagging reader with capacity is waiting for this offset, for a subscription that
+   * predates it.
+   */
   hasMissed(reader: Reader, filter: string, offset: number): boolean {
     const late = this.#late.get(reader)
     if (late === undefined || !this.catchingUp.has(reader)) return false
     return offset >= late.offset && offset >= (late.begins?.get(filter) ?? 0)
   }
 
-  /** The reader has room again. */
+  /** Resumes a reader that has capacity again. */
   resume(reader: Reader): void {
     this.#lane.catchUp.resume(reader)
   }
@@ -188,14 +198,14 @@ export class Source<Reader> extends Tail<PulledMessage> {
     this.#lane.catchUp.remove(reader, this)
   }
 
-  /** Resolves to the offset after the last stored message; 0 if no leader tells it in time. */
+  /** Resolves to the offset after the last stored message, or 0 if no leader responds in time. */
   end(): Promise<number> {
     return beginOf(this.#host.backend, this.queue, null, ORDER_WITHIN_MS).catch(() => 0)
   }
 
   /**
-   * Resolves when everything that was stored before the call was passed on. Gives up after a while:
-   * subscribers may get older messages then, but need not wait for a broker.
+   * Resolves when everything stored before the call has been delivered. Times out after a while:
+   * subscribers may then receive older messages, but do not have to wait for a broker.
    */
   async caughtUp(): Promise<void> {
     const { backend } = this.#host
@@ -210,28 +220,28 @@ export class Source<Reader> extends Tail<PulledMessage> {
     const moving = atMostAwake(clock, STANDSTILL_MAX_MS, reached, () => this.position)
     await atMostAwake(clock, CATCH_UP_MAX_MS, moving)
     this.#awaited.delete(awaited)
-    // Cancels the inner timer if the outer one rang.
+    // Cancels the inner timer if the outer one fired.
     awaited.reached()
   }
 
-  /** Passes a message on. Its failure must not end the reading of all others. */
+  /** Delivers a message. A failure must not stop the delivery of all others. */
   #handle(pass: () => void): void {
     try {
       pass()
     } catch (error) {
       const { logger } = this.#host.backend
-      logger.error('A message could not be passed on', { queue: this.key, error })
+      logger.error('LMQ6207: A message could not be delivered', { queue: this.key, error })
     }
   }
 
-  /** Passes on a new message. */
+  /** Delivers a new message. */
   pass(stored: PulledMessage): void {
     if (this.isClosed) return
     this.position = stored.queueOffset + 1
     this.#handle(() => this.#host.arrived(this, stored.queueOffset, stored))
   }
 
-  /** Passes on a message to the late readers that wait for it, if `isServed` names them. */
+  /** Delivers a message to the lagging readers that wait for it and that `isServed` selects. */
   passMissed(stored: PulledMessage, isServed: (reader: Reader) => boolean): void {
     const at = stored.queueOffset
     const { catchUp } = this.#lane
@@ -258,12 +268,12 @@ export class Source<Reader> extends Tail<PulledMessage> {
     if (result === null) return null
     const { nextOffset } = result
     const last = result.messages.at(-1)
-    // New messages may be for subscriptions that are made before the part is served.
+    // New messages may match subscriptions that are added before the part is served.
     const messages = result.messages.filter(
       stored => stored === last || stored.queueOffset >= this.position || this.#isWanted(stored)
     )
     const bytes = result.messages.reduce((sum, { storeSizeBytes }) => sum + storeSizeBytes, 0)
-    // A queue that was made anew has nothing left of what was missed.
+    // A recreated queue no longer has the missed messages.
     return { offset, messages, bytes, nextOffset: nextOffset > offset ? nextOffset : this.position }
   }
 

@@ -18,7 +18,10 @@ import type { Subscription } from './subscription.ts'
 
 const SUBSCRIPTIONS_MAX = 1_000
 
-/** Handles SUBSCRIBE: the answer says that subscriptions are in effect, and stored if they last. */
+/**
+ * Handles SUBSCRIBE. The SUBACK confirms that the subscriptions are active, and stored if the
+ * session is persistent.
+ */
 export async function subscribe(
   gateway: GatewayContext,
   connection: MqttConnection,
@@ -47,7 +50,7 @@ export async function subscribe(
     if (typeof subscription === 'number') {
       // One line for each packet: it may have thousands of filters.
       if (granted.every(code => code < Reason.UNSPECIFIED))
-        gateway.logger.warn('A subscription was rejected', {
+        gateway.logger.warn('LMQ6208: A subscription was rejected', {
           clientId: session.clientId,
           filter: wanted.topic.slice(0, LOGGED_LENGTH),
           reason: `0x${subscription.toString(16)}`,
@@ -88,7 +91,7 @@ export async function subscribe(
   for (const subscription of retained)
     for (const read of gateway.readTopics.of(subscription.filter)) {
       await gateway.access.ask(session, read.topic)
-      // The client may have come back meanwhile. If it is away, its outbox asks later.
+      // The client may have reconnected meanwhile. If it is offline, its outbox checks later.
       if (gateway.access.known(session, read.topic) !== true) continue
       read.retained.find(subscription.filter, message =>
         session.outbox.offerRetained(message, subscription)
@@ -122,7 +125,7 @@ async function accept(
     share,
     // After a lost connection another client gets the message, which QoS 2 forbids.
     qos: share !== null && wanted.qos === 2 ? 1 : wanted.qos,
-    // Without it, messages between two bridged servers would go round for ever.
+    // Without this, messages would loop forever between two bridged servers.
     noLocal: wanted.nl === true || isBridge,
     retainAsPublished: wanted.rap === true || isBridge,
     identifiers: identifier === undefined ? [] : [identifier]

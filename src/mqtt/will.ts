@@ -2,14 +2,14 @@ import type { IConnectPacket } from 'mqtt-packet'
 import type { Claimant } from '../gateway/index.ts'
 import type { Publication } from './publisher.ts'
 
-/** Message that is published when a client is gone. */
+/** The message that is published when a client disconnects unexpectedly. */
 export interface Will {
   readonly publication: Publication
   /** Will Delay Interval. */
   readonly delaySeconds: number
-  /** User who left it, and from where; missing without access control. */
+  /** The user who set it, and their address; undefined without access control. */
   readonly sender?: Pick<Claimant, 'accessKey' | 'address'> | undefined
-  /** Whether it was read from the log, so that nobody has watched its user. */
+  /** Whether it was read from the log, so that its user has not been watched for changes. */
   readonly isStored?: true
 }
 

@@ -7,16 +7,16 @@ import type { MqttSession } from './session.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Will } from './will.ts'
 
-/** Times that brokers are asked about a will, a second apart. Without an answer it is dropped. */
+/** Number of attempts to authorize a will, one second apart. Without a response, it is dropped. */
 const QUESTIONS_MAX = 60
 
-/** Publishes the wills of clients that are gone. */
+/** Publishes the wills of disconnected clients. */
 export class Wills {
   readonly #publisher: Publisher
   readonly #access: Access
   readonly #clock: Clock
   #isStopping: boolean = false
-  /** Wills whose topic or permission is being looked for. */
+  /** Wills whose topic or permission is being looked up. */
   readonly #waiting = new Set<Promise<void>>()
 
   constructor(publisher: Publisher, access: Access, clock: Clock) {

@@ -93,5 +93,119 @@ export const gatewaysCodes: LogCodes = {
     summary: 'A gRPC call failed with a server error.',
     remedy:
       'Read `reason`. No action is needed during a leader change; otherwise check the brokers and name servers.'
+  },
+  LMQ6102: {
+    level: 'warn',
+    summary:
+      'A gateway could not write its heartbeat, read those of its peers, or finish a takeover.',
+    remedy:
+      "Check the logged reason, and that the gateways' home broker group has a leader. The gateway retries."
+  },
+  LMQ6103: {
+    level: 'error',
+    summary:
+      'Other gateways declared this one dead and took over its sessions. Its clients are disconnected.',
+    remedy:
+      'Check this gateway for long pauses or a network partition. It continues under a new name.'
+  },
+  LMQ6104: {
+    level: 'warn',
+    summary: 'Another gateway has stopped or died, and this one is taking over its sessions.',
+    remedy:
+      'No action is needed after a planned stop. Otherwise check why the other gateway failed.'
+  },
+  LMQ6105: {
+    level: 'warn',
+    summary:
+      'A gateway dead-lettered a message that its consumer rejected or that failed too often.',
+    remedy: 'Fix the consumer, then resend it with mqadmin resendDeadLetters.'
+  },
+  LMQ6106: {
+    level: 'warn',
+    summary: 'A gateway could not poll the name servers for topics that do not exist yet.',
+    remedy: 'Check that a name server is running and reachable.'
+  },
+  LMQ6107: {
+    level: 'warn',
+    summary: 'A gateway could not fetch the route of a topic that a client subscribes to.',
+    remedy: 'Check that a name server is running and reachable.'
+  },
+  LMQ6108: {
+    level: 'warn',
+    summary: 'A gateway could not start reading the queues of a topic.',
+    remedy:
+      "Check that the topic's broker groups have leaders and that the gateway's account may read it."
+  },
+  LMQ6109: {
+    level: 'error',
+    summary: "A gateway failed while confirming or rejecting a client's message.",
+    remedy: 'Report the logged error as a bug. The client may send the message again.'
+  },
+  LMQ6110: {
+    level: 'warn',
+    summary: "Brokers reject messages that a gateway's clients publish.",
+    remedy:
+      'Check the logged topic and reason, such as a missing topic, a permission or the message size.'
+  },
+  LMQ6111: {
+    level: 'warn',
+    summary: "A gateway's requests to a broker group fail. It retries, and its publishers wait.",
+    remedy: 'Check that the broker group has a reachable leader with free disk space.'
+  },
+  LMQ6112: {
+    level: 'warn',
+    summary: 'A starting gateway cannot reach a name server yet.',
+    remedy:
+      'No action is needed during a cluster start. Otherwise check namesrvAddr and that a name server is running.'
+  },
+  LMQ6113: {
+    level: 'warn',
+    summary: "A starting gateway is waiting for the broker group that stores the gateways' state.",
+    remedy: 'Start the logged broker group, and check that it has a leader.'
+  },
+  LMQ6201: {
+    level: 'warn',
+    summary: 'Handling an MQTT packet failed, and the connection was closed.',
+    remedy: 'Check the logged reason, usually an unreachable broker. The client can reconnect.'
+  },
+  LMQ6202: {
+    level: 'warn',
+    summary: 'A notice between MQTT gateways had a wrong signature, was too old, or was a replay.',
+    remedy: 'Check that all gateways use the same account and that their clocks are synchronized.'
+  },
+  LMQ6203: {
+    level: 'warn',
+    summary:
+      'An MQTT client published a message that is invalid, has an unsupported topic, or is not authorized.',
+    remedy: 'Check the logged client, topic and reason. Fix the client or grant the permission.'
+  },
+  LMQ6204: {
+    level: 'error',
+    summary: 'An MQTT gateway already reads 10 000 RocketMQ topics and cannot open another one.',
+    remedy: 'Use fewer distinct first topic levels, or avoid filters that begin with a wildcard.'
+  },
+  LMQ6205: {
+    level: 'warn',
+    summary:
+      'An MQTT gateway could not list the topics, so wildcard subscribers may not receive messages from new ones yet.',
+    remedy: 'Check that a name server is running and reachable.'
+  },
+  LMQ6206: {
+    level: 'error',
+    summary: 'An MQTT session was too large to store, and was ended.',
+    remedy:
+      "Reduce the number or length of the client's subscriptions. The client starts a new session when it reconnects."
+  },
+  LMQ6207: {
+    level: 'error',
+    summary:
+      'An MQTT gateway failed while delivering a message, so subscribers may have missed it.',
+    remedy: 'Report the logged error as a bug.'
+  },
+  LMQ6208: {
+    level: 'warn',
+    summary:
+      'An MQTT subscription was rejected because its filter is unsupported or forbidden, it is not authorized, or a quota was exceeded.',
+    remedy: 'Check the logged client, filter and reason code.'
   }
 }
