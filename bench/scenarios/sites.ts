@@ -196,7 +196,7 @@ async function measure(link: ReturnType<typeof spawn>): Promise<boolean> {
   })
   show('offsets, equal at all four brokers', await offsetsAt(SLAVE))
   await mq.close()
-  const counts = [...report.matchAll(/set aside (\d+) messages/g)].map(found => Number(found[1]))
+  const counts = [...report.matchAll(/quarantined (\d+) messages/g)].map(found => Number(found[1]))
   const missing = [...acknowledged].filter(number => !consumed.has(number)).length
   show(
     'acknowledged; never consumed; consumed twice',

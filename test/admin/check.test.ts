@@ -37,5 +37,8 @@ t.test('a check reports why brokers reject it', async t => {
 
   const busy = response(2, 'too many requests')
   server.on(RaftRequestCode.RAFT_STATUS, () => busy)
-  t.match(await check(), /^2 CRITICAL: RaftNode00: no answer from [\d.:]+ \(too many requests\), /)
+  t.match(
+    await check(),
+    /^2 CRITICAL: RaftNode00: no response from [\d.:]+ \(too many requests\), /
+  )
 })

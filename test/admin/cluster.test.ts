@@ -275,7 +275,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     t.equal(await output(`${change} -k fileReservedTime -v 71`), done)
     t.match(
       await output(`${change} -k listenPort -v 1`),
-      /success.*\nlistenPort: read at the start/
+      /success.*\nlistenPort: only read at startup/
     )
     t.match(await output(`getBrokerConfig -b ${address}`), /^fileReservedTime += {2}71$/m)
     t.match(await output('getBrokerConfig -c C'), /^=+Master: /)
@@ -433,7 +433,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     const nowhere = { ...wrong, env: { NAMESRV_ADDR: '127.0.0.1:1' } }
     for (const program of ['Producer', 'Consumer']) {
       t.equal(await runQuickstart(`${prefix}${program}`, [], nowhere), 1)
-      t.match(errors.pop(), new RegExp(`^${program}: no name server answers`))
+      t.match(errors.pop(), new RegExp(`^${program}: no name server responds`))
     }
     t.equal(await runQuickstart('org.example.Nothing', [], wrong), 1)
     t.match(errors.join(''), /unknown program org\.example\.Nothing/)

@@ -70,7 +70,7 @@ t.test('mqadmin for every day (1 broker)', async t => {
     await output('updateUser', ...user, '--passwordFile', path('lines'))
     t.equal(password(), 'one')
     t.match(await run(['updateUser', ...user, '-p', '-']), { err: /standard input is empty/ })
-    t.match(await run(['createUser', '-c', 'C', '-u', 'other']), { err: /give -p or -f/ })
+    t.match(await run(['createUser', '-c', 'C', '-u', 'other']), { err: /specify -p or -f/ })
   })
 
   t.test('a file, standard input and a count are many messages', async t => {
@@ -173,7 +173,7 @@ t.test('mqadmin for every day (1 broker)', async t => {
     t.match(out, /^OK: b is led by n0, 1 of 1 members are up\n$/)
     const gone = await run(['check', '-n', '127.0.0.1:1'])
     t.equal(gone.status, 2)
-    t.match(gone.out, /^CRITICAL: no name server answers/)
+    t.match(gone.out, /^CRITICAL: no name server responds/)
     t.equal((await run(['check', '-z'])).status, 3)
   })
 
@@ -181,7 +181,7 @@ t.test('mqadmin for every day (1 broker)', async t => {
     await cluster.topic('Report', 1)
     await output('sendMessage', '-t', 'Report', '-p', 'a body of somebody')
     const file = path('report.zip')
-    t.match(await output('report', '-f', file, '-l', path('logs')), /Look through it/)
+    t.match(await output('report', '-f', file, '-l', path('logs')), /Review it/)
     const files = unzipSync(await platform.disk.readFile(file))
     const text = Object.values(files)
       .map(bytes => Buffer.from(bytes).toString())

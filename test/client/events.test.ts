@@ -57,5 +57,5 @@ t.test('a listener of events that throws is reported, and harms nobody', async t
   consumer.on('closing', () => seen.push('closing'))
   await consumer.close()
   t.strictSame(seen, ['closing'])
-  t.strictSame(lines, ['A listener of events failed'])
+  t.strictSame(lines, ['LMQ5017: An event listener failed'])
 })

@@ -39,8 +39,8 @@ type Expected = [name: string, lines: RegExp, until?: RegExp]
 
 /** Expected warnings on the console; others have none. */
 const WARNINGS: Partial<Record<string, RegExp>> = {
-  request: /^ledgermq: The message listener failed .*: Error: there is no gold\n/,
-  retry: /^ledgermq: A message became a dead letter .*: nobody has this address\n$/
+  request: /^ledgermq: LMQ5009: The message listener failed .*: Error: there is no gold\n/,
+  retry: /^ledgermq: LMQ5016: A message was dead-lettered .*: nobody has this address\n$/
 }
 /** One after the other: the later ones read what the first has sent. */
 const IN_ORDER: readonly Expected[] = [

@@ -39,7 +39,7 @@ t.test('with one broker', async t => {
     while (error.message.includes('did not respond')) error = await ask()
     t.match(error, {
       code: 'TIMEOUT',
-      message: /nobody replied to the request to Asked within 200 ms/
+      message: /no reply to the request to Asked within 200 ms/
     })
     const noRequest = { ...long!, properties: new Map() }
     await t.rejects(answerer.reply(noRequest, 'x'), { code: 'BAD_ARGUMENT' })

@@ -41,7 +41,7 @@ t.test('a broker that is queried for a route is distinguished from a name server
   const routes = new RouteCache(nameServers, new FakeClock(), outages, 30_000)
   await t.rejects(routes.get('T'), {
     code: 'BAD_ARGUMENT',
-    message: /^b:10911 is no name server: pass the address of one/
+    message: /^b:10911 is not a name server: pass the address of one/
   })
   routes.close()
 })

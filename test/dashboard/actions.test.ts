@@ -27,7 +27,7 @@ t.test('an administrator manages a topic', inBrowser, async t => {
   const other = { topic: 'Orders', place: 'C', writeQueues: 5 }
   t.equal((await console.post('changeTopic', other)).status, 200)
   await page.getByRole('button', { name: 'Change topic' }).click()
-  t.match(await page.getByRole('alert').innerText(), 'Somebody else has changed it')
+  t.match(await page.getByRole('alert').innerText(), 'Someone else has changed it')
   t.match(await confirm(page, 'Change topic'), 'Write queues 5 → 6')
 
   await page.goto(`${console.url}/topics/Orders`)

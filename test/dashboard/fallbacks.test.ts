@@ -72,6 +72,6 @@ t.test('the last member of a group finds a message', async t => {
     rows: [{ groups: [{ name: 'G', state: 'passed', remedies: { length: 0 } }] }],
     failures: { length: 0 }
   })
-  t.match(await console.text(`/messages/${ids[2]}`), /has no leader.*Waits for a consumer/s)
+  t.match(await console.text(`/messages/${ids[2]}`), /has no leader.*Waiting for a consumer/s)
   t.match(await console.json('/groups/G'), { retries: 1 })
 })

@@ -41,7 +41,10 @@ t.test('a stuck key is found, retried, skipped and rewound', async t => {
   const progress = await run('consumerProgress')
   t.match(progress, /^Diff Total: 2$/m)
   t.match(progress, /^Commands +2 +0 +1 +1 +20\d\d-/m)
-  t.match(progress, /^<b> +HELD +2 +20\d\d-.* no good \(given up after delivery 1 .*use retryKey/m)
+  t.match(
+    progress,
+    /^<b> +HELD +2 +20\d\d-.* no good \(retries exhausted after delivery 1 .*use retryKey/m
+  )
   t.notMatch(await run('consumerProgress', '-k', 'good'), /HELD/)
   t.match(await console.json<Group>('/groups/workers'), { lag: 2, keyed: [{ stuckKeys: 1 }] })
   while (!(await admin.nameServers.topics()).includes('%RETRY%workers')) await pause(20)
@@ -49,7 +52,7 @@ t.test('a stuck key is found, retried, skipped and rewound', async t => {
   // The console keeps this list for a moment.
   const listed = () => console.json<{ rows: { lag: number }[] }>('/groups?q=workers')
   while ((await listed()).rows[0]?.lag !== 2) await pause(100)
-  t.match(await console.text('/groups/workers'), /&lt;b&gt;.*Given up after delivery 1/s)
+  t.match(await console.text('/groups/workers'), /&lt;b&gt;.*Retries exhausted after delivery 1/s)
   t.match(await console.text(path), 'Retry now')
   t.strictSame((await console.json<Keys>(`${path}?q=good`)).list, [])
   t.equal((await console.fetch('/api/groups/workers/keys/TBW102')).status, 404)

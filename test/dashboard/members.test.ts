@@ -17,11 +17,11 @@ t.test('an administrator moves the leadership', inBrowser, async t => {
   const page = await openPage(t, { width: 390 })
   await page.goto(console.url)
   await link(page, 'Make leader')
-  t.match(await confirm(page, 'Transfer leadership'), /leads b instead of n\d/)
+  t.match(await confirm(page, 'Transfer leadership'), /replaces n\d as the leader of b/)
   await until(() => !leader.isLeader())
   await page.goto(console.url)
   await link(page, 'Remove')
-  t.match(await page.locator('.card').innerText(), 'has 2 voters and works without 0 of them')
+  t.match(await page.locator('.card').innerText(), 'has 2 voters and tolerates the loss of 0')
 })
 
 t.test('an administrator adds a member and removes one', inBrowser, async t => {
@@ -52,7 +52,7 @@ t.test('an administrator adds a member and removes one', inBrowser, async t => {
   await link(page, 'Add member')
   await page.getByLabel('Node').fill('n3')
   await page.getByRole('button', { name: 'Continue' }).click()
-  t.match(await page.locator('.card').innerText(), 'has 4 voters and works without 1 of them')
+  t.match(await page.locator('.card').innerText(), 'has 4 voters and tolerates the loss of 1')
   await confirm(page, 'Add member')
   t.strictSame(voters(), ['n0', 'n1', 'n2', 'n3'])
 

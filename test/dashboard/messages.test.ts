@@ -105,7 +105,7 @@ t.test('messages are found, followed, consumed again, and brought back', inBrows
   t.match(await letter.innerText(), `no price ${HOSTILE}`)
   await letter.getByRole('checkbox').check()
   await page.getByRole('button', { name: 'Resend' }).click()
-  t.match(await confirm(page, 'Resend dead letters'), 'billing gets 1 dead letters again')
+  t.match(await confirm(page, 'Resend dead letters'), 'billing receives 1 dead letters again')
   t.strictSame(await got.reach(1), [{ name: 'b' }])
   await page.goto(`${console.url}/dead-letters/billing`)
   t.match(await page.getByRole('row').filter({ hasText: 'Resent' }).allInnerTexts(), {

@@ -37,7 +37,7 @@ t.test('without a majority, the dead members are shown, and the messages', async
   t.strictSame(states.size, 3)
   t.equal(states.get(first!.address), 'unreachable')
   t.equal(states.get(second!.address), 'unreachable')
-  const notice = 'has no leader: it takes no messages'
+  const notice = 'has no leader: it accepts no messages'
   while (!(await console.text('/topics')).includes(notice)) await pause(100)
   for (const path of [
     '/messages?topic=Orders',

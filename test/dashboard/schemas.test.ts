@@ -237,7 +237,7 @@ t.test('an administrator uploads a schema', inBrowser, async t => {
   await page.goto(`${console.url}/messages/tail?topic=Orders`)
   await page.getByRole('link', { name: '"PAID"' }).waitFor()
   await page.getByRole('link', { name: 'ff ff' }).click()
-  await page.getByText('The schema of the topic does not fit').waitFor()
+  await page.getByText('The body does not match the schema of the topic').waitFor()
 
   t.equal((await console.post('deleteSchema', { topic: 'Orders' })).status, 200)
   t.equal((await console.post('deleteSchema', { topic: 'Orders' })).status, 404)

@@ -124,7 +124,7 @@ t.test(
     const said: string[] = []
     const logger = { ...silentLogger, warn: (line: string) => void said.push(line) }
     t.equal((await fed(30_001, { maySearch: () => false, logger }, isLast)).taken.length, 0)
-    t.match(said, [/^A selector finds nothing/])
+    t.match(said, [/^LMQ6101: A selector is stalled/])
   }
 )
 

@@ -64,7 +64,7 @@ t.test('tiered storage follows a failover and the failback', async t => {
   await offload(sites.of('n0'), 'back')
   t.equal(folderOf(sites.of('n0')), heir)
   t.strictSame(await bodies(() => sites.of('n0')), ['both', 'second site', 'back'])
-  const [, directory = ''] = /n0 has set aside .*: (\S+)/.exec(back.text) ?? []
+  const [, directory = ''] = /n0 has quarantined .*: (\S+)/.exec(back.text) ?? []
   const aside = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
   await serving(aside)
   t.strictSame(await bodies(() => aside), ['both', 'first site only'])

@@ -96,7 +96,7 @@ t.test('a command that sends exits when no name server responds', async t => {
   const argv = ['sendMessage', '-t', 'T', '-p', 'x']
   const { status, stdout, stderr } = await runProgram(t, bin('mqadmin'), argv, options)
   t.strictSame([status, stdout], [1, ''])
-  t.match(stderr, /^mqadmin sendMessage: no name server answers/)
+  t.match(stderr, /^mqadmin sendMessage: no name server responds/)
 })
 
 t.test('a reader that goes away ends a command without a word', thorough, async t => {

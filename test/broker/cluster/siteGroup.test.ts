@@ -66,7 +66,7 @@ t.test('three members and a slave in another site', async t => {
         if (leader() !== '') throw new Error(`${leader()} takes writes`)
         return old.every(broker => broker.member.refusalReason === 'this broker is stopping')
       })
-      t.match(await leadBack(), { status: 0, text: /n\d has set aside 1 messages \(T 1\)/ })
+      t.match(await leadBack(), { status: 0, text: /n\d has quarantined 1 messages \(T 1\)/ })
       await copied()
       t.strictSame(await sites.bodies(leader()), ['both', 'second site'])
     }

@@ -27,7 +27,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   t.equal(await send('n0', 'first site only'), 0)
   await until(() => sites.of(SLAVE).lacksMaster())
   const takeOver = ['siteTakeOver', '-b', sites.of(SLAVE).address]
-  t.match(await sites.mqadmin(...takeOver), { status: 1, text: /newest message is of .*add -y/s })
+  t.match(await sites.mqadmin(...takeOver), { status: 1, text: /newest message is from .*add -y/s })
   sites.of(SLAVE).config.update([['siteWitness', '127.0.0.1:1']])
   t.match(await sites.mqadmin(...takeOver, '-y'), { status: 1, text: /witness .* does not agree/ })
   sites.of(SLAVE).config.update([['siteWitness', sites.nameServer]])
@@ -54,7 +54,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   t.match(back, { status: 0, text: /n0 leads\. The move has lost nothing/ })
   t.strictSame(sites.voters('n0'), ['n0'])
   t.strictSame(await sites.bodies('n0'), ['both', 'second site'])
-  const [, directory = ''] = /n0 has set aside 1 messages \(T 1\) .*: (\S+)/.exec(back.text) ?? []
+  const [, directory = ''] = /n0 has quarantined 1 messages \(T 1\) .*: (\S+)/.exec(back.text) ?? []
   t.match(await found('n0'), /siteSetAside/)
 
   const old = await startBroker(t, { storePathRootDir: directory })

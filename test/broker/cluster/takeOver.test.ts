@@ -69,7 +69,10 @@ t.test('a master and two slaves become a group that elects its leader', async t 
     while (!isDone) codes.add((await producer.send('Meanwhile', 'x')).code)
     return [...codes]
   })()
-  t.match(await mqadmin('raftPromote', '-b', master.address), /3 voters: it goes on without any 1/)
+  t.match(
+    await mqadmin('raftPromote', '-b', master.address),
+    /3 voters: it tolerates the loss of any 1/
+  )
   isDone = true
   t.strictSame(await producing, [ResponseCode.SUCCESS], 'producers notice nothing')
   await halt(master)

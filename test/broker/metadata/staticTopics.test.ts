@@ -372,7 +372,7 @@ t.test('mqadmin rejects what would break a static topic, and finishes what was b
   t.testdir()
   const run = (line: string): Promise<string> => mqadmin(t, a, line)
   await a.topic('Ordinary', 1)
-  await t.rejects(run('updateStaticTopic -b a -t Ordinary -qn 2'), /is no static topic/)
+  await t.rejects(run('updateStaticTopic -b a -t Ordinary -qn 2'), /is not a static topic/)
   await t.rejects(run('updateStaticTopic -b x -t Fixed -qn 2'), /no name server knows x/)
   const made = await run('updateStaticTopic -c C -t Fixed -qn 3')
   await t.rejects(run('updateStaticTopic -c C -t Fixed -qn 2'), /cannot lose queues/)

@@ -63,7 +63,7 @@ t.test('with one broker', async t => {
     await warnings.reach(1)
     for (const member of members) member.rebalance()
     await own.send('Narrow', 1)
-    t.match(warnings.items, { length: 1, 0: { message: /gets no messages.*order\.by=KEY/ } })
+    t.match(warnings.items, { length: 1, 0: { message: /receives no messages.*order\.by=KEY/ } })
   })
 
   t.test('messages with the same key share a queue', async t => {
@@ -81,7 +81,7 @@ t.test('with one broker', async t => {
     await t.rejects(mq.send(Orders, wrong), {
       name: 'ClientError',
       code: 'BAD_ARGUMENT',
-      message: /^the value does not fit the topic Strict: total: .*number/
+      message: /^the value does not match the topic Strict: total: .*number/
     })
     await t.rejects(mq.send('Strict', undefined), { code: 'BAD_ARGUMENT' })
     await t.rejects(mq.send('Strict', 1n), { code: 'BAD_ARGUMENT', message: /BigInt/ })
@@ -124,8 +124,8 @@ t.test('with one broker', async t => {
     const reasons = (await letters.reach(3)).map(({ reason }) => reason).sort(compareText)
     t.match(reasons, [
       'nobody pays this',
-      /^the message \w+ does not fit its schema: .*expected object/,
-      /^the message \w+ does not fit its schema: total: /
+      /^the message \w+ does not match its schema: .*expected object/,
+      /^the message \w+ does not match its schema: total: /
     ])
     await got.reach(2)
     t.strictSame([...got.items].sort(), [3, 4])
@@ -194,16 +194,16 @@ t.test('with one broker', async t => {
     })
     await t.rejects(mq.request(PriceAsked, { id: 14 }, Price, { signal }), {
       code: 'ANSWER_FAILED',
-      message: /the answer does not fit the schema of answers to PriceAsked: price: /
+      message: /the reply does not match the schema of replies to PriceAsked: price: /
     })
     const Text = z.object({ price: z.string() })
     await t.rejects(mq.request(PriceAsked, { id: 3 }, Text, { signal }), {
       code: 'MALFORMED_ANSWER',
-      message: /^the answer does not fit the schema that request\(\) was given: price: /
+      message: /^the reply does not match the schema passed to request\(\): price: /
     })
     await t.rejects(mq.request('PriceAsked', 'nonsense', Price, { signal }), {
       code: 'ANSWER_FAILED',
-      message: /does not fit its schema/
+      message: /does not match its schema/
     })
     t.strictSame(seen.items, [1, 2, 13, 14, 3], 'each once')
     await errors.reach(3)
@@ -514,7 +514,7 @@ t.test('with one broker', async t => {
       await other.close()
       t.match(await said.reach(1), [
         {
-          problem: /did not end within closeTimeoutMs/,
+          problem: /did not finish within closeTimeoutMs/,
           group: 'endless',
           topic: 'Endless',
           messages: 2

@@ -80,8 +80,11 @@ t.test('jobs in the cluster for tests', async t => {
   })
 
   t.test('jobs are rejected with the reason, and one topic leaves capacity for others', async t => {
-    await t.rejects(mq.every('0 25 * * *', 'Bad', 1), { code: 'REFUSED', message: /no cron line/ })
-    await t.rejects(mq.every('@daily', 'Bad', 1, { timeZone: 'Nowhere' }), /no time zone/)
+    await t.rejects(mq.every('0 25 * * *', 'Bad', 1), {
+      code: 'REFUSED',
+      message: /not a cron expression/
+    })
+    await t.rejects(mq.every('@daily', 'Bad', 1, { timeZone: 'Nowhere' }), /not a time zone/)
     await t.rejects(mq.every('@daily', 'Bad', 'x'.repeat(65_536)), /takes 65536/)
     await t.rejects(mq.every('*/3 0 0 1 1 *', 'Greedy', 1), /too many/, 'each tick a minute counts')
     await mq.every('*/6 0 0 1 1 *', 'Greedy', 1, { key: 'a' })
@@ -292,7 +295,7 @@ t.test('jobs in the cluster for tests', async t => {
       t.equal((await tool('retryMessage', ...named)).status, 0)
       await retryOf(topic, messageId, 2)
       t.equal(await admin.jobs.skipRetry(topic, topic, messageId), true)
-      t.match(await tool('skipMessage', ...named), { status: 1, text: /waits for no retry/ })
+      t.match(await tool('skipMessage', ...named), { status: 1, text: /has no pending retry/ })
       t.match(await retryOf(topic, messageId, 2), { isCancelled: true })
       const b = await mq.send(topic, 'b')
       await retryOf(topic, b.messageId)
