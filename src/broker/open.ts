@@ -24,15 +24,15 @@ export interface BrokerOptions {
   fileReservedMs?: number
   /** Replaces historyReservedTime in the same way. */
   historyReservedMs?: number
-  /** Called with a reason when the broker stopped by itself for good. */
+  /** Called with the reason when the broker has stopped itself permanently. */
   onFatal?: (reason: string) => void
-  /** Called with a reason when a takeover needs the broker stopped and opened again. */
+  /** Called with the reason when a failover requires the broker to be stopped and reopened. */
   onRestart?: (reason: string) => void
   /** Required if the configuration has `rocketmqMaster`, else unused. */
   openMigration?: OpenMigration | undefined
   /** Required if the configuration has `historyBucket`. */
   openHistory?: StoreOptions['openHistory']
-  /** Replaces LevelDB and the way to the log's node, for simulations. */
+  /** Replaces LevelDB and the connection to the Raft node, for simulations. */
   doors?: Pick<StoreOptions, 'openState' | 'openNode'>
 }
 
@@ -81,8 +81,8 @@ export async function openBroker(
     limits: { ...serverLimitsOn(platform.host), idleMs: settings.idleMs }
   })
   try {
-    // The peers are told the client port, so a port chosen by the system must be known before the
-    // node is opened. Otherwise the port is opened in `start()`.
+    // The client port is advertised to the peers, so a port chosen by the system must be known
+    // before the node is opened. Otherwise the port is opened in `start()`.
     if (settings.listenPort === 0) await server.start()
     const port = settings.listenPort === 0 ? server.port : settings.listenPort
     const address = hostText({ address: settings.publicHost, port })
@@ -142,7 +142,7 @@ function storeSettings({ settings, values }: LiveConfig, options: BrokerOptions)
   }
 }
 
-/** Returns the address for message ids, at which tools ask for messages. */
+/** Returns the address for message ids, at which tools look up messages. */
 async function storeAddress(
   { settings }: LiveConfig,
   { network }: Platform,
@@ -154,9 +154,12 @@ async function storeAddress(
     return await network.addressOf(publicHost)
   } catch (error) {
     const reason = reasonOf(error)
-    logger.warn(`brokerIP1 = ${publicHost} has no address: message ids have ${storeAddress}`, {
-      reason
-    })
+    logger.warn(
+      `LMQ3060: brokerIP1 = ${publicHost} cannot be resolved: message ids contain ${storeAddress}`,
+      {
+        reason
+      }
+    )
     return storeAddress
   }
 }
@@ -200,11 +203,15 @@ function openStoreFor(
       snapshotBytesPerSecond: values.snapshotBytesPerSecond,
       ...(options.raftTimings === undefined ? {} : { timings: options.raftTimings }),
       onFatal: reason => {
-        logger.error('Broker stopped by a fatal error', { reason })
+        logger.error('LMQ3061: Broker stopped by a fatal error', { reason })
         const isAhead = settings.part === 'slave' && isGivenUp(reason)
         const noted = isAhead ? noteAhead(settings, platform) : Promise.resolve()
         void noted
-          .catch(error => logger.error('The store stays in place', { reason: reasonOf(error) }))
+          .catch(error =>
+            logger.error('LMQ3062: Failed to mark the store for quarantine', {
+              reason: reasonOf(error)
+            })
+          )
           .then(() => options.onFatal?.(reason))
       }
     },
@@ -219,8 +226,8 @@ function openStoreFor(
 }
 
 /**
- * Returns the part of this member. One that knows no other founder waits to be added, as a slave
- * does.
+ * Returns the role of this member. One that knows no other bootstrap member waits to be added, as a
+ * slave does.
  */
 function raftPart({ part, joins, peers }: Settings, follows: boolean): Pick<RaftOptions, 'part'> {
   if (follows) return { part: 'slave' }

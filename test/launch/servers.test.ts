@@ -116,7 +116,7 @@ t.test('mqbroker', async t => {
         2,
         'warned of once: in the text and as a field'
       )
-      t.match(program.stdout, /WARN broker - Unknown key in the configuration: colour/)
+      t.match(program.stdout, /WARN broker - LMQ3037: Unknown key in the configuration: colour/)
 
       t.equal(await answers(port - 2), true, 'clients with vipChannelEnabled')
       const answer = await fetch(`http://127.0.0.1:${metricsPort}/metrics`)

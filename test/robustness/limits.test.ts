@@ -198,7 +198,7 @@ t.test('sending to a thousand new topics makes as many as one client may have', 
   t.ok(size > 100 && size < 110, `${size}: half of what the broker's own leave`)
   t.ok(refused.length > 900 && refused.length < 1_000)
   t.ok(refused.every(({ code }) => code === ResponseCode.SYSTEM_ERROR))
-  t.ok(refused.every(({ remark }) => remark?.includes('was not made: maxTopics is 200')))
+  t.ok(refused.every(({ remark }) => remark?.includes('was not created: maxTopics is 200')))
   t.equal((await client.send('Topic-0', 'x')).code, 0)
 })
 
@@ -312,7 +312,7 @@ t.test(
     ] as const) {
       const refused = await curious.ask(code, fields)
       t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
-      t.match(refused.remark, /^85536 queues do not fit an answer, the limit is 80000$/)
+      t.match(refused.remark, /^85536 queues do not fit into a response, the limit is 80000$/)
     }
   }
 )

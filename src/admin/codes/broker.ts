@@ -333,5 +333,138 @@ export const brokerCodes: LogCodes = {
     summary:
       'A due message of a static topic could not be forwarded to the group that now leads its queue. It is stored in another queue, or retried.',
     remedy: 'Check that the logged broker group is running and reachable.'
+  },
+  LMQ3060: {
+    level: 'warn',
+    summary:
+      'The host name in `brokerIP1` cannot be resolved, so message ids contain a local address instead.',
+    remedy: 'Correct `brokerIP1` or its DNS entry, and restart the broker.'
+  },
+  LMQ3061: {
+    level: 'error',
+    summary: 'The broker stopped because of a fatal error in its log or store.',
+    remedy: 'Fix the logged reason, and restart the broker.'
+  },
+  LMQ3062: {
+    level: 'error',
+    summary:
+      "A slave whose log diverged from its master's could not mark its store for quarantine.",
+    remedy:
+      'Check the free space and permissions of `storePathRootDir`, or start the slave with an empty one.'
+  },
+  LMQ3063: {
+    level: 'warn',
+    summary: 'A delayed message was deleted from the log before it was due and is lost.',
+    remedy: 'Resend the message. Check for disk pressure, which deletes segments early.'
+  },
+  LMQ3064: {
+    level: 'warn',
+    summary: 'A delayed message names no valid target topic and queue, and was dropped.',
+    remedy: 'Resend the message. Report a bug if it was not imported from another broker.'
+  },
+  LMQ3065: {
+    level: 'warn',
+    summary:
+      'A reply failed validation and was not stored. Its push to the requester is unaffected.',
+    remedy: 'Fix the logged reason, or set `storeReplyMessageEnable=false`.'
+  },
+  LMQ3066: {
+    level: 'warn',
+    summary: 'A reply could not be appended to the log. Its push to the requester is unaffected.',
+    remedy:
+      'No action is needed unless it repeats; then fix the logged reason, such as a full disk.'
+  },
+  LMQ3067: {
+    level: 'warn',
+    summary: 'The table that deduplicates retried sends is full, so retries may be stored twice.',
+    remedy:
+      'Find out why sends time out or connections close. Consumers should tolerate duplicates.'
+  },
+  LMQ3068: {
+    level: 'warn',
+    summary: 'The system topic for half messages could not be created.',
+    remedy: 'No action is needed: the next transaction retries it.'
+  },
+  LMQ3069: {
+    level: 'warn',
+    summary: 'A half message cannot be read, so its transaction check is delayed.',
+    remedy:
+      'No action is needed if it stops once the log is repaired from another member. Otherwise check the disk.'
+  },
+  LMQ3070: {
+    level: 'error',
+    summary:
+      'The half message of an unresolved transaction was deleted from the log, so the transaction is lost.',
+    remedy:
+      'Resend the message if the local transaction committed. Check for disk pressure, which deletes segments early.'
+  },
+  LMQ3071: {
+    level: 'warn',
+    summary: 'An expired transaction could not be moved to `TRANS_CHECK_MAX_TIME_TOPIC`.',
+    remedy: 'No action is needed unless it repeats; then fix the logged reason.'
+  },
+  LMQ3072: {
+    level: 'warn',
+    summary: 'Recurring jobs were rescheduled because the clocks were set back.',
+    remedy: 'Find out why the clocks were ahead. Some ticks may be repeated.'
+  },
+  LMQ3073: {
+    level: 'warn',
+    summary: 'A recurring job missed more than 100 ticks; the remaining overdue ones were skipped.',
+    remedy: 'Run the work for the logged time range yourself if it is needed.'
+  },
+  LMQ3074: {
+    level: 'warn',
+    summary: "A recurring job's topic rejects its tick. The broker retries every 10 s.",
+    remedy: "Fix the logged reason, such as the topic's write permission, or remove the job."
+  },
+  LMQ3075: {
+    level: 'warn',
+    summary: 'A due delayed message cannot be read and is postponed.',
+    remedy:
+      'No action is needed if the log is repaired from another member. Otherwise check the disk.'
+  },
+  LMQ3076: {
+    level: 'warn',
+    summary: 'A due timer message cannot be read and is retried every second.',
+    remedy:
+      'No action is needed if the log is repaired from another member. Otherwise check the disk.'
+  },
+  LMQ3077: {
+    level: 'error',
+    summary: 'A replicated access control change is invalid on this member and was not applied.',
+    remedy: 'Check that all members run the same version, and repeat the change.'
+  },
+  LMQ3078: {
+    level: 'error',
+    summary: 'The access control files cannot be read; the previous rules remain in effect.',
+    remedy: 'Check the files under `rocketmqHome` and their permissions.'
+  },
+  LMQ3079: {
+    level: 'warn',
+    summary: '`aclEnable` is set, but there are no accounts, so all clients are rejected.',
+    remedy: 'Add an account to `plain_acl.yml`; no restart is needed.'
+  },
+  LMQ3080: {
+    level: 'error',
+    summary: 'An access control file is invalid; its previous rules remain in effect.',
+    remedy: 'Correct the logged file before the next restart, which would fail.'
+  },
+  LMQ3081: {
+    level: 'warn',
+    summary: 'Two access control files define the same account; the first by path is used.',
+    remedy: 'Remove the account from one of the files.'
+  },
+  LMQ3082: {
+    level: 'warn',
+    summary:
+      'Authentication or authorization is enabled, but there are no users, so all clients are rejected.',
+    remedy: 'Set `initAuthenticationUser`, and restart the broker.'
+  },
+  LMQ3083: {
+    level: 'warn',
+    summary:
+      'Authorization is enabled without authentication, so clients can claim to be any user.',
+    remedy: 'Set `authenticationEnabled=true`.'
   }
 }

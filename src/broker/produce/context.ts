@@ -1,4 +1,4 @@
 import type { MetadataContext } from '../metadata/context.ts'
 
-/** What checks and stores new messages. */
+/** The services that validate and store new messages. */
 export type ProduceContext = MetadataContext

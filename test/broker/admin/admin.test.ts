@@ -560,7 +560,7 @@ t.test('settings', async t => {
     t.equal(await remark('fileReservedTime=24\n'), null)
     t.equal(
       await remark('brokerIP1=10.0.0.1\n'),
-      'brokerIP1: read at the start, and this broker has no file that keeps it; start it with -c FILE'
+      'brokerIP1: only read at startup, and this broker has no configuration file to save it in; start it with -c FILE'
     )
     t.equal(
       await remark('fileReservdTime=24\n'),

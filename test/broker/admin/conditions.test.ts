@@ -65,7 +65,8 @@ t.test('each condition has a row with its remedy in docs/operating/monitoring.md
   }
 })
 
-t.test('names and texts of conditions are unique', async t => {
+t.test('codes, names and texts of conditions are unique', async t => {
+  t.equal(new Set(conditions.map(({ code }) => code)).size, conditions.length)
   t.equal(new Set(conditions.map(({ name }) => name)).size, conditions.length)
   t.equal(new Set(conditions.map(({ says }) => says)).size, conditions.length)
 })
@@ -149,7 +150,7 @@ t.test('a wrong clock is named, and changes no lag in time', async t => {
   await until(() => ahead()[at]! > 0)
   const lag = (await leader.metrics()).find(({ name }) => name.endsWith('lag_latency_milliseconds'))
   t.ok(lag!.values[0]!.value < HOUR_MS / 2)
-  t.match(await mqadmin('check', '-n', namesrvAddr), `${leader.address}: The clock differs`)
+  t.match(await mqadmin('check', '-n', namesrvAddr), `${leader.address}: LMQ4028: The clock differs`)
   t.match(
     await mqadmin('raftStatus', '-n', namesrvAddr, '-b', leader.address),
     new RegExp(`n${at}.*ahead`)

@@ -24,9 +24,11 @@ t.test('only a slave of the group, with a store, makes a member step down', asyn
     const forks = [{ logId, proof: membershipProof(key, 'takeover', logId, null) }]
     writeFileSync(`${storePathRootDir}/sites.json`, JSON.stringify({ forks }))
     const other = await startBroker(t, settings)
-    await until(() => sites.warnings.some(text => told.test(text) || /is set aside/.test(text)))
+    await until(() =>
+      sites.warnings.some(text => told.test(text) || /Quarantining this store/.test(text))
+    )
     await halt(other)
-    t.notMatch(sites.warnings.join(), /is set aside/)
+    t.notMatch(sites.warnings.join(), /Quarantining this store/)
     t.ok(master.member.acceptsWrites())
   }
   await claim('of another group', {}, /does not prove/)

@@ -35,7 +35,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   let wroteBoth = false
   const taken = sites.mqadmin(...takeOver, '-y')
   const before = sites.of(SLAVE)
-  await until(() => sites.warnings.includes('Taking over from the other site'))
+  await until(() => sites.warnings.includes('LMQ3024: Taking over from the other site'))
   await until(() => {
     if (before.member.refusalReason === null) sites.moved.advance(100)
     const writes = sites.of(SLAVE).member.acceptsWrites()

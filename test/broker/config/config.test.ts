@@ -140,8 +140,8 @@ t.test('a number beyond what is possible here is taken as the nearest that is', 
   const { values } = load(file)
   t.match(values, { maxMessageSize: 16_000_000, fileReservedTime: 1 })
   t.strictSame(reported(file), [
-    'warn maxMessageSize = 16777216 is out of range: 16000000 is used',
-    'warn fileReservedTime = 0 is out of range: 1 is used'
+    'warn LMQ3033: maxMessageSize = 16777216 is out of range: 16000000 is used',
+    'warn LMQ3033: fileReservedTime = 0 is out of range: 1 is used'
   ])
 })
 
@@ -180,10 +180,10 @@ t.test('settings that behave differently here are logged at startup', async t =>
     ['authenticationEnabled', 'true']
   ]
   t.match(reported(both), [
-    'warn aclEnable has no effect with authenticationEnabled: only users are checked'
+    'warn LMQ3034: aclEnable has no effect with authenticationEnabled: only users are checked'
   ])
   t.match(reported([['dLegerPeers', 'n0-10.0.0.1:40911;n1-10.0.0.2:40911']]), [
-    /^warn dLegerPeers has no effect without enableDLegerCommitLog=true/
+    /^warn LMQ3035: dLegerPeers has no effect without enableDLegerCommitLog=true/
   ])
 })
 
@@ -252,13 +252,13 @@ t.test('an unknown key is reported as a possible typo', async t => {
       ['x'.repeat(10_000), '1']
     ]),
     [
-      'warn Unknown key in the configuration: flushDiskTyp; did you mean flushDiskType?',
-      'warn Unknown key in the configuration: brokerpermission; did you mean brokerPermission?',
-      'warn Unknown key in the configuration: enableDLedgerCommitLog; did you mean enableDLegerCommitLog?',
-      'warn Unknown key in the configuration: somethingElse',
-      'warn Unknown key in the configuration: usetls; did you mean useTLS?',
-      'warn Unknown key in the configuration: noTLS',
-      `warn Unknown key in the configuration: ${'x'.repeat(10_000)}`
+      'warn LMQ3037: Unknown key in the configuration: flushDiskTyp; did you mean flushDiskType?',
+      'warn LMQ3037: Unknown key in the configuration: brokerpermission; did you mean brokerPermission?',
+      'warn LMQ3037: Unknown key in the configuration: enableDLedgerCommitLog; did you mean enableDLegerCommitLog?',
+      'warn LMQ3037: Unknown key in the configuration: somethingElse',
+      'warn LMQ3037: Unknown key in the configuration: usetls; did you mean useTLS?',
+      'warn LMQ3037: Unknown key in the configuration: noTLS',
+      `warn LMQ3037: Unknown key in the configuration: ${'x'.repeat(10_000)}`
     ]
   )
 })
@@ -278,9 +278,9 @@ t.test('irrelevant keys are logged in one line, unsupported ones with a reason',
       ['maxMessageSize', '1024']
     ]),
     [
-      'warn Not supported: migrateAuthFromV1Enabled. Accounts of aclEnable are not made users; make them with mqadmin createUser.',
-      'warn Not supported: enableControllerMode. The members of a Raft group elect their leader.',
-      'warn Not supported: storeType. There is one store.',
+      'warn LMQ3038: Not supported: migrateAuthFromV1Enabled. Accounts of aclEnable are not converted to users; create them with mqadmin createUser.',
+      'warn LMQ3038: Not supported: enableControllerMode. The members of a Raft group elect their leader.',
+      'warn LMQ3038: Not supported: storeType. There is one store.',
       'info Keys without effect: sendMessageThreadPoolNums lockInStrictMode brokerElectionPriority readAheadCacheSizeThresholdRate'
     ]
   )

@@ -204,7 +204,9 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
     t.ok(
       logger
         .messages('warn')
-        .includes('Read at the start only, and there is no file that keeps them')
+        .includes(
+          'LMQ3005: These settings are only read at startup, and there is no configuration file to save them in'
+        )
     )
   })
 })

@@ -91,7 +91,7 @@ t.test('groups of clients', async t => {
     for (let n = 0; n < 8; n++) await client.heartbeat(`Living${n}`, { T: {} })
     for (let n = 0; n < 40; n++) await client.pull('T', 0, 0, { group: `G${n}` })
     t.equal(full.store.tables.groups.size, 16)
-    const said = logger.messages('warn').filter(text => text === 'Subscription group not made')
+    const said = logger.messages('warn').filter(text => text.startsWith('LMQ3055'))
     t.equal(said.length, 1)
   })
 

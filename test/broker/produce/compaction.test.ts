@@ -165,7 +165,9 @@ t.test('compacted topics', async t => {
     t.match(await client.send('Filler', '', { props }), { code: 13 }, 'others need a body')
     t.match(await client.create('Filler'), { remark: /unchangeable attribute/ })
     t.match(await client.create('K', '+order.by=KEY'), { remark: /not for a topic with order.by/ })
-    t.match(await client.create('L', '+message.type=LITE'), { remark: /not for a lite parent/ })
+    t.match(await client.create('L', '+message.type=LITE'), {
+      remark: /not supported for a lite parent/
+    })
     t.match(await client.create('%DLQ%X'), { remark: /not for retry/ })
   })
 
@@ -175,7 +177,10 @@ t.test('compacted topics', async t => {
     const big = 'x'.repeat(9_000)
     await client.put('Greedy', `a=${big} b=${big}`)
     await broker.store.checkpoint()
-    await t.rejects(client.put('Greedy', `c=${big}`), /14 topic\[Greedy\] has no room.*=40000/)
+    await t.rejects(
+      client.put('Greedy', `c=${big}`),
+      /14 topic\[Greedy\] has exhausted its quota.*=40000/
+    )
     const finding = (await findings(broker)).find(each => each.condition.name === 'compactedFull')
     t.match(finding?.details, /^Greedy keeps/)
     await client.put('Prices', `z=${big}`)

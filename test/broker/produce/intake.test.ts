@@ -55,7 +55,7 @@ t.test('every way into the log rejects a topic for the same reason', async t => 
     ['Unknown', ResponseCode.TOPIC_NOT_EXIST, 'topic[Unknown] not exist, apply first please!'],
     ['SCHEDULE_TOPIC_XXXX', ResponseCode.NO_PERMISSION, /forbidden/],
     ['no spaces', ResponseCode.INVALID_PARAMETER, /illegal/],
-    ['%LMQ%light', ResponseCode.MESSAGE_ILLEGAL, /is a light queue/]
+    ['%LMQ%light', ResponseCode.MESSAGE_ILLEGAL, /is a light message queue/]
   ] as const) {
     const answers = await inAllWays(client, topic)
     for (const answer of Object.values(answers)) t.match(answer, { code, text })

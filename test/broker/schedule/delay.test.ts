@@ -59,7 +59,7 @@ t.test('delays and retries', async t => {
     for (const DELAY of ['5s', '1.5', '2147483648']) {
       const refused = await client.send('D', 'x', { queueId: 3, props: { DELAY } })
       t.equal(refused.code, ResponseCode.MESSAGE_ILLEGAL, DELAY)
-      t.match(refused.remark, /DELAY is no whole number: use a level from 1 to 4, or 0/)
+      t.match(refused.remark, /DELAY is not an integer: use a level from 1 to 4, or 0/)
     }
     t.equal(broker.store.queues.maxOffset('D', 3), before)
     t.equal((await client.send('D', 'x', { queueId: 3, props: { DELAY: '0' } })).code, 0)

@@ -47,8 +47,8 @@ t.test('a line for every hour goes on by real time', async t => {
 
 t.test('an invalid schedule is rejected with the reason', async t => {
   for (const cron of ['', '* * *', '61 * * * *', '2030-01-01T00:00:00', '0 0 0 1 1 * 2030'])
-    t.throws(() => scheduleOf(cron, 'UTC'), /is no cron line/, cron)
-  t.throws(() => scheduleOf('* * * * *', 'Mars/Olympus'), /is no time zone/)
+    t.throws(() => scheduleOf(cron, 'UTC'), /is not a cron expression/, cron)
+  t.throws(() => scheduleOf('* * * * *', 'Mars/Olympus'), /is not a time zone/)
   t.throws(() => scheduleOf('0 0 31 2 *', 'UTC').next(0), /names no day/)
 })
 

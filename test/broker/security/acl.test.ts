@@ -219,8 +219,8 @@ t.test('a file that the original would not take is rejected with the reason', as
     ],
     ['accounts:\n- {accessKey: longenough}', /accessKey=longenough/],
     ['accounts: {accessKey: longenough}', /accounts must be a list/],
-    ['accounts: [x]', /an account must consist of names/],
-    ['- x', /the file must consist of names/],
+    ['accounts: [x]', /an account must be a mapping/],
+    ['- x', /the file must be a mapping/],
     [
       'accounts:\n- {accessKey: manager, secretKey: 1234567, topicPerms: [T]}',
       /Parse resource permission failed for topic:T/
@@ -423,7 +423,7 @@ t.test('a change that cannot be is rejected, and changes nothing', async t => {
   const addresses = ['10.0.0.*']
   await t.rejects(
     control.change({ type: 'putWhiteAddresses', addresses, file: '/etc/passwd' }),
-    /is no access control file/
+    /is not an access control file/
   )
   t.equal(readFileSync(`${home}/conf/plain_acl.yml`, 'utf8'), ACCOUNTS)
 })

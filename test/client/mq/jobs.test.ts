@@ -88,7 +88,7 @@ t.test('jobs in the cluster for tests', async t => {
     await t.rejects(mq.every('@daily', 'Bad', 'x'.repeat(65_536)), /takes 65536/)
     await t.rejects(mq.every('*/3 0 0 1 1 *', 'Greedy', 1), /too many/, 'each tick a minute counts')
     await mq.every('*/6 0 0 1 1 *', 'Greedy', 1, { key: 'a' })
-    await t.rejects(mq.every('@yearly', 'Greedy', 1), /Greedy has too many repeating jobs/)
+    await t.rejects(mq.every('@yearly', 'Greedy', 1), /Greedy has too many recurring jobs/)
     await mq.every('*/6 0 0 1 1 *', 'Greedy', 2, { key: 'a' })
     await mq.every('@yearly', 'Modest', 1, { key: 'a' })
     for (const topic of ['Greedy', 'Modest']) t.ok(await mq.removeRepeatingJob(topic, 'a'))

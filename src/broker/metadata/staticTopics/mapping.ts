@@ -16,9 +16,12 @@ export interface StaticTopic extends TopicSettings {
   readonly mapping: QueueMapping
 }
 
-/** Most logical queues of a topic. Each costs some 150 bytes of the log for each of its moves. */
+/** Maximum number of logical queues of a topic. Each costs about 150 bytes of the log per move. */
 export const LOGICAL_QUEUES_MAX = 4_096
-/** Most segments of a logical queue. Expired ones are removed, so only moves within days add up. */
+/**
+ * Maximum number of segments of a logical queue. Expired ones are removed, so only moves within
+ * days add up.
+ */
 export const SEGMENTS_MAX = 64
 
 export function isStatic(topic: TopicSettings): topic is StaticTopic {
@@ -26,9 +29,8 @@ export function isStatic(topic: TopicSettings): topic is StaticTopic {
 }
 
 /**
- * Returns whether queue ids and offsets of the request are logical. Clients before 5.0 know nothing
- * of logical queues: they see the physical ones, as their routes say. Broker groups say with `lo`
- * what they mean.
+ * Returns whether the request's queue ids and offsets are logical. Clients before 5.0 do not know
+ * logical queues: their routes list the physical ones. Broker groups specify it with `lo`.
  */
 export function isLogical(
   topic: TopicSettings | undefined,
@@ -45,8 +47,8 @@ export function segmentsOf({ mapping }: StaticTopic, queueId: number): readonly 
 }
 
 /**
- * Returns the segment that takes the writes of a logical queue, by the name that clients give it;
- * null if they name a physical one, undefined for an unknown one.
+ * Returns the segment that accepts the writes of a logical queue, as clients name it; null if they
+ * name a physical queue, undefined for an unknown one.
  */
 export function leaderOfNamed(
   topic: TopicSettings,
@@ -60,7 +62,7 @@ export function leaderOfNamed(
 export interface Owner {
   readonly queueId: number
   readonly segment: Segment
-  /** Segment after it; null if this one takes the queue's writes. */
+  /** The next segment; null if this one accepts the queue's writes. */
   readonly next: Segment | null
 }
 
@@ -80,8 +82,8 @@ export function ownersOf({ mapping }: StaticTopic, brokerName: string): Readonly
 }
 
 /**
- * Returns the logical queue of a message that has waited for a physical one. Tools remove segments
- * without messages, whatever still waits for them: that goes to another queue, always the same one.
+ * Returns the logical queue of a message that was pending for a physical one. Tools remove empty
+ * segments even if messages are pending for them; those go to another queue, always the same one.
  * Returns undefined if this group has none.
  */
 export function ownerOfWaiting(
@@ -102,7 +104,7 @@ export function queuesUsed({ queues }: QueueMapping, brokerName: string): number
   return 1 + ids.reduce((most, id) => Math.max(most, id), -1)
 }
 
-/** Returns the entry for name servers: the logical queues whose writes this group takes. */
+/** Returns the entry for name servers: the logical queues whose writes this group accepts. */
 export function mappingInfoOf(
   topic: string,
   brokerName: string,
@@ -138,8 +140,8 @@ export function mappingDetailOf(
 }
 
 /**
- * Returns the mapping of a request. Queues that it does not name stay as they are, and so do
- * offsets that it does not know: an interrupted change is repeated from its beginning.
+ * Merges a request's mapping into the current one. Queues that it omits and offsets that it does
+ * not know stay unchanged, because an interrupted change is repeated from its beginning.
  */
 export function mergedMapping(
   { scope, epoch, totalQueues, hostedQueues }: TopicQueueMappingDetail,
@@ -156,8 +158,8 @@ export function mergedMapping(
 }
 
 /**
- * Returns what is wrong with a new mapping; null if it is valid
- * (`checkLogicQueueMappingItemOffset`, `makeSureLogicQueueMappingItemImmutable`).
+ * Validates a new mapping (`checkLogicQueueMappingItemOffset`,
+ * `makeSureLogicQueueMappingItemImmutable`). Returns the problem, or null.
  */
 export function mappingProblem(
   detail: TopicQueueMappingDetail,
@@ -174,7 +176,7 @@ export function mappingProblem(
   }
   if (present === undefined || force) return null
   if (epoch < present.epoch)
-    return `it was made at ${epoch}, but the present one at ${present.epoch}: read it again`
+    return `it was created at ${epoch}, but the current one at ${present.epoch}: read it again`
   if (detail.scope !== present.scope) return `its scope is ${detail.scope}, not ${present.scope}`
   for (const [id, segments] of hostedQueues) {
     const problem = changeProblem(present.queues[id] ?? [], segments, epoch === present.epoch)
@@ -204,7 +206,7 @@ function isSameQueue(a: Segment, b: Segment): boolean {
   return a.gen === b.gen && a.bname === b.bname && a.queueId === b.queueId
 }
 
-/** Segments that are there stay as they are, but for an offset that was still unknown. */
+/** Existing segments must stay unchanged, except for an offset that was still unknown. */
 function changeProblem(
   before: readonly Segment[],
   after: readonly Segment[],

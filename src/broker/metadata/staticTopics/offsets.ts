@@ -29,12 +29,13 @@ interface Asked {
   readonly topic: StaticTopic
   readonly segments: readonly Segment[]
   /**
-   * Asks the same about the physical queue of a segment. Resolves to null if there is no answer.
+   * Sends the same request for the physical queue of a segment. Resolves to null if there is no
+   * response.
    */
   ask(segment: Segment, fields?: AskedFields): Promise<RemotingCommand | null>
 }
 
-/** Answers a request about a logical queue; null for no answer. */
+/** Handles a request about a logical queue; resolves to null for no response. */
 type Answers = (asked: Asked) => Promise<RemotingCommand | null>
 
 /**
@@ -69,7 +70,7 @@ function overLogicalQueue(
   }
 }
 
-/** Codes of a group that cannot answer now. Clients would take them for an answer. */
+/** Codes of a group that is temporarily unavailable. Clients would mistake them for a result. */
 const passingCodes: readonly number[] = [
   ResponseCode.SYSTEM_ERROR,
   ResponseCode.SERVICE_NOT_AVAILABLE
@@ -98,7 +99,7 @@ async function answerLogically(
   return await answers({ request, caller, broker, topic, segments, ask })
 }
 
-/** Returns the same answer with the logical offset; answers without an offset as they are. */
+/** Returns the response with the logical offset; responses without an offset are unchanged. */
 function atOffset(answer: RemotingCommand | null, segment: Segment): RemotingCommand | null {
   const offset = optionalLong(answer?.extFields ?? null, 'offset')
   if (answer?.code !== ResponseCode.SUCCESS || offset === null || offset < 0) return answer
@@ -109,7 +110,7 @@ function offsetAnswer(offset: number): RemotingCommand {
   return response(ResponseCode.SUCCESS, null, { offset: String(offset) })
 }
 
-/** While the queue moves, its end is that of the segment before. */
+/** While the queue moves, its end is that of the previous segment. */
 const maxOffset: Answers = async ({ segments, ask }) => {
   const last = segments.findLast(isPlaced)!
   return atOffset(await ask(last), last)
@@ -146,8 +147,8 @@ const searchOffset: Answers = async ({ request, broker, topic, segments, ask }) 
 }
 
 /**
- * Returns the number that a group has as its offset at the last segment after it was set back to an
- * older one, which it names. Without any offset there, older segments are asked.
+ * Returns the marker offset that a group has at the last segment after it was reset to the given
+ * older segment. Without any offset there, older segments are queried.
  */
 function setBackTo({ gen }: Segment): number {
   return -2 - gen
@@ -182,7 +183,8 @@ const updateConsumerOffset: Answers = async ({ request, caller, broker, topic, s
   const place = { group, topic: topic.topicName, queueId: last.queueId }
   const known = broker.offsets.known(group, place.topic, place.queueId)
   if (segment === last) {
-    // With its first offset here, the group has left the segments before: it is behind in none.
+    // With its first offset here, the group has left the earlier segments, so it must have no lag
+    // in them.
     if (known < 0)
       for (const before of segments.slice(0, -1))
         await endOf(before, topic.topicName, broker)

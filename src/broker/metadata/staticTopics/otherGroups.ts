@@ -11,20 +11,20 @@ import {
 import { type RemotingClient, RemotingError } from '../../../remoting/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 
-/** Time for which addresses are used without asking the name servers again, ms. */
+/** How long addresses are cached before the name servers are queried again, in ms. */
 const ADDRESSES_KEPT_MS = 30_000
-/** The same if no name server answers, ms. */
+/** The same if no name server responds, in ms. */
 const FAILURE_KEPT_MS = 1_000
 const NAME_SERVER_TIMEOUT_MS = 3_000
 /** Pause before another attempt to reach a group, ms. */
 const RETRY_MS = 50
-/** Most requests under way to other groups; more are rejected as busy. */
+/** Maximum number of requests in flight to other groups; more are rejected as busy. */
 const REQUESTS_MAX = 10_000
 
 export interface AskOptions {
   /** Time for which the other group may hold the request, ms. */
   readonly holdMs?: number
-  /** Whether the request may safely run twice. */
+  /** Whether the request is idempotent. */
   readonly repeatable?: boolean
   /** Whether to sign it as this broker: its fields are not those that the client signed. */
   readonly signs?: boolean
@@ -39,7 +39,7 @@ export class OtherGroups {
   readonly #config: LiveConfig
   readonly #client: RemotingClient
   #addresses: ReadonlyMap<string, string> = new Map()
-  /** Monotonic time from which on the addresses are asked for again, ms. */
+  /** Monotonic time at which the cached addresses expire, in ms. */
   #staleMs = 0
   #asking: Promise<void> | null = null
   #underWay = 0
@@ -51,8 +51,9 @@ export class OtherGroups {
   }
 
   /**
-   * Resolves to the answer, whatever its code; null for a one-way request. Requests to a reachable
-   * group keep their order. Rejects with RemotingError, or Error if no name server knows the group.
+   * Resolves to the response, whatever its code; null for a one-way request. Requests to a
+   * reachable group keep their order. Rejects with RemotingError, or Error if no name server knows
+   * the group.
    */
   async ask(
     brokerName: string,
@@ -62,7 +63,7 @@ export class OtherGroups {
     if (this.#underWay >= REQUESTS_MAX)
       throw new RemotingError(
         'LMQ_TOO_MANY_REQUESTS',
-        `${REQUESTS_MAX} requests to other broker groups are under way`
+        `${REQUESTS_MAX} requests to other broker groups are in flight`
       )
     const kept: RemotingCommand = { ...command }
     const { innerCredentials } = this.#config.settings
@@ -114,7 +115,7 @@ export class OtherGroups {
     return this.#asking
   }
 
-  /** Keeps the known addresses if no name server answers. */
+  /** Keeps the known addresses if no name server responds. */
   async #askNameServers(): Promise<void> {
     const { clock } = this.#platform
     for (const nameServer of this.#config.settings.nameServers) {
@@ -126,7 +127,7 @@ export class OtherGroups {
         for (const { brokerName, brokerAddrs } of ClusterInfo.decode(
           answer.body
         ).brokerAddrTable.values()) {
-          // Without a leader any member takes the request, and holds it.
+          // Without a leader any member accepts the request, and holds it.
           const address = brokerAddrs.get(Math.min(...brokerAddrs.keys()))
           if (address !== undefined) addresses.set(brokerName, address)
         }
@@ -134,7 +135,7 @@ export class OtherGroups {
         this.#staleMs = clock.monotonicMs() + ADDRESSES_KEPT_MS
         return
       } catch {
-        // The next name server may answer.
+        // The next name server may respond.
       }
     }
     this.#staleMs = clock.monotonicMs() + FAILURE_KEPT_MS

@@ -14,15 +14,15 @@ import type { StaticTopic } from './mapping.ts'
 import type { AskOptions } from './otherGroups.ts'
 
 /**
- * Begins the remark of a request that another group passed on, before the generation of its queue.
+ * Remark prefix of a request that another group forwarded, followed by the generation of its queue.
  * Clients sign header fields, but not the remark.
  */
 const PASSED_ON = 'passed on for generation '
 
 /**
- * Passes a client's request on to the group that leads its logical queue: clients notice only with
- * their next look at the route that a queue has moved. RocketMQ rejects it, and sends fail until
- * then. Each hop needs a newer generation, so a request never turns in a circle.
+ * Forwards a client's request to the group that leads its logical queue: clients notice that a
+ * queue has moved only at their next route refresh. RocketMQ rejects the request, and sends fail
+ * until then. Each hop needs a newer generation, so a request never loops.
  */
 export async function passOn(
   command: RemotingCommand,
@@ -40,7 +40,7 @@ export async function passOn(
   } catch (error) {
     return response(
       ResponseCode.SERVICE_NOT_AVAILABLE,
-      `the queue has moved to ${bname}, which does not answer: ${reasonOf(error)}`
+      `the queue has moved to ${bname}, which does not respond: ${reasonOf(error)}`
     )
   }
 }
@@ -65,7 +65,7 @@ export async function askSegment(
   return answer!
 }
 
-/** Resolves to the end of a segment's physical queue. Rejects if its group does not answer. */
+/** Resolves to the end of a segment's physical queue. Rejects if its group does not respond. */
 export async function endOf(
   segment: Segment,
   topic: string,
@@ -84,7 +84,7 @@ export function textsOf(
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]))
 }
 
-/** Rejects a queue id that the topic does not have, or that this group never heard of. */
+/** Rejects a queue id that the topic does not have, or that this group does not know. */
 export function unknownQueue(
   { topicName }: StaticTopic,
   queueId: number,

@@ -19,7 +19,8 @@ import { logicalAnswer, type QueuePart } from './queuePart.ts'
 type Needs = Pick<MetadataContext, 'config' | 'store' | 'topics' | 'offsets' | 'otherGroups'>
 
 /**
- * Longest wait for a new message at another group, ms. It is not told when the queue goes on here.
+ * Maximum long-polling time at another group, in ms. That group is not notified when the queue
+ * continues here.
  */
 const HOLD_MS_MAX = 1_000
 
@@ -59,8 +60,8 @@ export class StaticPulls {
     if (part === null) return unknownQueue(topic, header.queueId, brokerName)
     const { segment, nextOffset } = part
     const offset = segmentOffset(segment, header.queueOffset)
-    // A group's first offset in a segment also closes those before, which UPDATE_CONSUMER_OFFSET
-    // does.
+    // A group's first offset in a segment also closes the earlier segments, which
+    // UPDATE_CONSUMER_OFFSET does.
     const isCommitHere =
       segmentAt(segments, header.commitOffset) === segment &&
       this.#broker.offsets.known(header.consumerGroup, header.topic, segment.queueId) >= 0

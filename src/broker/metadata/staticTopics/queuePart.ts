@@ -16,7 +16,7 @@ export interface QueuePart {
   readonly mapping: QueueMapping
 }
 
-/** Positions of a pull's answer. */
+/** The offsets in a pull's response. */
 interface Positions {
   readonly code: number
   readonly nextBeginOffset: number
@@ -25,9 +25,9 @@ interface Positions {
 }
 
 /**
- * Translates the answer to a pull at `offset` of a segment into that for the logical queue
+ * Translates the response to a pull at `offset` of a segment into one for the logical queue
  * (`PullMessageProcessor.rewriteResponseForStaticTopic`). At the end of a closed segment, clients
- * go on with the next one.
+ * continue with the next one.
  */
 export function logicalAnswer(
   { code, nextBeginOffset, minOffset, maxOffset }: Positions,
@@ -42,7 +42,7 @@ export function logicalAnswer(
   const isOver = offset >= maxOffset || minOffset >= maxOffset
   if (code !== ResponseCode.SUCCESS && nextOffset !== null && isOver)
     return { ...positions, code: ResponseCode.PULL_RETRY_IMMEDIATELY, nextBeginOffset: nextOffset }
-  // Only at its beginning has the queue lost messages; elsewhere the rest of a segment follows.
+  // The queue has lost messages only at its beginning; elsewhere the rest of a segment follows.
   const isGap = code === ResponseCode.PULL_OFFSET_MOVED && !isFirst && offset < minOffset
   return {
     ...positions,

@@ -9,13 +9,16 @@ import type { MetadataContext } from '../context.ts'
 import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
 import { passOn, unknownQueue } from './passOn.ts'
 
-/** A logical queue to which a message goes, for the answer to its producer. */
+/** The logical queue to which a message is sent, for the response to its producer. */
 export interface SentTo {
   readonly queueId: number
   readonly segment: Segment
 }
 
-/** Place of a message in this group. `logical` is null if the producer knows the physical queue. */
+/**
+ * The target of a message in this group. `logical` is null if the producer knows the physical
+ * queue.
+ */
 export interface SendPlace {
   readonly queueId: number
   readonly logical: SentTo | null
@@ -39,7 +42,7 @@ export function offsetSentTo({ segment }: SentTo, queueOffset: number): number {
 }
 
 /**
- * Returns where a message for a static topic is stored; the answer if another group leads its
+ * Returns where a message for a static topic is stored, or the response if another group leads its
  * queue. `queueId` is below 0 if the broker chooses.
  */
 export function placeOfSend(
@@ -61,7 +64,7 @@ export function placeOfSend(
 
 /**
  * Returns the logical queue for a physical one. Some have none: tools can give the topic more
- * queues than it needs here, and nobody would read them.
+ * queues than it needs here, and no consumer would read them.
  */
 function logicalId(topic: StaticTopic, queueId: number, brokerName: string): number {
   return ownersOf(topic, brokerName).get(queueId)?.queueId ?? queueId % topic.mapping.totalQueues
@@ -79,7 +82,7 @@ function anyQueue(
   return Number(choice[broker.platform.random.below(Math.max(1, choice.length))] ?? -1)
 }
 
-/** Returns a send of a client that names physical queues as one to a logical queue. */
+/** Converts a send to a physical queue into one to a logical queue. */
 function withQueue(request: RemotingCommand, queueId: number): RemotingCommand {
   const name = request.code === RequestCode.SEND_MESSAGE ? 'queueId' : 'e'
   return {

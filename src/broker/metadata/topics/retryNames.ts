@@ -22,7 +22,7 @@ function hasRead(group: string, topic: string, { tables }: Store): boolean {
   return tables.consumerOffset(group, topic, 0) >= 0
 }
 
-/** Returns the group whose policy counts for the group `name` and its retry topic. */
+/** Returns the group whose policy applies to the group `name` and its retry topic. */
 export function ownerOfGroupName(name: string, store: Store): string {
   if (store.tables.groups.has(name)) return name
   const topic = retryTopic(name)

@@ -2,8 +2,8 @@ import { Shares, type SharesView, type Store } from '../../../store/index.ts'
 import { hostOf } from '../../core/limits/index.ts'
 
 /**
- * Clients' shares of `maxTopics`: the host that created each topic by sending. Known for topics
- * created at this node since its start; older ones count, but have no owner.
+ * Tracks clients' usage of `maxTopics`: the host that auto-created each topic. It is known for
+ * topics created at this node since its start; older ones count, but have no owner.
  */
 export class TopicMakers implements SharesView {
   readonly #store: Store

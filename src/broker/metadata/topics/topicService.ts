@@ -21,13 +21,13 @@ import { TopicMakers } from './topicMakers.ts'
 const BENCHMARK_QUEUES = 1_024
 const CLUSTER_QUEUES = 16
 /**
- * Most queues of a new topic at one group of brokers. Each of a topic's consumer groups may have an
- * offset in every queue, so one request could otherwise cost millions of them.
+ * Maximum number of queues of a new topic in one broker group. Each of a topic's consumer groups
+ * may have an offset in every queue, so one request could otherwise cost millions of them.
  */
 export const TOPIC_QUEUES_MAX = 4_096
 
 /**
- * A limit of this broker forbids another topic or group. Answered with SYSTEM_ERROR and this
+ * A limit of this broker forbids another topic or group. The response is SYSTEM_ERROR with this
  * message.
  */
 export class LimitReachedError extends Error {
@@ -59,7 +59,9 @@ export function queueCount(topic: TopicSettings): number {
   return Math.max(topic.readQueueNums, topic.writeQueueNums)
 }
 
-/** Returns the number of queues for new messages: nobody reads or writes the others for long. */
+/**
+ * Returns the number of queues for new messages: the others will soon stop being read or written.
+ */
 function openQueues(topic: TopicSettings): number {
   return Math.min(topic.readQueueNums, topic.writeQueueNums) || queueCount(topic)
 }
@@ -106,7 +108,7 @@ export class TopicService {
   }
 
   /**
-   * As `find`. A light queue counts as a topic with one queue, whether or not it exists
+   * Like `find`. A light message queue counts as a topic with one queue, whether or not it exists
    * (`LmqTopicConfigManager`).
    */
   findReadable(topic: string): TopicSettings | undefined {
@@ -122,8 +124,8 @@ export class TopicService {
   }
 
   /**
-   * Returns the queue for a message whose queue was chosen earlier: the same, unless the topic has
-   * fewer queues now, since nobody reads the others. Messages of one queue stay together.
+   * Returns the queue for a message whose queue was chosen earlier: the same one, unless the topic
+   * has fewer queues now, since no consumer reads the others. Messages of one queue stay together.
    */
   presentQueue(topic: string, queueId: number): number {
     const settings = this.find(topic)
@@ -149,7 +151,8 @@ export class TopicService {
   }
 
   /**
-   * Returns whether a static topic's queue here takes no more messages: its logical one has moved.
+   * Returns whether a static topic's queue here accepts no more messages, because its logical queue
+   * has moved.
    */
   isQueueOver(topic: string, queueId: number): boolean {
     const settings = this.find(topic)
@@ -170,7 +173,7 @@ export class TopicService {
   }
 
   /**
-   * Resolves to the topic, created with these settings if it is missing. Name servers are told
+   * Resolves to the topic, created with these settings if it is missing. Name servers are notified
    * first, as in RocketMQ, so that the client finds its route. `client` is the address (ip:port)
    * for which it is created; null for the broker's own topics, to which `maxTopics` does not apply.
    * Leader only: rejects with NotLeaderError, StoreError, LimitReachedError.
@@ -186,12 +189,12 @@ export class TopicService {
     if (bytes > TOPIC_NAME_BYTES_MAX)
       return Promise.reject(
         new LimitReachedError(
-          `topic[${name}] was not made: its name has ${bytes} bytes, use up to ${TOPIC_NAME_BYTES_MAX}`
+          `topic[${name}] was not created: its name has ${bytes} bytes, use up to ${TOPIC_NAME_BYTES_MAX}`
         )
       )
     const problem = this.#problem(name, client)
     if (problem !== null)
-      return Promise.reject(new LimitReachedError(`topic[${name}] was not made: ${problem}`))
+      return Promise.reject(new LimitReachedError(`topic[${name}] was not created: ${problem}`))
     if (client !== null) this.#makers.add(name, client)
     const made = this.#make(settings)
     this.#making.set(name, made)
@@ -204,11 +207,11 @@ export class TopicService {
     if (client !== null)
       return this.#limit.admits(hostOf(client))
         ? null
-        : `maxTopics is ${maxTopics}, and this client has its share of them`
+        : `maxTopics is ${maxTopics}, and this client has used up its quota`
     // A retry and a dead-letter topic per group, and a POP retry topic per topic.
     const max = 2 * maxGroups + maxTopics
     if (!isGroupTopic(name) || this.#store.tables.groupTopics < max) return null
-    return `${max} retry and dead-letter topics are there; delete groups that nobody uses, or raise maxGroups`
+    return `${max} retry and dead-letter topics exist; delete unused groups, or raise maxGroups`
   }
 
   /** Whether there are `maxTopics` topics, including the broker's few own ones. */
@@ -221,11 +224,11 @@ export class TopicService {
     try {
       await this.#store.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
       const made = this.find(name)
-      // Deleted again in the same turn: the caller gets what it asked for, and the next send
-      // creates the topic anew.
+      // The topic was deleted again in the same tick: the caller gets the requested settings, and
+      // the next send recreates it.
       if (made === undefined) return settings
       await this.#register(name)
-      this.#logger.info('Topic made', {
+      this.#logger.info('Topic created', {
         topic: name,
         queues: made.writeQueueNums,
         perm: made.perm
@@ -238,8 +241,9 @@ export class TopicService {
   }
 
   /**
-   * Creates the topic of a send to an unknown one; null if the template does not allow it. `queues`
-   * is the client's wish, `sysFlag` the unit bits, `client` its address (ip:port).
+   * Auto-creates the topic of a send; resolves to null if the template does not allow it. `queues`
+   * is the number that the client requests, `sysFlag` the unit bits, and `client` its address
+   * (ip:port).
    */
   async createBySend(
     topic: string,
@@ -255,7 +259,7 @@ export class TopicService {
     if (template === SystemTopic.AUTO_CREATE && !this.#config.values.autoCreateTopicEnable)
       return null
     if ((parent.perm & TopicPerm.inherit) === 0) return null
-    // RocketMQ creates a topic without queues for 0 or less, to which nobody can send.
+    // For 0 or less, RocketMQ creates a topic without queues, which accepts no sends.
     const count = Math.max(1, Math.min(queues, parent.writeQueueNums, TOPIC_QUEUES_MAX))
     const settings = {
       ...newTopic(topic, count, parent.perm & ~TopicPerm.inherit),

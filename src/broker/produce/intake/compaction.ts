@@ -14,16 +14,22 @@ import { BUSY, ILLEGAL, type SendRefusal } from './refusal.ts'
 
 type Needs = Pick<ProduceContext, 'config' | 'store'>
 
-/** Default of `maxCompactedBytes`. Messages are carried only while they are half of the log. */
+/**
+ * Default of `maxCompactedBytes`, as a fraction of the disk. Messages are relocated only while they
+ * occupy at most half of the log.
+ */
 const DISK_SHARE = 1 / 3
-/** Share of the limit by which messages that no checkpoint has counted may exceed it. */
+/** Fraction of the limit by which messages that no checkpoint has counted may exceed it. */
 const UNCOUNTED_SHARE = 1 / 4
 const UNCOUNTED_BYTES_MIN = 4 * 1024 * 1024
-/** Share of its room from which a topic is reported, and keeps no further tombstones. */
+/** Fraction of its quota from which a topic is reported, and retains no further tombstones. */
 const COMPACTED_WARNING_SHARE = 0.8
-/** Delayed, timed and transactional values of all topics. Each takes about 150 bytes of memory. */
+/**
+ * Maximum number of pending delayed, timer and transactional values of all topics. Each takes about
+ * 150 bytes of memory.
+ */
 const WAITING_VALUES_MAX = 200_000
-/** Room in an entry for the headers of a message and of its copy, bytes. */
+/** Bytes reserved in an entry for the headers of a message and of its copy. */
 const HEADERS_BYTES = 1_024
 const SPACE = 0x20
 
@@ -35,13 +41,13 @@ const NO_KEY: SendRefusal = {
   remark: 'Required message key is missing'
 }
 
-/** Returns the bytes that last values of all compacted topics may take together. */
+/** Returns the quota for the latest values of all compacted topics, in bytes. */
 export function compactedBytesMax({ config, store }: Needs): number {
   const ofDisk = Math.floor(store.diskUsage.roomBytes * DISK_SHARE)
   return config.values.maxCompactedBytes || Math.min(ofDisk, Number.MAX_SAFE_INTEGER)
 }
 
-/** Returns the bytes that a topic can gain before it is reported; negative once it is. */
+/** Returns the bytes by which a topic can grow before it is reported; negative once it is. */
 export function compactedBytesSpare(broker: Needs, topic: string): number {
   const { shares } = broker.store.tables.compacted
   return (COMPACTED_WARNING_SHARE * compactedBytesMax(broker) - shares.of(topic) - shares.total) / 2
@@ -71,8 +77,8 @@ export class CompactedIntake {
   }
 
   /**
-   * Returns why the scanned message is rejected, or null. Marks one without a body as tombstone.
-   * `waits`: it is delayed, timed or transactional.
+   * Returns why the scanned message is rejected, or null. Marks a message without a body as a
+   * tombstone. `waits` is whether it is delayed, timed or transactional.
    */
   refusal(
     topic: string,
@@ -89,8 +95,8 @@ export class CompactedIntake {
     const isMarked = hasTombstoneMark(bytes, 0, length)
     if (bodyBytes === 0 && !isMarked && !properties.append(TOMBSTONE_PAIR)) return ILLEGAL
     const size = bodyBytes + properties.length
-    // Its copy must fit into an entry too, or it would keep its segment for ever.
-    // Names and offsets of light queues are added later.
+    // Its copy must also fit into an entry, or it would pin its segment forever. Names and offsets
+    // of light message queues are added later.
     const sizeMax = properties.dispatch === '' ? size : bodyBytes + PROPERTIES_BYTES_MAX
     if (sizeMax + HEADERS_BYTES > store.appendBytesMax) return ILLEGAL
     const { isBehind, unwrittenBytes, shares } = store.tables.compacted
@@ -105,7 +111,7 @@ export class CompactedIntake {
     if (!limit.admits(topic, size))
       return {
         code: ResponseCode.SERVICE_NOT_AVAILABLE,
-        remark: `topic[${topic}] has no room for more values: it keeps ${shares.of(topic)} bytes, all compacted topics ${shares.total}, and a topic may keep no more than is left of maxCompactedBytes=${limit.max}. Delete keys, or raise the limit`
+        remark: `topic[${topic}] has exhausted its quota: it keeps ${shares.of(topic)} bytes, all compacted topics ${shares.total}, and a topic may keep no more than is left of maxCompactedBytes=${limit.max}. Delete keys, or raise the limit`
       }
     return unwrittenBytes > Math.max(UNCOUNTED_BYTES_MIN, limit.max * UNCOUNTED_SHARE) ? BUSY : null
   }

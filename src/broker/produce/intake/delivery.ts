@@ -37,8 +37,8 @@ const TIME_NAME = Buffer.from(`${MessageProperty.TIMER_DELIVER_MS}\u0001`)
 const PAIR_END = 0x02
 
 /**
- * Returns the message to deliver: the waiting one under its real topic, in an existing queue, with
- * its properties as they are. Returns null if it names no valid target.
+ * Returns the message to deliver: the pending one under its real topic, in an existing queue, with
+ * its properties unchanged. Returns null if it names no valid target.
  */
 function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
   const properties = new ByteRange()
@@ -54,8 +54,8 @@ function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
 }
 
 /**
- * Reads a waiting message. Resolves to null if retention has removed it, `unreadable` if it is
- * damaged: other members repair it.
+ * Reads a pending message. Resolves to null if retention has deleted it, and to `unreadable` if it
+ * is damaged; other members repair it.
  */
 export async function readWaiting(
   { store, logger }: Pick<ProduceContext, 'logger' | 'store'>,
@@ -64,14 +64,14 @@ export async function readWaiting(
   const stored = await store.lookups.messageAt(physicalOffset)
   if (stored !== null) return stored
   if (physicalOffset >= store.runtime().logStartPosition) return 'unreadable'
-  logger.warn('Waiting message dropped: it is gone from the log', { physicalOffset })
+  logger.warn('LMQ3063: Delayed message dropped: it was deleted from the log', { physicalOffset })
   store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
   return null
 }
 
 /**
- * Reads a waiting message and returns it as it is delivered, completed by `finish`. Resolves to
- * null if it is gone or withdrawn, names no valid target, or was sent on to another group.
+ * Reads a pending message and returns it as it is delivered, completed by `finish`. Resolves to
+ * null if it was deleted or cancelled, names no valid target, or was forwarded to another group.
  */
 export async function deliveryAt(
   broker: Needs,
@@ -87,7 +87,7 @@ export async function deliveryAt(
   if (message !== null && deletedTopicOf(broker.store.tables, stored) !== null) return message
   if (message !== null)
     return await storedElsewhere(finish(message, stored), physicalOffset, broker)
-  broker.logger.warn('Waiting message dropped: it names no topic', { physicalOffset })
+  broker.logger.warn('LMQ3064: Delayed message dropped: it names no topic', { physicalOffset })
   broker.store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
   return null
 }
@@ -98,15 +98,15 @@ export function hasEndedEarly(stored: Buffer, physicalOffset: number, broker: Ne
   return topic !== undefined && isWithdrawn(broker.store.tables, topic, physicalOffset)
 }
 
-/** Returns a timed message that goes on waiting at another position of the log. */
+/** Returns a copy of a timer message that stays pending at another log position. */
 export function stillWaiting(stored: Buffer, storeHost: Buffer): MessageInput {
   return storedAgain(stored, SystemTopic.TIMER, 0, storeHost)
 }
 
 /**
- * Returns a message that leaves its delay level and goes on waiting among timed messages. Its
- * properties end with the due time, the mark by which `withoutLevelTime` knows it. Returns null if
- * there is no room for it.
+ * Returns a message that moves from its delay level to the timer messages. Its properties end with
+ * the due time, which is how `withoutLevelTime` recognizes it. Returns null if that property does
+ * not fit.
  */
 export function waitingByTime(
   stored: Buffer,
@@ -150,7 +150,7 @@ export function storedAgain(
     preparedTransactionOffset: getPreparedTransactionOffset(stored, 0),
     body: stored.subarray(body.start, body.end),
     properties: stored.subarray(properties.start, properties.end),
-    // A message that failed only names the light queues from which it came.
+    // A failed message only names the light message queues from which it came.
     lightAt: isGroupTopic(topic) ? -1 : lightAtOf(stored, properties),
     original: stored
   }
@@ -164,7 +164,7 @@ function lightAtOf(stored: Buffer, properties: ByteRange): number {
   return names.some(isLightQueue) ? value.start - properties.start : -1
 }
 
-/** Returns the flags with the bits that tell IPv6 hosts from IPv4 ones. */
+/** Returns the flags with the bits that distinguish IPv6 hosts from IPv4 ones. */
 export function hostBits(sysFlag: number, bornHost: Uint8Array, storeHost: Uint8Array): number {
   const plain = sysFlag & ~(MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6)
   const born = bornHost.length === IPV6_HOST_BYTES ? MessageSysFlag.bornHostV6 : 0

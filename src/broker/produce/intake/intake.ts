@@ -34,18 +34,18 @@ const IPV6_HOST_BYTES = 20
 const PERCENT = 0x25
 const EMPTY = Buffer.alloc(0)
 
-/** Settings that the sender of the first message asks for a new topic. */
+/** Settings that the producer of the first message requests for a new topic. */
 export interface NewTopic {
-  /** Topic whose settings it gets. */
+  /** The topic whose settings it inherits. */
   readonly template: string
   readonly queues: number
   /** TopicSysFlag bits. */
   readonly sysFlag: number
 }
 
-/** Which properties of a message count. */
+/** Determines which properties of a message are honored. */
 export interface Rules {
-  /** Delays, delivery times, and the type that the topic asks for. */
+  /** Whether delays, delivery times and the topic's message type apply. */
   readonly delays: boolean
   /** The priority `chooses` the queue, or is `kept` for consumers, in the queue that was chosen. */
   readonly priority: 'chooses' | 'kept'
@@ -58,7 +58,7 @@ export const AT_ONCE: Rules = { delays: false, priority: 'chooses' }
 /** Part of a batch, which has one queue. */
 export const IN_BATCH: Rules = { delays: false, priority: 'kept' }
 /**
- * Stays in the queue that the broker chose, such as a retry. Of JMS, every message has a priority.
+ * Stays in the queue that the broker chose, such as a retry. In JMS, every message has a priority.
  */
 export const IN_PLACE: Rules = { delays: true, priority: 'kept' }
 
@@ -72,13 +72,13 @@ export interface MessageHead {
 }
 
 /**
- * The way of every new message into the log, whoever sends it: its topic is found or made, its
+ * The path of every new message into the log, from any sender: its topic is found or created, its
  * properties are scanned and checked, and its stored form is built.
  *
- *   find or make ──▶ rejection ──▶ scan ──▶ check: rejection, or `place` ──▶ input ──▶ Store.append
+ *   find or create ──▶ rejection ──▶ scan ──▶ check: `destination` or rejection ──▶ input
  *
- * One message at a time, from `scan` to `input`. Nothing of it is allocated for a message that is
- * neither delayed nor transactional.
+ * It handles one message at a time, from `scan` to `input`. It allocates nothing for a message that
+ * is neither delayed nor transactional.
  */
 export class Intake {
   /** The scanned properties. */
@@ -87,20 +87,24 @@ export class Intake {
   bodyBytes = 0
   /** Result of `check`, valid until the next one. */
   readonly place: {
-    /** Topic and queue in which it is stored: those of waiting messages if it has to wait. */
+    /**
+     * Topic and queue in which it is stored: an internal topic's if it is delayed or transactional.
+     */
     topic: string
     storedQueueId: number
     /** Queue of its own topic. */
     queueId: number
     /** UNIQ_KEY of a half message, '' without one; null for other messages. */
     transactionId: string | null
-    /** Handle that recalls a timed message; null for other messages. */
+    /** The recall handle of a timer message; null for other messages. */
     recallHandle: string | null
   } = { topic: '', storedQueueId: 0, queueId: 0, transactionId: null, recallHandle: null }
   readonly #broker: Needs
   readonly #inDoubt: FairLimit
   readonly #compacted: CompactedIntake
-  /** True with access control: topics have owners, but anybody can name any producer group. */
+  /**
+   * True with access control: topics have owners, but any client can use any producer group name.
+   */
   readonly #sharesByTopic: boolean
   readonly #storeHostBit: number
   readonly #message: MessageInput
@@ -127,7 +131,10 @@ export class Intake {
     })
   }
 
-  /** Returns the topic, or why nobody may send to it; null if it is missing: `make` it. */
+  /**
+   * Returns the topic, or why it accepts no sends. Returns null if it is missing; call `create`
+   * then.
+   */
   find(name: string): TopicSettings | SendRefusal | null {
     const problem = topicProblem(name)
     if (problem !== null)
@@ -136,7 +143,7 @@ export class Intake {
     if (isLightQueue(name))
       return {
         code: ResponseCode.MESSAGE_ILLEGAL,
-        remark: `${name} is a light queue: send to a topic, and name it in ${MessageProperty.INNER_MULTI_DISPATCH}`
+        remark: `${name} is a light message queue (LMQ): send to a topic, and name it in ${MessageProperty.INNER_MULTI_DISPATCH}`
       }
     const { topics } = this.#broker
     const topic = topics.find(name)
@@ -150,7 +157,7 @@ export class Intake {
   async make(name: string, wish: NewTopic, client: string): Promise<TopicSettings | SendRefusal> {
     const { template, queues, sysFlag } = wish
     const { gate, config } = this.#broker
-    // RocketMQ heeds the setting for TBW102 only, but the cluster's topic is a template too.
+    // RocketMQ applies the setting to TBW102 only, but the cluster's topic is a template too.
     if (gate.isOn && !config.values.autoCreateTopicEnable) return noTopic(name)
     try {
       const made = await this.#broker.topics.createBySend(name, template, queues, sysFlag, client)
@@ -162,8 +169,8 @@ export class Intake {
   }
 
   /**
-   * Returns why the broker takes no message for this queue of a known topic now; null if it does. A
-   * queue below 0 is any. Checks in the order of RocketMQ's `SendMessageProcessor`.
+   * Returns why the broker currently rejects messages for this queue of a known topic, or null. A
+   * queue below 0 means any. Checks in the order of RocketMQ's `SendMessageProcessor`.
    */
   refusal(topic: TopicSettings, queueId: number, client: string): SendRefusal | null {
     const { values, settings } = this.#broker.config
@@ -214,7 +221,7 @@ export class Intake {
     )
   }
 
-  /** Returns what every message of a batch gets; null if it is too long. */
+  /** Returns the properties that all messages of a batch share; null if they are too long. */
   commonPairs(source: Buffer): Buffer | null {
     const { properties } = this
     if (!properties.scan(source, 0, source.length)) return null
@@ -239,8 +246,8 @@ export class Intake {
   }
 
   /**
-   * Checks the scanned message. Returns why it is rejected; else null, and `place` says where it is
-   * stored. `isHalf`: it is the first part of a transaction.
+   * Checks the scanned message. Returns why it is rejected, or null; `destination` then specifies
+   * where it is stored. `isHalf` is whether it is a transaction's half message.
    */
   check(
     topic: TopicSettings,
@@ -292,7 +299,7 @@ export class Intake {
     return this.#fill(this.#message, topic, head, bornHost, body, lightAt)
   }
 
-  /** As `input`, for one that is kept beside others. */
+  /** Like `input`, but returns a copy that stays valid. */
   keptInput(
     topic: TopicSettings,
     head: MessageHead,
@@ -343,7 +350,7 @@ export class Intake {
     const levels = this.#broker.config.settings.delayLevelsMs.length
     return {
       code: ResponseCode.MESSAGE_ILLEGAL,
-      remark: `the property DELAY is no whole number: use a level from 1 to ${levels}, or 0 for no delay`
+      remark: `the property DELAY is not an integer: use a level from 1 to ${levels}, or 0 for no delay`
     }
   }
 
@@ -384,7 +391,7 @@ export class Intake {
     return isWritten ? null : ILLEGAL
   }
 
-  /** Turns it into a timed message, unless its delivery time has passed. */
+  /** Turns it into a timer message, unless its delivery time has passed. */
   #time(): SendRefusal | null {
     const { place, properties } = this
     const { config, store } = this.#broker

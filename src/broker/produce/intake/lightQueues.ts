@@ -13,23 +13,29 @@ import type { PropertyScan } from './propertyScan.ts'
 import type { SendRefusal } from './refusal.ts'
 
 const DISPATCH_NAME = Buffer.from(`${MessageProperty.INNER_MULTI_DISPATCH}\u0001`)
-/** Limit without enableLmqQuota. Each takes some 280 bytes of memory. */
+/**
+ * Maximum number of light message queues without enableLmqQuota. Each takes about 280 bytes of
+ * memory.
+ */
 const LIGHT_QUEUES_MAX = 2_000_000
-/** Most light queues that one message names. */
+/** Maximum number of light message queues that one message names. */
 const QUEUES_OF_MESSAGE_MAX = 128
-/** Longest name of a light queue, bytes. */
+/** Maximum name length of a light message queue, in bytes. */
 const NAME_BYTES_MAX = 255
-/** Room that the store needs for INNER_MULTI_QUEUE_OFFSET, and for each offset in it, bytes. */
+/** Bytes that the store needs for INNER_MULTI_QUEUE_OFFSET, and for each offset in it. */
 const OFFSETS_BYTES = 26
 const OFFSET_BYTES = 16
 
-/** The group does not use light queues yet: require their level, then put the message again. */
+/**
+ * The group does not use light message queues yet: require their feature level, then retry the
+ * message.
+ */
 export const LIGHT_OFF: SendRefusal = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'light queues are not in use yet, try again'
 }
 
-/** Gives messages the names of their light queues. */
+/** Adds the names of their light message queues (LMQ) to messages. */
 export class LightNames {
   readonly #store: Store
   readonly #config: LiveConfig
@@ -43,15 +49,15 @@ export class LightNames {
   }
 
   /**
-   * Writes INNER_MULTI_DISPATCH of the scanned message: its lite topic's queue (as RocketMQ's
-   * `SendMessageProcessor`), or what the client named. Returns the place of the value if light
-   * queues are in it, -1 if not, or the reason to reject the message.
+   * Writes INNER_MULTI_DISPATCH of the scanned message: its lite topic's queue (like RocketMQ's
+   * `SendMessageProcessor`), or the names from the client. Returns the position of the value if it
+   * contains light message queues, -1 if not, or the rejection.
    */
   name(scan: PropertyScan, topic: TopicSettings): number | SendRefusal {
     if (scan.isLite && isLiteParent(topic)) return this.#nameLite(scan, topic.topicName)
     if (scan.dispatch === '') return -1
     const names = scan.dispatch.split(',')
-    // A message that failed names those from which it came.
+    // A failed message names the queues from which it came.
     const light = isGroupTopic(topic.topicName) ? [] : names.filter(isLightQueue)
     const refusal = light.length === 0 ? null : this.#refusal(light)
     if (refusal !== null) return refusal
@@ -61,7 +67,7 @@ export class LightNames {
     return light.length === 0 ? -1 : at
   }
 
-  /** Copies bytes only: a text for each message costs as much as all the rest. */
+  /** Copies bytes only: creating a string for each message costs as much as all the rest. */
   #nameLite(scan: PropertyScan, parent: string): number | SendRefusal {
     const { bytes, lite } = scan
     if (!isLiteTopicNameAt(bytes, lite.start, lite.end))

@@ -28,9 +28,9 @@ export function typeOf(properties: PropertyScan): MessageType {
 
 /**
  * Returns why the topic's attribute `message.type` forbids the scanned message
- * (enableTopicMessageTypeCheck); null if it does not. A topic without the attribute accepts all
- * types. In RocketMQ only proxies check it. `hasMeaning`: the priority is the client's wish, not
- * just there as with every message of JMS.
+ * (enableTopicMessageTypeCheck), or null. A topic without the attribute accepts all types. In
+ * RocketMQ only proxies check it. `hasMeaning` is whether the client set the priority deliberately,
+ * unlike JMS, where every message has one.
  */
 export function typeProblem(
   properties: PropertyScan,

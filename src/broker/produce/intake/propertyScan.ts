@@ -6,9 +6,9 @@ const PLUS = 0x2b
 const MINUS = 0x2d
 const INT_MAX = 2_147_483_647
 const LETTER_T = 0x74
-/** Bit that makes an ASCII letter a small one. */
+/** The bit that makes an ASCII letter lowercase. */
 const LOWER_CASE = 0x20
-/** Room for properties that a broker adds to a message's own ones, bytes. */
+/** Bytes reserved for properties that the broker adds to a message. */
 const ADDITIONS_MAX = 2_048
 
 const DELAY_NAME = Buffer.from(MessageProperty.DELAY)
@@ -80,33 +80,33 @@ function parseLevel(bytes: Uint8Array, at: number, end: number): number {
 }
 
 /**
- * Reads the properties of a send in one pass: notes those that matter to the broker, and copies all
- * that are stored into `bytes`. WAIT is not stored, except in batches, nor is POP_CK (5.3): a
- * message that is sent on would be acknowledged as the one that was received. Names and offsets of
- * light queues are the broker's to write. One object serves all sends of a broker; `bytes[0,
- * length)` is valid until the next scan.
+ * Reads the properties of a send in one pass: records those that matter to the broker, and copies
+ * all that are stored into `bytes`. WAIT is not stored, except in batches, nor is POP_CK (5.3): a
+ * message that is forwarded would be acknowledged as the one that was received. Only the broker
+ * writes the names and offsets of light message queues. One object serves all sends of a broker;
+ * `bytes[0, length)` is valid until the next scan.
  */
 export class PropertyScan {
   readonly bytes: Buffer = Buffer.allocUnsafe(PROPERTIES_BYTES_MAX + ADDITIONS_MAX)
   length = 0
-  /** Value of DELAY; 0 if absent, NaN if it is no number. */
+  /** Value of DELAY; 0 if absent, NaN if it is not a number. */
   delayLevel = 0
   isTransaction: boolean = false
   /** Value of WAIT: whether the client waits for slaves. */
   waits: boolean = true
-  /** Value of _SYS_MSG_PRIORITY_; -1 if absent or no whole number from 0. */
+  /** Value of _SYS_MSG_PRIORITY_; -1 if absent or not a non-negative integer. */
   priority = -1
-  /** Place of that pair in `bytes`. */
+  /** Position of that pair in `bytes`. */
   #priorityAt = 0
   #priorityEnd = 0
-  /** Place of the value of __LITE_TOPIC in `bytes`; empty if absent. */
+  /** Position of the value of __LITE_TOPIC in `bytes`; empty if absent. */
   readonly lite = new ByteRange()
   /** Value of INNER_MULTI_DISPATCH; empty if absent. */
   dispatch = ''
   /** Timer properties by name; null if there are none. */
   timers: Map<string, string> | null = null
 
-  /** Whether the message asks to wait before it reaches its queue, for whatever reason. */
+  /** Whether the message is deferred before it reaches its queue, for any reason. */
   get isDeferred(): boolean {
     return this.isTransaction || this.isTimer || !(this.delayLevel <= 0)
   }
@@ -193,8 +193,8 @@ export class PropertyScan {
   }
 
   /**
-   * Appends encoded pairs with their end marks. Returns false, and appends nothing, if there is no
-   * room.
+   * Appends encoded pairs with their end marks. Returns false, and appends nothing, if they do not
+   * fit.
    */
   append(pairs: Uint8Array): boolean {
     if (pairs.length > this.room) return false
@@ -203,7 +203,7 @@ export class PropertyScan {
     return true
   }
 
-  /** As `append`, for one pair. `name` ends with its separator. */
+  /** Like `append`, for one pair. `name` ends with its separator. */
   appendText(name: Uint8Array, value: string): boolean {
     if (name.length + Buffer.byteLength(value) + 1 > this.room) return false
     this.bytes.set(name, this.length)
@@ -213,7 +213,7 @@ export class PropertyScan {
     return true
   }
 
-  /** Appends a copy of stored bytes as the end of a pair. Returns false if there is no room. */
+  /** Appends a copy of stored bytes as the end of a pair. Returns false if they do not fit. */
   appendAgain({ start, end }: ByteRange): boolean {
     if (end - start + 1 > this.room) return false
     const { bytes } = this

@@ -21,7 +21,9 @@ function base64(text: string): string {
   return plain.padEnd(Math.ceil(plain.length / 4) * 4, '=')
 }
 
-/** Returns null if it is no handle of this VERSION. A due time that is no number becomes NaN. */
+/**
+ * Returns null if it is not a handle of this VERSION. A due time that is not a number becomes NaN.
+ */
 export function parseRecallHandle(text: string): RecallHandle | null {
   if (!/^[\w-]+={0,2}$/.test(text)) return null
   const words = Buffer.from(text, 'base64url').toString('utf8').split(' ')

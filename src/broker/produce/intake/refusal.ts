@@ -7,7 +7,7 @@ export interface SendRefusal {
    * SYSTEM_BUSY.
    */
   readonly code: number
-  /** A sentence for the client. */
+  /** The error message for the client. */
   readonly remark: string
   /** Key that sets the limit, if RocketMQ's remark does not name it. */
   readonly setting?: string

@@ -16,11 +16,11 @@ import type { PropertyScan } from './propertyScan.ts'
 import type { SendRefusal } from './refusal.ts'
 
 /**
- * Returns why the sender may not use the places to which the scanned properties lead; null if it
- * may. Only two properties lead beyond the message's topic:
+ * Returns why the sender may not use the destinations in the scanned properties, or null if it may.
+ * Only two properties lead beyond the message's topic:
  *
- *   · INNER_MULTI_DISPATCH puts the message into light queues
- *   · RETRY_TOPIC, in a retry or dead-letter topic, is the topic under which consumers get it
+ *   · INNER_MULTI_DISPATCH puts the message into light message queues
+ *   · RETRY_TOPIC, in a retry or dead-letter topic, is the topic under which consumers receive it
  *
  * REAL_TOPIC and REAL_QID need no check: the broker appends its own, and the last ones count.
  */

@@ -13,13 +13,13 @@ const MS_PER_SECOND = 1_000
 const longText = /^[+-]?\d{1,19}$/
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 
-/** The result for a message that names a time. */
+/** The result for a timer message. */
 export type Timing =
-  /** The time is over: the message is sent as usual. */
+  /** The time has passed: the message is stored as usual. */
   | { kind: 'now' }
   /**
-   * The properties lead to the timer topic now. The handle recalls the message; null if it has no
-   * UNIQ_KEY or is a retry.
+   * The properties now route it to the timer topic. The handle recalls the message; null if it has
+   * no UNIQ_KEY or is a retry.
    */
   | { kind: 'later'; handle: string | null }
   | { kind: 'refused'; code: number; remark: string; setting?: string }
@@ -27,7 +27,7 @@ export type Timing =
   | { kind: 'tooLong' }
 
 /**
- * Returns the due time that the properties ask for, null if it is no number. The first of
+ * Returns the due time that the properties request, or null if it is not a number. The first of
  * TIMER_DELAY_SEC, TIMER_DELAY_MS and TIMER_DELIVER_MS counts, as in RocketMQ's `HookUtils`.
  */
 export function dueTime(wishes: ReadonlyMap<string, string>, nowMs: number): number | null {
@@ -51,8 +51,8 @@ export function slotTime(dueMs: number, precisionMs: number): number {
 }
 
 /**
- * Handles a scanned message that names a time. One that has to wait gets its real topic and queue,
- * RocketMQ's TIMER_OUT_MS, and TIMER_DELIVER_MS, the millisecond of its delivery.
+ * Handles a scanned timer message. One that must wait gets its real topic and queue, RocketMQ's
+ * TIMER_OUT_MS, and TIMER_DELIVER_MS, the millisecond of its delivery.
  */
 export function timeMessage(
   scan: PropertyScan,
@@ -70,7 +70,7 @@ export function timeMessage(
   const wishes = scan.timers!
   const maxMs = values.timerMaxDelaySec * MS_PER_SECOND
   const dueMs = dueTime(wishes, nowMs)
-  // RocketMQ's wheel understands tombstones; here RECALL_MESSAGE (370) takes a message back.
+  // RocketMQ's wheel supports tombstones; here RECALL_MESSAGE (370) cancels a message.
   if (dueMs === null || dueMs - nowMs > maxMs || wishes.has(MessageProperty.TIMER_DEL_UNIQKEY))
     return {
       kind: 'refused',

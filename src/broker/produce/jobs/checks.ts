@@ -2,10 +2,10 @@ import { isGroupTopic, ResponseCode, topicTypeOf } from '../../../protocol/index
 import type { TopicSettings } from '../../../store/index.ts'
 import type { SendRefusal } from '../intake/index.ts'
 
-/** Longest key of a repeating job or for deduplication, characters. */
+/** Maximum length of a recurring job's key or a deduplication key, in characters. */
 const KEY_LENGTH_MAX = 512
 
-/** Returns a rejection after which clients do not try again. */
+/** Returns a rejection that clients do not retry. */
 export function illegal(remark: string): SendRefusal {
   return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }
@@ -16,8 +16,8 @@ export function keyRefusal(option: string, key: string): SendRefusal | null {
 }
 
 /**
- * Returns why a topic takes no jobs with this priority; null if it does. `topic` is undefined if
- * it does not exist yet, `priority` is null for none.
+ * Returns why a topic accepts no jobs with this priority, or null. `topic` is undefined if it does
+ * not exist yet; `priority` is null for none.
  */
 export function topicRefusal(
   name: string,
@@ -26,7 +26,7 @@ export function topicRefusal(
 ): SendRefusal | null {
   if (isGroupTopic(name) || topic?.mapping !== undefined)
     return illegal(
-      `${name} is a static, retry or dead-letter topic: these have no priorities, deduplication or repeating jobs`
+      `${name} is a static, retry or dead-letter topic: these have no priorities, deduplication or recurring jobs`
     )
   if (priority === null) return null
   if (topic === undefined || topicTypeOf(topic) !== 'PRIORITY')

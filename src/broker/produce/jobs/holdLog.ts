@@ -1,14 +1,14 @@
 import { holdCommand, holdsOf, type LogHold, type Store } from '../../../store/index.ts'
 
-/** Holds end at multiples of this time, so that one serves many records, ms. */
+/** Retention holds end at multiples of this time, so that one covers many records. In ms. */
 const STEP_MS = 600_000
 
-/** The hold that served last, by tables. It spares most sends the search among hundreds. */
+/** The last hold that was used, by tables. It saves most sends a search among hundreds. */
 const lastUsed = new WeakMap<object, LogHold>()
 
 /**
- * Keeps the log from `position` on for at least `forMs`. Writes only if no hold covers that yet,
- * and then removes those that have ended. Leader only. Rejects as `Store.execute`.
+ * Retains the log from `position` on for at least `forMs`. Writes only if no hold covers that yet,
+ * and then removes expired holds. Leader only. Rejects like `Store.execute`.
  */
 export async function holdLog(store: Store, position: number, forMs: number): Promise<void> {
   const { tables } = store

@@ -1,7 +1,8 @@
 /**
- * Notes are messages in no queue, which only the key index finds. They hold facts about single
- * messages, in the entry that makes the fact true. Unlike values they take no memory and end with
- * their segment, so they need no limit. Members of all versions store them.
+ * Marker records are messages that are in no queue and that only the key index finds. They record
+ * facts about single messages, in the same entry that makes the fact true. Unlike replicated values
+ * they use no memory and expire with their segment, so they need no limit. Members of all versions
+ * store them.
  */
 import { createHash } from 'node:crypto'
 import { getPhysicalOffset, MessageProperty, MessageSysFlag } from '../../../protocol/index.ts'
@@ -15,11 +16,11 @@ const BODY = Buffer.from('-')
 
 /**
  * `sent`: the next message of the entry has this deduplication key. `cancelled`: the message with
- * this UNIQ_KEY was taken back. `change`: nothing; it makes commands share an entry.
+ * this UNIQ_KEY was cancelled. `change`: records nothing; it makes commands share an entry.
  */
 export type NoteKind = 'sent' | 'cancelled' | 'change'
 
-/** Returns the word by which a note is found. Keys may have any length and characters. */
+/** Returns the index key of a marker. `key` may have any length and characters. */
 export function noteName(kind: NoteKind, topic: string, key: string): string {
   const text = JSON.stringify([kind, topic, key])
   return createHash('sha256').update(text).digest('base64url').slice(0, 24)
@@ -43,8 +44,8 @@ export function note(name: string, storeHost: Buffer): MessageInput {
 }
 
 /**
- * Resolves to the newest note of this name with a store time from `sinceMs` on; null if there is
- * none. Rejects if it may be among damaged messages.
+ * Resolves to the newest marker of this name stored at or after `sinceMs`, or null. Rejects if it
+ * may be among damaged messages.
  */
 export async function findNote(store: Store, name: string, sinceMs = 0): Promise<Buffer | null> {
   const { messages, unreadable } = await store.lookups.query({

@@ -23,14 +23,14 @@ import { holdLog } from './holdLog.ts'
 import { findNote, note, noteName, unreadableError, wasCancelled } from './notes.ts'
 
 const MS_PER_HOUR = 3_600_000
-/** Time for which a client may repeat its own send, however short its `withinMs` is, ms. */
+/** How long a client may retry its own send, however short its `withinMs` is, in ms. */
 const REPEATED_WITHIN_MS = 120_000
-/** Interval at which an entry of unknown fate is looked for, ms. */
+/** Interval for polling an entry whose outcome is unknown, in ms. */
 const FATE_LOOK_MS = 100
 
 /** Creates the handler of SEND_JOB. */
 export function sendJob(path: SendPath): Handler<ProduceContext> {
-  /** A send must see what those before it with the same key have stored. */
+  /** A send must see what earlier sends with the same key have stored. */
   const mutex = new KeyedMutex()
   return {
     code: JobRequestCode.SEND_JOB,
@@ -62,7 +62,7 @@ function tooLong(withinMs: number, { config }: ProduceContext): ReturnType<typeo
   return illegal(`withinMs must be 1 to ${maxMs}: see the brokers' deduplicationReservedTime`)
 }
 
-/** Resolves to the last message with a deduplication key's note; null if there is none. */
+/** Resolves to the last message with a deduplication key's marker, or null. */
 export async function firstOf(store: Store, name: string, sinceMs = 0): Promise<StoredSend | null> {
   const found = await findNote(store, name, sinceMs)
   if (found === null) return null
@@ -71,7 +71,10 @@ export async function firstOf(store: Store, name: string, sinceMs = 0): Promise<
   return storedSend(message, 0)
 }
 
-/** Stores the message behind its note, unless there is one. Ends when its fate is known. */
+/**
+ * Stores the message after its marker, unless the marker exists. Resolves when the outcome is
+ * known.
+ */
 async function sendOnce(
   path: SendPath,
   request: RemotingCommand,
@@ -88,7 +91,7 @@ async function sendOnce(
   const nowMs = store.dates.storeMs()
   const sinceMs = Math.max(0, nowMs - Math.max(withinMs, REPEATED_WITHIN_MS))
   const first = await firstOf(store, name, sinceMs)
-  // Notes stay when their topic is deleted.
+  // Markers remain when their topic is deleted.
   if (first !== null && !store.tables.topicEpochs.isDeleted(first.topic, first.physicalOffset)) {
     const isRecent = first.storeTimestamp > nowMs - withinMs
     const copy = { ...first, messageId: first.key }
@@ -116,7 +119,7 @@ async function sendOnce(
     return null
   }
   waiter.failed(outcome.reason)
-  // The entry will be committed if this node goes on leading: the next send must wait for it.
+  // The entry will be committed if this node stays leader, so the next send must wait for it.
   const isStored = async (): Promise<boolean> =>
     (await firstOf(store, name, sinceMs).catch(() => null))?.key === ownId
   while (outcome.reason === 'timeout' && term.isActive && !(await isStored()))

@@ -53,7 +53,7 @@ async function pushHere(broker: Needs, clientId: string, push: Push): Promise<Pu
   return 'failed'
 }
 
-/** Asks one member after the other, so that a client known to two of them gets one reply. */
+/** Tries the members one after the other, so that a client known to two of them gets one reply. */
 async function pushElsewhere(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
   const { clock } = broker.platform
   const deadlineMs = clock.monotonicMs() + pushTimeoutMs

@@ -38,8 +38,8 @@ type Needs = Pick<
 
 const EMPTY = Buffer.alloc(0)
 /**
- * Most replies, and bytes of their bodies, that wait for a client's answer. A hanging client takes
- * 10 s.
+ * Maximum number of replies, and bytes of their bodies, that wait for a client's response. A
+ * hanging client takes 10 s.
  */
 const waitingMax = 4_096
 const waitingBytesMax = 64 * 1_048_576
@@ -54,7 +54,7 @@ export function replyHandlers(path: SendPath): Handler<ProduceContext>[] {
     async handle(request, caller, broker) {
       const bytes = request.body?.length ?? 0
       const { user } = clientOf(request, caller)
-      // As in `FairLimit`, no user takes more than what is free.
+      // As in `FairLimit`, no user may use more than remains free.
       const used = (shares: Shares): number =>
         shares.total + (broker.gate.isOn ? shares.of(user) : 0)
       if (used(load.replies) >= waitingMax || used(load.bytes) + bytes > waitingBytesMax)
@@ -72,8 +72,8 @@ export function replyHandlers(path: SendPath): Handler<ProduceContext>[] {
 }
 
 /**
- * A reply: checked like a send, pushed to the client that sent the request, and stored if the
- * settings say so.
+ * A reply is checked like a send, pushed to the client that sent the request, and stored if
+ * `storeReplyMessageEnable` is set.
  */
 class Reply {
   readonly #path: SendPath
@@ -176,7 +176,11 @@ class Reply {
           : ILLEGAL
     if (refusal !== null) {
       const { topic } = header
-      logger.warn('Reply not stored', { topic, reason: refusal.remark, bytes: this.#body.length })
+      logger.warn('LMQ3065: Reply not stored', {
+        topic,
+        reason: refusal.remark,
+        bytes: this.#body.length
+      })
       return
     }
     const message = intake.input(settings!, header, this.#caller.hostBytes, this.#body)
@@ -186,7 +190,7 @@ class Reply {
     const outcome =
       typeof result === 'string' ? ({ stored: false, reason: result } as const) : await result
     if (!outcome.stored) {
-      logger.warn('Reply not stored', { topic, ...outcome })
+      logger.warn('LMQ3066: Reply not stored', { topic, ...outcome })
       return
     }
     stats.put(topic, queueId, 1, bytes)

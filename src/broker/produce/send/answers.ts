@@ -18,7 +18,7 @@ const UNAVAILABLE_REMARK =
   'service not available now. It may be caused by one of the following reasons: the disk is full, this broker does not lead its group, or it is being shut down.'
 
 /**
- * Builds answers to sends. All carry the region and the trace switch (RocketMQ
+ * Builds responses to sends. All contain the region and the trace switch (RocketMQ
  * `SendMessageProcessor`).
  */
 export class SendAnswers {
@@ -41,7 +41,7 @@ export class SendAnswers {
     })
   }
 
-  /** Encoder for answers with code 0. */
+  /** Encoder for responses with code 0. */
   get writer(): SendResponseWriter {
     return this.#writer
   }
@@ -65,7 +65,7 @@ export class SendAnswers {
     return this.answer(code, remark, {})
   }
 
-  /** Returns an answer with fields besides region and trace switch. */
+  /** Returns a response with fields in addition to the region and trace switch. */
   answer(
     code: number,
     remark: string | null,
@@ -79,20 +79,20 @@ export class SendAnswers {
     return this.error(ResponseCode.MESSAGE_ILLEGAL, remark)
   }
 
-  /** Answers a rejected message. `version` is the client's. */
+  /** Returns the response to a rejected message. `version` is the client's. */
   refusal(refusal: SendRefusal, version: number): RemotingCommand {
     if (refusal === ILLEGAL) return this.illegal()
     const { code, remark } = refusal
     if (code === ResponseCode.INVALID_PARAMETER)
       return this.error(badParameterCode(version), remark)
-    // Clients below 5.0 do not retry after code 2, but being busy passes.
+    // Clients below 5.0 do not retry after code 2, although being busy is transient.
     const isUnknown = code === ResponseCode.SYSTEM_BUSY && version < Version.V5_0_0
     return this.error(isUnknown ? ResponseCode.SYSTEM_ERROR : code, remark)
   }
 
   /**
-   * Returns the answer to a rejected append. `notLeader` is not answered: such a request is
-   * forwarded.
+   * Returns the response to a rejected append. A request that gets `notLeader` is forwarded
+   * instead.
    */
   refused(reason: AppendRefusal, version: number): RemotingCommand {
     switch (reason) {
@@ -114,7 +114,7 @@ export class SendAnswers {
     }
   }
 
-  /** Returns the answer to a failed append. */
+  /** Returns the response to a failed append. */
   failed(reason: AppendFailure): RemotingCommand {
     if (reason === 'timeout')
       return this.error(ResponseCode.SYSTEM_ERROR, 'in-sync replicas not enough')
@@ -122,13 +122,15 @@ export class SendAnswers {
   }
 }
 
-/** Returns a sentence about last values if they keep the log from being trimmed; else ''. */
+/**
+ * Returns a remark about compacted values if they keep the log from being trimmed; otherwise ''.
+ */
 export function keptRemark(store: Store): string {
   const { total } = store.tables.compacted.shares
   if (total === 0) return ''
   const { logStartPosition, logEndPosition } = store.runtime()
   if (2 * total <= logEndPosition - logStartPosition) return ''
-  return ` The disk is full of last values of compacted topics (${total} bytes), which are never deleted: add room, or delete such a topic.`
+  return ` The disk is full of last values of compacted topics (${total} bytes), which are never deleted: add disk space, or delete such a topic.`
 }
 
 export function badParameterCode(version: number): number {

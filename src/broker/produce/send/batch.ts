@@ -33,37 +33,40 @@ import type { OpenSends } from './openSends.ts'
 import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
 
 /**
- * Most messages in a batch; clients' batches have some hundreds. A body of 4 MiB could hold 190 000
- * empty ones.
+ * Maximum number of messages in a batch; clients' batches have a few hundred. A body of 4 MiB could
+ * contain 190 000 empty ones.
  */
 const BATCH_MESSAGES_MAX = 32_768
 /**
- * Limit of a batch in the log, bytes. The header's properties are repeated in each message, so a
- * small frame could ask for a gigabyte.
+ * Maximum size of a batch in the log, in bytes. The header's properties are repeated in each
+ * message, so a small frame could expand to a gigabyte.
  */
 const BATCH_BYTES_MAX = 12 * 1_048_576
 
-/** Stores a single message in the place of `Store.append`. */
+/** Stores a single message instead of `Store.append`. */
 export type Append = (message: MessageInput, waiter: AppendWaiter) => AppendRefusal | null
 
 /** Sender and destination of a message that was checked. */
 export interface SendTarget extends Sender {
-  /** Connection for the answer. */
+  /** Connection for the response. */
   connection: Connection
   /** Address of the client as a stored message's born host. */
   bornHost: Buffer
   topic: TopicSettings
   /** Queue to use; below 0 if the broker chooses. */
   queueId: number
-  /** Whether a delay in the properties does not count, as for dead letters. */
+  /** Whether a delay in the properties is ignored, as for dead letters. */
   atOnce: boolean
-  /** The logical queue for the answer; null if the client names physical ones. */
+  /** The logical queue for the response; null if the client names physical ones. */
   logical: SentTo | null
-  /** null for the store's own way. */
+  /** Null to use `Store.append`. */
   append: Append | null
 }
 
-/** Why a send was not looked at: this node does not lead, or light queues must be begun first. */
+/**
+ * Why a send was not processed: this node does not lead, or light message queues must be enabled
+ * first.
+ */
 export type NotPut = 'notLeader' | 'lightOff'
 
 /** The parts of `SendPath` that a batch needs. */
@@ -76,8 +79,8 @@ export interface BatchSender extends SendOutcome {
 }
 
 /**
- * Stores a batch as one entry: all of it or nothing. Each message gets the header's fields, and the
- * header's properties after its own. Returns the same as `SendPath.put`.
+ * Stores a batch atomically, as one entry. Each message gets the header's fields, and the header's
+ * properties after its own. Returns the same as `SendPath.put`.
  */
 export function putBatch(
   path: BatchSender,

@@ -4,9 +4,9 @@ import type { PropertyScan } from '../intake/index.ts'
 import { typeOf } from '../intake/messageType.ts'
 
 /**
- * Returns whether a scanned message of our own client belongs into queue 0 because it has no
- * priority. That client takes the queues in turn, and in a topic of priorities each queue is one.
- * RocketMQ's clients keep the queue that they chose.
+ * Returns whether a scanned message of our own client belongs in queue 0 because it has no
+ * priority. That client uses the queues round robin, and in a priority topic each queue is a
+ * priority. RocketMQ's clients keep the queue that they chose.
  */
 export function hasLowestPriority(
   header: SendHeader,

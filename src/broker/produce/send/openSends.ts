@@ -11,14 +11,14 @@ import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import { type MessageIdentity, type StoredSend, sentMessages, storedSend } from './storedSend.ts'
 import { BatchSendWaiter, OpenSend, SendWaiter } from './waiters.ts'
 
-/** Most messages to remember. Further ones are not. */
+/** Maximum number of tracked messages. Further ones are not deduplicated. */
 const MESSAGES_MAX = 65_536
 /** Period of checks for expired entries, ms. */
 const LOOK_PERIOD_MS = 250
-/** Time after a stall in which its backlog and the ends of closed connections are read, ms. */
+/** Time after a stall in which its backlog and connection closes are read, in ms. */
 const BACKLOG_MS = 2_000
 
-/** Fields of a message that its first attempt has. */
+/** Initial field values of a message that is not stored yet. */
 const UNSTORED = {
   queueOffset: 0,
   physicalOffset: 0,
@@ -27,7 +27,7 @@ const UNSTORED = {
   dueMs: null
 }
 
-/** Answers a repeated send. */
+/** Responds to a retried send. */
 export interface RepeatedSendOutcome {
   answer(send: SendWaiter): void
   fail(send: SendWaiter, reason: AppendFailure): void
@@ -37,22 +37,22 @@ export interface RepeatedSendOutcome {
 }
 
 /**
- * Sends whose clients may repeat them although they are stored, or will be. Clients set UNIQ_KEY
- * once per message object, so sending the same object again looks like a repetition. But only a
- * client that was not told that its message is stored repeats it. So answered sends are forgotten,
- * and a send is open if
+ * Deduplicates sends that clients may retry although they are stored, or will be. Clients set
+ * UNIQ_KEY once per message object, so sending the same object again looks like a retry. But a
+ * client only retries if it received no acknowledgement. So acknowledged sends are not tracked, and
+ * a send is open if
  *
- *   · it took too long: the client got an error, but the entry may still be committed
- *   · its connection was closed before it was answered
- *   · its leader failed before anybody was told that the entry is committed. All members remember
- *     these, because leaders may change again before the client repeats the send
+ *   · it timed out: the client got an error, but the entry may still be committed
+ *   · its connection was closed before the response
+ *   · its leader failed before anyone learned that the entry is committed. All members track
+ *     these, because the leader may change again before the client retries
  *
- * The next send with the same topic, UNIQ_KEY and body is then the repetition. It gets the answer
- * of the first one, as soon as that is stored. Costs nothing while no send is open.
+ * The next send with the same topic, UNIQ_KEY and body is then the retry. It gets the response of
+ * the first attempt, as soon as that is stored. This costs nothing while no send is open.
  *
- * After a stall of this process, attempts and the ends of their connections are read in any order.
- * So all sends are open for two seconds, to repetitions from other connections. They stay open if
- * every connection that sent them has been closed by then.
+ * After a stall of this process, attempts and connection closes are read in any order. So all sends
+ * are open for two seconds, to retries from other connections. They stay open if every connection
+ * that sent them has been closed by then.
  */
 export class OpenSends {
   readonly #clock: Clock
@@ -100,19 +100,20 @@ export class OpenSends {
     })
   }
 
-  /** Messages of open sends. */
+  /** Number of messages in open sends. */
   get size(): number {
     return this.#messages
   }
 
   /**
-   * Looks for sends of closed connections at the end of the turn, once for all that closed in it.
+   * Scans for sends of closed connections at the end of the event loop tick, once for all that
+   * closed in it.
    */
   closed(): void {
     this.#lookLater()
   }
 
-  /** Looks for sends whose clients were told that they take too long. */
+  /** Scans for sends whose clients received a timeout. */
   tookTooLong(): void {
     this.#lookLater()
   }
@@ -126,7 +127,7 @@ export class OpenSends {
     })
   }
 
-  /** Opens pending sends that their clients will repeat; after a stall, all. */
+  /** Opens pending sends that their clients will retry; after a stall, all pending sends. */
   #openPending(hasStalled: boolean): void {
     this.#store.visitPending((waiter, bytes, at, late) => {
       if (!(waiter instanceof SendWaiter)) return false
@@ -138,7 +139,7 @@ export class OpenSends {
     })
   }
 
-  /** Opens a send that was just appended, if it may be of the backlog of a stall. */
+  /** Opens a send that was just appended, if it may belong to the backlog of a stall. */
   appended(header: SendHeader, body: Buffer, waiter: SendWaiter): void {
     if (!this.#stalls.endedWithin(BACKLOG_MS) || !mayBeRepeated(header)) return
     const messages = messagesOf(header, body)?.map(
@@ -181,7 +182,7 @@ export class OpenSends {
     )
   }
 
-  /** Marks an open send as stored, and answers its repetition. */
+  /** Marks an open send as stored, and responds to its retries. */
   stored(open: OpenSend): void {
     open.isStored = true
     open.queueOffset = open.attempt!.queueOffset
@@ -190,13 +191,13 @@ export class OpenSends {
   }
 
   /**
-   * Takes a send that repeats an open one, which determines its answer. Returns false if it repeats
-   * none. Retry topics are excluded, since a message that returns there again and again keeps its
+   * Handles a send that retries an open one, which determines its response. Returns false if it is
+   * not a retry. Retry topics are excluded, since a message that returns there repeatedly keeps its
    * key.
    */
   take(header: SendHeader, body: Buffer, connection: Connection): boolean {
     if (connection.id !== this.#lastSender) {
-      // Only another connection can bring a repetition that a stall has caused.
+      // A retry that a stall has caused can only arrive on another connection.
       this.#lastSender = connection.id
       this.#stalls.look()
     }
@@ -221,7 +222,7 @@ export class OpenSends {
   }
 
   /**
-   * Forgets sends that are not stored when this node does not lead: they are reported again when
+   * Removes unstored sends when this node loses the leadership: they are reported again when
    * committed. Stored ones are kept, in case it leads again.
    */
   leadsNoMore(): void {
@@ -231,7 +232,7 @@ export class OpenSends {
     }
   }
 
-  /** Forgets all sends, and remembers no more. */
+  /** Removes all sends, and stops tracking. */
   stop(): void {
     this.leadsNoMore()
     this.#stopped = true
@@ -242,7 +243,7 @@ export class OpenSends {
     this.#timer = null
   }
 
-  /** Unused: waiters of repeated sends are never passed to the store. */
+  /** Unused: waiters of retried sends are never passed to the store. */
   readonly #outcomeOf = { stored: () => {}, failed: () => {}, storedLate: () => {} }
 
   #find(sent: readonly MessageIdentity[], connection: Connection): OpenSend[] | null {
@@ -296,7 +297,7 @@ export class OpenSends {
       waiter.batchPhysicalOffsets =
         attempt?.batchPhysicalOffsets ?? found.map(open => open.messages[0]!.physicalOffset)
     for (const open of found) if (open.senders === null) this.#forget(open)
-    this.#logger.debug('Repeated send answered with its first result', {
+    this.#logger.debug('Retried send deduplicated: responding with its first result', {
       topic: message.topic,
       key: message.key
     })
@@ -315,7 +316,7 @@ export class OpenSends {
     if (this.#messages + messages.length > MESSAGES_MAX) {
       if (!this.#full)
         this.#logger.warn(
-          'Too many unanswered sends to remember: repeated ones may be stored twice',
+          'LMQ3067: Too many unacknowledged sends to track: retries may be stored twice',
           {
             messagesMax: MESSAGES_MAX
           }

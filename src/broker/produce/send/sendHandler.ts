@@ -35,7 +35,8 @@ const EMPTY = Buffer.alloc(0)
 
 /**
  * Handlers of SEND_MESSAGE (10), SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320) for everything
- * that the hot path leaves: new topics, retry topics, static topics, forwarded sends, rejections.
+ * that the hot path does not handle: new topics, retry topics, static topics, forwarded sends,
+ * rejections.
  */
 export function sendHandlers(path: SendPath): Handler<ProduceContext>[] {
   const codes = [
@@ -99,7 +100,7 @@ class GeneralSend {
     return found === null ? this.#putFirst() : this.#put(found)
   }
 
-  /** Makes the topic of its first message. */
+  /** Creates the topic for its first message. */
   async #putFirst(): Promise<RemotingCommand | null> {
     const header = this.#header
     const wish = {

@@ -35,19 +35,21 @@ type Needs = Pick<
 const PERCENT = 0x25
 
 /**
- * Takes single messages from the frame to the store, and answers them. The hot path handles
- * messages that need only look-ups: a known, ordinary topic on the leader. Everything else takes
- * the general path (sendHandler.ts), which ends in `put` too.
+ * Takes single messages from the frame to the store, and responds to them. The hot path handles
+ * messages that need only lookups: a known, ordinary topic on the leader. Everything else takes the
+ * general path (sendHandler.ts), which also ends in `put`.
  */
 export class SendPath implements BatchSender {
   readonly answers: SendAnswers
   readonly intake: Intake
-  /** Sends that clients may repeat although they are stored. */
+  /** Sends that clients may retry although they are stored. */
   readonly open: OpenSends
   readonly light: LightNames
   readonly #broker: Needs
   readonly #acceptsWrites: () => boolean
-  /** Slaves of a SYNC_MASTER, for which answers wait; null if this broker is none. */
+  /**
+   * Slaves of a SYNC_MASTER, for which responses wait; null if this broker is not a SYNC_MASTER.
+   */
   readonly copies: SlaveCopies<SendWaiter> | null
   readonly #header = new SendHeader()
   /** null without access control. */
@@ -125,8 +127,9 @@ export class SendPath implements BatchSender {
   }
 
   /**
-   * Stores a checked message. Returns null if it was accepted and is answered when stored, else the
-   * answer, or why nothing was done. `header` and `body` are copied during the call.
+   * Stores a checked message. Returns null if it was accepted; the response is sent once it is
+   * stored. Otherwise returns the response, or why nothing was done. `header` and `body` are copied
+   * during the call.
    */
   put(header: SendHeader, body: Buffer, target: SendTarget): RemotingCommand | NotPut | null {
     const { topic, bornHost } = target
@@ -156,7 +159,7 @@ export class SendPath implements BatchSender {
     const refused =
       append === null ? this.#broker.store.append(message, waiter) : append(message, waiter)
     if (refused === null) {
-      // Sends with an append of their own find their repetitions themselves.
+      // Sends with their own `append` deduplicate their retries themselves.
       if (append === null) this.open.appended(header, body, waiter)
       return null
     }
@@ -227,7 +230,7 @@ export class SendPath implements BatchSender {
     })
   }
 
-  /** Returns the recall handle of the first answer. */
+  /** Returns the recall handle of the first response. */
   #handleOf({ topic, key, dueMs }: StoredSend): string | null {
     const { brokerName } = this.#broker.config.settings
     return dueMs === null ? null : recallHandle({ topic, brokerName, dueMs, uniqueKey: key })

@@ -48,7 +48,7 @@ export interface StoredSend extends MessageIdentity {
   readonly physicalOffset: number
   readonly storeTimestamp: number
   readonly isHalf: boolean
-  /** Whether it was stored in its own queue, not among those that wait for a time or a commit. */
+  /** Whether it was stored in its own queue, not as a delayed or half message. */
   readonly isQueued: boolean
   /** Delivery time, ms since 1970; null if the message has none. */
   readonly dueMs: number | null

@@ -13,25 +13,25 @@ export interface SendOutcome {
 }
 
 /**
- * A message that is being stored: the only object that a send costs. Also holds the data of its
- * answer.
+ * A message that is being stored: the only object that a send allocates. It also contains the data
+ * of its response.
  */
 export class SendWaiter implements AppendWaiter, SendAnswer, RequestHead {
   queueOffset = 0
   physicalOffset = 0
   storeTimestamp = 0
-  /** 0, or why slaves do not have it yet. */
+  /** The response code: 0, or why slaves do not have it yet. */
   code = 0
-  /** Whether a SYNC_MASTER's answer waits for slaves. */
+  /** Whether a SYNC_MASTER's response waits for slaves. */
   waits: boolean = true
   /** UNIQ_KEY of a half message, which 5.3 returns. */
   transactionId: string | null = null
-  /** Handle by which a timed message can be recalled; null for other messages. */
+  /** The recall handle of a timer message; null for other messages. */
   recallHandle: string | null = null
-  /** The logical queue that the client is told; null if it names physical ones. */
+  /** The logical queue that is reported to the client; null if it names physical ones. */
   logical: SentTo | null = null
   batchPhysicalOffsets: readonly number[] | null = null
-  /** Set if the client was not told in time that the message is stored. */
+  /** Set if the client did not receive the acknowledgement in time. */
   open: OpenSend | null = null
   /** Monotonic time of arrival, ms; 0 if response times are not measured. */
   arrivedMs = 0
@@ -87,7 +87,7 @@ export class SendWaiter implements AppendWaiter, SendAnswer, RequestHead {
   }
 }
 
-/** A batch that is being stored: one entry, one answer. */
+/** A batch that is being stored: one entry, one response. */
 export class BatchSendWaiter extends SendWaiter implements BatchAppendWaiter {
   physicalOffsets: number[] = []
   queueOffsets: number[] = []
@@ -102,7 +102,7 @@ export class BatchSendWaiter extends SendWaiter implements BatchAppendWaiter {
   }
 }
 
-/** A send whose client was not told that it is stored. */
+/** A send whose client has not received an acknowledgement. */
 export class OpenSend {
   /** The message, or those of a batch in their order. */
   readonly messages: readonly StoredSend[]
@@ -110,14 +110,17 @@ export class OpenSend {
   readonly attempt: SendWaiter | null
   readonly untilMs: number
   isStored: boolean
-  /** Of the first attempt, once stored. Its own field changes when it is answered. */
+  /**
+   * The queue offset of the first attempt, once stored. The attempt's own field changes with its
+   * response.
+   */
   queueOffset: number
-  /** Repetitions that wait for the first attempt's answer. */
+  /** Retries that wait for the first attempt's response. */
   waiting: SendWaiter[] = []
   waitsUntilMs = 0
   /**
-   * After a stall: connections that have sent it, any of which may be closed without this broker
-   * knowing yet. null if it is certain that no client was told.
+   * After a stall: the connections that have sent it, any of which may be closed without this
+   * broker knowing yet. Null if it is certain that no client was acknowledged.
    */
   senders: Connection[] | null = null
 
@@ -129,13 +132,13 @@ export class OpenSend {
     this.queueOffset = messages[0]!.queueOffset
   }
 
-  /** Returns whether the same message from this connection is a repetition. */
+  /** Returns whether the same message from this connection is a retry. */
   isRepeatedBy(connection: Connection): boolean {
     if (this.senders !== null) return !this.senders.includes(connection)
     return this.waiting.every(send => send.connection.closed)
   }
 
-  /** Notes that a sender got an error, so that it may repeat the send. */
+  /** Records that a sender received an error, so that it may retry the send. */
   toldError({ connection }: SendWaiter): void {
     this.senders &&= this.senders.filter(sender => sender !== connection)
   }

@@ -2,13 +2,13 @@ import type { Clock, Timer } from '../../../platform/index.ts'
 import { DueQueue } from '../../core/due/index.ts'
 import type { Asked } from './checkProducers.ts'
 
-/** Interval at which returning producers are looked for, ms. */
+/** Interval for polling whether producers have reconnected, in ms. */
 const LOOK_MS = 500
 
 /**
  * Transactions whose group has no producer for their topic connected to this node. They are not
- * asked about and no check is counted, so a producer that connects gets the next one. Each returns
- * when a producer is there, or when its time is over.
+ * checked and no check is counted, so a producer that connects gets the next one. Each is released
+ * when a producer connects, or at its deadline.
  */
 export class AbsentGroups {
   readonly #clock: Pick<Clock, 'every'>

@@ -15,16 +15,16 @@ import { checkBody, type HalfMessage } from './halfMessage.ts'
 
 type Needs = Pick<ProduceContext, 'producers' | 'gate'>
 
-/** Unread output of a producer above which it gets no more checks, bytes. */
+/** Buffered output of a producer above which it gets no more checks, in bytes. */
 const BUFFERED_BYTES_MAX = 1_048_576
 
 /** Producer group and topic of a transaction. */
 export type Asked = Pick<HalfMessage, 'group' | 'realTopic'>
 
 /**
- * Chooses the producers to ask: the members of a group in turn, as RocketMQ's `ProducerManager`
- * does. Anybody can name a group, and a check has the message's body: only those are asked that may
- * publish to its topic.
+ * Chooses the producer for a check: the members of a group round robin, like RocketMQ's
+ * `ProducerManager`. Any client can use any group name, and a check contains the message's body, so
+ * only producers that may publish to its topic are chosen.
  */
 export class CheckProducers {
   readonly #broker: Needs
@@ -63,8 +63,8 @@ export class CheckProducers {
 }
 
 /**
- * Makes the CHECK_TRANSACTION_STATE (39) for check number `checks`. RocketMQ 5.3 added `topic` and
- * `bname`.
+ * Creates the CHECK_TRANSACTION_STATE (39) for check number `checks`. RocketMQ 5.3 added `topic`
+ * and `bname`.
  */
 export function checkCommand(
   half: HalfMessage,

@@ -35,9 +35,9 @@ interface End {
 }
 
 /**
- * END_TRANSACTION (37), a producer's decision, answered as by RocketMQ's `EndTransactionProcessor`.
- * Clients send it one-way and never learn the result. Unlike in RocketMQ, a transaction ends once:
- * a second end finds it closed.
+ * END_TRANSACTION (37), a producer's decision, with the responses of RocketMQ's
+ * `EndTransactionProcessor`. Clients send it one-way and never learn the result. Unlike in
+ * RocketMQ, a transaction ends only once: a second request finds it closed.
  */
 export function endTransaction(endings: Endings): Handler<ProduceContext> {
   return {
@@ -56,7 +56,8 @@ export function endTransaction(endings: Endings): Handler<ProduceContext> {
         fromCheck: optionalBoolean(fields, 'fromTransactionCheck') ?? false,
         onlyOfTopic: fields?.['onlyOfTopic']
       }
-      // Without a decision no answer is due, but a member that forwarded the request must not wait.
+      // Without a decision no response is due, but a member that forwarded the request must not
+      // wait.
       if (!end.commits && decision !== MessageSysFlag.transactionRollback)
         return caller.forwarded ? response(ResponseCode.SUCCESS) : null
       if (endings.size >= broker.config.values.endTransactionPoolQueueCapacity)
@@ -79,7 +80,7 @@ async function carryOut(
     broker.gate.lack(end.sender, [topicNeed(half.realTopic, PUB)], true) ??
     refusalOf(end, half, broker)
   if (refusal !== null) return refusal
-  // A transaction that is closed sends nothing again.
+  // A closed transaction does not send its message again.
   const isOpen = broker.store.tables.transactions.has(end.physicalOffset)
   const { physicalOffset } = end
   const isDeleted = (): boolean => deletedTopicOf(broker.store.tables, half.bytes) !== null
@@ -118,8 +119,8 @@ function refusalOf(end: End, half: HalfMessage, broker: ProduceContext): Remotin
 }
 
 /**
- * Returns the time that the message names, ms; the broker's if that is no number or -1; null if it
- * names none.
+ * Returns the message's check immunity time in ms; the broker's if the value is not a number or is
+ * -1; null if it has none.
  */
 function immunityOf({ stored }: HalfMessage, timeOutMs: number): number | null {
   const text = stored.properties.get(MessageProperty.CHECK_IMMUNITY_TIME_IN_SECONDS) ?? ''

@@ -8,14 +8,14 @@ import {
 } from '../../../protocol/index.ts'
 import { encodePair, type PropertyScan } from '../intake/propertyScan.ts'
 
-/** Room reserved for TRANSACTION_CHECK_TIMES, which a check adds, bytes. */
+/** Bytes reserved for TRANSACTION_CHECK_TIMES, which a check adds. */
 const CHECK_TIMES_BYTES = 48
 const GROUP_NAME = Buffer.from(MessageProperty.PGROUP)
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 
 /**
  * Returns whether TRAN_MSG = true makes this a half message. A message that a consumer sends back
- * is none, although a committed message keeps the property.
+ * is not one, although a committed message keeps the property.
  */
 export function isHalf(header: SendHeader, properties: PropertyScan): boolean {
   if (!properties.isTransaction) return false
@@ -34,7 +34,7 @@ export function appendHalfPairs(properties: PropertyScan, realPlace: Buffer): st
   return properties.length + CHECK_TIMES_BYTES <= PROPERTIES_BYTES_MAX ? id : null
 }
 
-/** Returns PGROUP, the group that is asked about the transaction; '' if there is none. */
+/** Returns PGROUP, the group that receives the transaction's checks; '' if there is none. */
 export function groupOfHalf(properties: PropertyScan): string {
   return textOf(properties, GROUP_NAME)
 }

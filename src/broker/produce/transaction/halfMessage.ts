@@ -17,7 +17,7 @@ import type { MessageInput } from '../../../store/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { storedAgain } from '../intake/delivery.ts'
 
-/** A half message as stored in the log, with the properties that lead on. */
+/** A half message as stored in the log, with its routing properties. */
 export interface HalfMessage {
   readonly bytes: Buffer
   readonly stored: StoredMessage
@@ -27,7 +27,7 @@ export interface HalfMessage {
   readonly realQueueId: number
 }
 
-/** Returns null if these bytes are no half message, or one without a valid target. */
+/** Returns null if these bytes are not a half message, or one without a valid target. */
 export function readHalf(bytes: Buffer): HalfMessage | null {
   const stored = decodeStoredMessage(bytes)
   if (stored.topic !== SystemTopic.TRANS_HALF) return null
@@ -56,7 +56,7 @@ export function committedMessage(half: HalfMessage, broker: ProduceContext): Mes
   }
 }
 
-/** Returns the copy for TRANS_CHECK_MAX_TIME_TOPIC of a message that nobody decided in time. */
+/** Returns the copy for TRANS_CHECK_MAX_TIME_TOPIC of a message that was not resolved in time. */
 export function givenUpMessage(half: HalfMessage, storeHost: Buffer, checks: number): MessageInput {
   return {
     ...storedAgain(half.bytes, SystemTopic.TRANS_CHECK_MAX_TIME, 0, storeHost),
@@ -65,7 +65,8 @@ export function givenUpMessage(half: HalfMessage, storeHost: Buffer, checks: num
 }
 
 /**
- * Makes a half message of one that was given up, with no check counted (RESUME_CHECK_HALF_MESSAGE).
+ * Turns an abandoned message into a half message with no checks counted
+ * (RESUME_CHECK_HALF_MESSAGE).
  */
 export function resumedMessage(bytes: Buffer, storeHost: Buffer): MessageInput | null {
   const stored = decodeStoredMessage(bytes)

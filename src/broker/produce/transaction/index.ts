@@ -7,7 +7,7 @@ import { pinnedHalves } from './pinned.ts'
 import { resumeCheck } from './resumeCheck.ts'
 import { TransactionChecks } from './transactionChecks.ts'
 
-/** Transactional messages: commit, rollback, and checks of those in doubt. */
+/** Transactional messages: commit, rollback, and checks of unresolved transactions. */
 export function transactions(broker: ProduceContext): Feature<ProduceContext> {
   const endings = new Endings(broker)
   broker.config.onChange(changed => {

@@ -2,7 +2,7 @@ import { carriedCopy, type MessageInput } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
 
-/** Half messages in doubt. Each gets a copy, which its transaction refers to from then on. */
+/** Pins unresolved half messages. After relocation the transaction refers to the copy. */
 export function pinnedHalves({ store, storeHost }: CoreContext): PinnedMessages {
   async function* copiesBefore(before: number): AsyncGenerator<MessageInput> {
     const inTheWay = [...store.tables.transactions.values()].filter(

@@ -17,8 +17,7 @@ const FAILED = 'Put message back to RMQ_SYS_TRANS_HALF_TOPIC FAILED.'
 const IMPOSSIBLE = 'Exception was thrown when putting message back to RMQ_SYS_TRANS_HALF_TOPIC.'
 
 /**
- * RESUME_CHECK_HALF_MESSAGE (323): an operator turns a message that was given up into a new half
- * message.
+ * RESUME_CHECK_HALF_MESSAGE (323): an operator turns an abandoned message into a new half message.
  */
 export const resumeCheck: Handler<ProduceContext> = {
   code: RequestCode.RESUME_CHECK_HALF_MESSAGE,

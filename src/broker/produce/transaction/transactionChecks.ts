@@ -25,17 +25,17 @@ type Needs = Pick<
 >
 
 const MS_PER_HOUR = 3_600_000
-/** Checks of one entry. */
+/** Maximum number of checks in one entry. */
 const CHECKS_MAX = 64
 /** Bytes of half messages kept for their checks; the first one always fits. */
 const CHECK_BYTES_MAX = 1_048_576
-/** Pause before a failed check is tried again, ms. */
+/** Backoff before a failed check is retried, in ms. */
 const RETRY_MS = 200
 /** Longest sleep, ms. */
 const SLEEP_MS_MAX = 5_000
 /**
- * Ended transactions are removed from the queue when it holds twice as many as are in doubt, and
- * this many more.
+ * Ended transactions are removed from the queue when its size exceeds twice the unresolved ones
+ * plus this number.
  */
 const STALE_MAX = 4_096
 
@@ -45,13 +45,13 @@ interface DueCheck {
 }
 
 /**
- * Asks producers about transactions in doubt during one leader term (RocketMQ's
- * `TransactionalMessageServiceImpl`). The log's tables know which are in doubt; this is only the
- * order in which they fall due.
+ * Sends checks for unresolved transactions to producers during one leader term (RocketMQ's
+ * `TransactionalMessageServiceImpl`). The log's tables record which are unresolved; this class only
+ * keeps the order in which they become due.
  *
- *   in doubt ── transactionTimeOut ──▶ check counted ──▶ asked ── transactionCheckInterval ──▶ …
+ *   unresolved ── transactionTimeOut ──▶ check counted ──▶ sent ── transactionCheckInterval ──▶ …
  *      ├── end ──▶ message and mark in one entry
- *      └── transactionCheckMax, or transactionReservedTime ──▶ given up
+ *      └── transactionCheckMax, or transactionReservedTime ──▶ abandoned
  *
  * A check is counted by number before it is sent: no two leaders send the same one, and none is
  * sent for a transaction that has ended. While its group has no producer here, a transaction waits
@@ -64,9 +64,12 @@ export class TransactionChecks {
   readonly #due = new DueQueue()
   readonly #absent: AbsentGroups
   readonly #work: DueWork<never>
-  /** Time of the log since which producers can connect to this leader. */
+  /** Log time since which producers can connect to this leader. */
   readonly #leadsSinceMs: number
-  /** Checks begin at this time of the log: ends that the change of leaders held up come first. */
+  /**
+   * Log time at which checks begin, so that commits and rollbacks that the leader change delayed
+   * arrive first.
+   */
   readonly #notBeforeMs: number
 
   constructor(broker: Needs, term: LeaderTerm, endings: Endings) {
@@ -104,7 +107,7 @@ export class TransactionChecks {
     else this.#arm()
     this.#ensureTopic(SystemTopic.TRANS_HALF).catch((error: unknown) =>
       this.#broker.logger.warn(
-        'The topic of half messages was not made, it follows with the next',
+        'LMQ3068: Failed to create the topic for half messages; retrying with the next one',
         {
           reason: reasonOf(error)
         }
@@ -117,7 +120,7 @@ export class TransactionChecks {
       await this.#broker.topics.ensure(newTopic(topic, 1))
   }
 
-  /** Computes all due times anew. */
+  /** Recomputes all due times. */
   refill(): void {
     this.#due.clear()
     this.#absent.clear()
@@ -126,7 +129,7 @@ export class TransactionChecks {
     this.#arm()
   }
 
-  /** Returns the log's time of the next check: no wall clock moves it. */
+  /** Returns the log time of the next check, which wall clock changes do not affect. */
   #dueMs(transaction: TransactionInDoubt): number {
     const { transactionTimeOut, transactionCheckInterval } = this.#broker.config.values
     const { storedMs, immunityMs, checks, checkedMs } = transaction
@@ -210,7 +213,7 @@ export class TransactionChecks {
   #wait(half: HalfMessage, transaction: TransactionInDoubt): void {
     const { group, realTopic } = half
     if (!this.#absent.has(half))
-      this.#broker.logger.info('No producer to ask about transactions, they wait for one', {
+      this.#broker.logger.info('No producer is connected for transaction checks; waiting for one', {
         group,
         topic: realTopic
       })
@@ -218,25 +221,27 @@ export class TransactionChecks {
   }
 
   /**
-   * Handles a half message that is damaged, and will be repaired, or gone, and can never be
-   * committed.
+   * Handles a half message that is damaged and will be repaired, or that was deleted and can never
+   * be committed.
    */
   async #unreadable(physicalOffset: number, signal: AbortSignal): Promise<void> {
     const { store, logger } = this.#broker
     const place = store.tables.transactions.get(physicalOffset)?.place ?? physicalOffset
     if (place >= store.runtime().logStartPosition) {
-      logger.warn('A half message cannot be read, it is looked at again later', { physicalOffset })
+      logger.warn('LMQ3069: A half message cannot be read; retrying later', { physicalOffset })
       this.#due.add(this.#broker.store.raft.timeMs() + SLEEP_MS_MAX, physicalOffset)
       return
     }
-    logger.error('A half message is gone from the log, its transaction with it', { physicalOffset })
+    logger.error('LMQ3070: Transaction dropped: its half message was deleted from the log', {
+      physicalOffset
+    })
     store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
     await this.#endings.exclusively(physicalOffset, async () => {
       if (!signal.aborted) await this.#endings.close(physicalOffset, null)
     })
   }
 
-  /** Counts the checks, then sends those whose transactions are still in doubt. */
+  /** Counts the checks, then sends those whose transactions are still unresolved. */
   async #ask(due: readonly DueCheck[], signal: AbortSignal): Promise<void> {
     const { store, config } = this.#broker
     const asked: (DueCheck & { producer: Connection })[] = []
@@ -266,14 +271,14 @@ export class TransactionChecks {
     }
   }
 
-  /** Gives a transaction up. If that fails, it is due again later, and the others go on. */
+  /** Abandons a transaction. If that fails, it becomes due again later, and the others continue. */
   async #tryToGiveUp(half: HalfMessage, signal: AbortSignal): Promise<void> {
     try {
       await this.#giveUp(half, signal)
     } catch (error) {
       if (signal.aborted) return
       const { physicalOffset } = half.stored
-      this.#broker.logger.warn('A transaction cannot be given up now, it follows later', {
+      this.#broker.logger.warn('LMQ3071: Failed to abandon a transaction; retrying later', {
         group: half.group,
         topic: half.realTopic,
         reason: reasonOf(error)

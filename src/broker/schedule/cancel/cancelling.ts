@@ -38,10 +38,13 @@ const MS_PER_HOUR = 3_600_000
 /** A message's outcome is the last in this list that any of its copies has. */
 const OUTCOMES: readonly Outcome[] = ['cancelled', 'uncertain', 'tooLate']
 
-/** A waiting message is dropped, or delivered now. */
+/** Whether a pending message is cancelled, or delivered now. */
 type Ending = 'cancel' | 'deliver'
 
-/** Ends the wait of messages early. Each ending is one entry, which no delivery overlaps. */
+/**
+ * Cancels pending messages, or delivers them early. Each such change is one entry, which no
+ * delivery overlaps.
+ */
 export class Cancelling implements Feature<ScheduleContext> {
   readonly #broker: ScheduleContext
   readonly #timers: TimerService
@@ -132,7 +135,7 @@ export class Cancelling implements Feature<ScheduleContext> {
     return response(ResponseCode.SUCCESS, null, null, CancelList.encode({ messages }))
   }
 
-  /** Follows the way of a message: delay levels, timed messages, its queue. */
+  /** Follows the path of a message: delay levels, timer messages, its queue. */
   async #cancelAll(
     wanted: Selection,
     mayEnd: (copy: Copy) => boolean
@@ -166,7 +169,9 @@ export class Cancelling implements Feature<ScheduleContext> {
     return [...results.values()]
   }
 
-  /** Keeps copies and their notes in the log, so that a repeated request gets the same response. */
+  /**
+   * Retains copies and their markers in the log, so that a retried request gets the same response.
+   */
   async #keepRecords(copies: readonly Copy[]): Promise<void> {
     const { store, config } = this.#broker
     const forMs = config.values.cancelReservedTime * MS_PER_HOUR
@@ -192,7 +197,7 @@ export class Cancelling implements Feature<ScheduleContext> {
     return response(ResponseCode.SUCCESS, null, { changed: String(ended > 0) })
   }
 
-  /** Ends the chosen copies that wait. Resolves to all chosen ones, and how many ended. */
+  /** Ends the chosen copies that are pending. Resolves to all chosen ones, and how many ended. */
   async #end(
     wanted: Selection,
     isChosen: (copy: Copy) => boolean,
@@ -210,7 +215,7 @@ export class Cancelling implements Feature<ScheduleContext> {
         return markOf(copies, messages)
       }
     })
-    // Levels come first: retention moves their messages to the timed ones.
+    // Levels come first: retention moves their messages to the timer messages.
     const delayed = await find(SystemTopic.SCHEDULE)
     const inLevels = await this.#waiting(delayed)
     if (inLevels.length > 0) await this.#withdrawals.admit(inLevels)
@@ -226,7 +231,8 @@ export class Cancelling implements Feature<ScheduleContext> {
     for (;;) {
       const { moves } = this.#timers
       const timed = await find(SystemTopic.TIMER)
-      // Also for copies that wait no more: a move that is under way must have ended.
+      // This also applies to copies that are no longer pending: a relocation in progress must have
+      // finished.
       const isDone = timed.length === 0 || (await this.#timers.end(timedJob, timed, moves))
       if (isDone) return { copies: [...delayed, ...timed], ended }
     }

@@ -10,9 +10,9 @@ import { isWithdrawn, type Store, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import { unreadableError } from '../../produce/jobs/notes.ts'
 
-/** Messages of a topic with one key that a request looks at. */
+/** Maximum number of a topic's messages with one key that a request inspects. */
 const COPIES_MAX = 1_000
-/** The same for the delayed messages and retries of all topics, which the index keeps together. */
+/** The same for the delayed messages and retries of all topics, which the index stores together. */
 const WAITING_MAX = 10_000
 const NO_BODY = Buffer.alloc(0)
 
@@ -23,12 +23,12 @@ export interface Selection {
   readonly isId: boolean
 }
 
-/** A message as it is stored in a delay level, among timed messages, or in its queue. */
+/** A message as it is stored in a delay level, among timer messages, or in its queue. */
 export interface Copy {
   readonly messageId: string
   /** Topic that it is to be delivered to: for a retry, that of its group. */
   readonly topic: string
-  /** Group whose retry it is; empty before the first delivery. */
+  /** The group whose retry this is; empty before the first delivery. */
   readonly group: string
   readonly physicalOffset: number
   readonly storeTimestamp: number
@@ -42,8 +42,8 @@ export class TooManyCopiesError extends Error {
 }
 
 /**
- * Finds the selected messages in the topic `where`, oldest first, whether they still wait or not.
- * Rejects if it cannot find all.
+ * Finds the selected messages in the topic `where`, oldest first, whether or not they are still
+ * pending. Rejects if it cannot find all.
  */
 export async function findCopies(store: Store, where: string, wanted: Selection): Promise<Copy[]> {
   const isWaiting = where === SystemTopic.SCHEDULE || where === SystemTopic.TIMER
@@ -72,19 +72,19 @@ export async function findCopies(store: Store, where: string, wanted: Selection)
   if (isCut === true || copies.length > COPIES_MAX)
     throw new TooManyCopiesError(
       wanted.isId
-        ? `the message ${wanted.key} has too many copies to look at`
+        ? `the message ${wanted.key} has too many copies to inspect`
         : `too many messages have the key ${wanted.key}: use their ids`
     )
   return copies.reverse()
 }
 
-/** Returns the timer of a copy among timed messages. */
+/** Returns the timer of a copy among timer messages. */
 export function timerOf({ stored, physicalOffset }: Copy): TimerRef {
   const dueMs = Number(stored.properties.get(MessageProperty.TIMER_DELIVER_MS))
   return { dueMs, position: physicalOffset }
 }
 
-/** Resolves to whether a delayed or timed copy is neither delivered nor taken back. */
+/** Resolves to whether a delayed or timer copy is neither delivered nor cancelled. */
 export async function waits({ tables, lookups }: Store, copy: Copy): Promise<boolean> {
   const { topic, queueId, queueOffset } = copy.stored
   if (topic === SystemTopic.SCHEDULE)

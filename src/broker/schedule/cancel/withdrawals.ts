@@ -22,32 +22,38 @@ import { note, noteName, wasCancelled } from '../../produce/jobs/notes.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { Copy } from './copies.ts'
 
-/** Room for marks, characters. One takes about 12. */
+/** Quota for cancellation marks, in characters. One takes about 12. */
 const MARKS_LENGTH_MAX = 6_000_000
-/** A topic with fewer characters may exceed that limit by half: twenty topics could fill it. */
+/**
+ * A topic that uses fewer characters than this may exceed the quota by half, because twenty topics
+ * could exhaust it.
+ */
 const FEW_LENGTH = 1_200
 const FEW_FACTOR = 1.5
-/** Marks that are removed together, and the pause after all are gone that can go, ms. */
+/**
+ * Maximum number of marks removed at once, and the pause after all removable ones are removed, in
+ * ms.
+ */
 const SWEEP_MAX = 2_000
 const SWEEP_PAUSE_MS = 60_000
-/** A member looks so often whether it has applied a mark, with this pause, ms. */
+/** How many times a member polls whether it has applied a mark, and the interval in ms. */
 const LOOKS_MAX = 80
 const LOOK_MS = 5
 
 export type Outcome = 'cancelled' | 'uncertain' | 'tooLate'
 
-/** The room for marks is full. The message is for the client. */
+/** The quota for marks is exhausted. The message is for the client. */
 export class TooManyMarksError extends Error {
   override readonly name = 'TooManyMarksError'
 }
 
 /**
- * Marks messages in queues and delay levels, from which they cannot be removed.
+ * Marks messages as cancelled in queues and delay levels, from which they cannot be removed.
  *
- * No member gives a message out once it has applied its mark. Whether one did before is not in the
- * log: consumers fetch ahead, also from followers, and commit later. So each member counts in
- * memory how far it has given each queue out, and a withdrawal is certain only if all of them have
- * counted since the message was stored and have not reached it.
+ * No member delivers a message once it has applied its mark. The log does not record whether one
+ * did before: consumers prefetch, also from followers, and commit later. So each member tracks in
+ * memory how far it has delivered each queue, and a cancellation is certain only if all members
+ * have tracked since the message was stored and have not reached it.
  */
 export class Withdrawals {
   readonly #broker: ScheduleContext
@@ -67,12 +73,14 @@ export class Withdrawals {
     })
   }
 
-  /** Notes the end of the log at the beginning of a term. */
+  /** Records the end of the log at the beginning of a term. */
   led(): void {
     this.#ledFrom = this.#broker.store.lookups.endPosition
   }
 
-  /** Makes room for the marks of these copies. Rejects with TooManyMarksError if there is none. */
+  /**
+   * Frees quota for the marks of these copies. Rejects with TooManyMarksError if it is exhausted.
+   */
   async admit(copies: readonly Copy[]): Promise<void> {
     await this.#sweep()
     const length = copies.length * String(this.#broker.store.lookups.endPosition).length
@@ -90,7 +98,7 @@ export class Withdrawals {
     const [first] = copies
     return {
       commands: copies.map(({ topic, physicalOffset, stored }) =>
-        // The mark can go when its delay level has passed this offset.
+        // The mark can be removed when its delay level has passed this offset.
         withdrawnOf(topic).put(
           String(physicalOffset),
           stored.topic === SystemTopic.SCHEDULE ? [stored.queueId + 1, stored.queueOffset] : []
@@ -100,7 +108,7 @@ export class Withdrawals {
     }
   }
 
-  /** Takes messages of one topic back from their queues. Resolves to the outcome of each. */
+  /** Cancels messages of one topic in their queues. Resolves to the outcome of each. */
   async withdraw(topic: string, copies: readonly Copy[]): Promise<Outcome[]> {
     const { store } = this.#broker
     const { term } = this.#broker
@@ -109,7 +117,7 @@ export class Withdrawals {
     const cancelled = new Set<Copy>()
     for (const copy of copies.filter(isMarked))
       if (await wasCancelled(store, copy)) cancelled.add(copy)
-    // In a compacted topic it has replaced the value before it.
+    // In a compacted topic the message has already replaced the previous value.
     const possible = store.tables.compacted.has(topic) ? [] : copies
     const fresh = possible.filter(copy => !isMarked(copy) && this.#mayWithdraw(copy, groups))
     if (fresh.length > 0) {
@@ -119,7 +127,8 @@ export class Withdrawals {
     const open = copies.filter(copy => isMarked(copy) && !cancelled.has(copy))
     const unread = open.length === 0 ? [] : await this.#unread(topic, open, term)
     if (unread.length > 0) {
-      // Consumers will read past them, and the members' counts with them.
+      // Consumers will read past them, which advances the members' delivered offsets, so the result
+      // is recorded.
       const names = unread.map(({ messageId }) => noteName('cancelled', topic, messageId))
       await this.#store(names, { commands: [], isSet: () => wasCancelled(store, unread[0]!) }, term)
       for (const copy of unread) cancelled.add(copy)
@@ -130,17 +139,17 @@ export class Withdrawals {
     })
   }
 
-  /** Stores notes and a mark as one entry. */
+  /** Stores marker records and a mark as one entry. */
   async #store(names: readonly string[], mark: Mark, term: LeaderTerm): Promise<void> {
     const broker = this.#broker
     const notes = names.map(name => note(name, broker.storeHost))
     const stored = storeOnce(broker, term, notes, mark, { moves: true })
     if (stored === 'notLeader') throw term.notLeader()
     if (typeof stored === 'string' || !(await stored))
-      throw new Error('the log does not take the cancellation: try again')
+      throw new Error('the log rejected the cancellation: try again')
   }
 
-  /** Resolves to those marked copies that certainly no member has given out. */
+  /** Resolves to those marked copies that certainly no member has delivered. */
   async #unread(topic: string, copies: readonly Copy[], term: LeaderTerm): Promise<Copy[]> {
     const { store } = this.#broker
     const positions = copies.map(({ physicalOffset }) => physicalOffset).join(' ')
@@ -165,7 +174,7 @@ export class Withdrawals {
   #mayWithdraw(copy: Copy, groups: readonly string[]): boolean {
     const { store, topics } = this.#broker
     const { topic, queueId, queueOffset, properties } = copy.stored
-    // Keys, last values and light queues are read in other ways, which do not look at marks.
+    // Keyed, compacted and light message queues are read in other ways, which do not check marks.
     const attributes = topics.find(topic)?.attributes
     if (isOrderedByKey(attributes) || isCompacted(attributes)) return false
     if (properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)) return false

@@ -1,6 +1,6 @@
 /**
- * Repeating jobs are values of the log, so retention does not concern them. Each has three, by the
- * name `topic key`: its definition, and the times of its last and next tick, which each tick
+ * Recurring jobs are replicated values, so retention does not affect them. Each has three, under
+ * the name `topic key`: its definition, and the times of its last and next tick, which each tick
  * replaces.
  */
 import {
@@ -26,9 +26,9 @@ export interface JobDefinition {
   readonly properties: string
   /** Base64. */
   readonly body: string
-  /** Account that wrote it last, else its topic. */
+  /** The account that wrote it last, otherwise its topic. */
   readonly owner: string
-  /** Its share of `maxRepeatingJobs`. */
+  /** Its usage of `maxRepeatingJobs`. */
   readonly weight: number
   /** Start of its topic's epoch. Absent in jobs of older versions. */
   readonly epoch?: number

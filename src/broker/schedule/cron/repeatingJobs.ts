@@ -54,7 +54,7 @@ type Needs = Pick<
   | 'address'
 >
 
-/** Largest body of a job, bytes. Every member keeps it in memory. */
+/** Maximum body size of a job, in bytes. Every member keeps it in memory. */
 const BODY_BYTES_MAX = 65_536
 /** A job counts once for each part of this size, bytes. */
 const WEIGHT_BYTES = 4_096
@@ -63,7 +63,7 @@ const PAGE_LENGTH = 1_048_576
 const ANY_USE = [...PUB, ...SUB, ...GET]
 const NO_SHARES = new Shares()
 
-/** Repeating jobs: clients define them, and the leader sends their ticks. */
+/** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
 export class RepeatingJobs implements Feature<ScheduleContext> {
   readonly #broker: Needs
   readonly #intake: Intake
@@ -118,11 +118,11 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
         handle: async ({ extFields: fields }, { address }, { logger }) => {
           const topic = requiredText(fields, 'topic')
           const key = requiredText(fields, 'key')
-          // A topic's name with a space would lead to the job of another one.
+          // A topic name with a space would address another topic's job.
           const changed =
             !topic.includes(' ') &&
             (await this.#broker.term.get(Ticker).remove(jobName(topic, key)))
-          if (changed) logger.info('Repeating job removed', { topic, key, by: address })
+          if (changed) logger.info('Recurring job removed', { topic, key, by: address })
           return response(ResponseCode.SUCCESS, null, { changed: String(changed) })
         }
       }
@@ -147,7 +147,9 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
       topicRefusal(topic, topics.find(topic), priority === undefined ? null : Number(priority))
     if (refusal !== null) return refusal
     if (body.length > BODY_BYTES_MAX)
-      return illegal(`the value has ${body.length} bytes, a repeating job takes ${BODY_BYTES_MAX}`)
+      return illegal(
+        `the value has ${body.length} bytes, the limit for a recurring job is ${BODY_BYTES_MAX}`
+      )
     const schedule = scheduleOf(cron, timeZone)
     const firstMs = schedule.next(store.dates.wallMs())
     const parts = Math.ceil((body.length + properties.length + key.length) / WEIGHT_BYTES)
@@ -167,13 +169,13 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     const found = this.#intake.find(topic) ?? (await this.#intake.make(topic, wish, caller.address))
     const trial = 'remark' in found ? found : this.#tickOf(job, firstMs)
     if ('remark' in trial) return trial
-    // As if its parts came one by one: the last one has to fit beside the others.
+    // Admitted as if its parts arrived one by one: the last one must fit alongside the others.
     const admits = (weight: number): boolean => this.#limit.admits(job.owner, 2 * weight - 1)
     const epoch = store.tables.topicEpochs.startOf(topic)
     const nextMs = await this.#broker.term.get(Ticker).put({ ...job, epoch }, admits)
     return (
       nextMs ??
-      illegal(`${job.owner} has too many repeating jobs: remove some, or raise maxRepeatingJobs`)
+      illegal(`${job.owner} has too many recurring jobs: remove some, or raise maxRepeatingJobs`)
     )
   }
 
@@ -202,7 +204,7 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     return page
   }
 
-  /** Returns the message of a tick, or why its topic does not take it now. */
+  /** Returns the message of a tick, or why its topic rejects it now. */
   #tickOf(job: JobDefinition, atMs: number): MessageInput | SendRefusal {
     const { topics, platform, storeHost, address } = this.#broker
     const intake = this.#intake
@@ -218,7 +220,9 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     if (!intake.scan(properties, 0, properties.length, body.length)) return ILLEGAL
     const { delayLevel, isDeferred, isLite, dispatch } = intake.properties
     if (delayLevel !== 0 || isDeferred || isLite || dispatch !== '')
-      return illegal('a repeating job has no delay, transaction, lite topic or light queue')
+      return illegal(
+        'a recurring job cannot have a delay, transaction, lite topic or light message queue'
+      )
     const anyQueue = topicTypeOf(topic) === 'PRIORITY' ? 0 : platform.random.below(1_024)
     const queueId = topics.queueFor(topic, job.queueId < 0 ? anyQueue : job.queueId)
     if (queueId === null || (topic.perm & TopicPerm.write) === 0) return forbidden(job.topic)

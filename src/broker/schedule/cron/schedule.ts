@@ -3,15 +3,15 @@ import { BoundedMap, reasonOf } from '../../../platform/index.ts'
 
 const DAY_MS = 86_400_000
 const CRON_LENGTH_MAX = 256
-/** Cached schedules. The library takes 80 KB for each. */
+/** Maximum number of cached schedules. The library uses 80 KB for each. */
 const CACHED_MAX = 64
-/** A line of fields, or a name such as `@daily`. The library would also take a date. */
+/** A cron expression, or a name such as `@daily`. The library would also accept a date. */
 const CRON_FORM = /^[\w@*?,/#+ \t-]+$/
 const MODE = '5-or-6-parts'
 
 const cached = new BoundedMap<string, Schedule>(CACHED_MAX)
 
-/** A cron line or time zone is invalid. The message is for the client. */
+/** A cron expression or time zone is invalid. The message is for the client. */
 export class ScheduleError extends Error {
   override readonly name = 'ScheduleError'
 }
@@ -25,13 +25,13 @@ export function scheduleOf(cron: string, timeZone: string): Schedule {
 }
 
 /**
- * Times of a cron line in a time zone. The library finds the next reading of a wall clock, and this
- * class the instant of that reading. When clocks change, a line for every hour goes on by real
- * time. Any other line ticks once for each reading: a skipped one by the offset before the change
- * (02:30 at 03:30), a doubled one the first time.
+ * The times of a cron expression in a time zone. The library finds the next local time, and this
+ * class converts it to an instant. At a daylight saving change, an expression that matches every
+ * hour follows real time. Any other expression ticks once per local time: a skipped one with the
+ * offset before the change (02:30 at 03:30), a repeated one at its first occurrence.
  */
 export class Schedule {
-  /** Most ticks within a minute. */
+  /** Maximum number of ticks within a minute. */
   readonly ticksPerMinute: number
   readonly #line: string
   readonly #cron: Cron
@@ -51,17 +51,19 @@ export class Schedule {
     } catch (cause) {
       const reason = reasonOf(cause).replace(/^CronPattern: /, '')
       const line = cron.slice(0, CRON_LENGTH_MAX)
-      throw new ScheduleError(`"${line}" is no cron line: ${reason}`, { cause })
+      throw new ScheduleError(`"${line}" is not a cron expression: ${reason}`, { cause })
     }
     try {
       this.#format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
     } catch (cause) {
-      const text = `"${timeZone.slice(0, 64)}" is no time zone: use a name such as Europe/Berlin`
+      const text = `"${timeZone.slice(0, 64)}" is not a time zone: use a name such as Europe/Berlin`
       throw new ScheduleError(text, { cause })
     }
   }
 
-  /** Returns the first tick after a time, ms since 1970. Throws ScheduleError if none comes. */
+  /**
+   * Returns the first tick after a time, in ms since 1970. Throws ScheduleError if there is none.
+   */
   next(afterMs: number): number {
     const nearMs = this.#around(afterMs, afterMs)
     if (nearMs - afterMs <= DAY_MS / 2) return nearMs
@@ -69,7 +71,7 @@ export class Schedule {
     return this.#around(nearMs, nearMs - DAY_MS / 2)
   }
 
-  /** As `next`, but knows only of a change of the offset within a day of `atMs`. */
+  /** Like `next`, but considers only an offset change within a day of `atMs`. */
   #around(atMs: number, afterMs: number): number {
     const before = this.#offsetMs(atMs - DAY_MS)
     const later = this.#offsetMs(atMs + DAY_MS)

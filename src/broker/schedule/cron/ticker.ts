@@ -26,18 +26,20 @@ type Needs = Pick<
   'platform' | 'logger' | 'store' | 'topics' | 'stats' | 'storeHost'
 >
 
-/** Ticks of one round and entry. Other work of the leader goes on between two. */
+/**
+ * Maximum number of ticks in one round and entry. The leader's other work continues between two.
+ */
 const TICKS_MAX = 64
-/** Overdue ticks of a job that are made up for. Further ones are skipped. */
+/** Maximum number of a job's overdue ticks that are caught up. Further ones are skipped. */
 const MISSED_MAX = 100
-/** A job whose topic rejects its tick is tried again after so long, ms. */
+/** Backoff for a job whose topic rejects its tick, in ms. */
 const AGAIN_MS = 10_000
 const SLEEP_MS_MAX = 500
-/** The queue is filled anew when it holds this many more entries than there are jobs. */
+/** The queue is rebuilt when it has this many more entries than there are jobs. */
 const STALE_MAX = 1_000
-/** Smaller steps back of the clocks are waited out, ms. */
+/** Backward clock steps smaller than this are waited out, in ms. */
 const SLACK_MS = 5_000
-/** Clocks that go back by more repeat even a single tick, as in cron, ms. */
+/** If the clocks go back by more than this, even a single tick is repeated, as in cron. In ms. */
 const CORRECTION_MS = 3 * 3_600_000
 
 /** A change of one job in the log. */
@@ -47,7 +49,7 @@ interface Change {
 }
 
 /**
- * Sends the ticks of repeating jobs during one leadership, and changes jobs between two rounds. A
+ * Sends the ticks of recurring jobs during one leader term, and changes jobs between two rounds. A
  * tick and the time of its successor are one entry, so a new leader finds both or neither.
  */
 export class Ticker {
@@ -61,9 +63,9 @@ export class Ticker {
   readonly #missed = new Map<string, number>()
   /** Jobs whose last tick was rejected. */
   readonly #refused = new Set<string>()
-  /** Latest time of day since the last review of the plans, ms. */
+  /** Latest wall clock time since the schedules were last reviewed, in ms. */
   #latestMs: number
-  /** Jobs that may have been planned by a clock that was ahead. */
+  /** Jobs that may have been scheduled by a clock that was ahead. */
   #unreviewed: string[] = []
 
   constructor(
@@ -74,10 +76,10 @@ export class Ticker {
     const { store } = broker
     this.#broker = broker
     this.#tickOf = tickOf
-    // Earlier leaders planned at times up to the last store time.
+    // Earlier leaders scheduled at times up to the last store time.
     this.#latestMs = store.dates.storeMs()
     this.#work = new DueWork(broker, term, {
-      name: 'repeating jobs',
+      name: 'recurring jobs',
       timeMs: () => store.dates.wallMs(),
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: 1,
@@ -133,7 +135,7 @@ export class Ticker {
     if (jobs.length === 0) return
     const removed = this.#work.alone(async () => {
       for (const name of jobs) await this.#change(name, null, null)
-      logger.info('Repeating jobs removed with their topic', { topic, jobs: jobs.length })
+      logger.info('Recurring jobs removed with their topic', { topic, jobs: jobs.length })
     })
     // The next leader tries again.
     removed.catch(() => {})
@@ -194,7 +196,7 @@ export class Ticker {
     }
   }
 
-  /** Plans some jobs anew after the clocks went back. */
+  /** Reschedules some jobs after the clocks went back. */
   async #review(nowMs: number): Promise<void> {
     const names = this.#unreviewed.slice(-TICKS_MAX)
     const changes = names.flatMap((name): Change[] => {
@@ -206,7 +208,9 @@ export class Ticker {
     const { store, logger } = this.#broker
     for (const { name } of changes) this.#due.add(tickMsOf(store.tables, name), name)
     if (changes.length > 0)
-      logger.warn('Repeating jobs planned anew: the clocks were set back', { jobs: changes.length })
+      logger.warn('LMQ3072: Recurring jobs rescheduled: the clocks were set back', {
+        jobs: changes.length
+      })
   }
 
   /** Returns a job's next tick by the present clock; null if the planned one stays. */
@@ -220,7 +224,7 @@ export class Ticker {
     return repeatsLast && dates.storeMs() - nowMs < CORRECTION_MS ? null : nextMs
   }
 
-  /** Returns the message of a job's next tick, and notes the time of its successor. */
+  /** Returns the message of a job's next tick, and records the time of its successor. */
   #tick(change: Change): MessageInput {
     const { store, logger } = this.#broker
     const { name } = change
@@ -235,7 +239,7 @@ export class Ticker {
     if (nextMs <= nowMs && (this.#missed.get(name) ?? 0) + 1 >= MISSED_MAX) {
       const { topic, key } = job
       const skipped = { topic, key, fromMs: nextMs, untilMs: Math.floor(nowMs) }
-      logger.warn('Ticks of a repeating job skipped: it missed too many', skipped)
+      logger.warn('LMQ3073: Ticks of a recurring job skipped: it missed too many', skipped)
       nextMs = schedule.next(nowMs)
     }
     change.commands = [putTime(name, nextMs), putLastTime(name, atMs)]
@@ -258,14 +262,14 @@ export class Ticker {
       } catch (error) {
         const fields = { job: name, reason: reasonOf(error) }
         if (!this.#refused.has(name))
-          this.#broker.logger.warn('Repeating job waits: its tick is rejected', fields)
+          this.#broker.logger.warn('LMQ3074: Recurring job paused: its tick is rejected', fields)
         this.#refused.add(name)
         return 'skip'
       }
     }
   }
 
-  /** Commands share an entry for certain only behind a message. */
+  /** Commands are only guaranteed to share an entry if they follow a message. */
   readonly #changing: DueJob<Change> = {
     moves: true,
     markOf: this.#markOf,

@@ -16,13 +16,13 @@ type Needs = Pick<
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 
-/** Queue units that are looked at together, and messages of one entry. */
+/** Maximum number of queue units read at once, and of messages in one entry. */
 const UNITS_MAX = 512
 const FLIGHTS_MAX = 4
-/** Pause after an entry of messages that only change their place, ms. */
+/** Pause after an entry of relocated messages, in ms. */
 const CARRY_PAUSE_MS = 20
 const SLEEP_MS_MAX = 500
-/** An unreadable message holds up those behind it for so long, ms: most are repaired by then. */
+/** How long an unreadable message blocks later ones, in ms. Most are repaired by then. */
 const PATIENCE_MS = 1_000
 /** Store times come from several leaders' clocks, which differ a little, ms. */
 const CLOCK_SKEW_MS = 10_000
@@ -33,9 +33,9 @@ interface Delayed extends QueueUnit {
 }
 
 /**
- * One delay level during one leadership: a queue in order of due times. Only its head is looked at,
- * so a million waiting messages cost nothing. Time is the clock of store times: it never goes back,
- * so a delay has its full length even while store times are ahead.
+ * One delay level during one leader term: a queue in order of due times. Only its head is
+ * inspected, so a million pending messages cost nothing. It uses the store clock, which never goes
+ * back, so a delay has its full length even while store times are ahead.
  */
 export class DelayLevel {
   readonly #broker: Needs
@@ -110,7 +110,8 @@ export class DelayLevel {
       .map((unit, i): Delayed => ({ ...unit, offset: this.#next + i }))
     let taken = due > 0 ? await this.#work.deliver(this.#delivery, delayed.slice(0, due)) : null
     const moves = taken === null || (taken === 'diskFull' && leaving > 0)
-    // On a full disk due messages leave too: the log gets room, and they are delivered then.
+    // On a full disk due messages are relocated too: that frees log space, and they are delivered
+    // afterwards.
     if (moves) taken = await this.#work.deliver(this.#move, delayed.slice(0, leaving))
     if (taken === 'tooLarge' || taken === 'illegal') this.#leaveBefore = 0
     if (typeof taken !== 'number' || taken === 0) return nowMs + RETRY_MS
@@ -118,14 +119,17 @@ export class DelayLevel {
     return moves ? nowMs + CARRY_PAUSE_MS : AT_ONCE
   }
 
-  /** Counts a message that is further off than the whole delay: the clock or the level changed. */
+  /**
+   * Counts the due messages, including any that are further off than the whole delay: the clock or
+   * the level changed.
+   */
   #dueCount(units: readonly QueueUnit[], nowMs: number): number {
     const latestMs = nowMs + this.#delayMs + CLOCK_SKEW_MS
     const waiting = units.findIndex(({ tagsCode }) => tagsCode > nowMs && tagsCode <= latestMs)
     return waiting < 0 ? units.length : waiting
   }
 
-  /** Includes all that are due in the same millisecond: they keep their order so. */
+  /** Includes all that are due in the same millisecond, so that they keep their order. */
   #leavingCount(units: readonly QueueUnit[]): number {
     const staying = units.findIndex(
       ({ physicalOffset, tagsCode }, i) =>
@@ -163,18 +167,18 @@ export class DelayLevel {
       if (stored === null) return null
       if (stored !== 'unreadable' && hasEndedEarly(stored, physicalOffset, this.#broker))
         return null
-      // Levels go by the time at which messages are stored, what names a time by the time of day.
+      // Delay levels use the store clock, whereas timer messages use the wall clock.
       const dueMs = tagsCode + Math.round(store.dates.wallMs() - store.dates.storeMs())
       const message: MessageInput | null =
         stored === 'unreadable' ? null : waitingByTime(stored, dueMs, storeHost)
       if (message !== null) return message
-      // It stays where it is, and those behind it.
+      // It stays where it is, and so do those after it.
       this.#leaveBefore = 0
       return 'stop'
     }
   }
 
-  /** Returns true when the level may go on without the message. */
+  /** Returns true when the level may continue without the message. */
   async #postpone({ physicalOffset, offset }: Delayed): Promise<boolean> {
     const nowMs = this.#broker.store.raft.timeMs()
     if (this.#unreadable.physicalOffset !== physicalOffset)

@@ -19,8 +19,8 @@ export class DelayLevels {
     const { store, config } = broker
     this.#term = term
     const delaysMs = config.settings.delayLevelsMs
-    // Messages wait on in levels that messageDelayLevel no longer has, until the time they were
-    // given.
+    // Messages in levels that messageDelayLevel no longer has stay pending until their original due
+    // time.
     const highest = Math.max(-1, ...store.queues.queueIds(SystemTopic.SCHEDULE))
     const count = Math.max(delaysMs.length, highest + 1)
     const postponed = new PostponedDelays(broker, term)
@@ -45,8 +45,8 @@ export class DelayLevels {
   }
 
   /**
-   * Makes messages before this position of the log leave their levels: they go on waiting further
-   * on, among those that name a time (`TimerService`).
+   * Relocates the messages before this log position out of their levels. They stay pending as timer
+   * messages (`TimerService`).
    */
   carry(before: number): void {
     for (const level of this.#levels) level.carry(before)

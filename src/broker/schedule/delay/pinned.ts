@@ -8,7 +8,7 @@ import { DelayLevels } from './delayLevels.ts'
 /** Time for the levels to release messages before the next pass of the retention, ms. */
 const RELEASE_MS = 10_000
 
-/** Messages of delay levels. They leave their level, and wait as timed messages. */
+/** Pins the messages of delay levels. Relocation turns them into timer messages. */
 export function pinnedDelays(broker: ScheduleContext): PinnedMessages {
   const { store, platform } = broker
   return {

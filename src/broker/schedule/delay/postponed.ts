@@ -15,8 +15,8 @@ const POSTPONED = new ValueMap('postponedDelays', numberLists<[level: number, of
 const LOOK_MS = 1_000
 
 /**
- * Delayed messages that were due and unreadable: their levels went on without them. The log knows
- * which. Each is delivered once it has been repaired.
+ * Delayed messages that were due but unreadable, so their levels continued without them. The log
+ * records which. Each is delivered once it has been repaired.
  */
 export class PostponedDelays {
   readonly #broker: Needs
@@ -39,11 +39,14 @@ export class PostponedDelays {
     return POSTPONED.size(tables) > 0 && POSTPONED.has(tables, String(physicalOffset))
   }
 
-  /** Resolves when the log knows that the message comes later. Rejects as `Store.execute`. */
+  /** Resolves when the log records that the message is postponed. Rejects like `Store.execute`. */
   async add(place: { physicalOffset: number; level: number; offset: number }): Promise<void> {
     const { store, logger } = this.#broker
     const { physicalOffset, level, offset } = place
-    logger.warn('Delayed message cannot be read, it follows when it is repaired', place)
+    logger.warn(
+      'LMQ3075: Delayed message cannot be read; it is delivered once it is repaired',
+      place
+    )
     await store.execute(POSTPONED.put(String(physicalOffset), [level, offset]))
     this.#work.wakeAt(store.raft.timeMs() + LOOK_MS)
   }
@@ -53,7 +56,7 @@ export class PostponedDelays {
     if (POSTPONED.size(store.tables) === 0) return NEVER
     const due: { physicalOffset: number }[] = []
     for (const [physicalOffset, [level, offset]] of POSTPONED.entries(store.tables)) {
-      // Until the level has passed it, it may still come back to it.
+      // Until the level has passed the message, it may still return to it.
       if (store.tables.delayProgress(level) > offset)
         due.push({ physicalOffset: Number(physicalOffset) })
     }

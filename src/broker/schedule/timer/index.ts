@@ -8,7 +8,7 @@ import { TimerService } from './timerService.ts'
 
 export { TimerService }
 
-/** Messages that wait for a time of their own. */
+/** Timer messages, which specify their own delivery time. */
 export function timedMessages(
   broker: ScheduleContext,
   timers: TimerService
@@ -18,7 +18,7 @@ export function timedMessages(
     lead: term => timers.lead(term),
     pinned: pinnedTimers(broker, timers),
     metrics: families =>
-      families.gauge('rocketmq_timing_messages', 'Messages that wait for a time', [
+      families.gauge('rocketmq_timing_messages', 'Pending timer messages', [
         [ON_DISK, broker.store.tables.timers.count]
       ])
   }

@@ -2,21 +2,21 @@ import { decodeStoredMessage, MessageProperty } from '../../../protocol/index.ts
 import type { Store, TimerRef } from '../../../store/index.ts'
 import { dueTime } from '../../produce/intake/timedSend.ts'
 
-/** Timers that are looked at together. */
+/** Maximum number of timers inspected at once. */
 const TIMERS_MAX = 256
-/** Most time between the reading of the clock for a delay and its message's store time, ms. */
+/** Maximum time between reading the clock for a delay and its message's store time, in ms. */
 const INTAKE_MS = 5_000
 
 /**
  * Finds messages whose delay began while the clocks were ahead. After a correction their due times
- * are too late by the error. Store times went on from the wrong clock, so these messages are due
- * when the store time reaches their due time. Messages that name a date keep it.
+ * are too late by the error. Store times continued from the wrong clock, so these messages are due
+ * when the store time reaches their due time. Messages with an absolute delivery time keep it.
  */
 export class MisdatedTimers {
   readonly #store: Store
   /** The correction that `#from` belongs to. */
   #correction: object | null = null
-  /** The first timer that was not looked at. */
+  /** The first timer that has not been inspected. */
   #from: TimerRef = { dueMs: 0, position: 0 }
 
   constructor(store: Store) {

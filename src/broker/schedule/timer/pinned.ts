@@ -8,10 +8,10 @@ import {
 import type { ScheduleContext } from '../context.ts'
 import type { TimerService } from './timerService.ts'
 
-/** Timed messages that are looked up together. */
+/** Maximum number of timer messages per lookup. */
 const TIMERS_MAX = 16_384
 
-/** Timed messages. Each is stored anew, in the entry that marks the old one as done. */
+/** Pins timer messages. Each copy is stored in the entry that marks the original as done. */
 export function pinnedTimers(
   { store, platform }: ScheduleContext,
   service: TimerService

@@ -16,9 +16,9 @@ const UNAVAILABLE = 'recall failed, broker service not available'
 const UNTIMELY = 'recall failed, timestamp invalid'
 
 /**
- * RECALL_MESSAGE (370): takes a waiting message back. RocketMQ's `RecallMessageProcessor` stores a
- * tombstone that works when the time comes; here the message no longer waits when the answer is
- * given.
+ * RECALL_MESSAGE (370): cancels a pending timer message. RocketMQ's `RecallMessageProcessor` stores
+ * a tombstone that takes effect at the due time; here the message is already cancelled when the
+ * response is sent.
  */
 export function recallMessage(timers: TimerService): Handler<ScheduleContext> {
   return {
@@ -26,7 +26,7 @@ export function recallMessage(timers: TimerService): Handler<ScheduleContext> {
     needsLeader: true,
     async handle(request, _caller, broker) {
       const answer = await recall(timers, request, broker)
-      // Clients that trace record only answers with this field.
+      // Clients with tracing record only responses that have this field.
       const { regionId } = broker.config.settings
       return { ...answer, extFields: { ...answer.extFields, MSG_REGION: regionId } }
     }
@@ -85,8 +85,8 @@ function illegal(remark: string): RemotingCommand {
 }
 
 /**
- * Finds the messages that the handle may mean; the service knows which still wait. Resolves to null
- * if an unreadable one may be among them.
+ * Finds the messages that the handle may refer to; the service knows which are still pending.
+ * Resolves to null if an unreadable one may be among them.
  */
 async function findWaiting(
   { store }: ScheduleContext,

@@ -6,8 +6,8 @@ const FILE_TIME_WHEEL = 'F'
 const ROCKSDB_TIMELINE = 'R'
 
 /**
- * SWITCH_TIMER_ENGINE (5001, 5.5). Timed messages have one engine here, in the place of RocketMQ's
- * time wheel; the other one is rejected in the words of a broker that was started without it.
+ * SWITCH_TIMER_ENGINE (5001, 5.5). Timer messages have one engine here, which stands for RocketMQ's
+ * time wheel; the other is rejected with the remark of a broker that was started without it.
  */
 export const switchTimerEngine: Handler<ScheduleContext> = {
   code: RequestCode.SWITCH_TIMER_ENGINE,

@@ -19,14 +19,14 @@ type Needs = Pick<
 
 const FLIGHTS_MAX = 8
 const READS_MAX = 64
-/** Messages of one entry that only change their place. */
+/** Maximum number of relocated messages in one entry. */
 const MOVES_MAX = 256
 const SLEEP_MS_MAX = 500
 
 /**
- * Delivers timed messages during one leadership, to the millisecond and in the order of their
- * times. Time is the time of day of most members (`Store.dates`), not the log's, which may be hours
- * off.
+ * Delivers timer messages during one leader term, with millisecond precision and in order of their
+ * due times. It uses the wall clock of the majority (`Store.dates`), not the log time, which may be
+ * hours off.
  */
 export class TimedDeliveries {
   readonly #broker: Needs
@@ -39,7 +39,7 @@ export class TimedDeliveries {
     this.#broker = broker
     this.#misdated = new MisdatedTimers(store)
     this.#work = new DueWork(broker, term, {
-      name: 'timed messages',
+      name: 'timer messages',
       timeMs: () => store.dates.wallMs(),
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: FLIGHTS_MAX,
@@ -55,12 +55,12 @@ export class TimedDeliveries {
     this.#work.wake()
   }
 
-  /** Runs `change` while no delivery is under way. Rejects with NotLeaderError. */
+  /** Runs `change` while no delivery is in flight. Rejects with NotLeaderError. */
   alone<R>(change: (deliveries: this) => Promise<R>): Promise<R> {
     return this.#work.alone(() => change(this))
   }
 
-  /** Within `alone`: takes messages back. Resolves to false if their time came first. */
+  /** Cancels messages; call it within `exclusively`. Resolves to false if they became due first. */
   async recall(timers: readonly TimerRef[]): Promise<boolean> {
     const waiting: TimerRef[] = []
     for (const timer of timers) if (await this.#waits(timer)) waiting.push(timer)
@@ -76,7 +76,7 @@ export class TimedDeliveries {
     return true
   }
 
-  /** Within `alone`: runs a job that ends the wait of messages. */
+  /** Runs a job that ends the wait of messages; call it within `exclusively`. */
   async end<T>(job: DueJob<T>, items: readonly T[]): Promise<void> {
     try {
       await this.#work.deliverOthers(job, items)
@@ -85,14 +85,17 @@ export class TimedDeliveries {
     }
   }
 
-  /** Within `alone`: stores the first of these messages anew. Resolves to the number looked at. */
+  /**
+   * Relocates the first of these messages; call it within `exclusively`. Resolves to the number
+   * processed.
+   */
   carry(timers: readonly TimerRef[]): Promise<number> {
     return this.#change(this.#carried, timers.slice(0, MOVES_MAX))
   }
 
   async #change(job: DueJob<TimerRef>, timers: readonly TimerRef[]): Promise<number> {
     const taken = await this.#work.deliver(job, timers)
-    if (typeof taken === 'string') throw new Error(`the log does not take them: ${taken}`)
+    if (typeof taken === 'string') throw new Error(`the log rejected the messages: ${taken}`)
     await this.#work.landed()
     this.#cursor.reread()
     return taken
@@ -134,7 +137,9 @@ export class TimedDeliveries {
         withNotes(delivery, stored, this.#broker.store.dates.wallMs())
       )
       if (message !== 'unreadable') return message
-      this.#broker.logger.warn('Timed message cannot be read now, it follows later', { ...timer })
+      this.#broker.logger.warn('LMQ3076: Timer message cannot be read; retrying later', {
+        ...timer
+      })
       this.#cursor.setAside(timer)
       return 'skip'
     }
@@ -151,13 +156,13 @@ export class TimedDeliveries {
       const stored = (await this.#waits(timer))
         ? await store.lookups.messageAt(timer.position)
         : null
-      // An unreadable message keeps its place, and the log with it.
+      // An unreadable message stays where it is, and keeps pinning the log.
       return stored === null ? 'skip' : stillWaiting(stored, storeHost)
     }
   }
 }
 
-/** Adds RocketMQ's notes of when a message began and ended to wait, if there is room for them. */
+/** Adds RocketMQ's properties for when a message was enqueued and dequeued, if they fit. */
 function withNotes(message: MessageInput, stored: Buffer, nowMs: number): MessageInput {
   const plain = withoutLevelTime(message.properties)
   if (plain !== null) return { ...message, properties: plain }

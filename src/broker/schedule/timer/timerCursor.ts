@@ -2,38 +2,41 @@ import { compareTimers, type Store, type TimerRef } from '../../../store/index.t
 
 /** Timers handled together. */
 const TIMERS_MAX = 1_024
-/** Timers read ahead at first, and after an earlier time arrived: they may not be used. */
+/**
+ * Initial read-ahead, also after an earlier due time arrived. It is small because the timers may go
+ * unused.
+ */
 const AHEAD_MIN = 64
-/** An unreadable message is tried again after so long, ms. */
+/** Backoff for an unreadable message, in ms. */
 const AGAIN_MS = 1_000
 const START: TimerRef = { dueMs: 0, position: 0 }
 
 /**
- * The place in the store's index of waiting messages up to which all are delivered or under way.
- * Messages that arrive with an earlier time lead back.
+ * The position in the store's timer index up to which all messages are delivered or in flight. A
+ * message that arrives with an earlier due time rewinds it.
  */
 export class TimerCursor {
   readonly #store: Store
   readonly #signal: AbortSignal
   readonly #flights: ReadonlySet<readonly TimerRef[]>
   #from = START
-  /** The first that wait from there on; empty if they are to be read. */
+  /** The first pending timers from there on; empty if they must be read. */
   #ahead: readonly TimerRef[] = []
   #aheadMax = AHEAD_MIN
-  /** Earliest time of those that arrived since the last look. */
+  /** Earliest due time of those that arrived since the last scan. */
   #arrivedMs = Number.POSITIVE_INFINITY
   /** Unreadable messages by position. */
   readonly #aside = new Map<number, TimerRef>()
   #asideUntilMs = Number.POSITIVE_INFINITY
 
-  /** `flights` are under way and skipped; reads end with `signal`. */
+  /** Timers in `flights` are in flight and skipped; `signal` aborts reads. */
   constructor(store: Store, signal: AbortSignal, flights: ReadonlySet<readonly TimerRef[]>) {
     this.#store = store
     this.#signal = signal
     this.#flights = flights
   }
 
-  /** Returns when the next message is due, as of the last look. */
+  /** Returns when the next message is due, as of the last scan. */
   get nextMs(): number {
     return Math.min(this.#ahead[0]?.dueMs ?? Number.POSITIVE_INFINITY, this.#asideUntilMs)
   }
@@ -52,7 +55,7 @@ export class TimerCursor {
     return this.#ahead.slice(0, Math.min(waiting < 0 ? this.#ahead.length : waiting, TIMERS_MAX))
   }
 
-  /** Moves behind the first `count` due messages. */
+  /** Advances past the first `count` due messages. */
   pass(count: number): void {
     const last = this.#ahead[count - 1]
     if (last === undefined) return
@@ -60,7 +63,7 @@ export class TimerCursor {
     this.#ahead = this.#ahead.slice(count)
   }
 
-  /** Keeps an unreadable message for later, while others go on: other members repair it. */
+  /** Defers an unreadable message while others continue; other members repair it. */
   setAside(timer: TimerRef): void {
     this.#aside.set(timer.position, timer)
     this.#asideUntilMs = Math.min(this.#asideUntilMs, this.#store.dates.wallMs() + AGAIN_MS)
@@ -81,7 +84,7 @@ export class TimerCursor {
     this.#ahead = []
   }
 
-  /** Goes back to unreadable messages when their pause is over; returns whether it did. */
+  /** Rewinds to unreadable messages when their backoff has ended; returns whether it did. */
   #lookAgain(): boolean {
     const leftMs = this.#asideUntilMs - this.#store.dates.wallMs()
     // More than the whole pause is left if the clocks were set back.

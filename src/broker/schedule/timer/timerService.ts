@@ -18,12 +18,12 @@ type Needs = Pick<
 >
 
 /**
- * Messages that wait for the time they name (`TimerMessageStore` in RocketMQ): the leader delivers
- * them, takes them back, and moves them on in the log.
+ * Timer messages (`TimerMessageStore` in RocketMQ): the leader delivers, cancels and relocates
+ * them.
  */
 export class TimerService {
   readonly #broker: Needs
-  /** How often waiting messages changed their places. */
+  /** Number of relocations so far. */
   moves = 0
 
   constructor(broker: Needs) {
@@ -35,9 +35,9 @@ export class TimerService {
   }
 
   /**
-   * Takes messages back. Resolves to true if none of them waits any more, false if their time came
-   * first, null if waiting messages changed places since `moves` was read: find them again. Rejects
-   * with NotLeaderError.
+   * Cancels messages. Resolves to true if none of them is pending any more, false if they became
+   * due first, and null if messages were relocated since `moves` was read; look them up again then.
+   * Rejects with NotLeaderError.
    */
   recall(timers: readonly TimerRef[], moves = this.moves): Promise<boolean | null> {
     return this.#alone(async deliveries =>
@@ -47,7 +47,7 @@ export class TimerService {
 
   /**
    * Runs a job that ends the wait of messages, while none is delivered. Resolves to false, having
-   * done nothing, if waiting messages changed places since `moves` was read. Rejects as `carry`.
+   * done nothing, if messages were relocated since `moves` was read. Rejects like `relocate`.
    */
   end<T>(job: DueJob<T>, items: readonly T[], moves: number): Promise<boolean> {
     return this.#alone(async deliveries => {
@@ -58,16 +58,16 @@ export class TimerService {
   }
 
   /**
-   * Stores the first of these messages anew at the log's end, where they go on waiting, as many as
-   * one entry takes. Resolves to their number, including those that no longer wait. Rejects with
-   * NotLeaderError, or Error if the log rejects them.
+   * Relocates as many of the first messages as fit into one entry to the end of the log, where they
+   * stay pending. Resolves to their number, including those that are no longer pending. Rejects
+   * with NotLeaderError, or Error if the log rejects them.
    */
   carry(timers: readonly TimerRef[]): Promise<number> {
     return this.#alone(async deliveries => {
       try {
         return await deliveries.carry(timers)
       } finally {
-        // Counted at the end: a search during the move may have found the old place only.
+        // Counted at the end: a search during the relocation may have found only the old position.
         this.moves += 1
       }
     })

@@ -58,7 +58,7 @@ export class AccessControl implements Accounts {
     const { home } = options
     if (home === '')
       throw new AclError(
-        'aclEnable = true: set rocketmqHome, below which the files of accounts lie'
+        'aclEnable = true: set rocketmqHome, the directory that contains the account files'
       )
     const files = await AclFiles.open({ ...options, disk: platform.disk })
     return new AccessControl(platform, options, files)
@@ -132,7 +132,7 @@ export class AccessControl implements Accounts {
       if (change.file === '') return [this.#mainFile]
       // The sender's home folder may be a different one.
       const named = all.find(([path]) => change.file.endsWith(`/${path}`))
-      if (named === undefined) throw new AclError(`${change.file} is no access control file`)
+      if (named === undefined) throw new AclError(`${change.file} is not an access control file`)
       return [named[0]]
     }
     const accessKey = change.type === 'putAccount' ? change.account.accessKey : change.accessKey
@@ -168,7 +168,7 @@ export class AccessControl implements Accounts {
       if (this.#files.adopt(LOGGED_FILES.encoded(this.#store!.tables))) this.#renew()
     } catch (error) {
       const reason = reasonOf(error)
-      this.#logger.error('Invalid access control change in the log, not applied here', {
+      this.#logger.error('LMQ3077: Invalid access control change in the log, not applied here', {
         reason
       })
     }
@@ -178,7 +178,9 @@ export class AccessControl implements Accounts {
     try {
       if (await this.#files.refresh()) this.#renew()
     } catch (error) {
-      this.#logger.error('Access control files cannot be read', { reason: reasonOf(error) })
+      this.#logger.error('LMQ3078: Access control files cannot be read', {
+        reason: reasonOf(error)
+      })
     }
   }
 
@@ -193,6 +195,10 @@ export class AccessControl implements Accounts {
     const figures = { accounts: accounts.size, whiteAddresses: whiteAddresses.length }
     if (accounts.size + whiteAddresses.length > 0)
       this.#logger.info('Access control is in effect', figures)
-    else this.#logger.warn('Access control has no accounts: all clients are rejected', figures)
+    else
+      this.#logger.warn(
+        'LMQ3079: Access control has no accounts: all clients are rejected',
+        figures
+      )
   }
 }

@@ -100,7 +100,7 @@ function isNothing(value: unknown): boolean {
 
 function fieldsOf(value: unknown, what: string): Fields {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields
-  throw new AclError(`${what} must consist of names with values`)
+  throw new AclError(`${what} must be a mapping`)
 }
 
 function listOf(fields: Fields, name: string): readonly unknown[] {
@@ -121,5 +121,5 @@ function textOf(fields: Fields, name: string): string {
 function plainText(value: unknown, name: string): string {
   if (isNothing(value)) return ''
   if (typeof value === 'string') return value
-  throw new AclError(`${name} must be a text`)
+  throw new AclError(`${name} must be a string`)
 }

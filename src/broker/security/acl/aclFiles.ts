@@ -83,7 +83,7 @@ export class AclFiles {
       if (this.#problems.get(path) === reason) return
       this.#problems.set(path, reason)
       this.#options.logger.error(
-        'Invalid access control file ignored, the previous rules remain in effect',
+        'LMQ3080: Invalid access control file ignored, the previous rules remain in effect',
         {
           reason
         }
@@ -103,7 +103,7 @@ export class AclFiles {
         const accessKey = account.name
         if (!accounts.has(accessKey)) accounts.set(accessKey, account)
         else
-          this.#options.logger.warn('An account is in two access control files', {
+          this.#options.logger.warn('LMQ3081: An account is in two access control files', {
             accessKey,
             ignored: path
           })
@@ -117,7 +117,9 @@ export class AclFiles {
     return this.#known
   }
 
-  /** Applies the log's changes that this member has not had yet. Returns whether a file changed. */
+  /**
+   * Applies the log's changes that this member has not applied yet. Returns whether a file changed.
+   */
   adopt(texts: ReadonlyMap<string, string>): boolean {
     let changed = false
     for (const [path, text] of texts) {
@@ -168,7 +170,7 @@ export class AclFiles {
     if (text === known.seen) return false
     known.seen = text
     const file = parseAclFile(text, this.yaml)
-    if (file === null && known.file !== null) throw new AclError('there is nothing in it')
+    if (file === null && known.file !== null) throw new AclError('the file is empty')
     const changed = file !== null && text !== known.text
     known.text = text
     known.file = file

@@ -18,9 +18,9 @@ const V4 = { parts: 4, max: 255, radix: 10, digits: /^\d{1,3}$/ }
 const V6 = { parts: 8, max: 65_535, radix: 16, digits: /^[0-9a-f]{1,4}$/i }
 
 /**
- * Reads one entry of a white list (RocketMQ `RemoteAddressStrategyFactory`): '' (nobody), `*`,
+ * Parses one entry of a whitelist (RocketMQ `RemoteAddressStrategyFactory`): '' (no address), `*`,
  * `10.0.0.1`, `10.0.*.*`, `10.0.0.1-20`, `10.0.0.{1,2}`, `10.0.0.1,10.0.0.2`, and the same for
- * IPv6. Parts behind a range count; RocketMQ ignores them.
+ * IPv6. Parts after a range are matched too; RocketMQ ignores them.
  * @throws AclError
  */
 export function parseAddressRule(text: string): AddressRule {

@@ -12,7 +12,7 @@ export interface Granted {
 }
 
 const PUB = ['Pub']
-/** Whoever reads a topic may look at its messages, and choose where its group reads on. */
+/** A subscriber of a topic may also view its messages, and reset its group's offsets. */
 const SUB = ['Sub', 'Get', 'List', 'Update']
 const BOTH = [...PUB, ...SUB]
 /** Further actions of an admin account that has lists of topics or groups. */
@@ -35,7 +35,7 @@ function allowedBy(word: string): readonly string[] {
 }
 
 /**
- * Returns policies of 5.x that mean the same. An entry for a name alone decides on it, so it denies
+ * Returns the equivalent 5.x policies. An entry for a name is authoritative for it, so it denies
  * what it does not allow.
  */
 export function policiesOf({ isAdmin, topics, groups, allTopics, allGroups }: Granted): Policies {

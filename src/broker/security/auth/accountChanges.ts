@@ -2,17 +2,17 @@ import type { Account, Accounts } from '../../../access/index.ts'
 import type { Random } from '../../../platform/index.ts'
 import type { AccessNews } from '../../../protocol/index.ts'
 
-/** Most changes that are kept. A proxy that missed more asks about all its clients again. */
+/** Maximum number of retained changes. A proxy that missed more rechecks all its clients. */
 const CHANGES_MAX = 1_000
 
-/** Tells proxies and gateways which of the users that they asked about have changed since. */
+/** Reports to proxies and gateways which of the users that they queried have changed since. */
 export class AccountChanges {
   readonly #accounts: Accounts
   readonly #random: Random
   readonly #asked = new Map<string, Account>()
   /** Names in the order of their changes. */
   #changed: string[] = []
-  /** Names the list of changes; empty until somebody asks. */
+  /** Identifies the list of changes; empty until the first query. */
   #epoch = ''
   #mayHaveChanged: boolean = false
   /** Whether a client was admitted by its address, which no account shows. */
@@ -26,7 +26,7 @@ export class AccountChanges {
     })
   }
 
-  /** Notes that a decision about this user, at this address, is kept somewhere. */
+  /** Records that a proxy or gateway caches a decision about this user at this address. */
   asked(name: string, host: Buffer): void {
     const account = this.#accounts.find(name)
     if (account !== undefined && !this.#asked.has(name)) this.#asked.set(name, account)

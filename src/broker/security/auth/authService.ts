@@ -26,7 +26,7 @@ const ACLS = new ValueMap<AclInfo>('authAcls', {
   decode: text => AclInfo.decode(text)
 })
 
-/** An account with the texts from which it was made. */
+/** An account with the encoded values from which it was built. */
 interface Known {
   readonly user: string
   readonly acl: string | undefined
@@ -124,7 +124,7 @@ export class AuthService implements Accounts {
     })
   }
 
-  /** Deletes a user and its policies. An unknown one is no error. */
+  /** Deletes a user and its policies. An unknown user is not an error. */
   deleteUser(username: string): Promise<void> {
     return this.#mutex.run(async () => {
       await this.#put(USERS.put(username, null))
@@ -143,8 +143,8 @@ export class AuthService implements Accounts {
   }
 
   /**
-   * Deletes a subject's policy for a resource; all its policies without `resource`. Missing ones
-   * are no error.
+   * Deletes a subject's policy for a resource, or all its policies without `resource`. Missing ones
+   * are not an error.
    */
   deleteAcl(subject: string, policyType: string, resource: string): Promise<void> {
     return this.#mutex.run(async () => {
@@ -176,7 +176,9 @@ export class AuthService implements Accounts {
         await this.putUser(username, () => ({ username, password, userType: 'Super' }))
     const { authenticationEnabled, authorizationEnabled } = this.#config.values
     if ((authenticationEnabled || authorizationEnabled) && this.users('').length === 0)
-      this.#logger.warn('There are no users: all clients are rejected; set initAuthenticationUser')
+      this.#logger.warn(
+        'LMQ3082: There are no users: all clients are rejected; set initAuthenticationUser'
+      )
   }
 
   async #put(command: PutValue): Promise<void> {

@@ -9,8 +9,8 @@ import type { AuthService } from './authService.ts'
 import { UsedAccess } from './usedAccess.ts'
 
 /**
- * Creates the access control of a broker: with the accounts of 4.x if there are any, else with the
- * users of 5.3. It lets everything pass if none is configured.
+ * Creates a broker's access control: with the 4.x accounts if there are any, otherwise with the 5.3
+ * users. It allows everything if none is configured.
  */
 export function brokerGate(broker: {
   readonly config: LiveConfig
@@ -32,7 +32,7 @@ export function brokerGate(broker: {
   const unruled = values.authorizationEnabled ? codes(values.authorizationWhitelist) : null
   if (!isOf4 && unruled !== null && unsigned === null)
     logger.warn(
-      'authorizationEnabled without authenticationEnabled: clients can claim to be any user'
+      'LMQ3083: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
     )
   return new AccessGate({
     accounts,

@@ -9,8 +9,8 @@ import {
 import type { Store } from '../../../store/index.ts'
 
 /**
- * Resolves to the answer that rejects the sender a message that it named by its position; null if
- * it may have it. `needsOf` gets the topic to which the message was sent.
+ * Resolves to the rejection if the sender may not access a message that it identified by position,
+ * or to null. `needsOf` receives the topic to which the message was sent.
  */
 export async function messageRefusal(
   bytes: Buffer,

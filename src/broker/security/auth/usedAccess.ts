@@ -2,15 +2,18 @@ import type { Accounts, Decision, Place } from '../../../access/index.ts'
 import type { Clock, Logger, Timer } from '../../../platform/index.ts'
 import type { Connection, RemotingServer } from '../../../remoting/index.ts'
 
-/** Time until a change of a user or policy counts for open connections, ms. */
+/** Delay until a change of a user or policy applies to open connections, in ms. */
 const LOOK_MS = 300
-/** Most permissions noted for a connection. One that uses more is closed by any change. */
+/**
+ * Maximum number of permissions recorded per connection. One that uses more is closed by any
+ * change.
+ */
 const USED_MAX = 10_000
 
 /**
- * Permissions that connections have used. One that loses any of them is closed, and with it its
- * held requests, its registrations as consumer or producer, and all that the broker would send it.
- * Its client connects again, and finds out what it may still do.
+ * Tracks the permissions that connections have used. A connection that loses any of them is closed,
+ * which ends its held requests, its registrations as consumer or producer, and everything that the
+ * broker would send it. Its client reconnects, and finds out what it may still do.
  */
 export class UsedAccess {
   readonly #clock: Clock
@@ -32,7 +35,10 @@ export class UsedAccess {
     })
   }
 
-  /** Notes a permission. Places without a connection are clients of proxies, which ask for them. */
+  /**
+   * Records a permission. Origins without a connection are clients of proxies, which query on their
+   * behalf.
+   */
   add(place: Place, decision: Decision): void {
     const used = this.#used.get(place as Connection)
     if (used !== undefined) {
@@ -40,14 +46,14 @@ export class UsedAccess {
     } else if (isOpen(place)) this.#used.set(place, new Set([decision]))
   }
 
-  /** Notes that a white list admitted a request. */
+  /** Records that a whitelist admitted a request. */
   addTrusted(place: Place, user: string | null): void {
     const users = this.#trusted.get(place as Connection)
     if (users !== undefined) users.add(user)
     else if (isOpen(place)) this.#trusted.set(place, new Set([user]))
   }
 
-  /** Waits until the answer to the change is written. */
+  /** The delay lets the response to the change be written first. */
   #lookSoon(): void {
     if (this.#used.size + this.#trusted.size === 0 || this.#timer !== null) return
     this.#timer = this.#clock.after(LOOK_MS, () => {
