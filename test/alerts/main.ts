@@ -29,12 +29,12 @@ function quiet(alert: Alert): Promise<boolean> {
 async function told(alert: Alert): Promise<void> {
   const ids = tellers.get(alert)
   if (ids === undefined) return
-  const { says } = conditions.find(({ name }) => name === alert[1]!['condition'])!
+  const { code, says } = conditions.find(({ name }) => name === alert[1]!['condition'])!
   const line = new RegExp(`(WARN|ERROR).*${says}`)
   await until(`"${says}" in a log`, async () => ids.some(id => line.test(cluster.log(id))))
   const check = await until(`"${says}" in the check`, async () => {
     const text = await cluster.mqadmin('check')
-    return ids.some(id => text.includes(`${cluster.address(id)}: ${says}`)) && text
+    return ids.some(id => text.includes(`${cluster.address(id)}: ${code}: ${says}`)) && text
   })
   console.log(`    check: ${check}`)
 }

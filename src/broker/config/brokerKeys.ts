@@ -12,7 +12,11 @@ import {
 export const brokerKeys = {
   rocketmqHome: stringKey('', 'start', 'Installation directory; environment ROCKETMQ_HOME.'),
   namesrvAddr: stringKey('', 'now', 'Name servers, host:port separated by ";".'),
-  brokerIP1: stringKey('', 'start', 'Address advertised to clients; default: an address of this host.'),
+  brokerIP1: stringKey(
+    '',
+    'start',
+    'Address advertised to clients; default: an address of this host.'
+  ),
   brokerIP2: stringKey(
     '',
     'start',
@@ -88,8 +92,18 @@ export const brokerKeys = {
     0,
     60_000
   ),
-  notifyConsumerIdsChangedEnable: booleanKey(true, 'now', 'Notify the members when a consumer group changes.'),
-  registerBrokerTimeoutMills: intKey(6_000, 'now', 'Timeout of a registration with a name server, ms.', 100, 60_000),
+  notifyConsumerIdsChangedEnable: booleanKey(
+    true,
+    'now',
+    'Notify the members when a consumer group changes.'
+  ),
+  registerBrokerTimeoutMills: intKey(
+    6_000,
+    'now',
+    'Timeout of a registration with a name server, ms.',
+    100,
+    60_000
+  ),
   registerNameServerPeriod: intKey(
     30_000,
     'start',

@@ -29,7 +29,11 @@ export const storeKeys = {
     1,
     60_000
   ),
-  deleteWhen: stringKey('04', 'now', 'Hours of the day at which expired segments are deleted, separated by ";".'),
+  deleteWhen: stringKey(
+    '04',
+    'now',
+    'Hours of the day at which expired segments are deleted, separated by ";".'
+  ),
   fileReservedTime: intKey(
     72,
     'now',

@@ -150,7 +150,10 @@ t.test('a wrong clock is named, and changes no lag in time', async t => {
   await until(() => ahead()[at]! > 0)
   const lag = (await leader.metrics()).find(({ name }) => name.endsWith('lag_latency_milliseconds'))
   t.ok(lag!.values[0]!.value < HOUR_MS / 2)
-  t.match(await mqadmin('check', '-n', namesrvAddr), `${leader.address}: LMQ4028: The clock differs`)
+  t.match(
+    await mqadmin('check', '-n', namesrvAddr),
+    `${leader.address}: LMQ4028: The clock differs`
+  )
   t.match(
     await mqadmin('raftStatus', '-n', namesrvAddr, '-b', leader.address),
     new RegExp(`n${at}.*ahead`)

@@ -108,9 +108,7 @@ t.test('readers that keep their own offsets', async t => {
   t.strictSame(await early.read(), NEW, 'back before the first new message')
   t.strictSame(await twice.read(), NEW, 'back after it')
   t.strictSame(await new Reader(t, site).read(), [...OLD, ...NEW], 'from the start')
-  const lines = site.logger.lines.filter(({ message }) =>
-    message.startsWith('LMQ3056')
-  )
+  const lines = site.logger.lines.filter(({ message }) => message.startsWith('LMQ3056'))
   t.match(lines, [{ fields: { group: 'G', topic: 'T', queueId: 0, from: 7, client: /127/ } }])
   t.equal(lines.length, 1)
 
