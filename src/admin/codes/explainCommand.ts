@@ -1,0 +1,26 @@
+import { type Command, CommandError, UsageError } from '../cli/command.ts'
+import { logCodes } from './index.ts'
+
+/** Prints the meaning and the remedy of a log code. Needs no cluster. */
+export const explainCode: Command = {
+  name: 'explainCode',
+  description: 'Explain the code of a WARN or ERROR log line, and its remedy',
+  options: [],
+  argument: 'code',
+  async run(context) {
+    const given = context.args.get('')
+    if (given === null) throw new UsageError('specify the code that begins the log line: LMQnnnn')
+    // A code that was copied from a log line may end with its colon.
+    const code = given.toUpperCase().replace(/^(?:LMQ)?(\d+):?$/, 'LMQ$1')
+    const entry = logCodes[code as keyof typeof logCodes]
+    if (entry === undefined)
+      throw new CommandError(
+        `${given} is not a log code of this version; docs/reference/codes.md lists all codes`
+      )
+    const { level, summary, remedy } = entry
+    context.show(
+      { code, level, summary, remedy },
+      () => `${code} (${level.toUpperCase()}): ${summary}\nRemedy: ${remedy}\n`
+    )
+  }
+}

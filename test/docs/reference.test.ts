@@ -1,0 +1,19 @@
+import { readFileSync } from 'node:fs'
+import t from 'tap'
+import { serving, startBroker } from '../broker/helpers.ts'
+import { declaredMetrics, referencePages } from './reference.ts'
+
+t.test('the generated reference pages are up to date', async t => {
+  for (const [path, generate] of Object.entries(referencePages)) {
+    const isCurrent = readFileSync(path, 'utf8') === generate()
+    t.ok(isCurrent, `${path} matches the code; if not, run "npm run docs:reference"`)
+  }
+})
+
+t.test('the metrics page lists every metric that a broker exports', async t => {
+  const broker = await startBroker(t, { metricsExporterType: 'PROM' })
+  await serving(broker)
+  const declared = new Map(declaredMetrics().map(metric => [metric.name, metric]))
+  for (const { name, type, help } of await broker.metrics())
+    t.strictSame(declared.get(name), { name, type, help }, name)
+})

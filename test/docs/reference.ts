@@ -1,0 +1,149 @@
+/** Generates the reference pages from the tables that the code uses. */
+import { readdirSync, readFileSync } from 'node:fs'
+import type { Command, OptionSpec } from '../../src/admin/cli/command.ts'
+import { completionCommand } from '../../src/admin/cli/completion.ts'
+import { acceptedOptions } from '../../src/admin/cli/usage.ts'
+import { logCodes } from '../../src/admin/codes/index.ts'
+import { COMMANDS } from '../../src/admin/index.ts'
+import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
+import { code, page, table, text } from './markdown.ts'
+import { settingsPage } from './settingsPage.ts'
+
+const byName = (a: { name: string }, b: { name: string }): number =>
+  a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1
+
+function optionTable(options: readonly OptionSpec[]): string {
+  const rows = options.map(({ short, long, takesValue, description }) => {
+    const value = takesValue === 'optional' ? ' [VALUE]' : takesValue ? ' VALUE' : ''
+    return [code(short && `-${short}`), code(`--${long}${value}`), text(description)]
+  })
+  return table(['Short', 'Long', 'Description'], rows)
+}
+
+function commandBlocks({ name, alias, description, options, argument, oneOf }: Command): string[] {
+  const words = ['mqadmin', name]
+  if (argument !== undefined) words.push(`[${argument}]`)
+  for (const { short, long, required } of options)
+    if (required) words.push(`${short === '' ? `--${long}` : `-${short}`} <${long}>`)
+  if (oneOf !== undefined) words.push(`(-${oneOf[0]} … | -${oneOf[1]} …)`)
+  if (options.some(option => !option.required)) words.push('[options]')
+  return [
+    `### ${name}`,
+    text(description.replace(/\.?$/, '.')) + (alias === undefined ? '' : ` Alias: ${code(alias)}.`),
+    `\`\`\`text\n${words.join(' ')}\n\`\`\``,
+    ...(options.length === 0 ? [] : [optionTable(options)])
+  ]
+}
+
+function commandsPage(): string {
+  const completion = completionCommand(() => [])
+  const commands = [...COMMANDS, ...STORE_COMMANDS, completion].sort(byName)
+  return page('mqadmin commands', 'the command definitions in src/admin', [
+    `This page lists every command of \`bin/mqadmin\` with its options. Command names are not case-sensitive.
+[Tools](../operating/tools.md) shows the everyday ones in use. To get the same help in a terminal:`,
+    '```sh\nbin/mqadmin help updateTopic\n```',
+    '## Common options',
+    optionTable(acceptedOptions({ ...completion, options: [] })),
+    '## Commands',
+    ...commands.flatMap(commandBlocks)
+  ])
+}
+
+/** The placeholder in the template of a wrapper. */
+const NAME = `\${name}`
+
+export interface Metric {
+  readonly name: string
+  readonly type: string
+  readonly help: string
+}
+
+/**
+ * Finds the calls of `Families` in the broker's source: a running broker omits the metrics of
+ * features that are not in use. A file may wrap them in a function that adds a prefix or suffix.
+ */
+export function declaredMetrics(): Metric[] {
+  const files = readdirSync('src/broker', { recursive: true, encoding: 'utf8' })
+  return files
+    .filter(file => file.endsWith('.ts'))
+    .flatMap(file => {
+      const source = readFileSync(`src/broker/${file}`, 'utf8')
+      const wrappers = source.matchAll(/const (\w+) = \(name[^=]*=>\s*families\.(\w+)\(\s*`(.+?)`/g)
+      const callees = [
+        ...['gauge', 'counter', 'histogram'].map(type => [`families\\.${type}`, type, NAME]),
+        ...Array.from(wrappers, ([, callee, type, template]) => [
+          `(?<!\\.)${callee}`,
+          type,
+          template
+        ])
+      ]
+      return callees.flatMap(([callee, type = '', template = '']) => {
+        const calls = source.matchAll(
+          new RegExp(`${callee}\\(\\s*'(\\w+)',\\s*(['"])(.*?)\\2`, 'g')
+        )
+        return Array.from(calls, ([, name = '', , help = '']) => ({
+          name: template.replace(NAME, name),
+          type,
+          help
+        }))
+      })
+    })
+    .sort(byName)
+}
+
+function metricsPage(): string {
+  const metrics = declaredMetrics()
+  const tableOf = (prefix: string): string =>
+    table(
+      ['Metric', 'Type', 'Description'],
+      metrics
+        .filter(({ name }) => name.startsWith(prefix))
+        .map(({ name, type, help }) => [code(name), type, text(help)])
+    )
+  return page('Metrics', 'the metric definitions in src/broker', [
+    'This page lists the Prometheus metrics of a broker. Set `metricsExporterType=PROM` ([settings](settings.md#metrics)), restart the broker, and scrape it:',
+    '```sh\ncurl http://BROKER:5557/metrics\n```',
+    `Every metric has the labels \`cluster\`, \`node_type\` and \`node_id\` (the broker name). The broker also exports
+the standard \`process_*\` and \`nodejs_*\` metrics. \`conf/prometheus\` contains alert rules and a Grafana dashboard.`,
+    "## RocketMQ's metrics",
+    'These have the same names as in RocketMQ 5.3. [Compatibility](compatibility.md) lists the missing ones.',
+    tableOf('rocketmq_'),
+    "## LedgerMQ's metrics",
+    tableOf('ledgermq_')
+  ])
+}
+
+/** Returns the table in the docstring of `ClientErrorCode`. */
+function clientErrorTable(): string {
+  const source = readFileSync('src/client/errors.ts', 'utf8')
+  const docstring = source.slice(0, source.indexOf('export type ClientErrorCode'))
+  const rows = Array.from(docstring.matchAll(/^ \* (\|.*)$/gm), ([, row]) => row)
+  if (rows.length === 0) throw new Error('The docstring of ClientErrorCode contains no table')
+  return rows.join('\n')
+}
+
+function codesPage(): string {
+  const entries = Object.entries(logCodes).sort(([a], [b]) => (a < b ? -1 : 1))
+  return page('Log and error codes', 'src/admin/codes and src/client/errors.ts', [
+    `Every WARN and ERROR log line begins with a code. The text of a line may change between versions, but
+its code does not, so match alerts on the code. To look one up in a terminal, without a cluster:`,
+    `\`\`\`sh\nbin/mqadmin explainCode ${entries[0]?.[0]}\n\`\`\``,
+    '## Log codes',
+    ...entries.flatMap(([code, { level, summary, remedy }]) => [
+      `### ${code}`,
+      `**${level.toUpperCase()}**: ${text(summary)}`,
+      `Remedy: ${text(remedy)}`
+    ]),
+    '## Client error codes',
+    'The Node.js client rejects a failed call with a `ClientError`. Its `code` is one of these:',
+    clientErrorTable()
+  ])
+}
+
+/** The generators, by the path of their page. */
+export const referencePages: Readonly<Record<string, () => string>> = {
+  'docs/reference/settings.md': settingsPage,
+  'docs/reference/commands.md': commandsPage,
+  'docs/reference/metrics.md': metricsPage,
+  'docs/reference/codes.md': codesPage
+}

@@ -1,0 +1,149 @@
+import { readFileSync } from 'node:fs'
+import { parseAmqpSettings } from '../../src/amqp/settings.ts'
+import { authKeys } from '../../src/broker/config/authKeys.ts'
+import { historyKeys } from '../../src/broker/config/historyKeys.ts'
+import { configKeys } from '../../src/broker/config/index.ts'
+import { ownKeys } from '../../src/broker/config/ownKeys.ts'
+import { popKeys } from '../../src/broker/config/popKeys.ts'
+import { parseMqttSettings } from '../../src/mqtt/settings.ts'
+import { namesrvKeys } from '../../src/namesrv/config.ts'
+import type { KeySpec, Keys } from '../../src/protocol/index.ts'
+import { parseProxySettings } from '../../src/proxy/settings.ts'
+import { code, page, table, text } from './markdown.ts'
+
+type Entry = readonly [name: string, spec: KeySpec]
+
+const named =
+  (pattern: RegExp) =>
+  (name: string): boolean =>
+    pattern.test(name)
+
+/** Sections of the broker's settings. A key is in the first one that matches, else in "Messages". */
+const SECTIONS: Readonly<Record<string, (name: string) => boolean>> = {
+  'Tiered storage': name => name in historyKeys,
+  'Access control': name => name in authKeys || name.startsWith('acl'),
+  Metrics: named(/^metrics|Stats$/),
+  'Names and addresses': named(
+    /^broker(?:IP|Name|Cluster|Config)|^namesrv|^register|^listen|^bind|^http|^leaderAddress|Home$|^config|^reported|^certificate/
+  ),
+  'Replication and failover': named(
+    /dLeger|^raft|^preferred|^broker(?:Role|Id)|^ha[A-Z]|slaveTimeout|inSync|Acting|^forward|^shutdown|^site|^snapshot|^follow|^rocketmqMaster/i
+  ),
+  Transactions: named(/transaction/i),
+  'Delayed messages': named(/^timer|Delay|recall|^cancel/i),
+  'Storage and retention': named(
+    /^storePath|^flush|Maped|^mapped|^file|^deleteWhen|^disk|^clean|^tail|^scrub|^loss|^backup/
+  ),
+  'Resource limits': named(
+    /^max(?:Topics|Groups|\w+PerGroup|Compacted|Repeating|Lite|Lmq)|Quota|PollingSize|Capacity$|MaxIdle/
+  ),
+  POP: name => name in popKeys,
+  Consumers: named(
+    /pull|polling|consumer|offset|transfer|filter|Read|Query|Memory|^channel|Group$|NumBatch/i
+  )
+}
+const ORDER = [
+  'Names and addresses',
+  'Replication and failover',
+  'Storage and retention',
+  'Tiered storage',
+  'Messages',
+  'Delayed messages',
+  'Transactions',
+  'Consumers',
+  'POP',
+  'Resource limits',
+  'Access control',
+  'Metrics'
+]
+const INT_MAX = 2_147_483_647
+const MIB = 1024 * 1024
+
+const entriesOf = (keys: Keys, ...effects: KeySpec['effect'][]): Entry[] =>
+  Object.entries(keys).filter(([, { effect }]) => effects.includes(effect))
+
+function defaultOf(value: unknown): string {
+  if (typeof value === 'number' && value >= MIB && value % MIB === 0)
+    return `${code(value)} (${value / MIB} MiB)`
+  return code(Array.isArray(value) ? value.join(',') : value)
+}
+
+function allowedValues({ values, min = 0, max = INT_MAX }: KeySpec): string {
+  if (values !== undefined) return ` Values: ${values.map(code).join(', ')}.`
+  if (max < INT_MAX || max === INT_MAX + 1) return ` Range: ${min} to ${max}.`
+  return min > 0 ? ` Minimum: ${min}.` : ''
+}
+
+function keyTable(entries: readonly Entry[]): string {
+  return table(
+    ['Key', 'Default', 'Applies', 'Description'],
+    entries.map(([name, spec]) => [
+      code(name) + (name in ownKeys || name in historyKeys ? '\\*' : ''),
+      defaultOf(spec.default),
+      spec.effect,
+      text(spec.doc) + allowedValues(spec)
+    ])
+  )
+}
+
+/** Lists keys that have the same description in one item. */
+function keyList(entries: readonly Entry[]): string {
+  const docs = new Set(entries.map(([, { doc }]) => doc))
+  return Array.from(docs, doc => {
+    const names = entries.flatMap(([name, spec]) => (spec.doc === doc ? code(name) : []))
+    return `- ${names.join(', ')}: ${text(doc)}`
+  }).join('\n')
+}
+
+/** Formats the keys of zod schemas. Their descriptions are their doc comments. */
+function schemaTable(defaults: Readonly<Record<string, unknown>>, ...files: string[]): string {
+  const rows = files.flatMap(file => {
+    const schema = /[fF]orm = [\w.]+\(\{\n([\s\S]*?)\n\}\)/.exec(readFileSync(file, 'utf8'))?.[1]
+    if (schema === undefined) throw new Error(`${file} has no schema whose name ends in "form"`)
+    const keys = schema.matchAll(/^(?: {2}\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\n)? {2}(\w+):/gm)
+    return Array.from(keys, ([, comment, name = '']) => {
+      if (comment === undefined) throw new Error(`${file}: add a doc comment to ${name}`)
+      return [code(name), defaultOf(defaults[name]), text(comment.replace(/\n *\*/g, '').trim())]
+    })
+  })
+  return table(['Key', 'Default', 'Description'], rows)
+}
+
+export function settingsPage(): string {
+  const effective = entriesOf(configKeys, 'now', 'start', 'first')
+  const sectionOf = (name: string): string =>
+    Object.entries(SECTIONS).find(([, matches]) => matches(name))?.[0] ?? 'Messages'
+  const gateway = 'src/gateway/settings.ts'
+  return page('Settings', 'the key tables of the servers', [
+    `This page lists every configuration key. [Configuration](configuration.md) explains how to set them,
+and covers TLS options and environment variables. To print a broker's current values:`,
+    '```sh\nbin/mqadmin getBrokerConfig -n 127.0.0.1:9876 -c RaftCluster\n```',
+    `**Applies** is when a change takes effect: immediately (\`now\`), at the next \`start\`, or only at
+the \`first\` start with an empty store. Keys marked with \\* do not exist in RocketMQ's broker.`,
+    '## Broker',
+    ...ORDER.flatMap(title => [
+      `### ${title}`,
+      keyTable(effective.filter(([name]) => sectionOf(name) === title))
+    ]),
+    '## Name server',
+    '`bin/mqnamesrv -c FILE` reads these keys.',
+    keyTable(entriesOf(namesrvKeys, 'now', 'start')),
+    '## Proxy',
+    '`bin/mqproxy` reads these keys from `conf/rmq-proxy.json` at startup.',
+    schemaTable(parseProxySettings('{}').settings, 'src/proxy/settings.ts'),
+    '## MQTT gateway',
+    'The [MQTT gateway](../guides/mqtt.md) reads these keys from `conf/mqtt.conf` at startup.',
+    schemaTable(parseMqttSettings('').settings, gateway, 'src/mqtt/settings.ts'),
+    '## AMQP gateway',
+    'The [AMQP gateway](../guides/jms.md) reads these keys from `conf/amqp.conf` at startup.',
+    schemaTable(parseAmqpSettings('').settings, gateway, 'src/amqp/settings.ts'),
+    '## Unsupported keys',
+    'These RocketMQ keys enable features that LedgerMQ does not have. A broker logs a warning if one of them differs from its default.',
+    keyList(entriesOf(configKeys, 'missing')),
+    'A name server warns about these:',
+    keyList(entriesOf(namesrvKeys, 'missing')),
+    '## Ignored keys',
+    'A broker accepts these RocketMQ keys, so that existing files and tools work. They have no effect.',
+    keyList(entriesOf(configKeys, 'none'))
+  ])
+}
