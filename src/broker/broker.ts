@@ -189,7 +189,7 @@ export class Broker implements AdminContext {
   }
 
   lacksMaster(): boolean {
-    return this.#keptOffsets?.isAlone === true
+    return this.#keptOffsets?.lacksMaster === true
   }
 
   lacksSlave(): boolean {

@@ -124,6 +124,6 @@ export function createFeatures(
     lite,
     modes,
     isPopping: group => pops.isServing(group),
-    lacksSlave: () => sends.copies?.isAlone === true
+    lacksSlave: () => sends.copies?.lacksSlave === true
   }
 }

@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import { isRefusal } from '../client/index.ts'
 import {
   allowGarbage,
-  collectYoungAlone,
+  disableParallelScavenge,
   type Logger,
   type Platform,
   reasonOf
@@ -61,7 +61,7 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
         .helpOption('-h, --help', 'Print help')
     )
     allowGarbage(GARBAGE_BYTES)
-    collectYoungAlone()
+    disableParallelScavenge()
     const environment = readEnvironment()
     const logging = openLogging(environment)
     const logger = logging.logger(program.protocol.toLowerCase())

@@ -29,7 +29,7 @@ export function allowGarbage(bytes: number): void {
  * Collects the young generation without V8's worker threads. That is faster if little survives:
  * on busy cores, the event loop would wait for workers that have lost their core.
  */
-export function collectYoungAlone(): void {
+export function disableParallelScavenge(): void {
   setFlagsFromString('--no-parallel-scavenge')
 }
 

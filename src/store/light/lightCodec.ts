@@ -168,7 +168,7 @@ export function decodeLightQueue(
       clients.push(client)
       at = end
     }
-    if (clients.length > 0) reader.clients = clients.length === 1 ? clients[0]!.alone : clients
+    if (clients.length > 0) reader.clients = clients.length === 1 ? clients[0]!.singleton : clients
   }
 }
 

@@ -281,7 +281,7 @@ export class LightClient {
   readonly group: string
   readonly queues: ClientQueues
   /** A list of just this client, shared by all queues that have no other. */
-  readonly alone: readonly LightClient[] = [this]
+  readonly singleton: readonly LightClient[] = [this]
 
   constructor(group: string, id: string, records: LightMemory) {
     this.group = group

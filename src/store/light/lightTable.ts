@@ -197,7 +197,7 @@ export class LightTable implements LightView {
         }
       if (client.queues.has(queue)) continue
       client.queues.add(queue)
-      reader.clients = reader.clients.length === 0 ? client.alone : [...reader.clients, client]
+      reader.clients = reader.clients.length === 0 ? client.singleton : [...reader.clients, client]
       this.subscriptions += 1
       this.#checkpoint.note(queue)
       any = true
@@ -218,7 +218,7 @@ export class LightTable implements LightView {
     const reader = queue.readerOf(client.group)
     if (reader === null || !client.queues.delete(queue)) return false
     const left = reader.clients.filter(each => each !== client)
-    reader.clients = left.length === 1 ? left[0]!.alone : left
+    reader.clients = left.length === 1 ? left[0]!.singleton : left
     this.subscriptions -= 1
     if (client.queues.size === 0) this.#clients.delete(clientKey(client.group, client.id))
     if (prunes) this.#prune(queue)

@@ -221,7 +221,7 @@ export const conditions: readonly Condition[] = [
     says: 'No name server lists the leader, so clients do not find it',
     find({ registration, store }) {
       const isUnlisted = store.ready ? ownPart(store)?.unlisted === true : store.raft.leaderUnlisted
-      if (!isUnlisted || registration.isAlone) return null
+      if (!isUnlisted || registration.hasNoNameServers) return null
       return registration.failures.join('; ')
     }
   },

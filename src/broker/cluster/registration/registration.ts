@@ -108,7 +108,7 @@ export class Registration {
   }
 
   /** Whether no name server is configured. */
-  get isAlone(): boolean {
+  get hasNoNameServers(): boolean {
     return this.#nameServers.length === 0
   }
 

@@ -53,7 +53,7 @@ export class KeptOffsets {
   }
 
   /** Whether this node is a slave without a master. A member with a vote waits for an election. */
-  get isAlone(): boolean {
+  get lacksMaster(): boolean {
     const { raft } = this.#store
     return raft.leaderId === null && raft.status().membership === 'learner'
   }

@@ -60,7 +60,7 @@ export class SlaveCopies<T extends Copied> {
   }
 
   /** Whether only the master has new messages. */
-  get isAlone(): boolean {
+  get lacksSlave(): boolean {
     return this.#isInReach === false && this.#store.raft.copies() !== null
   }
 

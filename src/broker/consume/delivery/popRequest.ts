@@ -51,7 +51,7 @@ export class PopRequest implements RequestHead {
    * Whether a light message queue redelivers messages one at a time: a batch has a single retry
    * count.
    */
-  readonly retriesAlone: boolean
+  readonly retriesSeparately: boolean
   /** Whether redeliveries take precedence over all other messages. */
   readonly retriesFirst: boolean
   /** Monotonic, ms. */
@@ -87,7 +87,7 @@ export class PopRequest implements RequestHead {
     this.gateway = gatewayOf(fields)
     this.worker = optionalText(fields, 'clientId')
     this.maxKeys = Math.max(1, optionalInt(fields, 'maxKeys') ?? this.maxMessages)
-    this.retriesAlone = optionalText(fields, 'retriesAlone') === 'true'
+    this.retriesSeparately = optionalText(fields, 'retriesAlone') === 'true'
     this.retriesFirst = optionalText(fields, 'retriesFirst') === 'true'
     this.arrivedMs = nowMs
     const ageMs = Math.max(0, wallMs - this.bornMs)

@@ -333,7 +333,8 @@ export class Taker {
   ): Promise<PullResult> {
     const { topic, queueId } = queue
     const { tagHashes, filter } = pop
-    const isAlone = pop.retriesAlone && this.#broker.store.tables.popOrder(queue) !== undefined
+    const isSingle =
+      pop.retriesSeparately && this.#broker.store.tables.popOrder(queue) !== undefined
     // Wait for a repair once per pop, and only while it hides no messages from others.
     const patienceMs = taken.count === 0 && taken.unreadable === null ? REPAIR_PATIENCE_MS : 0
     taken.bucketWait ??= this.#broker.store.lookups.bucketWait(BUCKET_WAIT_MS)
@@ -342,7 +343,7 @@ export class Taker {
       topic,
       queueId,
       offset,
-      maxMessages: isAlone ? 1 : pop.maxMessages - taken.count,
+      maxMessages: isSingle ? 1 : pop.maxMessages - taken.count,
       maxSpan: SPAN_MAX,
       tagHashes,
       filter,

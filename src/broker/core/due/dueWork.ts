@@ -113,7 +113,7 @@ export class DueWork<T> {
    * Runs `work` exclusively between two rounds, while no entry is in flight. Rejects with
    * NotLeaderError.
    */
-  alone<R>(work: () => Promise<R>): Promise<R> {
+  exclusively<R>(work: () => Promise<R>): Promise<R> {
     if (this.signal.aborted) return Promise.reject(this.signal.reason)
     if (this.#tasks.length >= TASKS_MAX)
       return Promise.reject(new Error('too many requests wait for deliveries, try again'))

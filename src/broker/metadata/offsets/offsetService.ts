@@ -14,7 +14,7 @@ interface Needs {
 /** Offsets that a slave buffers outside the log while its master is down. */
 export interface SlaveOffsets {
   /** Whether the master is down, so that commits and queries are handled here. */
-  readonly isAlone: boolean
+  readonly lacksMaster: boolean
   /** Returns false if the buffer is full. */
   put(offset: ConsumerOffset, mayGoBack: boolean): boolean
   /** Returns -1 if there is no offset. */
@@ -59,7 +59,7 @@ export class OffsetService {
     offset: { group: string; topic: string; queueId: number; offset: number },
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): void {
-    if (this.#kept?.isAlone === true) {
+    if (this.#kept?.lacksMaster === true) {
       this.#kept.put(offset, mayGoBack)
       return
     }
@@ -72,7 +72,7 @@ export class OffsetService {
     offset: { group: string; topic: string; queueId: number; offset: number },
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): Promise<void> {
-    if (this.#kept?.isAlone !== true)
+    if (this.#kept?.lacksMaster !== true)
       await this.#store.offsets.commitAndWait(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
     else if (this.#kept.put(offset, mayGoBack)) await this.#kept.write()
     else
@@ -81,7 +81,7 @@ export class OffsetService {
 
   /** Returns the offset as this node knows it now, -1 if there is none. */
   known(group: string, topic: string, queueId: number): number {
-    return this.#kept?.isAlone === true
+    return this.#kept?.lacksMaster === true
       ? this.#kept.find(group, topic, queueId)
       : this.#store.tables.consumerOffset(group, topic, queueId)
   }
@@ -91,7 +91,7 @@ export class OffsetService {
    * accepted before. Rejects with NotLeaderError.
    */
   async query(group: string, topic: string, queueId: number): Promise<number> {
-    if (this.#kept?.isAlone === true) return this.#kept.find(group, topic, queueId)
+    if (this.#kept?.lacksMaster === true) return this.#kept.find(group, topic, queueId)
     await this.#store.offsets.settle()
     await this.#store.raft.readIndex()
     const stored = this.#store.tables.consumerOffset(group, topic, queueId)
@@ -127,6 +127,6 @@ export class OffsetService {
    * local ones. Rejects with NotLeaderError.
    */
   async endsAreKnown(): Promise<void> {
-    if (this.#kept?.isAlone !== true) await this.#store.raft.readIndex()
+    if (this.#kept?.lacksMaster !== true) await this.#store.raft.readIndex()
   }
 }

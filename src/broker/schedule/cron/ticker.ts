@@ -106,7 +106,7 @@ export class Ticker {
    * rejects it.
    */
   put(job: JobDefinition, admits: (weight: number) => boolean): Promise<number | null> {
-    return this.#work.alone(async () => {
+    return this.#work.exclusively(async () => {
       const { tables, dates } = this.#broker.store
       const name = jobName(job.topic, job.key)
       const before = definitionOf(tables, name)
@@ -126,14 +126,14 @@ export class Ticker {
 
   /** Resolves to false if there is no such job. Rejects as `put`. */
   remove(name: string): Promise<boolean> {
-    return this.#work.alone(() => this.#change(name, null, null))
+    return this.#work.exclusively(() => this.#change(name, null, null))
   }
 
   /** Removes the jobs of a topic. */
   #topicDeleted(topic: string, jobs = jobNames(this.#broker.store.tables, topic)): void {
     const { logger } = this.#broker
     if (jobs.length === 0) return
-    const removed = this.#work.alone(async () => {
+    const removed = this.#work.exclusively(async () => {
       for (const name of jobs) await this.#change(name, null, null)
       logger.info('Recurring jobs removed with their topic', { topic, jobs: jobs.length })
     })

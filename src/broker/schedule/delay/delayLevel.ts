@@ -85,7 +85,7 @@ export class DelayLevel {
 
   /** See `DelayLevels.end`. */
   end<T>(job: DueJob<T>, items: readonly T[]): Promise<void> {
-    return this.#work.alone(() => this.#work.deliverOthers(job, items))
+    return this.#work.exclusively(() => this.#work.deliverOthers(job, items))
   }
 
   #goBack(): void {

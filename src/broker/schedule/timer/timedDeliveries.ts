@@ -56,8 +56,8 @@ export class TimedDeliveries {
   }
 
   /** Runs `change` while no delivery is in flight. Rejects with NotLeaderError. */
-  alone<R>(change: (deliveries: this) => Promise<R>): Promise<R> {
-    return this.#work.alone(() => change(this))
+  exclusively<R>(change: (deliveries: this) => Promise<R>): Promise<R> {
+    return this.#work.exclusively(() => change(this))
   }
 
   /** Cancels messages; call it within `exclusively`. Resolves to false if they became due first. */

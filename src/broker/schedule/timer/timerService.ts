@@ -40,7 +40,7 @@ export class TimerService {
    * Rejects with NotLeaderError.
    */
   recall(timers: readonly TimerRef[], moves = this.moves): Promise<boolean | null> {
-    return this.#alone(async deliveries =>
+    return this.#exclusively(async deliveries =>
       moves === this.moves ? await deliveries.recall(timers) : null
     )
   }
@@ -50,7 +50,7 @@ export class TimerService {
    * done nothing, if messages were relocated since `moves` was read. Rejects like `relocate`.
    */
   end<T>(job: DueJob<T>, items: readonly T[], moves: number): Promise<boolean> {
-    return this.#alone(async deliveries => {
+    return this.#exclusively(async deliveries => {
       if (moves !== this.moves) return false
       await deliveries.end(job, items)
       return true
@@ -63,7 +63,7 @@ export class TimerService {
    * with NotLeaderError, or Error if the log rejects them.
    */
   carry(timers: readonly TimerRef[]): Promise<number> {
-    return this.#alone(async deliveries => {
+    return this.#exclusively(async deliveries => {
       try {
         return await deliveries.carry(timers)
       } finally {
@@ -73,7 +73,7 @@ export class TimerService {
     })
   }
 
-  async #alone<T>(change: (deliveries: TimedDeliveries) => Promise<T>): Promise<T> {
-    return await this.#broker.term.get(TimedDeliveries).alone(change)
+  async #exclusively<T>(change: (deliveries: TimedDeliveries) => Promise<T>): Promise<T> {
+    return await this.#broker.term.get(TimedDeliveries).exclusively(change)
   }
 }
