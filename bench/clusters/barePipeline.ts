@@ -28,7 +28,7 @@ import process from 'node:process'
 
 const LENGTH_BYTES = 4
 /** Same length as a send response in the remoting protocol. */
-const ANSWER_BYTES = 160
+const RESPONSE_BYTES = 160
 /** The ring reuses these bytes; they are written once before the first client connects. */
 const RING_BYTES = 256 * 1024 * 1024
 /** A fresh file is truncated at this size to free its blocks; a full disk would end the run. */
@@ -142,9 +142,9 @@ function listen(onConnection: (socket: net.Socket) => void): void {
 function follower(path: string, ring: boolean): void {
   let leader: net.Socket
   const disk = new Disk(path, ring, blocks => {
-    const answer = Buffer.allocUnsafe(LENGTH_BYTES)
-    answer.writeInt32BE(blocks)
-    leader.write(answer)
+    const response = Buffer.allocUnsafe(LENGTH_BYTES)
+    response.writeInt32BE(blocks)
+    leader.write(response)
   })
   listen(socket => {
     leader = socket
@@ -179,7 +179,7 @@ class Leader {
     for (const port of followerPorts) {
       const socket = net.connect({ host: '127.0.0.1', port, noDelay: true })
       this.#followers.push(socket)
-      this.#countAnswers(socket)
+      this.#countResponses(socket)
     }
     listen(socket => {
       onFrames(socket, (run, frames) => this.#take(socket, run, frames))
@@ -207,7 +207,7 @@ class Leader {
     this.#disk.write(bytes)
   }
 
-  #countAnswers(socket: net.Socket): void {
+  #countResponses(socket: net.Socket): void {
     let written = 0
     let rest: Buffer = Buffer.alloc(0)
     socket.on('data', chunk => {
@@ -229,19 +229,19 @@ class Leader {
       // The slowest node's acknowledgement arrives after the response.
       if (block !== undefined) block.written += 1
     }
-    let answered = 0
-    for (; (this.#open[answered]?.written ?? 0) >= QUORUM; answered += 1) {
-      for (const [asker, frames] of this.#open[answered]!.askers) asker.write(answers(frames))
+    let responded = 0
+    for (; (this.#open[responded]?.written ?? 0) >= QUORUM; responded += 1) {
+      for (const [asker, frames] of this.#open[responded]!.askers) asker.write(responses(frames))
     }
-    this.#open.splice(0, answered)
-    this.#firstOpen += answered
+    this.#open.splice(0, responded)
+    this.#firstOpen += responded
   }
 }
 
-function answers(frames: number): Buffer {
-  const bytes = Buffer.alloc(frames * (LENGTH_BYTES + ANSWER_BYTES))
-  for (let at = 0; at < bytes.length; at += LENGTH_BYTES + ANSWER_BYTES) {
-    bytes.writeInt32BE(ANSWER_BYTES, at)
+function responses(frames: number): Buffer {
+  const bytes = Buffer.alloc(frames * (LENGTH_BYTES + RESPONSE_BYTES))
+  for (let at = 0; at < bytes.length; at += LENGTH_BYTES + RESPONSE_BYTES) {
+    bytes.writeInt32BE(RESPONSE_BYTES, at)
   }
   return bytes
 }

@@ -10,7 +10,7 @@ const KEY = Buffer.from('"opaque":')
  * from the end. Everything else is scanned as a client would. A load generator must not take CPU
  * from the brokers that it measures.
  */
-export class AnswerReader {
+export class ResponseReader {
   code = 0
   opaque = 0
   /** From the end of the opaque to the end of the header. */

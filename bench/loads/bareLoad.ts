@@ -43,10 +43,10 @@ class Connection {
   readonly ready: Promise<void>
   readonly #socket: net.Socket
   readonly #slots: Slots
-  #answered = 0
+  #responded = 0
   /** Bytes of a partially received response. */
   #receivedBytes = 0
-  #answerBytes = 0
+  #responseBytes = 0
 
   constructor(number: number) {
     this.#slots = slotsOf(schedule, number, inflight)
@@ -75,17 +75,17 @@ class Connection {
 
   #read(chunk: Buffer): void {
     // All responses have the same length as the first one.
-    if (this.#answerBytes === 0) this.#answerBytes = LENGTH_BYTES + chunk.readInt32BE(0)
+    if (this.#responseBytes === 0) this.#responseBytes = LENGTH_BYTES + chunk.readInt32BE(0)
     this.#receivedBytes += chunk.length
-    const count = Math.floor(this.#receivedBytes / this.#answerBytes)
+    const count = Math.floor(this.#receivedBytes / this.#responseBytes)
     if (count === 0) return
-    this.#receivedBytes -= count * this.#answerBytes
+    this.#receivedBytes -= count * this.#responseBytes
     const now = nowUs()
     for (let i = 0; i < count; i += 1) {
       // Responses arrive in send order, so the slots are reused round robin.
-      window.acknowledge(this.#slots.release((this.#answered + i) % inflight), now)
+      window.acknowledge(this.#slots.release((this.#responded + i) % inflight), now)
     }
-    this.#answered += count
+    this.#responded += count
     this.#send(now)
   }
 }

@@ -96,9 +96,9 @@ export class Crowd {
       })
     )
     const startedMs = performance.now()
-    const answer = await this.#ask(client, request(RequestCode.HEART_BEAT, null, body))
-    if (answer.code !== ResponseCode.SUCCESS) {
-      throw new Error(`heartbeat: ${answer.code} ${answer.remark}`)
+    const response = await this.#ask(client, request(RequestCode.HEART_BEAT, null, body))
+    if (response.code !== ResponseCode.SUCCESS) {
+      throw new Error(`heartbeat: ${response.code} ${response.remark}`)
     }
     return performance.now() - startedMs
   }
@@ -120,10 +120,10 @@ export class Crowd {
     }
     while (!this.#ending) {
       const pull = request(RequestCode.PULL_MESSAGE, fields)
-      const answer = await this.#ask(client, pull).catch(() => null)
-      if (answer?.code === ResponseCode.PULL_OFFSET_MOVED) {
-        fields.queueOffset = answer.extFields?.['nextBeginOffset'] ?? '0'
-      } else if (answer?.code !== ResponseCode.PULL_NOT_FOUND) {
+      const response = await this.#ask(client, pull).catch(() => null)
+      if (response?.code === ResponseCode.PULL_OFFSET_MOVED) {
+        fields.queueOffset = response.extFields?.['nextBeginOffset'] ?? '0'
+      } else if (response?.code !== ResponseCode.PULL_NOT_FOUND) {
         await new Promise(resolve => setTimeout(resolve, RETRY_MS).unref())
       }
     }

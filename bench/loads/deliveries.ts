@@ -116,17 +116,18 @@ export class Consumer {
     while (!this.#ended) {
       const fields = pullFields(deliveries.topic, queueId, offset, SUSPEND_MS)
       const command = request(RequestCode.PULL_MESSAGE, fields)
-      const answer = await this.#client
+      const response = await this.#client
         .invoke(this.#address, command, CALL_TIMEOUT_MS)
         .catch(() => null)
-      if (answer?.code === ResponseCode.SUCCESS) {
+      if (response?.code === ResponseCode.SUCCESS) {
         const nowMs = Date.now()
-        for (const { body } of decodeStoredMessages(answer.body!))
+        for (const { body } of decodeStoredMessages(response.body!))
           deliveries.take(body.readUInt32BE(), nowMs)
-        offset = Number(answer.extFields?.['nextBeginOffset'])
-      } else if (answer?.code !== ResponseCode.PULL_NOT_FOUND) {
+        offset = Number(response.extFields?.['nextBeginOffset'])
+      } else if (response?.code !== ResponseCode.PULL_NOT_FOUND) {
         await pause(AGAIN_MS)
-        if (answer === null) this.#address = await this.#leaderAddress().catch(() => this.#address)
+        if (response === null)
+          this.#address = await this.#leaderAddress().catch(() => this.#address)
       }
     }
   }
@@ -143,12 +144,14 @@ export async function readQueue(
   let offset = 0
   for (;;) {
     const command = request(RequestCode.PULL_MESSAGE, pullFields(topic, queueId, offset, 0))
-    const answer = await client.invoke(address, command, CALL_TIMEOUT_MS)
-    if (answer.code === ResponseCode.PULL_NOT_FOUND) return
-    if (answer.code !== ResponseCode.SUCCESS)
-      throw new Error(`pull of ${topic}/${queueId} at ${offset}: ${answer.code} ${answer.remark}`)
-    for (const { body, storeTimestamp } of decodeStoredMessages(answer.body!))
+    const response = await client.invoke(address, command, CALL_TIMEOUT_MS)
+    if (response.code === ResponseCode.PULL_NOT_FOUND) return
+    if (response.code !== ResponseCode.SUCCESS)
+      throw new Error(
+        `pull of ${topic}/${queueId} at ${offset}: ${response.code} ${response.remark}`
+      )
+    for (const { body, storeTimestamp } of decodeStoredMessages(response.body!))
       visit(body.readUInt32BE(), storeTimestamp)
-    offset = Number(answer.extFields?.['nextBeginOffset'])
+    offset = Number(response.extFields?.['nextBeginOffset'])
   }
 }

@@ -86,8 +86,8 @@ class Worker {
 
   async #acknowledge({ entry }: Received): Promise<void> {
     const request = { group: this.#group, topic: this.#topic, entries: [entry] }
-    const [answer] = await this.client.call('AckMessage', wire.AckMessageRequest.encode(request))
-    check(wire.AckMessageResponse.decode(answer!).status)
+    const [response] = await this.client.call('AckMessage', wire.AckMessageRequest.encode(request))
+    check(wire.AckMessageResponse.decode(response!).status)
   }
 }
 

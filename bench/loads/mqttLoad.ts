@@ -116,7 +116,7 @@ async function load(): Promise<void> {
   const [publishers = '8', window = '64', size = '256', rate = '0', pid] = more
   const topic = `Load/${process.pid}`
   const deliveries: number[] = []
-  const answers: number[] = []
+  const responses: number[] = []
   let received = 0
   let stored = 0
   let isMeasured = false
@@ -138,7 +138,7 @@ async function load(): Promise<void> {
       const socket = await open(`pub-${process.pid}-${i}`, (type, body) => {
         if (type !== 0x40) return
         stored += 1
-        if (isMeasured) answers.push(performance.now() - sent[body.readUInt16BE(0)]!)
+        if (isMeasured) responses.push(performance.now() - sent[body.readUInt16BE(0)]!)
         if (rate === '0') publish()
       })
       const publish = (): void => {
@@ -170,13 +170,13 @@ async function load(): Promise<void> {
   const seconds = (performance.now() - before.ms) / 1_000
   isMeasured = false
   isOver = true
-  answers.sort((a, b) => a - b)
+  responses.sort((a, b) => a - b)
   deliveries.sort((a, b) => a - b)
   const perSecond = (count: number): number => Math.round(count / seconds)
   const cpu = pid === undefined ? 0 : cpuSeconds(pid) - cpuBefore
   console.log(
     `${perSecond(stored - before.stored)} stored/s, ${perSecond(received - before.received)} delivered/s; ` +
-      `PUBACK p50 ${percentile(answers, 0.5)} p99 ${percentile(answers, 0.99)} ms; ` +
+      `PUBACK p50 ${percentile(responses, 0.5)} p99 ${percentile(responses, 0.99)} ms; ` +
       `delivery p50 ${percentile(deliveries, 0.5)} p99 ${percentile(deliveries, 0.99)} ms` +
       (cpu > 0 ? `; ${((cpu * 1e6) / (stored - before.stored)).toFixed(1)} µs of CPU each` : '')
   )

@@ -70,8 +70,11 @@ class Candidate {
       bodyEncoding: wire.Encoding.IDENTITY
     }
     const request = { messages: [{ topic: { name: topic }, body, systemProperties }] }
-    const [answer] = await this.#client.call('SendMessage', wire.SendMessageRequest.encode(request))
-    check(wire.SendMessageResponse.decode(answer!))
+    const [response] = await this.#client.call(
+      'SendMessage',
+      wire.SendMessageRequest.encode(request)
+    )
+    check(wire.SendMessageResponse.decode(response!))
     return 1
   }
 
@@ -95,11 +98,11 @@ class Candidate {
     await Promise.all(
       received.map(async ({ messageId, receiptHandle }) => {
         const entries = [{ messageId, receiptHandle }]
-        const [answer] = await this.#client.call(
+        const [response] = await this.#client.call(
           'AckMessage',
           wire.AckMessageRequest.encode({ group, topic: { name: topic }, entries })
         )
-        check(wire.AckMessageResponse.decode(answer!))
+        check(wire.AckMessageResponse.decode(response!))
       })
     )
     return received.length
@@ -180,9 +183,9 @@ async function idle({ port, pid }: Candidate): Promise<number> {
       'x-mq-client-id': `idle-${port}-${i}`
     })
     stream.on('error', () => {})
-    const answered = new Promise(resolve => stream.once('data', resolve))
+    const responded = new Promise(resolve => stream.once('data', resolve))
     stream.write(framed([wire.TelemetryCommand.encode({ settings })]))
-    if (i % 50 === 0) await answered
+    if (i % 50 === 0) await responded
   }
   await pause(seconds * 1000)
   const kib = ((residentMb(pid) - before) * 1024) / sessions.length

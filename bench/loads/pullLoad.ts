@@ -92,12 +92,12 @@ class Reader {
   #read(chunk: Buffer): boolean {
     this.#reader.push(chunk)
     for (let frame = this.#reader.next(); frame !== null; frame = this.#reader.next())
-      this.#answer(frame)
+      this.#respond(frame)
     this.#reader.keep()
     return true
   }
 
-  #answer(frame: Frame): void {
+  #respond(frame: Frame): void {
     const { code, remark, opaque, extFields, body } = decodeCommand(frame)
     // A queue has one request open at a time, which bears its number.
     const queueId = opaque

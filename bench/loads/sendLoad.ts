@@ -33,7 +33,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { costs, cpuOf, watchedProcesses } from '../harness/processes.ts'
 import { connectFor, signFor } from '../harness/security.ts'
-import { AnswerReader } from './answers.ts'
+import { ResponseReader } from './answers.ts'
 import { beginSchedule, NONE, nowUs, type Slots, scheduleOf, slotsOf } from './slots.ts'
 import { Window } from './window.ts'
 
@@ -164,7 +164,7 @@ class Connection {
   readonly ready: Promise<void>
   readonly #socket: net.Socket
   readonly #reader = new FrameReader(FRAME_BYTES_MAX)
-  readonly #answer = new AnswerReader()
+  readonly #response = new ResponseReader()
   readonly #template: Template
   readonly #slots: Slots
   /**
@@ -210,23 +210,23 @@ class Connection {
     this.#reader.push(chunk)
     const now = nowUs()
     for (let frame = this.#reader.next(); frame !== null; frame = this.#reader.next()) {
-      this.#answered(frame, now)
+      this.#responded(frame, now)
     }
     this.#send(now)
   }
 
-  #answered(frame: Frame, now: number): void {
-    const answer = this.#answer
-    answer.read(frame)
-    const slot = answer.opaque - OPAQUE_BASE
-    if (slot < 0 || slot >= inflight) fail(`an answer to ${answer.opaque}, which was not asked`)
+  #responded(frame: Frame, now: number): void {
+    const response = this.#response
+    response.read(frame)
+    const slot = response.opaque - OPAQUE_BASE
+    if (slot < 0 || slot >= inflight) fail(`an answer to ${response.opaque}, which was not asked`)
     const startedUs = this.#slots.release(slot)
-    if (answer.code === ResponseCode.SUCCESS) {
+    if (response.code === ResponseCode.SUCCESS) {
       window.acknowledge(startedUs, now)
       acknowledged += batch
       if (acknowledged === messagesMax) allAcknowledged()
     } else {
-      const why = `${answer.code} ${frame.header.toString('latin1').slice(0, 300)}`
+      const why = `${response.code} ${frame.header.toString('latin1').slice(0, 300)}`
       if (messagesMax > 0) fail(why)
       window.refuse(why)
     }

@@ -63,7 +63,7 @@ const open = new OpenSends({
   store,
   stalls: new Stalls(clock),
   outcome: {
-    answer: () => {},
+    respond: () => {},
     fail: () => {},
     recallHandle: () => null,
     logicalQueue: () => null

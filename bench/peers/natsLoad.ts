@@ -45,12 +45,12 @@ async function load(number: number): Promise<() => void> {
       connection.publish(subject, body, publishes[slot]!)
   }
   connection.subscribe(`${inbox}.*`, {
-    callback: (error, answer) => {
+    callback: (error, response) => {
       if (error !== null) fail(error.message)
       const now = nowUs()
-      const startedUs = slots.release(Number(answer.subject.slice(inbox.length + 1)))
-      if (isStored(answer)) window.acknowledge(startedUs, now)
-      else window.refuse(`${answer.headers?.code ?? ''} ${answer.string()}`)
+      const startedUs = slots.release(Number(response.subject.slice(inbox.length + 1)))
+      if (isStored(response)) window.acknowledge(startedUs, now)
+      else window.refuse(`${response.headers?.code ?? ''} ${response.string()}`)
       publish(now)
     }
   })
@@ -62,8 +62,8 @@ async function load(number: number): Promise<() => void> {
 }
 
 /** `{"stream":…,"seq":…}` means a stored message, `{"error":…}` a rejection. */
-function isStored(answer: Msg): boolean {
-  const text = answer.string()
+function isStored(response: Msg): boolean {
+  const text = response.string()
   return text.includes('"seq":') && !text.includes('"error":')
 }
 

@@ -45,10 +45,10 @@ export async function startPulsar(
   })
   children.add(client)
   let check: OrderCheck | null = null
-  let answered = (): void => {}
+  let responded = (): void => {}
   createInterface({ input: client.stdout }).on('line', line => {
     const [word, key, number] = line.split(' ')
-    if (word === 'ok') answered()
+    if (word === 'ok') responded()
     else if (word === 'begin' || word === 'end') check?.[word](Number(key), Number(number))
   })
   const ended = new Promise<never>((_, reject) =>
@@ -57,7 +57,7 @@ export async function startPulsar(
   ended.catch(() => {})
   const tell = (line: string): Promise<void> => {
     client.stdin.write(`${line}\n`)
-    return Promise.race([ended, new Promise<void>(resolve => (answered = resolve))])
+    return Promise.race([ended, new Promise<void>(resolve => (responded = resolve))])
   }
   return {
     name: `Pulsar ${version} standalone, Key_Shared`,

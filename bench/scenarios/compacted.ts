@@ -68,9 +68,9 @@ async function startLedgerMq(): Promise<Server> {
   const ask = async (code: number, fields: Record<string, string>, body: Buffer | null = null) => {
     for (; ; await pause(BUSY_PAUSE_MS)) {
       const command = { ...request(code, fields, body), version: Version.V5_0_0 }
-      const answer = await client.invoke(brokers.addresses[0]!, command, TIMEOUT_MS)
-      if (answer.code === ResponseCode.SUCCESS) return answer
-      if (answer.code !== ResponseCode.SYSTEM_BUSY) throw new Error(`${answer.remark}`)
+      const response = await client.invoke(brokers.addresses[0]!, command, TIMEOUT_MS)
+      if (response.code === ResponseCode.SUCCESS) return response
+      if (response.code !== ResponseCode.SYSTEM_BUSY) throw new Error(`${response.remark}`)
     }
   }
   await untilServed(client, brokers.addresses, 'Probe', TIMEOUT_MS)

@@ -100,9 +100,9 @@ async function shares(what: string, reload: () => Promise<unknown>): Promise<voi
 
 async function timeOf(url: string): Promise<number> {
   const startMs = performance.now()
-  const answer = await fetch(url)
-  await answer.text()
-  if (!answer.ok) throw new Error(`${url}: ${answer.status}`)
+  const response = await fetch(url)
+  await response.text()
+  if (!response.ok) throw new Error(`${url}: ${response.status}`)
   return performance.now() - startMs
 }
 

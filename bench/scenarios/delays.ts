@@ -129,8 +129,9 @@ class Leader {
   ): Promise<void> {
     const fields = sendFields(topic, queueId, false, propertiesText(properties))
     const command = request(RequestCode.SEND_MESSAGE_V2, fields, body)
-    const answer = await client.invoke(this.address, command, CALL_TIMEOUT_MS)
-    if (answer.code !== 0) throw new Error(`send to ${topic}: ${answer.code} ${answer.remark}`)
+    const response = await client.invoke(this.address, command, CALL_TIMEOUT_MS)
+    if (response.code !== 0)
+      throw new Error(`send to ${topic}: ${response.code} ${response.remark}`)
   }
 }
 
@@ -225,7 +226,7 @@ interface Fault {
 
 async function killInTheMiddle(brokers: Brokers, leader: Leader, load: PlainLoad): Promise<Fault> {
   const { member } = leader
-  const answered = new Promise<number>(resolve => {
+  const responded = new Promise<number>(resolve => {
     load.onAnswer = sentMs => {
       if (fault.killedMs > 0 && sentMs > fault.killedMs) resolve(Date.now())
     }
@@ -234,8 +235,8 @@ async function killInTheMiddle(brokers: Brokers, leader: Leader, load: PlainLoad
   await brokers.endMember(member, 'SIGKILL')
   fault.killedMs = Date.now()
   if (!options.group) brokers.startMember(member)
-  await Promise.race([answered, load.running])
-  fault.servingMs = await answered
+  await Promise.race([responded, load.running])
+  fault.servingMs = await responded
   load.onAnswer = () => {}
   say('kill -9 until a send is answered again, ms', fault.servingMs - fault.killedMs)
   say('memory of who leads then, MiB', residentMb(leader.pid))

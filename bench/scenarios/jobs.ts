@@ -53,8 +53,10 @@ async function measure({ load, serverPids, prepare }: Side, round: Round): Promi
     const ended = new AbortController()
     load.send(message)
     const died = once(load, 'exit', ended).then(() => Promise.reject(new Error('a load ended')))
-    const [answer] = await Promise.race([once(load, 'message'), died]).finally(() => ended.abort())
-    return answer as Spent
+    const [response] = await Promise.race([once(load, 'message'), died]).finally(() =>
+      ended.abort()
+    )
+    return response as Spent
   }
   const serverMs = (): number => serverPids.reduce((sum, pid) => sum + cpuSeconds(pid) * 1_000, 0)
   await prepare(round.queue)

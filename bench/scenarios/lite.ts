@@ -107,10 +107,10 @@ async function ask(
   body: Buffer | null = null
 ): Promise<RemotingCommand> {
   for (;;) {
-    const answer = await tool.invoke(address, request(code, fields, body), TIMEOUT_MS)
-    if (answer.code === 0 || answer.code === ResponseCode.POLLING_TIMEOUT) return answer
-    if (answer.code !== ResponseCode.SYSTEM_BUSY)
-      throw new Error(`code ${code}: ${answer.code} ${answer.remark}`)
+    const response = await tool.invoke(address, request(code, fields, body), TIMEOUT_MS)
+    if (response.code === 0 || response.code === ResponseCode.POLLING_TIMEOUT) return response
+    if (response.code !== ResponseCode.SYSTEM_BUSY)
+      throw new Error(`code ${code}: ${response.code} ${response.remark}`)
     await pause(BUSY_PAUSE_MS)
   }
 }

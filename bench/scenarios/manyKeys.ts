@@ -70,9 +70,9 @@ async function ask(
 ): Promise<RemotingCommand> {
   const texts = Object.entries(fields).map(([name, value]) => [name, String(value)])
   const command = request(code, Object.fromEntries(texts), body)
-  const answer = await tool.invoke(address, command, TIMEOUT_MS)
-  if (answer.code === 0 || answer.code === ResponseCode.POLLING_TIMEOUT) return answer
-  throw new Error(`code ${code}: ${answer.code} ${answer.remark}`)
+  const response = await tool.invoke(address, command, TIMEOUT_MS)
+  if (response.code === 0 || response.code === ResponseCode.POLLING_TIMEOUT) return response
+  throw new Error(`code ${code}: ${response.code} ${response.remark}`)
 }
 
 async function createTopics(): Promise<void> {
@@ -107,14 +107,14 @@ async function pop(maxMsgNums: number, acknowledges: boolean): Promise<number> {
   const of = { consumerGroup: GROUP, topic: KEYED }
   const times = { invisibleTime: 3_600_000, pollTime: 0, bornTime: 0 }
   const fields = { ...of, ...times, queueId: -1, maxMsgNums, initMode: 0, order: 'true' }
-  const answer = (await ask(RequestCode.POP_MESSAGE, fields)).extFields!
-  const queues = parsePopInfo(answer['startOffsetInfo']!, answer['msgOffsetInfo']!)
+  const response = (await ask(RequestCode.POP_MESSAGE, fields)).extFields!
+  const queues = parsePopInfo(response['startOffsetInfo']!, response['msgOffsetInfo']!)
   const handle = { ...of, ...times, retry: '0', reviveQueueId: POP_ORDER_REVIVE_QUEUE }
   const acks = queues.map(({ queueId, startOffset, offsets }) => {
     const bits = Buffer.alloc(((offsets.at(-1)! - startOffset) >> 3) + 1)
     for (const offset of offsets)
       bits[(offset - startOffset) >> 3]! |= 1 << ((offset - startOffset) & 7)
-    return { ...handle, queueId, startOffset, popTime: Number(answer['popTime']), bits }
+    return { ...handle, queueId, startOffset, popTime: Number(response['popTime']), bits }
   })
   if (acknowledges && acks.length > 0)
     await ask(

@@ -74,9 +74,9 @@ async function ask(
   body: Buffer | null = null,
   to = address
 ): Promise<RemotingCommand> {
-  const answer = await tool.invoke(to, request(code, fields, body), TIMEOUT_MS)
-  if (answer.code !== 0) throw new Error(`code ${code}: ${answer.code} ${answer.remark}`)
-  return answer
+  const response = await tool.invoke(to, request(code, fields, body), TIMEOUT_MS)
+  if (response.code !== 0) throw new Error(`code ${code}: ${response.code} ${response.remark}`)
+  return response
 }
 
 const topicName = (i: number): string => `topic-${String(i).padStart(6, '0')}`

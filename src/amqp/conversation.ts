@@ -98,7 +98,7 @@ export class Conversation {
       this.#opened(sender, this.#consume(sender))
     )
     connection.on('sender_close', ({ sender }: Context) => this.#left(sender))
-    connection.on('receiver_close', ({ receiver }: Context) => this.#answerDetach(receiver))
+    connection.on('receiver_close', ({ receiver }: Context) => this.#respondDetach(receiver))
     connection.on('sender_error', () => {})
     connection.on('receiver_error', () => {})
     connection.on('session_close', ({ session }: Context) => {
@@ -462,7 +462,7 @@ export class Conversation {
   }
 
   /** Responds to a client that detaches a link without closing it. `rhea` would close it. */
-  #answerDetach(link: Link): void {
+  #respondDetach(link: Link): void {
     if (link.remote.detach === undefined || link.remote.detach.closed === true) return
     link.state.mark = () => null
     link.detach()
@@ -471,7 +471,7 @@ export class Conversation {
 
   #left(link: Link): void {
     this.#ended.add(link)
-    this.#answerDetach(link)
+    this.#respondDetach(link)
     const left = this.#consumers.get(link)
     if (left === undefined) return
     this.#consumers.delete(link)

@@ -116,10 +116,10 @@ export class Exchange {
 
   /** Called when the group's feed has capacity for messages of other gateways. */
   roomy(group: string): void {
-    if (this.#owed.delete(group)) this.#answer(group)
+    if (this.#owed.delete(group)) this.#respond(group)
   }
 
-  #answer(group: string): void {
+  #respond(group: string): void {
     const feed = this.#host.feedOf(group)
     if (feed === undefined || feed.consumers.size === 0) return
     const room = Math.min(feed.room, PASSED_MAX)
@@ -146,7 +146,7 @@ export class Exchange {
           this.#owed.clear()
         }
         this.#asked.set(notice.group, clock.monotonicMs())
-        this.#answer(notice.group)
+        this.#respond(notice.group)
       }
     } catch (error) {
       this.#late(error)

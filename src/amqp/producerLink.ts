@@ -45,7 +45,7 @@ export class ProducerLink {
    */
   #isNew: boolean = true
   /** Settled messages for which the client has not received new credit yet. */
-  #answered = 0
+  #responded = 0
 
   constructor(receiver: Receiver, parts: ProducerParts) {
     this.#receiver = receiver
@@ -109,24 +109,24 @@ export class ProducerLink {
     if (transaction === null) {
       const identity = !hasId || !hasUniqueIds ? null : this.#isNew ? 'repeated' : 'new'
       this.#isNew = false
-      context.send(socket, message, new Answer(this, delivery), identity)
+      context.send(socket, message, new SendWaiter(this, delivery), identity)
     } else {
       transactions.send(transaction, delivery, message)
-      this.#countAnswer()
+      this.#countResponse()
     }
   }
 
   /** Counts a settled message, and replenishes the client's credit in batches. */
-  #countAnswer(): void {
-    this.#answered += 1
-    if (this.#answered < CREDIT_STEP) return
-    this.#receiver.add_credit(this.#answered)
-    this.#answered = 0
+  #countResponse(): void {
+    this.#responded += 1
+    if (this.#responded < CREDIT_STEP) return
+    this.#receiver.add_credit(this.#responded)
+    this.#responded = 0
   }
 
   stored(delivery: Delivery): void {
     this.#parts.settling.settle(delivery, 'accepted', ACCEPTED)
-    this.#countAnswer()
+    this.#countResponse()
   }
 
   refused(delivery: Delivery, { reason }: StoreRefusal): void {
@@ -148,11 +148,11 @@ export class ProducerLink {
     if (transaction !== null) transaction.failure ??= description
     const state = messages.rejected({ error: { condition, description } }).described()
     this.#parts.settling.settle(delivery, `rejected ${delivery.id}`, state)
-    this.#countAnswer()
+    this.#countResponse()
   }
 }
 
-class Answer implements StoreWaiter {
+class SendWaiter implements StoreWaiter {
   readonly #producer: ProducerLink
   readonly #delivery: Delivery
 

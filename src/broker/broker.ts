@@ -13,7 +13,7 @@ import type { LiveConfig } from './config/index.ts'
 import { PullHolds } from './consume/pull/index.ts'
 import { Families } from './core/families.ts'
 import { withContext } from './core/handler.ts'
-import { LargeAnswers } from './core/largeAnswers.ts'
+import { LargeResponses } from './core/largeAnswers.ts'
 import type { LeaderTerm } from './core/leaderTerm.ts'
 import { FairLimits } from './core/limits/index.ts'
 import { MemberLinks } from './core/members/memberLinks.ts'
@@ -60,7 +60,7 @@ export class Broker implements AdminContext {
   readonly stats: BrokerStats
   readonly rates: RuntimeRates
   readonly registration: Registration
-  readonly largeAnswers: LargeAnswers
+  readonly largeResponses: LargeResponses
   readonly otherGroups: OtherGroups
   readonly sites: Sites
   readonly access: AccessControl | null
@@ -134,7 +134,7 @@ export class Broker implements AdminContext {
       isProvisional: () => this.sites.restored.isProvisional,
       isMember: () => this.member.isRoutable()
     })
-    this.largeAnswers = new LargeAnswers(platform.clock)
+    this.largeResponses = new LargeResponses(platform.clock)
     this.otherGroups = new OtherGroups({ platform, config, client: this.client })
     this.access = parts.access
     this.auth = new AuthService(store, config, logger)

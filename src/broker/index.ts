@@ -1,7 +1,7 @@
-export { answerProbe } from './admin/probes.ts'
+export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export type { ClusterContext } from './cluster/context.ts'
-export type { CopyStatus, TakeOverAnswer } from './cluster/copiedMaster.ts'
+export type { CopyStatus, TakeOverResult } from './cluster/copiedMaster.ts'
 export {
   type Migration,
   MigrationValue,

@@ -104,7 +104,7 @@ export function because(code: ClientErrorCode, message: string, cause: unknown):
   return new ClientError(code, `${message}: ${asError(cause).message}`, { cause })
 }
 
-export function malformedAnswer(address: string, cause: unknown): ClientError {
+export function malformedResponse(address: string, cause: unknown): ClientError {
   const message = `the response from ${address} cannot be decoded: ${asError(cause).message}`
   return new ClientError('MALFORMED_ANSWER', message, { address, cause })
 }

@@ -62,7 +62,7 @@ export type { Compression } from './message/compression.ts'
 export type { Body } from './message/json.ts'
 export type { Message } from './message/outgoing.ts'
 export type { ReceivedMessage } from './message/received.ts'
-export type { Answerer, AnswerOptions } from './mq/answering.ts'
+export type { Answerer, ResponseOptions } from './mq/answering.ts'
 export { Client } from './mq/client.ts'
 export type {
   ConnectOptions,

@@ -33,7 +33,7 @@ export class ActionPages {
   }
 
   /** Handles an API request: runs the action, or describes its effect. */
-  async answer(
+  async handleApi(
     context: Context,
     view: View,
     viewer: Viewer

@@ -263,7 +263,11 @@ export function appOf(options: AppOptions): Hono<Env> {
       new ActionPages(action, context.get('source'), runner)
     app.post(`/api/actions/${action.name}`, async context => {
       const view = viewOf(context, questionOf(context))
-      const { status, body } = await pagesFor(context).answer(context, view, context.get('viewer'))
+      const { status, body } = await pagesFor(context).handleApi(
+        context,
+        view,
+        context.get('viewer')
+      )
       return context.json(body, status)
     })
     const path = `/actions/${action.name}`

@@ -8,7 +8,7 @@ export const AUDIT_PAGES = [
     path: '/audit',
     summary: 'Changes made through the console, newest first',
     fields: PART_FIELDS,
-    answer: partSchema(auditEntry),
+    response: partSchema(auditEntry),
     load: (source, question) => {
       const found = withOutcomes(source.audit.recent).filter(({ user, action, commands }) =>
         isFound([user, action, ...commands].join('\n'), question)

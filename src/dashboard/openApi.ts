@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { Action } from './action.ts'
 import type { Data } from './page.ts'
-import { commandAnswer, previewAnswer } from './runner.ts'
+import { commandResponse, previewResponse } from './runner.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -42,7 +42,7 @@ function apiPath(path: string): string {
   return path === '/' ? '/cluster' : path.replace(/:(\w+)/g, '{$1}')
 }
 
-function readOf({ path, summary, fields, answer }: Data): Json {
+function readOf({ path, summary, fields, response }: Data): Json {
   const inPath = [...path.matchAll(/:(\w+)/g)].map(([, name]) => name)
   const schema = { type: 'string' }
   return {
@@ -56,7 +56,7 @@ function readOf({ path, summary, fields, answer }: Data): Json {
         schema
       }))
     ],
-    responses: answers(answer, inPath.length > 0 ? { 404: 'There is no such object' } : {})
+    responses: responsesOf(response, inPath.length > 0 ? { 404: 'There is no such object' } : {})
   }
 }
 
@@ -77,7 +77,7 @@ function changeOf({ name, title, fields }: Action): Json {
       required: true,
       content: { 'application/json': { schema: schemaOf(fields, 'input') } }
     },
-    responses: answers(z.union([commandAnswer, previewAnswer]), {
+    responses: responsesOf(z.union([commandResponse, previewResponse]), {
       400: 'A field is wrong',
       403: 'The account may not change anything',
       404: 'There is no such object'
@@ -85,7 +85,7 @@ function changeOf({ name, title, fields }: Action): Json {
   }
 }
 
-function answers(answer: z.ZodType, refusals: Readonly<Record<string, string>>): Json {
+function responsesOf(response: z.ZodType, refusals: Readonly<Record<string, string>>): Json {
   const error = z.object({ error: z.string() })
   const json = (schema: z.ZodType): Json => ({
     'application/json': { schema: schemaOf(schema, 'output') }
@@ -95,7 +95,7 @@ function answers(answer: z.ZodType, refusals: Readonly<Record<string, string>>):
     502: 'A broker or name server rejected the request or did not respond'
   }
   return {
-    200: { description: 'Success', content: json(answer) },
+    200: { description: 'Success', content: json(response) },
     ...Object.fromEntries(
       Object.entries(all).map(([status, description]) => [
         status,

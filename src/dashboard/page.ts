@@ -41,7 +41,7 @@ export interface Data {
   /** Fields of the query with their descriptions. */
   readonly fields: Readonly<Record<string, string>>
   /** Shape of the data. */
-  readonly answer: z.ZodType
+  readonly response: z.ZodType
   /** Whether `load` uses one of the brokers' limited search slots. */
   readonly isSearch?: boolean
   readonly load: (source: ClusterSource, question: Question) => Promise<object>
@@ -71,7 +71,7 @@ export function page<M extends object>(given: {
   path: string
   summary: string
   fields?: Readonly<Record<string, string>>
-  answer: z.ZodType<M>
+  response: z.ZodType<M>
   isSearch?: boolean
   load: (source: ClusterSource, question: Question) => Promise<M>
   show: (model: M, view: View) => Shown

@@ -10,15 +10,15 @@ const WORD_MAX = 1_000
 
 const commandLines = z.array(z.string()).describe('command lines that do the same')
 
-export const previewAnswer = z.object({ effect: z.array(z.string()), commands: commandLines })
+export const previewResponse = z.object({ effect: z.array(z.string()), commands: commandLines })
 /** Effect of an action that was not confirmed yet. */
-export type Preview = z.output<typeof previewAnswer>
+export type Preview = z.output<typeof previewResponse>
 
-export const commandAnswer = z.object({
+export const commandResponse = z.object({
   commands: commandLines,
   output: z.string().describe('output of the commands')
 })
-export type Outcome = z.output<typeof commandAnswer>
+export type Outcome = z.output<typeof commandResponse>
 
 /** An `mqadmin` command failed; the message is its error. */
 export class CommandFailedError extends Error {

@@ -120,7 +120,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
       host,
       port,
       connectionsMax: CONNECTIONS_MAX,
-      answer: (request, address) => app.fetch(request, { address })
+      handle: (request, address) => app.fetch(request, { address })
     })
     return {
       port: server.port,

@@ -188,19 +188,19 @@ export class ClusterSource {
   async #asked(): Promise<Asked[]> {
     const { brokers } = await this.clusters()
     return Promise.all(
-      [...brokers.values()].map(async data => ({ data, address: await this.#answering(data) }))
+      [...brokers.values()].map(async data => ({ data, address: await this.#responding(data) }))
     )
   }
 
   /** Returns the responding member with the smallest id, or null if none responds. */
-  async #answering({ addresses }: BrokerData): Promise<string | null> {
+  async #responding({ addresses }: BrokerData): Promise<string | null> {
     for (const [, address] of [...addresses].sort(([a], [b]) => a - b)) {
-      if (await this.#answers(address)) return address
+      if (await this.#responses(address)) return address
     }
     return null
   }
 
-  #answers(address: string): Promise<boolean> {
+  #responses(address: string): Promise<boolean> {
     return atMostAwake(this.clock, SILENT_MS, this.figures(address)).catch(() => false)
   }
 }

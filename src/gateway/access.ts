@@ -45,7 +45,7 @@ export class AccessCheck {
   readonly #brokers: AnyBroker
   readonly #clock: Clock
   readonly #demands: Readonly<Record<string, string>>
-  readonly #answers: Recent<string | null>
+  readonly #responses: Recent<string | null>
   readonly #watchers = new Map<string, Set<AccessWatcher>>()
   readonly #due = new Set<AccessWatcher>()
   /** The last known change. Null before the first response, and for a broker of 0.1.0. */
@@ -67,7 +67,7 @@ export class AccessCheck {
       await this.#ask(null).catch(() => null)
     })
     this.#reviews = new PeriodicTask(clock, () => this.#review())
-    this.#answers = new Recent(clock, LIFE_MS, question => this.#decide(question))
+    this.#responses = new Recent(clock, LIFE_MS, question => this.#decide(question))
     this.#forgottenMs = clock.monotonicMs()
   }
 
@@ -93,7 +93,7 @@ export class AccessCheck {
     const question = AccessQuestion.encode({ ...claimant, code, fields })
     if (question.length > QUESTION_BYTES_MAX)
       return Promise.resolve('the name of the account, topic or group is too long')
-    return this.#answers.get(String(question))
+    return this.#responses.get(String(question))
   }
 
   /** Counts how often decisions were invalidated. */
@@ -131,17 +131,17 @@ export class AccessCheck {
     // Brokers of 0.1.0 cannot authorize a client without a signature.
     if (this.#known === null && AccessQuestion.decode(question).isProven === true) refusal = null
     // Do not cache rejections, because brokers report no changes for a user that did not exist.
-    if (refusal !== null) this.#answers.forget(question)
+    if (refusal !== null) this.#responses.forget(question)
     return refusal
   }
 
   /** Sends an optional query, and applies the updates that come with each response. */
   async #ask(body: Buffer | null): Promise<string | null> {
     const since = this.#known?.count ?? 0
-    const answer = await this.#brokers.ask(CHECK_ACCESS, { since }, body === null ? {} : { body })
-    if (answer.body === null || answer.body.length === 0) this.#known = null
-    else this.#take(AccessNews.decode(answer.body))
-    return answer.extFields?.['refusal'] ?? null
+    const response = await this.#brokers.ask(CHECK_ACCESS, { since }, body === null ? {} : { body })
+    if (response.body === null || response.body.length === 0) this.#known = null
+    else this.#take(AccessNews.decode(response.body))
+    return response.extFields?.['refusal'] ?? null
   }
 
   #take({ epoch, count, users }: AccessNews): void {
@@ -153,7 +153,7 @@ export class AccessCheck {
 
   /** Invalidates the decisions about these users, or about all if null. */
   #forget(users: readonly string[] | null): void {
-    this.#answers.clear()
+    this.#responses.clear()
     this.#changes += 1
     if (users === null) this.#forgottenMs = this.#clock.monotonicMs()
     for (const user of users ?? this.#watchers.keys())

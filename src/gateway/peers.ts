@@ -107,12 +107,12 @@ export class Peers {
   }
 
   /** Whether the gateway is expected to respond. */
-  answers(gateway: string): boolean {
+  isResponsive(gateway: string): boolean {
     return this.isAlive(gateway) && this.#others.get(gateway)?.isSilent === false
   }
 
   /** Marks a gateway that timed out. It is not waited for again until its next heartbeat. */
-  unanswered(gateway: string): void {
+  markUnresponsive(gateway: string): void {
     const beat = this.#others.get(gateway)
     if (beat !== undefined) beat.isSilent = true
   }

@@ -264,18 +264,18 @@ export class GatewayStorage {
       const found = new Map(values.map(({ key, value }) => [key, value]))
       // A truncated response ends with a value.
       const end = more ? part.findLastIndex(({ key }) => found.has(key)) + 1 : part.length
-      const answered = new Set(part.slice(0, end))
-      this.#reading = this.#reading.filter(each => !answered.has(each))
-      for (const { key, resolve } of answered) resolve(found.get(key))
+      const resolved = new Set(part.slice(0, end))
+      this.#reading = this.#reading.filter(each => !resolved.has(each))
+      for (const { key, resolve } of resolved) resolve(found.get(key))
     }
     this.#isReading = false
   }
 
   async #readPart(question: Partial<GatewayQuestion>): Promise<GatewayValues> {
     const body = GatewayQuestion.encode(GatewayQuestion.of(question))
-    const answer = await this.#ask(GATEWAY_READ, () => body)
+    const response = await this.#ask(GATEWAY_READ, () => body)
     if (this.isForeign) return GatewayValues.of()
-    return readBody(GatewayValues, answer, this.brokerName)
+    return readBody(GatewayValues, response, this.brokerName)
   }
 
   async #sendAll(): Promise<void> {
@@ -394,13 +394,13 @@ export class GatewayStorage {
   }
 
   async #store(bodyOf: (isLate: boolean) => Buffer, messages: number): Promise<GatewayStored> {
-    const answer = await this.#ask(GATEWAY_STORE, bodyOf)
+    const response = await this.#ask(GATEWAY_STORE, bodyOf)
     if (this.isForeign)
       return GatewayStored.of({
         refused: Array.from({ length: messages }, (_, at) => ({ at, ...FOREIGN })),
         rolledBack: FOREIGN.reason
       })
-    const stored = readBody(GatewayStored, answer, this.brokerName)
+    const stored = readBody(GatewayStored, response, this.brokerName)
     this.freeLength = stored.free ?? (stored.full ? 0 : Number.POSITIVE_INFINITY)
     return stored
   }
@@ -415,10 +415,10 @@ export class GatewayStorage {
       try {
         const address = await this.#backend.leader(ROUTE_TOPIC, this.brokerName)
         const call = { body: bodyOf(isLate), timeoutMs: CALL_TIMEOUT_MS }
-        const answer = await caller.ask(address, code, {}, call)
+        const response = await caller.ask(address, code, {}, call)
         this.#isForeign = false
         if (isLate) this.#late = this.#sending.length
-        return answer.body
+        return response.body
       } catch (error) {
         if (this.#closed) throw error
         const { responseCode = null } = error instanceof ClientError ? error : {}

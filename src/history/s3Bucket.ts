@@ -1,7 +1,7 @@
 /** A bucket in an S3-compatible object store. */
 import { createHash } from 'node:crypto'
 import type { S3Client, ServerSideEncryption } from '@aws-sdk/client-s3'
-import { endOfTurn, type HttpAnswer, pause, reasonOf } from '../platform/index.ts'
+import { endOfTurn, type HttpResponse, pause, reasonOf } from '../platform/index.ts'
 import { type Bucket, BucketError, NOT_ENCRYPTED, scatter } from './bucket.ts'
 import { type Exchange, loadS3Sdk, S3Connection, type S3Options, type S3Sdk } from './s3Client.ts'
 
@@ -47,11 +47,11 @@ export class S3Bucket implements Bucket {
         ContinuationToken: token,
         StartAfter: token === undefined && after !== undefined ? prefix + after : undefined
       }
-      const { output, answer } = await this.#ask((client, sdk, via) =>
+      const { output, response } = await this.#ask((client, sdk, via) =>
         client.send(new sdk.ListObjectsV2Command(input), via)
       )
       // The SDK mistakes a proxy's HTML page for an empty folder.
-      if (!answer.body.includes('ListBucketResult'))
+      if (!response.body.includes('ListBucketResult'))
         throw new BucketError(`the response to a listing of ${prefix} is not a list`, 0)
       const known = names.size
       for (const { Key = '' } of output.Contents ?? []) {
@@ -142,29 +142,29 @@ export class S3Bucket implements Bucket {
     return { Bucket: this.#connection.bucket, Key: this.#path + name }
   }
 
-  async #get(name: string, range?: string, sink?: Exchange['sink']): Promise<HttpAnswer> {
+  async #get(name: string, range?: string, sink?: Exchange['sink']): Promise<HttpResponse> {
     const input = { ...this.#object(name), Range: range }
     const send: Send<unknown> = (client, sdk, via) =>
       client.send(new sdk.GetObjectCommand(input), via)
-    return (await this.#ask(send, { sink })).answer
+    return (await this.#ask(send, { sink })).response
   }
 
   async #ask<T>(
     send: Send<T>,
     { sink, isWrite = false }: { sink?: Exchange['sink']; isWrite?: boolean } = {}
-  ): Promise<{ output: T; answer: HttpAnswer }> {
+  ): Promise<{ output: T; response: HttpResponse }> {
     const { clock, retries = 0 } = this.#options
     for (let tries = 0, hasMoved = false; ; ) {
       const exchange: Exchange = { sink }
       try {
         const output = await send(await this.#connection.client(), await loadS3Sdk(), { exchange })
         this.#wasReached = true
-        return { output, answer: exchange.answer! }
+        return { output, response: exchange.response! }
       } catch (cause) {
         const error = errorOf(cause, exchange)
         const { status, code } = error
         this.#wasReached ||= status !== 0
-        const region = exchange.answer?.headers['x-amz-bucket-region']
+        const region = exchange.response?.headers['x-amz-bucket-region']
         if (!hasMoved && region !== undefined && [301, 307, 400].includes(status)) {
           this.#connection.moveTo(region)
           hasMoved = true
@@ -187,15 +187,15 @@ export class S3Bucket implements Bucket {
 }
 
 /** Errors are logged, so they quote neither headers nor the store's text: both may contain keys. */
-function errorOf(cause: unknown, { request, answer }: Exchange): BucketError {
+function errorOf(cause: unknown, { request, response }: Exchange): BucketError {
   if (request === undefined) {
     const remedy = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or provide a profile or a role'
     return new BucketError(`a request cannot be signed (${reasonOf(cause)}): ${remedy}`, 0)
   }
-  if (answer === undefined) return new BucketError(`${request} failed: ${reasonOf(cause)}`, 0)
-  if (answer.status < 300) return new BucketError(`${request} got a response that is not S3's`, 0)
+  if (response === undefined) return new BucketError(`${request} failed: ${reasonOf(cause)}`, 0)
+  if (response.status < 300) return new BucketError(`${request} got a response that is not S3's`, 0)
   const { Code } = cause as { Code?: unknown }
   const code = typeof Code === 'string' && /^\w{1,64}$/.test(Code) ? Code : ''
-  const { status } = answer
+  const { status } = response
   return new BucketError(`${request} was rejected: ${status} ${code}`.trim(), status, code)
 }

@@ -6,7 +6,7 @@
 import type { S3Client, S3ClientConfig } from '@aws-sdk/client-s3'
 import {
   type Clock,
-  type HttpAnswer,
+  type HttpResponse,
   HttpClient,
   type HttpRequest,
   setEnvironmentDefault,
@@ -48,7 +48,7 @@ export interface Exchange {
   readonly sink?: HttpRequest['sink']
   /** Method and URL, once the request was signed. */
   request?: string
-  answer?: HttpAnswer
+  response?: HttpResponse
 }
 
 interface SignedRequest {
@@ -174,10 +174,14 @@ export class S3Connection {
     const pairs = Object.entries(query).map(([name, value]) => `${name}=${encode(value ?? '')}`)
     const url = new URL(pairs.length === 0 ? address : `${address}?${pairs.join('&')}`)
     exchange.request = `${method} ${address}`
-    const answer = await this.#http.request({ method, url, headers, body, sink: exchange.sink })
-    exchange.answer = answer
+    const response = await this.#http.request({ method, url, headers, body, sink: exchange.sink })
+    exchange.response = response
     return {
-      response: { statusCode: answer.status, headers: answer.headers, body: streamOf(answer.body) }
+      response: {
+        statusCode: response.status,
+        headers: response.headers,
+        body: streamOf(response.body)
+      }
     }
   }
 }

@@ -265,9 +265,9 @@ async function whyNeedless(
   if (await platform.disk.exists(join(rootDirectory, 'raft'))) return `${rootDirectory} has a store`
   if (nameServers.length === 0) return null
   const admin = new Admin({ nameServers: [...nameServers], platform })
-  const answers = await Promise.allSettled(nameServers.map(at => admin.nameServers.clusters(at)))
+  const responses = await Promise.allSettled(nameServers.map(at => admin.nameServers.clusters(at)))
   await admin.close()
-  const known = answers.filter(answer => answer.status === 'fulfilled')
+  const known = responses.filter(response => response.status === 'fulfilled')
   if (known.length === 0)
     throw new CommandError(
       `no name server responds (${nameServers.join(', ')}), so ${brokerName} may be running: try again`

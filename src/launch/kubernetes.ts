@@ -1,5 +1,5 @@
 import { hostname } from 'node:os'
-import { answerProbe, type Broker } from '../broker/index.ts'
+import { handleProbe, type Broker } from '../broker/index.ts'
 import { type Logger, LogOnce, PeriodicTask, reasonOf } from '../platform/index.ts'
 import { apiOfPod } from './kubernetes/api.ts'
 
@@ -85,9 +85,9 @@ export class Kubernetes {
   }
 
   async #lead(): Promise<void> {
-    const answer = await answerProbe(this.#broker, '/leader')
+    const response = await handleProbe(this.#broker, '/leader')
     // A leader that was partitioned or paused may not know yet that it was replaced.
-    if (answer?.status !== 200) throw new Error('a majority has not confirmed this leader yet')
+    if (response?.status !== 200) throw new Error('a majority has not confirmed this leader yet')
     await this.#moveLabel()
     await this.#removeGone(await this.#replicas())
   }

@@ -101,7 +101,7 @@ await main(async () => {
       RequestCode.ADD_BROKER,
       (request, connection) =>
         gate.refusal(request, connection) ??
-        answered(
+        respondWith(
           async () => void (await container.add(requiredText(request.extFields, 'configPath')))
         )
     )
@@ -109,7 +109,7 @@ await main(async () => {
       RequestCode.REMOVE_BROKER,
       (request, connection) =>
         gate.refusal(request, connection) ??
-        answered(async () => {
+        respondWith(async () => {
           const names = ['brokerClusterName', 'brokerName', 'brokerId']
           const identity = names.map(name => requiredText(request.extFields, name)).join(':')
           if (await container.remove(identity)) return
@@ -145,7 +145,9 @@ await main(async () => {
  * Responds with SUCCESS when `act` completes, with its result if it returns one, or with its error
  * message.
  */
-async function answered(act: () => Promise<RemotingCommand | undefined>): Promise<RemotingCommand> {
+async function respondWith(
+  act: () => Promise<RemotingCommand | undefined>
+): Promise<RemotingCommand> {
   try {
     return (await act()) ?? response(ResponseCode.SUCCESS)
   } catch (error) {

@@ -1,4 +1,4 @@
-import { answerProbe, type Broker, type Settings } from '../broker/index.ts'
+import { handleProbe, type Broker, type Settings } from '../broker/index.ts'
 import { type Listener, type Logger, reasonOf, serveText } from '../platform/index.ts'
 
 /**
@@ -11,7 +11,7 @@ export async function startProbes(
   broker: () => Broker | null
 ): Promise<Listener | null> {
   try {
-    return await serveText({ host, port, answer: path => answerProbe(broker(), path) })
+    return await serveText({ host, port, handle: path => handleProbe(broker(), path) })
   } catch (error) {
     logger.warn('LMQ7013: Cannot serve load balancer probes: set another httpPort', {
       host,

@@ -46,7 +46,7 @@ const PROPERTIES: Readonly<Record<string, readonly string[]>> = {
   unsubscribe: [],
   disconnect: ['sessionExpiryInterval', 'reasonString']
 }
-const OF_ANSWERS = ['reasonString']
+const ACK_PROPERTIES = ['reasonString']
 
 /**
  * Whether all fields are present and allowed, and no property is repeated. The parser does not
@@ -63,7 +63,7 @@ function isWhole(packet: Packet): boolean {
 
 /** A truncated property is null, -1 or, for a subscription, false. A repeated one is a list. */
 function areWhole(place: string, properties: object = {}): boolean {
-  const allowed = PROPERTIES[place] ?? OF_ANSWERS
+  const allowed = PROPERTIES[place] ?? ACK_PROPERTIES
   return Object.entries(properties).every(
     ([name, value]) =>
       (name === 'userProperties' || allowed.includes(name)) &&

@@ -77,9 +77,9 @@ export async function connect(
   let connected: Connected | null = null
   const isOpen = await sessions.open(wish, (session, isPresent) => {
     const client = new Client(connection, limits, platform.clock)
-    const answer = connack(packet, Reason.SUCCESS, isPresent)
+    const response = connack(packet, Reason.SUCCESS, isPresent)
     if (packet.protocolVersion === 5)
-      answer.properties = {
+      response.properties = {
         receiveMaximum: settings.receiveMaximum,
         maximumPacketSize: settings.packetBytesMax,
         topicAliasMaximum: settings.topicAliasMaximum,
@@ -87,7 +87,7 @@ export async function connect(
         ...(keepAlive === packet.keepalive ? {} : { serverKeepAlive: keepAlive }),
         ...(expirySeconds === expiryOf(packet) ? {} : { sessionExpiryInterval: expirySeconds })
       }
-    connection.send(answer)
+    connection.send(response)
     // The packet's type leaves it out.
     connected = { session, client, account, isBridge: 'bridgeMode' in packet }
     return client

@@ -133,7 +133,7 @@ export class Publishing {
   stored(id: number, qos: QoS): void {
     const { session, client } = this.#connected
     if (qos === 1) {
-      this.#answered()
+      this.#responded()
       client.confirm(id, qos)
       return
     }
@@ -145,7 +145,7 @@ export class Publishing {
   }
 
   refused(id: number, qos: QoS, reason: Reason): void {
-    if (qos === 1) this.#answered()
+    if (qos === 1) this.#responded()
     this.#refuse(id, qos, reason)
   }
 
@@ -168,7 +168,7 @@ export class Publishing {
     })
   }
 
-  #answered(): void {
+  #responded(): void {
     this.#pending -= 1
     if (this.#pending < this.#gateway.settings.receiveMaximum / 2) this.#connection.resume()
   }

@@ -267,20 +267,20 @@ export class Sessions implements SessionHost {
     const { backend, askFor } = this.#host
     const { clock } = backend.platform
     const { owner } = present.record
-    if (!this.gateways.answers(owner)) return present
+    if (!this.gateways.isResponsive(owner)) return present
     askFor(clientId, owner)
     let lookMs = RELEASE_LOOK_MS.first
     const endMs = clock.monotonicMs() + RELEASE_MAX_MS
     // Count the pauses rather than elapsed time, because a slow broker also delays the other
     // gateway.
     let pausedMs = 0
-    while (stored?.record.owner === owner && this.gateways.answers(owner)) {
+    while (stored?.record.owner === owner && this.gateways.isResponsive(owner)) {
       await pause(clock, lookMs)
       pausedMs += lookMs
       lookMs = Math.min(2 * lookMs, RELEASE_LOOK_MS.longest)
       stored = await this.#log.read(clientId)
       const isLate = pausedMs >= RELEASE_WITHIN_MS || clock.monotonicMs() >= endMs
-      if (isLate && stored?.record.owner === owner) this.gateways.unanswered(owner)
+      if (isLate && stored?.record.owner === owner) this.gateways.markUnresponsive(owner)
     }
     if (stored === null) return null
     // Another user may have started a session there meanwhile, or a third gateway may have taken it

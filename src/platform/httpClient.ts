@@ -7,7 +7,7 @@ import { buffersDropped } from './garbage.ts'
 const SILENCE_MS = 15_000
 /** Limit of a whole request, for servers that trickle, ms. */
 const REQUEST_MS = 300_000
-const ANSWER_BYTES_MAX = 64 * 1024 * 1024
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 /** A proxy would resolve these hosts to its own machine. */
 const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/
 
@@ -24,7 +24,7 @@ export interface HttpRequest {
   readonly sink?: { readonly bytes: number; take(chunk: Buffer, at: number): void } | undefined
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number
   /** By names in lower case. */
   readonly headers: Record<string, string>
@@ -53,14 +53,14 @@ export class HttpClient {
   }
 
   /** Rejects if no complete response arrives. */
-  async request({ method, url, headers, body, sink }: HttpRequest): Promise<HttpAnswer> {
+  async request({ method, url, headers, body, sink }: HttpRequest): Promise<HttpResponse> {
     const protocol = url.protocol === 'https:' ? (await import('node:https')).default : http
     if (this.#caFile) this.#ca ??= await readFile(this.#caFile)
     const agent = await this.#agentFor(url, protocol.Agent)
     if (this.#isClosed) throw new Error('the client is closed')
     let deadline: NodeJS.Timeout | undefined
     let tunnel: NodeJS.Timeout | undefined
-    return await new Promise<HttpAnswer>((resolve, reject) => {
+    return await new Promise<HttpResponse>((resolve, reject) => {
       const options = { method, headers, agent, ca: this.#ca, timeout: SILENCE_MS }
       const request = protocol.request(url, options)
       let hasFailed = false
@@ -78,25 +78,25 @@ export class HttpClient {
       request.on('socket', () => clearTimeout(tunnel))
       request.on('timeout', () => fail(new Error(`no response for ${SILENCE_MS} ms`)))
       request.on('error', fail)
-      request.on('response', answer => {
+      request.on('response', response => {
         const chunks: Buffer[] = []
-        const status = answer.statusCode ?? 0
-        const fits = status < 300 && Number(answer.headers['content-length']) === sink?.bytes
+        const status = response.statusCode ?? 0
+        const fits = status < 300 && Number(response.headers['content-length']) === sink?.bytes
         let bytes = 0
-        answer.on('error', fail)
-        answer.on('data', (chunk: Buffer) => {
+        response.on('error', fail)
+        response.on('data', (chunk: Buffer) => {
           if (hasFailed) return
           if (fits) sink.take(chunk, bytes)
           else chunks.push(chunk)
           bytes += chunk.length
           // The socket allocated one buffer, and the parser another.
           buffersDropped(2 * chunk.length)
-          if (bytes > ANSWER_BYTES_MAX) fail(new Error(`the response exceeds ${bytes} bytes`))
+          if (bytes > RESPONSE_BYTES_MAX) fail(new Error(`the response exceeds ${bytes} bytes`))
         })
-        answer.on('end', () => {
+        response.on('end', () => {
           resolve({
             status,
-            headers: answer.headers as Record<string, string>,
+            headers: response.headers as Record<string, string>,
             body: Buffer.concat(chunks)
           })
           // A rejection may come before the body is sent. The server need not read the rest.

@@ -12,7 +12,7 @@ export interface HttpServerOptions {
   /** Further connections are closed at once. */
   readonly connectionsMax: number
   /** Handles a request from an IP address. An exception becomes a 500 response with its message. */
-  readonly answer: (request: Request, address: string) => Response | Promise<Response>
+  readonly handle: (request: Request, address: string) => Response | Promise<Response>
 }
 
 /**
@@ -21,12 +21,12 @@ export interface HttpServerOptions {
  */
 export async function serveHttp(options: HttpServerOptions): Promise<Listener> {
   const { getRequestListener } = await import('@hono/node-server')
-  const answer = (
+  const handle = (
     request: Request,
     { socket }: Pick<http.IncomingMessage, 'socket'>
-  ): Response | Promise<Response> => options.answer(request, numeric(socket.remoteAddress))
+  ): Response | Promise<Response> => options.handle(request, numeric(socket.remoteAddress))
   const server = http.createServer(
-    getRequestListener((request, { incoming }) => answer(request, incoming), {
+    getRequestListener((request, { incoming }) => handle(request, incoming), {
       overrideGlobalObjects: false,
       errorHandler: error => new Response(reasonOf(error), { status: 500 })
     })

@@ -23,7 +23,7 @@ export { clientConnectionsMax, type Host, QUEUE_FILES_SHARE } from './host.ts'
 export type { Http2Connection } from './http2Connection.ts'
 export { type Http2Listener, type Http2ListenOptions, listenForHttp2 } from './http2Server.ts'
 export type { Http2Stream, Http2StreamListener } from './http2Stream.ts'
-export { type HttpAnswer, HttpClient, type HttpRequest, streamOf } from './httpClient.ts'
+export { type HttpResponse, HttpClient, type HttpRequest, streamOf } from './httpClient.ts'
 export { serveHttp } from './httpServer.ts'
 export { type LogFields, type Logger, silentLogger } from './logger.ts'
 export { LOG_FORMATS, LOG_LEVELS, type LogFormat, Logging, type LogLevel } from './logging.ts'
@@ -59,7 +59,7 @@ export { replaceFile } from './replaceFile.ts'
 export { showSourcePlaces } from './sourcePlaces.ts'
 export { Stalls } from './stalls.ts'
 export { findSupervisor, RESTART_STATUS, type StandIns, type Supervisor } from './supervision.ts'
-export { serveText, type TextAnswer } from './textServer.ts'
+export { serveText, type TextResponse } from './textServer.ts'
 export {
   type MemberTls,
   memberTlsSettings,

@@ -62,7 +62,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Liste
   return serveText({
     host: options.host,
     port: options.port,
-    answer: async path =>
+    handle: async path =>
       path === '/metrics' || path === '/'
         ? { status: 200, body: await inTurn(), type: TEXT_FORMAT }
         : null

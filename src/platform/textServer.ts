@@ -11,7 +11,7 @@ const CONNECTIONS_MAX = 256
 /** Limit for a request to arrive, ms. */
 const REQUEST_TIMEOUT_MS = 5_000
 
-export interface TextAnswer {
+export interface TextResponse {
   readonly status: number
   readonly body: string
   /** Default: plain text. */
@@ -24,10 +24,10 @@ export interface TextServerOptions {
   /** Port; 0 for any free one. */
   readonly port: number
   /** Returns null for an unknown path. An exception becomes a 500 response with its message. */
-  readonly answer: (path: string) => Promise<TextAnswer | null>
+  readonly handle: (path: string) => Promise<TextResponse | null>
 }
 
-const NOT_FOUND: TextAnswer = { status: 404, body: '' }
+const NOT_FOUND: TextResponse = { status: 404, body: '' }
 
 /**
  * Serves texts over HTTP to monitoring. It takes a tenth of the memory of `serveHttp`. Rejects with
@@ -37,9 +37,9 @@ export async function serveText(options: TextServerOptions): Promise<Listener> {
   const server = http.createServer((request, response) => {
     const path = (request.url ?? '/').split('?', 1)[0]!
     options
-      .answer(path)
+      .handle(path)
       .catch((error: unknown) => ({ status: 500, body: reasonOf(error) }))
-      .then(answer => send(request, response, answer ?? NOT_FOUND))
+      .then(result => send(request, response, result ?? NOT_FOUND))
       .catch(() => response.destroy())
   })
   server.maxConnections = CONNECTIONS_MAX
@@ -57,7 +57,7 @@ export async function serveText(options: TextServerOptions): Promise<Listener> {
 async function send(
   request: http.IncomingMessage,
   response: http.ServerResponse,
-  { status, body, type = 'text/plain; charset=utf-8' }: TextAnswer
+  { status, body, type = 'text/plain; charset=utf-8' }: TextResponse
 ): Promise<void> {
   response.statusCode = status
   response.setHeader('content-type', type)

@@ -34,8 +34,8 @@ export async function listenForWebSockets(
     perMessageDeflate: false,
     handleProtocols: wanted => options.subprotocols.find(name => wanted.has(name)) ?? false
   })
-  const server = http.createServer((_, answer) => {
-    answer.writeHead(426, { connection: 'close' }).end('This port is for WebSockets.\n')
+  const server = http.createServer((_, response) => {
+    response.writeHead(426, { connection: 'close' }).end('This port is for WebSockets.\n')
   })
   // Node.js' own timeouts are for servers that listen by themselves.
   const opening = new WeakMap<net.Socket, NodeJS.Timeout>()

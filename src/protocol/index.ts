@@ -99,7 +99,7 @@ export {
   sendExtFields,
   sendHeaderFromCommand
 } from './hot/sendHeader.ts'
-export { type SendAnswer, SendResponseWriter } from './hot/sendResponse.ts'
+export { type SendResponse, SendResponseWriter } from './hot/sendResponse.ts'
 export { SignedValues, SigningKey } from './hot/signedValues.ts'
 export {
   CHALLENGE,

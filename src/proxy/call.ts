@@ -29,11 +29,11 @@ const ID_CHARACTERS_MAX = 1_024
 const WITHOUT_PRIORITY = /^5\.[01]\./
 
 /** Margin for the response before the client's deadline, ms. */
-const ANSWER_MS = 100
+const RESPONSE_MARGIN_MS = 100
 
 /** Returns the time for which a call may wait for a leader, ms. */
 export function patienceMs({ deadlineMs }: Call, clock: Clock): number {
-  return Math.max(1, Math.min(LEADER_WITHIN_MS, deadlineMs - clock.wallMs() - ANSWER_MS))
+  return Math.max(1, Math.min(LEADER_WITHIN_MS, deadlineMs - clock.wallMs() - RESPONSE_MARGIN_MS))
 }
 
 /** Returns the topic type that is reported to the client, and that it may send. */

@@ -38,7 +38,7 @@ export type UnaryHandler<N extends UnaryName> = (
 export type ReceiveRequest = wire.Read<typeof wire.ReceiveMessageRequest>
 export type ReceivePart = wire.Draft<typeof wire.ReceiveMessageResponse>
 /** Responses of ReceiveMessage, in order. */
-export interface ReceiveAnswer {
+export interface ReceiveResponse {
   readonly parts: readonly ReceivePart[]
   /** Called if the client disconnected before it received all of them. */
   lost(): void
@@ -62,7 +62,7 @@ export interface TelemetryStream {
  */
 export type Handlers = { readonly [N in UnaryName]: UnaryHandler<N> } & {
   /** Exceptions become a status. */
-  ReceiveMessage(request: ReceiveRequest, call: Call): Promise<ReceiveAnswer>
+  ReceiveMessage(request: ReceiveRequest, call: Call): Promise<ReceiveResponse>
   /** Owns the stream while it is open. */
   Telemetry(stream: TelemetryStream, call: Call): void
 }

@@ -64,8 +64,8 @@ export class Metadata {
     if (broker === undefined)
       throw new CallRefusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
     const address = await this.#backend.replica(topic, broker.brokerName)
-    const answer = await caller.ask(address, RequestCode.GET_TOPIC_CONFIG, { topic })
-    const { attributes } = readBody(TopicConfigAndQueueMapping, answer.body, address)
+    const response = await caller.ask(address, RequestCode.GET_TOPIC_CONFIG, { topic })
+    const { attributes } = readBody(TopicConfigAndQueueMapping, response.body, address)
     const type = attributes.get(TYPE_ATTRIBUTE) ?? 'NORMAL'
     return {
       type: TOPIC_TYPES.find(known => known === type) ?? 'UNSPECIFIED',
@@ -74,7 +74,7 @@ export class Metadata {
   }
 
   async #askGroup(group: string): Promise<SubscriptionGroupConfig> {
-    const answer = await this.#brokers.ask(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group })
-    return readBody(SubscriptionGroupConfig, answer.body, 'a broker')
+    const response = await this.#brokers.ask(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group })
+    return readBody(SubscriptionGroupConfig, response.body, 'a broker')
   }
 }

@@ -80,7 +80,7 @@ export class ProxyServer {
         receiving.opened(client)
         lite.opened(client)
       },
-      answered: (client, command) => receiving.answered(client, command),
+      responded: (client, command) => receiving.responded(client, command),
       closed: client => {
         receiving.closed(client)
         void lite.closed(client)

@@ -7,7 +7,7 @@ import type { GrpcHandler } from './grpc/grpcServer.ts'
 import { GrpcStatus } from './grpc/grpcStatus.ts'
 import {
   type Handlers,
-  type ReceiveAnswer,
+  type ReceiveResponse,
   type TelemetryStream,
   UNARY,
   type UnaryName
@@ -40,8 +40,8 @@ export function implementation(
   const receive = async (
     request: wire.Read<typeof wire.ReceiveMessageRequest>,
     grpc: GrpcCall
-  ): Promise<ReceiveAnswer> => {
-    const refused = (error: unknown): ReceiveAnswer => ({
+  ): Promise<ReceiveResponse> => {
+    const refused = (error: unknown): ReceiveResponse => ({
       parts: [{ status: failure('ReceiveMessage', error) }],
       lost() {}
     })
@@ -50,7 +50,7 @@ export function implementation(
       const call = callOf(grpc)
       // The later response finds the call over, and releases its messages.
       pass = access?.pass(call, refusal =>
-        grpc.answer(refused(refusal).parts.map(wire.ReceiveMessageResponse.encode))
+        grpc.respond(refused(refusal).parts.map(wire.ReceiveMessageResponse.encode))
       )
       await access?.check('ReceiveMessage', request, call, pass)
       return await handlers.ReceiveMessage(request, call)
@@ -73,7 +73,7 @@ export function implementation(
             grpc.onceClosed(isComplete => {
               if (!isComplete) lost()
             })
-            grpc.answer(parts.map(wire.ReceiveMessageResponse.encode))
+            grpc.respond(parts.map(wire.ReceiveMessageResponse.encode))
           })
         })
     ],
@@ -92,7 +92,7 @@ export function implementation(
   for (const name of Object.keys(UNARY) as UnaryName[]) {
     const [requestType, responseType] = UNARY[name] as readonly [AnyType, AnyType]
     const handler = handlers[name] as (request: unknown, call: Call) => Promise<object>
-    const answer = async (request: object, grpc: GrpcCall): Promise<object> => {
+    const respond = async (request: object, grpc: GrpcCall): Promise<object> => {
       try {
         const call = callOf(grpc)
         await access?.check(name, request, call)
@@ -108,7 +108,7 @@ export function implementation(
     }
     calls.set(SERVICE + name, grpc =>
       readRequest(grpc, requestType, request => {
-        void answer(request, grpc).then(response => grpc.answer([responseType.encode(response)]))
+        void respond(request, grpc).then(response => grpc.respond([responseType.encode(response)]))
       })
     )
   }

@@ -38,7 +38,7 @@ export { makeNewGroup, type NewGroup } from './node/newGroup.ts'
 export { copyNewLog, type DatedProposal, writeNewLog } from './node/newLog.ts'
 export { openRaft } from './node/open.ts'
 export type {
-  ChangeAnswer,
+  ChangeResult,
   FollowerProgress,
   GroupAffairs,
   LogReader,

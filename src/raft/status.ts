@@ -80,7 +80,7 @@ export type MembershipChange =
   | { readonly op: 'remove'; readonly id: string }
 
 /** `refusal` is null if the change was made. `text` is a sentence for the operator. */
-export interface ChangeAnswer {
+export interface ChangeResult {
   readonly refusal: string | null
   readonly text: string
   readonly leaderId: string | null

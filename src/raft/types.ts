@@ -6,7 +6,7 @@ import type { DiskSpace, Logger, Platform, TlsSettings } from '../platform/index
 import type { Timings } from './core/index.ts'
 import type { Entry, EntryKind, Manifest, SegmentInfo, SizeOf, VerifiedRange } from './log/index.ts'
 import type {
-  ChangeAnswer,
+  ChangeResult,
   MembershipChange,
   RaftStatus,
   Replication,
@@ -237,7 +237,7 @@ export interface GroupAffairs {
    * Changes the members; leader only. Resolves when the change is committed, or rejected with what
    * to do.
    */
-  changeMembership(change: MembershipChange): Promise<ChangeAnswer>
+  changeMembership(change: MembershipChange): Promise<ChangeResult>
   /**
    * Notifies followers of commits without delay for a second, because a client that made a request
    * through a follower may read the result there.
@@ -251,7 +251,7 @@ export interface GroupAffairs {
   /** Whether this node follows a leader that no name server lists. */
   readonly leaderUnlisted: boolean
   /** Excludes permanently lost voters from the next recovery after a power loss (R-D6w). */
-  forceRecover(withoutIds: readonly string[]): ChangeAnswer
+  forceRecover(withoutIds: readonly string[]): ChangeResult
   replication(): Promise<Replication>
   /** Resolves to the start of each term; the first one starts where the log does. */
   termPlaces(): Promise<readonly TermPlace[]>

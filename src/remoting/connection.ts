@@ -114,14 +114,14 @@ export class SocketConnection implements OwnedConnection {
     this.#remoteHostBytes = null
   }
 
-  respond(request: RequestHead, answer: RemotingCommand): void {
+  respond(request: RequestHead, reply: RemotingCommand): void {
     if (this.closed || (request.flag & CommandFlag.oneway) !== 0) return
-    answer.opaque = request.opaque
-    answer.serializeType = request.serializeType
-    answer.flag = CommandFlag.response
-    answer.language = OWN_LANGUAGE
-    answer.version = OWN_VERSION
-    const parts = encodeCommand(answer)
+    reply.opaque = request.opaque
+    reply.serializeType = request.serializeType
+    reply.flag = CommandFlag.response
+    reply.language = OWN_LANGUAGE
+    reply.version = OWN_VERSION
+    const parts = encodeCommand(reply)
     const bytes = lengthOf(parts)
     if (bytes <= this.#endpoint.limits.frameBytesMax) {
       this.writeChunks(parts)
@@ -414,11 +414,11 @@ export class SocketConnection implements OwnedConnection {
     this.#accountInput(0)
   }
 
-  answered(answer: RemotingCommand): void {
-    if (this.invocations.answered(answer)) return
+  responded(reply: RemotingCommand): void {
+    if (this.invocations.responded(reply)) return
     this.#endpoint.logger.debug('Unexpected or late response', {
       remote: this.remoteAddress,
-      opaque: answer.opaque
+      opaque: reply.opaque
     })
   }
 

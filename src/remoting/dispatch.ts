@@ -40,7 +40,7 @@ export function dispatch(
   // The handler may continue after this tick, and the shared receive buffer is reused.
   if (command.body?.buffer === endpoint.received.buffer) command.body = Buffer.from(command.body)
   if ((command.flag & CommandFlag.response) === 0) return requested(endpoint, connection, command)
-  connection.answered(command)
+  connection.responded(command)
   return null
 }
 
@@ -57,14 +57,14 @@ function requested(
   }
   const fail = (error: unknown): void => failed(endpoint, connection, request, error)
   try {
-    const answer = handler(request, connection)
-    if (answer instanceof Promise)
-      return answer
+    const result = handler(request, connection)
+    if (result instanceof Promise)
+      return result
         .then(value => {
           if (value !== null) connection.respond(request, value)
         }, fail)
         .catch(fail)
-    if (answer !== null) connection.respond(request, answer)
+    if (result !== null) connection.respond(request, result)
   } catch (error) {
     fail(error)
   }

@@ -36,16 +36,16 @@ class Invocation extends Deadline {
 export class Invocations {
   readonly #wheel: DeadlineWheel
   readonly #remoteAddress: string
-  readonly #unanswered: (sinceTick: number, timeoutMs: number) => void
+  readonly #pending: (sinceTick: number, timeoutMs: number) => void
   readonly #waiting = new Map<number, Invocation>()
 
   /** `onTimeout` is called after a request has timed out. */
   constructor(
     wheel: DeadlineWheel,
     remoteAddress: string,
-    unanswered: (sinceTick: number, timeoutMs: number) => void
+    onTimeout: (sinceTick: number, timeoutMs: number) => void
   ) {
-    this.#unanswered = unanswered
+    this.#pending = onTimeout
     this.#wheel = wheel
     this.#remoteAddress = remoteAddress
   }
@@ -65,17 +65,17 @@ export class Invocations {
   }
 
   /** Returns false if no request is pending for the response. */
-  answered(response: RemotingCommand): boolean {
+  responded(response: RemotingCommand): boolean {
     const invocation = this.#waiting.get(response.opaque)
     if (invocation === undefined) return false
-    this.#forget(invocation)?.answered(response)
+    this.#forget(invocation)?.responded(response)
     return true
   }
 
   expired(invocation: Invocation): void {
     const message = `${this.#remoteAddress} did not respond within ${Math.ceil(invocation.timeoutMs)} ms`
     this.#forget(invocation)?.failed(new RemotingError('LMQ_REQUEST_TIMEOUT', message))
-    this.#unanswered(invocation.sinceTick, invocation.timeoutMs)
+    this.#pending(invocation.sinceTick, invocation.timeoutMs)
   }
 
   /** Fails all requests, because the connection has closed. */
@@ -105,7 +105,7 @@ export class PromiseReceiver implements ResponseReceiver {
     this.#reject = reject
   }
 
-  answered(response: RemotingCommand): void {
+  responded(response: RemotingCommand): void {
     this.#resolve(response)
   }
 

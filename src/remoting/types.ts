@@ -35,7 +35,7 @@ export interface Reservation {
 
 /** Notified once of the result of an outgoing request. */
 export interface ResponseReceiver {
-  answered(response: RemotingCommand): void
+  responded(response: RemotingCommand): void
   failed(error: Error): void
 }
 
@@ -112,7 +112,7 @@ export interface OwnedConnection extends Connection {
   readonly accountedOutputBytes: number
   readonly accountedInputBytes: number
   /** Receives the response to an outgoing request. */
-  answered(answer: RemotingCommand): void
+  responded(response: RemotingCommand): void
   /** Hands the output of this tick to the socket. */
   flush(): void
   /** Checks once a second whether it is idle or stalled. */

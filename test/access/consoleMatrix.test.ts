@@ -48,13 +48,13 @@ t.test(
         const headers = user === '' ? {} : { authorization: `Basic ${btoa(`${user}:secret`)}` }
         // The API rejects empty fields; a form might not.
         if (user === 'admin' && method !== 'GET' && !path.startsWith('/api/')) continue
-        const answer = await console.fetch(path.replaceAll(/:\w+/g, 'x'), { method, headers })
+        const response = await console.fetch(path.replaceAll(/:\w+/g, 'x'), { method, headers })
         const isRefused =
-          (await answer.text()).includes('"errMsg":"no permission"') ||
-          [401, 403].includes(answer.status) ||
-          answer.headers.get('location')?.startsWith('/mq/login') === true
+          (await response.text()).includes('"errMsg":"no permission"') ||
+          [401, 403].includes(response.status) ||
+          response.headers.get('location')?.startsWith('/mq/login') === true
         if (isRefused !== (user === '' || (user === 'reader' && changes.has(path))))
-          wrong.push(`${user} ${method} ${path}: ${answer.status}`)
+          wrong.push(`${user} ${method} ${path}: ${response.status}`)
       }
     t.strictSame(wrong, [])
     const headers = { authorization: `Basic ${btoa('reader:secret')}` }

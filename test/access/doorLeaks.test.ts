@@ -135,7 +135,7 @@ t.test("one user's gRPC clients leave capacity for other users", async t => {
   const clients = new Clients(
     options,
     { backend, metadata: {} as never, settings: {} as never, clientsMax: 4 },
-    { opened: nothing, answered: nothing, closed: nothing },
+    { opened: nothing, responded: nothing, closed: nothing },
     { ...access, checkOwner: nothing } as never
   )
   t.teardown(() => clients.close().then(() => backend.close()))

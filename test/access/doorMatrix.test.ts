@@ -177,8 +177,8 @@ t.test('MQTT packets', async t => {
   await row(t, 'a will', 'topic', (user, { topic }) => connects(t, user, will(topic)), TOPICS)
   const lasts = async (user: string): Promise<boolean> => {
     const properties = { sessionExpiryInterval: 100 }
-    const answer = await teams.mqtt(t, user, { properties })
-    return answer.reasonCode === 0 && answer.properties?.sessionExpiryInterval !== 0
+    const response = await teams.mqtt(t, user, { properties })
+    return response.reasonCode === 0 && response.properties?.sessionExpiryInterval !== 0
   }
   await row(t, 'a session that lasts', 'client', lasts, ['none'])
   await teams.mqtt(t, 'bob', { clientId: 'of-bob' })

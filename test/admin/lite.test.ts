@@ -23,7 +23,7 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
   await server.start()
   t.teardown(() => server.stop())
   server.play(RequestCode.GET_ROUTEINFO_BY_TOPIC, 9)
-  const answer = (code: number, body: Buffer | null): void =>
+  const respond = (code: number, body: Buffer | null): void =>
     server.on(code, () => response(0, null, null, body))
   const run = async (...words: string[]): Promise<string[]> => {
     let out = ''
@@ -35,7 +35,7 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
     return out.split('\n').map(line => line.trimEnd())
   }
 
-  answer(
+  respond(
     RequestCode.GET_BROKER_LITE_INFO,
     BrokerLiteInfo.encode(
       BrokerLiteInfo.of({
@@ -58,7 +58,7 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
   ])
 
   const parent = { topic: PARENT, ttl: 15, groups: ['G', 'H'], lmqNum: 8, liteTopicCount: 7 }
-  answer(RequestCode.GET_PARENT_TOPIC_INFO, ParentTopicInfo.encode(ParentTopicInfo.of(parent)))
+  respond(RequestCode.GET_PARENT_TOPIC_INFO, ParentTopicInfo.encode(ParentTopicInfo.of(parent)))
   t.match((await run('getParentTopicInfo', '-p', PARENT)).slice(0, 3), [
     `Parent Topic Info: [${PARENT}]`,
     '#Broker Name                                       #TTL     #Lite Count    #LMQ NUM       #GROUPS',
@@ -72,7 +72,7 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
     topicOffset: { minOffset: 0, maxOffset: 8, lastUpdateTimestamp: STORED_MS },
     shardingToBroker: true
   })
-  answer(RequestCode.GET_LITE_TOPIC_INFO, LiteTopicInfo.encode(topic))
+  respond(RequestCode.GET_LITE_TOPIC_INFO, LiteTopicInfo.encode(topic))
   t.match((await run('getLiteTopicInfo', '-p', PARENT, '-l', 'a', '-s')).slice(0, 4), [
     `Lite Topic Info: [${PARENT}] [a] [%LMQ%$${PARENT}$a]`,
     '#Broker Name                                       #MinOffset     #MaxOffset     #LastUpdate                    #Sharding    #SubClientCount',
@@ -81,7 +81,7 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
   ])
 
   const client = LiteClientInfo.of({ ...PLACE, clientId: 'c', liteTopicCount: -1 })
-  answer(RequestCode.GET_LITE_CLIENT_INFO, LiteClientInfo.encode(client))
+  respond(RequestCode.GET_LITE_CLIENT_INFO, LiteClientInfo.encode(client))
   t.match((await run('getLiteClientInfo', '-p', PARENT, '-g', 'G', '-c', 'c', '-s')).slice(0, 4), [
     `Lite Client Info: [${PARENT}] [G] [c]`,
     '#Broker                        #LiteTopicCount      #LastAccessTime                #LastConsumeTime',
@@ -91,7 +91,7 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
 
   const lags = { lagCountTopK: [LAG], lagTimestampTopK: [LAG] }
   const group = LiteGroupInfo.of({ ...PLACE, ...lags, totalLagCount: 2 })
-  answer(RequestCode.GET_LITE_GROUP_INFO, LiteGroupInfo.encode(group))
+  respond(RequestCode.GET_LITE_GROUP_INFO, LiteGroupInfo.encode(group))
   const lines = await run('getLiteGroupInfo', '-p', PARENT, '-g', 'G')
   t.strictSame(lines.slice(0, 2), [`Lite Group Info: [G] [${PARENT}]`, 'Total Lag Count: 2'])
   t.strictSame(lines.slice(4, 7), [
@@ -100,10 +100,10 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
     '1      a                                        2            2026-12-22 10:34:24,148'
   ])
 
-  answer(RequestCode.TRIGGER_LITE_DISPATCH, null)
+  respond(RequestCode.TRIGGER_LITE_DISPATCH, null)
   const dispatched = await run('triggerLiteDispatch', '-p', PARENT, '-g', 'G')
   t.match(dispatched[2], / dispatched$/)
-  answer(RequestCode.SWITCH_TIMER_ENGINE, null)
+  respond(RequestCode.SWITCH_TIMER_ENGINE, null)
   t.strictSame(await run('switchTimerEngine', '-b', '192.0.2.2:39011', '-e', 'F'), [
     'switchTimerEngine to FILE_TIME_WHEEL success, 192.0.2.2:39011',
     ''

@@ -13,7 +13,12 @@ import {
   SubscriptionGroupConfig,
   SubscriptionGroupWrapper
 } from '../../src/protocol/index.ts'
-import { RecordedServer, recordedAnswer, recordedOutput, recordedWords } from './recordedServer.ts'
+import {
+  RecordedServer,
+  recordedResponse,
+  recordedOutput,
+  recordedWords
+} from './recordedServer.ts'
 
 interface Run {
   status: number
@@ -192,7 +197,7 @@ t.test('messages are printed with all fields in the order of the original', asyn
 })
 
 function recordedBody(): Buffer {
-  return recordedAnswer(RequestCode.VIEW_MESSAGE_BY_ID, 0).body!
+  return recordedResponse(RequestCode.VIEW_MESSAGE_BY_ID, 0).body!
 }
 
 t.test(

@@ -2,7 +2,7 @@ import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import {
-  RaftAnswerBody,
+  RaftResponseBody,
   RaftRequestCode,
   RaftStatusBody,
   ResponseCode,
@@ -31,7 +31,7 @@ const status = {
 }
 
 /** A member that returns these responses to changes, in order; null closes the connection. */
-async function member(t: Test, answers: ({ refusal: string; text: string } | null)[]) {
+async function member(t: Test, responses: ({ refusal: string; text: string } | null)[]) {
   const server = new RemotingServer({
     ...platform,
     logger: silentLogger,
@@ -54,9 +54,9 @@ async function member(t: Test, answers: ({ refusal: string; text: string } | nul
     return response(ResponseCode.SUCCESS, null, {}, Buffer.from(body))
   })
   server.handle(RaftRequestCode.RAFT_CHANGE_MEMBER, (_request, connection) => {
-    const answer = answers.shift() ?? null
-    if (answer === null) connection.close('the leader dies')
-    const body = RaftAnswerBody.encode({ refusal: '', text: '', leaderId: 'n1', ...answer })
+    const reply = responses.shift() ?? null
+    if (reply === null) connection.close('the leader dies')
+    const body = RaftResponseBody.encode({ refusal: '', text: '', leaderId: 'n1', ...reply })
     return response(ResponseCode.SUCCESS, null, {}, Buffer.from(body))
   })
   await server.start()

@@ -47,7 +47,7 @@ export class RecordedServer {
       host: '127.0.0.1',
       port: 0
     })
-    this.#server.handleDefault(request => this.#answer(request))
+    this.#server.handleDefault(request => this.#respond(request))
   }
 
   async start(): Promise<void> {
@@ -60,20 +60,20 @@ export class RecordedServer {
   }
 
   /** Overrides the recorded response for a code. */
-  on(code: number, answer: Answerer): void {
-    this.#overrides.set(code, answer)
+  on(code: number, response: Answerer): void {
+    this.#overrides.set(code, response)
   }
 
   /** Responds to a code with the exchange at `position` of its file, regardless of the request. */
   play(code: number, position: number): void {
-    this.on(code, () => recordedAnswer(code, position))
+    this.on(code, () => recordedResponse(code, position))
   }
 
   codes(): number[] {
     return this.requests.map(request => request.code)
   }
 
-  #answer(request: RemotingCommand): RemotingCommand | null {
+  #respond(request: RemotingCommand): RemotingCommand | null {
     this.requests.push(request)
     const override = this.#overrides.get(request.code)
     if (override !== undefined) return override(request)
@@ -88,7 +88,7 @@ export class RecordedServer {
   }
 }
 
-export function recordedAnswer(code: number, position: number): RemotingCommand {
+export function recordedResponse(code: number, position: number): RemotingCommand {
   const exchange = exchangesOf(code)[position]
   if (exchange?.response === undefined || exchange.response === null) {
     throw new Error(`no answer ${position} was recorded for code ${code}`)

@@ -222,8 +222,8 @@ export class Cluster {
 
   /** Returns the alerts that Prometheus fires now. */
   async firing(): Promise<{ labels: Labels; annotations: Labels; activeAt: string }[]> {
-    const answer = await fetch(`http://${PROMETHEUS}/api/v1/alerts`)
-    const { data } = (await answer.json()) as {
+    const response = await fetch(`http://${PROMETHEUS}/api/v1/alerts`)
+    const { data } = (await response.json()) as {
       data: { alerts: { state: string; labels: Labels; annotations: Labels; activeAt: string }[] }
     }
     return data.alerts.filter(({ state }) => state === 'firing')

@@ -48,8 +48,8 @@ t.test(
     await next(other.connection.open_sender('Waiting'), 'sender_open')
     const sent = { message_id: 'ID:3', body: '3' }
     // The client has lost the connection of the first one.
-    const answers = await Promise.all([holdsUp, send(first, sent), send(second, sent)])
-    t.strictSame(answers, ['accepted', 'accepted', 'accepted'])
+    const responses = await Promise.all([holdsUp, send(first, sent), send(second, sent)])
+    t.strictSame(responses, ['accepted', 'accepted', 'accepted'])
     await killed
     t.equal(await send(second, { message_id: 'ID:4', body: '4' }), 'accepted')
     t.strictSame(

@@ -18,7 +18,7 @@ import {
 
 const exec = promisify(execFile)
 
-type Answer = (asked: RemotingCommand) => RemotingCommand
+type Response = (asked: RemotingCommand) => RemotingCommand
 
 /** A fake broker for the load generators. It holds all responses while it is stalled. */
 class Broker {
@@ -27,7 +27,7 @@ class Broker {
   readonly #sockets = new Set<net.Socket>()
   #stalled: (() => void)[] | null = null
 
-  constructor(answer: Answer) {
+  constructor(response: Response) {
     this.#server = net.createServer({ noDelay: true }, socket => {
       const reader = new FrameReader()
       this.#sockets.add(socket)
@@ -37,7 +37,7 @@ class Broker {
         for (let frame = reader.next(); frame !== null; frame = reader.next()) {
           const asked = decodeCommand(frame)
           this.asked.push(asked)
-          const reply = answer(asked)
+          const reply = response(asked)
           reply.opaque = asked.opaque
           const send = (): void => void socket.write(Buffer.concat(encodeCommand(reply)))
           if (this.#stalled === null) send()
@@ -78,8 +78,8 @@ async function run<T = Report>(program: string, ...args: string[]): Promise<T> {
   return JSON.parse(stdout) as T
 }
 
-async function brokerFor(t: Test, answer: Answer): Promise<{ broker: Broker; at: string[] }> {
-  const broker = new Broker(answer)
+async function brokerFor(t: Test, response: Response): Promise<{ broker: Broker; at: string[] }> {
+  const broker = new Broker(response)
   t.teardown(() => broker.close())
   return { broker, at: ['--address', await broker.listen()] }
 }

@@ -57,7 +57,7 @@ t.test('invalid input closes at most its own connection', async t => {
       // The broker reads it all before it is asked: one connection after the other is enough.
       peer.write(Buffer.concat(encodeCommand({ ...client.command(31_998), opaque: 77_777 })))
       await peer.until(
-        () => peer.closed || peer.received.some(answer => answer.opaque === 77_777),
+        () => peer.closed || peer.received.some(response => response.opaque === 77_777),
         true
       )
       peer.socket.destroy()
@@ -68,14 +68,14 @@ t.test('invalid input closes at most its own connection', async t => {
 
   t.test('headers with missing, endless and senseless fields', async t => {
     for (const code of [...Object.values(RequestCode).filter(one => one < 30_000), -1, 30_000]) {
-      const answer = await client.ask(
+      const response = await client.ask(
         code,
         { topic: 'x'.repeat(5_000), queueId: 'NaN' },
         Buffer.from('{{{')
       )
       // A changed setting may report that it needs a restart.
-      const isPlain = answer.remark === null || code === RequestCode.UPDATE_BROKER_CONFIG
-      t.ok(answer.code !== ResponseCode.SUCCESS || isPlain, `code ${code}`)
+      const isPlain = response.remark === null || code === RequestCode.UPDATE_BROKER_CONFIG
+      t.ok(response.code !== ResponseCode.SUCCESS || isPlain, `code ${code}`)
     }
     t.equal((await client.read('Alive', 0))[0]?.body.toString(), 'before')
   })

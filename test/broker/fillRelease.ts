@@ -15,8 +15,8 @@ const INVISIBLE_MS = 10_000
 const [address = ''] = process.argv.slice(2)
 const client = new PopClient({ teardown() {} } as unknown as Test, address)
 
-async function must(answer: Promise<{ code: number; remark: string | null }>): Promise<void> {
-  const { code, remark } = await answer
+async function must(response: Promise<{ code: number; remark: string | null }>): Promise<void> {
+  const { code, remark } = await response
   if (code !== 0) throw new Error(`${code} ${remark}`)
 }
 

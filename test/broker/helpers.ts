@@ -180,8 +180,8 @@ export async function until(condition: () => boolean, timeoutMs = PATIENCE_MS): 
 /** Polls every 20 ms. Resolves to the first truthy result. */
 export async function eventually<T>(ask: () => Promise<T | null | undefined | false>): Promise<T> {
   for (const endMs = performance.now() + PATIENCE_MS; performance.now() < endMs; ) {
-    const answer = await ask()
-    if (answer) return answer
+    const response = await ask()
+    if (response) return response
     await new Promise(resolve => setTimeout(resolve, 20))
   }
   throw new Error(`not within ${PATIENCE_MS} ms: ${ask}`)
@@ -319,8 +319,8 @@ export class TestClient {
 
   /** The messages of a queue from an offset on. */
   async read(topic: string, queueId: number, offset = 0): Promise<StoredMessage[]> {
-    const answer = await this.pull(topic, queueId, offset)
-    return answer.body === null ? [] : decodeStoredMessages(answer.body)
+    const response = await this.pull(topic, queueId, offset)
+    return response.body === null ? [] : decodeStoredMessages(response.body)
   }
 
   heartbeat(

@@ -55,15 +55,15 @@ export class LiteClient extends TestClient {
     fields: Record<string, string | number | boolean> = {},
     body: Buffer | null = null
   ): Promise<RemotingCommand> {
-    const answer = await this.ask(code, fields, body)
-    if (answer.code !== 0) throw new Error(`${answer.code} ${answer.remark}`)
-    return answer
+    const response = await this.ask(code, fields, body)
+    if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
+    return response
   }
 
   async sendLite(liteTopic: string, ...bodies: string[]): Promise<void> {
     for (const body of bodies) {
-      const answer = await this.send('P', body, { props: { __LITE_TOPIC: liteTopic } })
-      if (answer.code !== 0) throw new Error(`${answer.code} ${answer.remark}`)
+      const response = await this.send('P', body, { props: { __LITE_TOPIC: liteTopic } })
+      if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
     }
   }
 
@@ -78,8 +78,8 @@ export class LiteClient extends TestClient {
   }
 
   async subscribe(liteTopicSet: string[], more: Change = {}): Promise<void> {
-    const answer = await this.change({ action: 'PARTIAL_ADD', liteTopicSet, ...more })
-    if (answer.code !== 0) throw new Error(`${answer.code} ${answer.remark}`)
+    const response = await this.change({ action: 'PARTIAL_ADD', liteTopicSet, ...more })
+    if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
   }
 
   popLite(given: { max?: number; invisibleMs?: number; pollMs?: number; attemptId?: string } = {}) {
@@ -102,12 +102,12 @@ export class LiteClient extends TestClient {
 
   /** Messages of a pop; none if it found nothing. */
   async receive(given: Parameters<LiteClient['popLite']>[0] = {}): Promise<LitePopped[]> {
-    const answer = await this.popLite(given)
-    if (answer.code === 210) return []
-    if (answer.code !== 0) throw new Error(`${answer.code} ${answer.remark}`)
-    const { popTime, invisibleTime, reviveQid, orderCountInfo } = answer.extFields!
+    const response = await this.popLite(given)
+    if (response.code === 210) return []
+    if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
+    const { popTime, invisibleTime, reviveQid, orderCountInfo } = response.extFields!
     const counts = orderCountInfo!.split(';')
-    return decodeStoredMessages(answer.body!).map(({ body, properties, physicalOffset }, i) => {
+    return decodeStoredMessages(response.body!).map(({ body, properties, physicalOffset }, i) => {
       const offset = Number(properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET))
       const handle = encodePopHandle({
         startOffset: offset,

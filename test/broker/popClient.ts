@@ -73,10 +73,10 @@ export class PopClient extends TestClient {
 
   /** The messages of a pop; none when it found nothing. Throws when it was rejected. */
   async popped(topic: string, given: PopGiven = {}): Promise<Popped[]> {
-    const answer = await this.pop(topic, given)
-    if (answer.code === 210) return []
-    if (answer.code !== 0) throw new Error(`${answer.code} ${answer.remark}`)
-    return messagesOf(answer, topic, given.group ?? 'G')
+    const response = await this.pop(topic, given)
+    if (response.code === 210) return []
+    if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
+    return messagesOf(response, topic, given.group ?? 'G')
   }
 
   ack(popped: Popped, group = 'G'): Promise<RemotingCommand> {
@@ -122,7 +122,7 @@ export class PopClient extends TestClient {
     group = 'G',
     keepHandle = false
   ): Promise<Popped> {
-    const answer = await this.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
+    const response = await this.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
       consumerGroup: group,
       topic: popped.realTopic,
       queueId: popped.queueId,
@@ -131,8 +131,8 @@ export class PopClient extends TestClient {
       invisibleTime: invisibleMs,
       ...(keepHandle ? { keepHandle } : {})
     })
-    if (answer.code !== 0) throw new Error(`${answer.code} ${answer.remark}`)
-    const { popTime, invisibleTime, reviveQid } = answer.extFields ?? {}
+    if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
+    const { popTime, invisibleTime, reviveQid } = response.extFields ?? {}
     if (popTime === undefined) return popped
     const [so, , , , mark, broker, queueId] = popped.handle.split(' ')
     const start = reviveQid === '999' ? so : popped.offset
@@ -157,11 +157,11 @@ export class PopClient extends TestClient {
 /**
  * Parses a response as a client does: builds each message's receipt handle from the header fields.
  */
-export function messagesOf(answer: RemotingCommand, topic: string, group: string): Popped[] {
-  const fields = answer.extFields!
+export function messagesOf(response: RemotingCommand, topic: string, group: string): Popped[] {
+  const fields = response.extFields!
   const infos = parsePopInfo(fields['startOffsetInfo']!, fields['msgOffsetInfo']!)
   const counts = parseOrderCounts(fields['orderCountInfo'] ?? '')
-  return decodeStoredMessages(answer.body!).map(message => {
+  return decodeStoredMessages(response.body!).map(message => {
     const own = message.properties.get(MessageProperty.POP_CK)
     const { queueId, queueOffset: offset } = message
     const topicMark = retryMarkOf(message.topic)

@@ -40,7 +40,7 @@ t.test('recorded requests of real clients', async t => {
   const replay = async (
     t: Test,
     name: string,
-    check: (answer: RemotingCommand, exchange: Exchange) => void
+    check: (response: RemotingCommand, exchange: Exchange) => void
   ): Promise<void> => {
     const exchanges = recorded(name).filter(exchange => exchange.response !== null)
     t.ok(exchanges.length > 0)
@@ -51,21 +51,21 @@ t.test('recorded requests of real clients', async t => {
       await peer.until(() =>
         peer.received.some(one => (one.flag & 1) === 1 && one.opaque === opaque)
       )
-      const answer = peer.received.find(one => (one.flag & 1) === 1 && one.opaque === opaque)!
-      t.equal(answer.serializeType, exchange.header === 'binary' ? 1 : 0, 'answered in kind')
-      check(answer, exchange)
+      const response = peer.received.find(one => (one.flag & 1) === 1 && one.opaque === opaque)!
+      t.equal(response.serializeType, exchange.header === 'binary' ? 1 : 0, 'answered in kind')
+      check(response, exchange)
       peer.socket.destroy()
     }
   }
 
   for (const name of ['0310-SEND_MESSAGE_V2', '0320-SEND_BATCH_MESSAGE']) {
     t.test(name, async t => {
-      await replay(t, name, (answer, exchange) => {
-        t.equal(answer.code, exchange.response!.header.code, answer.remark ?? '')
-        t.strictSame(fieldsOf(answer), fieldsOf(exchange.response!.header))
-        t.equal(answer.extFields?.['queueId'], exchange.response!.header.extFields?.['queueId'])
+      await replay(t, name, (response, exchange) => {
+        t.equal(response.code, exchange.response!.header.code, response.remark ?? '')
+        t.strictSame(fieldsOf(response), fieldsOf(exchange.response!.header))
+        t.equal(response.extFields?.['queueId'], exchange.response!.header.extFields?.['queueId'])
         t.equal(
-          answer.extFields?.['msgId']?.length,
+          response.extFields?.['msgId']?.length,
           exchange.response!.header.extFields?.['msgId']?.length
         )
       })
@@ -84,9 +84,9 @@ t.test('recorded requests of real clients', async t => {
     '0035-UNREGISTER_CLIENT'
   ]) {
     t.test(name, async t => {
-      await replay(t, name, (answer, exchange) => {
-        t.equal(answer.code, exchange.response!.header.code, answer.remark ?? '')
-        t.strictSame(fieldsOf(answer), fieldsOf(exchange.response!.header))
+      await replay(t, name, (response, exchange) => {
+        t.equal(response.code, exchange.response!.header.code, response.remark ?? '')
+        t.strictSame(fieldsOf(response), fieldsOf(exchange.response!.header))
       })
     })
   }
@@ -106,10 +106,10 @@ t.test('recorded requests of real clients', async t => {
         const queueId = Number(exchange.request.header.extFields?.['queueId'])
         await client.send('CapTopic', 'x', { queueId })
         peer.write(Buffer.from(exchange.request.frame, 'base64'))
-        const [answer] = await peer.frames(1)
-        t.equal(answer!.code, 0)
-        t.strictSame(fieldsOf(answer!), fieldsOf(exchange.response!.header))
-        t.equal(answer!.remark, 'FOUND')
+        const [response] = await peer.frames(1)
+        t.equal(response!.code, 0)
+        t.strictSame(fieldsOf(response!), fieldsOf(exchange.response!.header))
+        t.equal(response!.remark, 'FOUND')
         peer.socket.destroy()
       }
     }
@@ -144,13 +144,13 @@ t.test('0036-CONSUMER_SEND_MSG_BACK: what is stored is what the original stored'
     decodeStoredMessage(Buffer.from(bytes[name]!, 'base64'))
   const sent = stored('sent')
   const { CLUSTER, WAIT, ...props } = Object.fromEntries(sent.properties)
-  const answer = await client.send(sent.topic, sent.body, {
+  const response = await client.send(sent.topic, sent.body, {
     queueId: sent.queueId,
     bornTimestamp: sent.bornTimestamp,
     flag: sent.flag,
     props
   })
-  const originId = answer.extFields!['msgId']!
+  const originId = response.extFields!['msgId']!
   const { physicalOffset } = parseOffsetMessageId(originId)!
   const [exchange] = recorded('0036-CONSUMER_SEND_MSG_BACK')
   const reader = new FrameReader()

@@ -26,7 +26,7 @@ export type AgentRequest =
   | { op: 'state' }
   | { op: 'close' }
 
-export interface OpenAnswer {
+export interface OpenResponse {
   nameServers: string
   /** Broker address → node. */
   brokers: Record<string, string>

@@ -24,7 +24,7 @@ const json = JSONCodec()
 const text = StringCodec()
 const FLUSH_INTERVAL_MS = 50
 
-type Answer = { value: unknown } | { error: string }
+type Response = { value: unknown } | { error: string }
 
 export class Bus {
   readonly #connection: NatsConnection
@@ -47,9 +47,9 @@ export class Bus {
   /** Resolves with the reply of the subject's handler; rejects with its error text. */
   async ask<T>(subject: string, request: object, timeoutMs: number): Promise<T> {
     const message = await this.#request(subject, json.encode(request), timeoutMs)
-    const answer = json.decode(message.data) as Answer
-    if ('error' in answer) throw new Error(answer.error)
-    return answer.value as T
+    const response = json.decode(message.data) as Response
+    if ('error' in response) throw new Error(response.error)
+    return response.value as T
   }
 
   /** Waits for the subject's handler, which is started concurrently. */

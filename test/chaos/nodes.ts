@@ -146,7 +146,7 @@ export class Nodes {
       node.child = null
     })
     const deadlineMs = this.nowMs() + this.#system.startTimeoutMs
-    while (node.child !== null && !(await answers(place.address, portOf(name)))) {
+    while (node.child !== null && !(await responses(place.address, portOf(name)))) {
       if (this.nowMs() > deadlineMs) throw new Error(`${name} does not open its port`)
       await pause(POLL_MS)
     }
@@ -312,7 +312,7 @@ function bootOf({ name, boots }: Node): Record<string, string> {
   return boots === 0 ? {} : { LEDGERMQ_BOOT_ID: `${name} boot ${boots}` }
 }
 
-function answers(host: string, port: number): Promise<boolean> {
+function responses(host: string, port: number): Promise<boolean> {
   return new Promise(resolve => {
     const socket = connect({ host, port, timeout: CONNECT_TIMEOUT_MS }, () => {
       resolve(true)

@@ -1,5 +1,5 @@
 import { Admin, ClientError, Producer } from '../../src/client/index.ts'
-import type { AgentRequest, NodesState, OpenAnswer } from './agent.ts'
+import type { AgentRequest, NodesState, OpenResponse } from './agent.ts'
 import { type Bus, type Recorder, Subject } from './bus.ts'
 import { sharedNowMs } from './events.ts'
 import type { LoadCounts, LoadRequest } from './load.ts'
@@ -73,7 +73,7 @@ export class Scene {
   ): Promise<Scene> {
     const { episode, pace, smallDisks } = options
     const scene = new Scene(bus, recorder, random, options)
-    const opened = await bus.ask<OpenAnswer>(
+    const opened = await bus.ask<OpenResponse>(
       Subject.agent,
       {
         op: 'open',

@@ -10,13 +10,13 @@ import { RemotingServer } from '../../src/remoting/index.ts'
 
 const { clock, network } = createRealPlatform()
 
-export type Answer = (request: RemotingCommand) => RemotingCommand | null
+export type Response = (request: RemotingCommand) => RemotingCommand | null
 
 /** A broker that responds to sends according to a script, and records the requests. */
 export class ScriptedBroker {
   readonly sends: RemotingCommand[] = []
   readonly requests: RemotingCommand[] = []
-  answer: Answer = stored
+  answer: Response = stored
   server: RemotingServer
 
   constructor(t: Test) {
@@ -47,7 +47,7 @@ export class ScriptedBroker {
 
 /** "Stored", at an offset derived from the number of requests so far. */
 let stores = 0
-export const stored: Answer = request => {
+export const stored: Response = request => {
   const queueOffset = String(stores)
   const count = request.extFields?.['m'] === 'true' ? batchCount(request.body!) : 1
   const ids = Array.from({ length: count }, (_, i) =>
@@ -65,7 +65,7 @@ function batchCount(body: Buffer): number {
 }
 
 /** Rejects with a code and a remark. */
-export function refuse(code: number, remark = 'scripted'): Answer {
+export function refuse(code: number, remark = 'scripted'): Response {
   return () => response(code, remark)
 }
 

@@ -25,9 +25,9 @@ export class Console {
   /** Returns the status of the first page, requested with another host name. */
   statusAs(host: string): Promise<number | undefined> {
     return new Promise((resolve, reject) => {
-      get(this.url, { headers: { host } }, answer => {
-        answer.resume()
-        resolve(answer.statusCode)
+      get(this.url, { headers: { host } }, response => {
+        response.resume()
+        resolve(response.statusCode)
       }).on('error', reject)
     })
   }
@@ -38,9 +38,9 @@ export class Console {
 
   /** Returns what a page's JSON holds. */
   async json<T>(path: string): Promise<T> {
-    const answer = await this.fetch(`/api${path}`)
-    if (answer.status !== 200) throw new Error(await answer.text())
-    return (await answer.json()) as T
+    const response = await this.fetch(`/api${path}`)
+    if (response.status !== 200) throw new Error(await response.text())
+    return (await response.json()) as T
   }
 
   /** Calls an action by way of the API. */

@@ -166,9 +166,9 @@ t.test(
     t.match(await missing.text(), '<h1>No topic Nowhere</h1>')
     const id = '7F0000010000A9670000018B0D4D6B0A'
     for (const path of ['/topics/Nowhere', '/groups/typo', '/messages/typo', `/messages/${id}`]) {
-      const answer = await browser.fetch(`/api${path}`)
-      t.equal(answer.status, 404, path)
-      t.match(await answer.json(), { error: /^No / })
+      const response = await browser.fetch(`/api${path}`)
+      t.equal(response.status, 404, path)
+      t.match(await response.json(), { error: /^No / })
     }
     t.equal((await browser.fetch('/nothing')).status, 404)
     const policy = missing.headers.get('content-security-policy')

@@ -48,9 +48,9 @@ class Order {
   }
 
   async act(action: string, group: string | undefined, more: object = {}): Promise<number> {
-    const answer = await this.#console.post(action, { id: (await this.row()).id, group, ...more })
-    if (answer.status === 502) throw new Error(await answer.text())
-    return answer.status
+    const response = await this.#console.post(action, { id: (await this.row()).id, group, ...more })
+    if (response.status === 502) throw new Error(await response.text())
+    return response.status
   }
 
   async message(): Promise<Message> {

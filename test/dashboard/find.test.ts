@@ -189,8 +189,8 @@ t.test("a reader's searches use one of the console's request slots on the broker
     userHeader: 'x-user'
   })
   const find = async (user: string, key: string): Promise<Found & { status: number }> => {
-    const answer = await console.fetch(`/api/find?q=${key}`, { headers: { 'x-user': user } })
-    return { ...((await answer.json()) as Found), status: answer.status }
+    const response = await console.fetch(`/api/find?q=${key}`, { headers: { 'x-user': user } })
+    return { ...((await response.json()) as Found), status: response.status }
   }
   const many = Array.from({ length: 65 }, () => find('eve', 'other'))
   t.match(await Promise.race(many), { status: 429 })

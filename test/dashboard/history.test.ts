@@ -134,8 +134,8 @@ t.test('Prometheus has the history', needs('prometheus'), async t => {
   for (let sent = 1; ; sent++) {
     await producer.send({ topic: 'Orders', body: 'x' })
     await got.reach(sent)
-    const answer = await console.fetch(`/api/history?${fields}`)
-    const found = (await answer.json()) as HistoryAnswer
+    const response = await console.fetch(`/api/history?${fields}`)
+    const found = (await response.json()) as HistoryAnswer
     const last = found.series?.map(({ values }) => values.findLast(value => value !== null))
     if (last?.slice(0, 3).every(value => (value ?? 0) > 0)) {
       t.equal(last[3], undefined)
@@ -149,8 +149,8 @@ t.test('Prometheus has the history', needs('prometheus'), async t => {
   await consumer.close()
   server.kill('SIGKILL')
   await ended
-  const answer = await console.fetch('/api/charts')
-  t.equal(answer.status, 502)
-  t.match(await answer.json(), { error: `Prometheus at 127.0.0.1:${port}` })
+  const response = await console.fetch('/api/charts')
+  t.equal(response.status, 502)
+  t.match(await response.json(), { error: `Prometheus at 127.0.0.1:${port}` })
   t.equal((await console.fetch('/groups/billing')).status, 200)
 })

@@ -74,15 +74,15 @@ t.test('a leader that dies in the middle of an action', async t => {
   const topic = { topic: 'Orders', place: 'C', writeQueues: 3 }
   const first = console.post('createTopic', topic)
   await cluster.kill(leader)
-  let answer = await first
+  let response = await first
   await cluster.settled()
   // Either the response reports a failure, or the topic exists.
-  while (answer.status !== 200) {
-    const { error } = (await answer.json()) as { error: string }
+  while (response.status !== 200) {
+    const { error } = (await response.json()) as { error: string }
     t.ok(error.length > 0)
     if (error.includes('exists already')) break
     await new Promise(resolve => setTimeout(resolve, 200))
-    answer = await console.post('createTopic', topic)
+    response = await console.post('createTopic', topic)
   }
   t.equal(cluster.leader().topics.find('Orders')?.writeQueueNums, 3)
   const { rows } = await console.json<{ rows: { outcome: string }[] }>('/audit')

@@ -4,7 +4,7 @@ import { CHANGES, READS } from '../../src/dashboard/rocketmq/routes.ts'
 import { producerOf, startCluster } from '../client/cluster.ts'
 import { openConsole } from './console.ts'
 
-interface Answer {
+interface Response {
   status: number
   data: unknown
   errMsg: string | null
@@ -28,9 +28,11 @@ t.test("addresses of RocketMQ's dashboard", async t => {
     const ask = async (path: string, options: RequestInit = {}): Promise<unknown> => {
       // Many scripts send this header with every call.
       const headers = options.body === undefined ? { 'content-type': 'application/json' } : {}
-      const answer = (await (await console.fetch(path, { headers, ...options })).json()) as Answer
-      if (answer.status !== 0) throw new Error(answer.errMsg ?? '')
-      return answer.data
+      const response = (await (
+        await console.fetch(path, { headers, ...options })
+      ).json()) as Response
+      if (response.status !== 0) throw new Error(response.errMsg ?? '')
+      return response.data
     }
     const post = (path: string, body: object): Promise<unknown> =>
       ask(path, {
@@ -139,17 +141,20 @@ t.test("addresses of RocketMQ's dashboard", async t => {
     const cookie = login.headers.get('set-cookie')!.split(';')[0]!
     for (const path of Object.keys(CHANGES))
       for (const method of ['GET', 'POST', 'DELETE', 'PUT']) {
-        const answer = await console.fetch(`/${path}?topic=Bills`, { method, headers: { cookie } })
-        const text = await answer.text()
-        t.ok(answer.status === 404 || text.includes('no permission'), `${method} ${path}`)
+        const response = await console.fetch(`/${path}?topic=Bills`, {
+          method,
+          headers: { cookie }
+        })
+        const text = await response.text()
+        t.ok(response.status === 404 || text.includes('no permission'), `${method} ${path}`)
       }
     for (const path of Object.keys(READS)) {
-      const answer = await console.fetch(`/${path}?topic=Bills`, {
+      const response = await console.fetch(`/${path}?topic=Bills`, {
         method: 'POST',
         headers: { cookie }
       })
-      t.equal(answer.status, 200, path)
-      t.notMatch(await answer.text(), 'no permission')
+      t.equal(response.status, 200, path)
+      t.notMatch(await response.text(), 'no permission')
       t.equal((await console.fetch(`/${path}`)).status, 401, 'without a session')
     }
     t.match(await console.fetch('/api/audit', { headers: { cookie } }).then(a => a.json()), {

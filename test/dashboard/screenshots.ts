@@ -200,8 +200,8 @@ async function writeHistory(directory: string): Promise<void> {
 /** Creates topics, groups, messages, dead letters and users. */
 async function fill(console: Console, mq: Awaited<ReturnType<typeof connect>>): Promise<void> {
   const post = async (name: string, fields: object): Promise<void> => {
-    const answer = await console.post(name, fields)
-    if (answer.status !== 200) throw new Error(`${name}: ${await answer.text()}`)
+    const response = await console.post(name, fields)
+    if (response.status !== 200) throw new Error(`${name}: ${await response.text()}`)
   }
   const place = 'shop'
   const types = ['FIFO', 'TRANSACTION', 'NORMAL', 'DELAY', 'NORMAL', 'NORMAL']

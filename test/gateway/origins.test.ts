@@ -206,8 +206,8 @@ t.test('a reader of an old message does not wait for all scattered ones before i
   await turn()
   t.equal(pulls.length, 8)
   void fetch(500_000)
-  for (const answer of pulls) {
-    answer()
+  for (const response of pulls) {
+    response()
     await turn()
   }
   t.equal(got.length, 101)

@@ -3,7 +3,7 @@
  * (replicas), and the log survives when a node is replaced (restart, kill).
  */
 import {
-  type ChangeAnswer,
+  type ChangeResult,
   ENTRY_HEADER_BYTES,
   type Entry,
   EntryKind,
@@ -323,11 +323,11 @@ export class FakeNode implements RaftNode {
 
   meet(): void {}
 
-  async changeMembership(): Promise<ChangeAnswer> {
+  async changeMembership(): Promise<ChangeResult> {
     return this.forceRecover()
   }
 
-  forceRecover(): ChangeAnswer {
+  forceRecover(): ChangeResult {
     return { refusal: 'notLeader', text: 'a fake', leaderId: null }
   }
 

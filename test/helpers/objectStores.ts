@@ -97,11 +97,11 @@ export class BucketRelay {
   readonly #server: Server
 
   constructor(storePort: number) {
-    this.#server = createServer(async (incoming, answer) => {
+    this.#server = createServer(async (incoming, response) => {
       const { method, url: path, headers } = incoming
       const refuse = (status: number, code: string): void => {
         incoming.resume()
-        answer.writeHead(status).end(`<Error><Code>${code}</Code></Error>`)
+        response.writeHead(status).end(`<Error><Code>${code}</Code></Error>`)
       }
       if (this.misbehaviour === '503') return refuse(503, 'SlowDown')
       if (this.misbehaviour === 'full' && method === 'PUT') return refuse(507, 'QuotaExceeded')
@@ -109,12 +109,12 @@ export class BucketRelay {
       const passed = request(
         { host: '127.0.0.1', port: storePort, method, path, headers },
         reply => {
-          reply.on('error', () => answer.destroy())
-          reply.pipe(answer.writeHead(reply.statusCode!, reply.headers))
+          reply.on('error', () => response.destroy())
+          reply.pipe(response.writeHead(reply.statusCode!, reply.headers))
         }
       )
-      passed.on('error', () => answer.destroy())
-      answer.on('close', () => answer.writableFinished || passed.destroy())
+      passed.on('error', () => response.destroy())
+      response.on('close', () => response.writableFinished || passed.destroy())
       incoming.pipe(passed)
     })
   }

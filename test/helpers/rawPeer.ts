@@ -61,10 +61,10 @@ export class RawPeer {
   /** Sends a request and resolves to the response with the same opaque. */
   async ask(command: RemotingCommand): Promise<RemotingCommand> {
     this.send(command)
-    const isAnswer = (one: RemotingCommand): boolean =>
+    const isResponse = (one: RemotingCommand): boolean =>
       one.opaque === command.opaque && (one.flag & 1) === 1
-    await this.until(() => this.received.some(isAnswer))
-    return this.received.find(isAnswer)!
+    await this.until(() => this.received.some(isResponse))
+    return this.received.find(isResponse)!
   }
 
   async end(): Promise<void> {

@@ -41,10 +41,10 @@ async function readAll(t: Test, { address, store }: Broker): Promise<number[]> {
   const client = new TestClient(t, address)
   const numbers: number[] = []
   while (numbers.length < store.queues.maxOffset('T', 0)) {
-    const answer = await client.pull('T', 0, numbers.length)
-    if (/has not responded/.test(answer.remark ?? '')) continue
-    if (answer.body === null) throw new Error(`${answer.code} ${answer.remark}`)
-    for (const { body } of decodeStoredMessages(answer.body)) {
+    const response = await client.pull('T', 0, numbers.length)
+    if (/has not responded/.test(response.remark ?? '')) continue
+    if (response.body === null) throw new Error(`${response.code} ${response.remark}`)
+    for (const { body } of decodeStoredMessages(response.body)) {
       const number = Number.parseInt(body.toString('latin1', 0, 8), 10)
       numbers.push(body.equals(bodyOf(number)) ? number : -1)
     }

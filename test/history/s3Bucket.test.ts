@@ -17,10 +17,10 @@ t.test(
   'a write asks for encryption and a check of its body; keys change, and stay secret',
   async t => {
     const seen: IncomingHttpHeaders[] = []
-    const server = createServer(({ headers }, answer) => {
+    const server = createServer(({ headers }, response) => {
       seen.push(headers)
       // As AWS, which quotes the key's id.
-      answer
+      response
         .writeHead(403)
         .end(
           `<Error><Code>InvalidAccessKeyId</Code><Message>${headers.authorization}</Message></Error>`
@@ -52,14 +52,14 @@ t.test(
 
 t.test('a range read fills its buffers, however the store responds', async t => {
   const object = randomBytes(300_000)
-  const server = createServer(({ url, headers }, answer) => {
+  const server = createServer(({ url, headers }, response) => {
     const [first, last] = headers.range!.slice('bytes='.length).split('-').map(Number)
     const range = object.subarray(first, last! + 1)
-    if (url!.endsWith('ignored')) answer.end(object)
-    else if (url!.endsWith('chunked')) answer.writeHead(206).end(range)
+    if (url!.endsWith('ignored')) response.end(object)
+    else if (url!.endsWith('chunked')) response.writeHead(206).end(range)
     else {
       const status = url!.endsWith('missing') ? 404 : 206
-      answer.writeHead(status, { 'content-length': range.length }).end(range)
+      response.writeHead(status, { 'content-length': range.length }).end(range)
     }
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')

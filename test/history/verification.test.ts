@@ -177,10 +177,10 @@ t.test('old messages in a bucket that hangs delay neither other keys nor other r
     const pop = async (topic: string, invisibleTime: number): Promise<boolean> => {
       const fields = { consumerGroup: topic, topic, queueId: -1, maxMsgNums: 1, invisibleTime }
       const all = { ...fields, pollTime: 0, bornTime: 0, initMode: 0 }
-      const answer = await admin
+      const response = await admin
         .ask(scene.leader.address, RequestCode.POP_MESSAGE, all)
         .catch(() => null)
-      return (answer?.body?.length ?? 0) > 0
+      return (response?.body?.length ?? 0) > 0
     }
     const msUntilPopped = async (topic: string, invisibleMs: number): Promise<number> => {
       const fromMs = scheduler.nowMs

@@ -88,9 +88,9 @@ export class ControlPlane {
 
   /** Calls the API. The body of a PATCH is a merge patch. Rejects unless it succeeds. */
   async call(method: string, path: string, body?: unknown): Promise<Manifest> {
-    const answer = await this.#open(method, path, body)
-    const result = JSON.parse(await text(answer)) as Manifest
-    if (answer.statusCode! >= 300) throw new Error(`${method} ${path}: ${result['message']}`)
+    const response = await this.#open(method, path, body)
+    const result = JSON.parse(await text(response)) as Manifest
+    if (response.statusCode! >= 300) throw new Error(`${method} ${path}: ${result['message']}`)
     return result
   }
 
@@ -99,15 +99,15 @@ export class ControlPlane {
     const objects = new Map<string, Manifest>()
     // The API rejects a watch while its cache of that kind starts.
     const open = async (): Promise<IncomingMessage> => {
-      const answer = await this.#open(
+      const response = await this.#open(
         'GET',
         `${path}?watch=true&resourceVersion=0&timeoutSeconds=7200`
       )
-      if (answer.statusCode !== 200) throw new Error(await text(answer))
-      return answer
+      if (response.statusCode !== 200) throw new Error(await text(response))
+      return response
     }
-    void until(path, open).then(async answer => {
-      for await (const line of createInterface(answer)) {
+    void until(path, open).then(async response => {
+      for await (const line of createInterface(response)) {
         const { type, object } = JSON.parse(line) as { type: string; object: Manifest }
         if (type === 'ERROR') throw new Error(`${path}: ${object['message']}`)
         if (type === 'DELETED') objects.delete(keyOf(object))

@@ -336,7 +336,7 @@ export function decoded({ data = {} }: Manifest): Record<string, string> {
 function passes(host: string, port: number, path: string | undefined): Promise<boolean> {
   if (path !== undefined)
     return fetch(`http://${host}:${port}${path}`, { signal: AbortSignal.timeout(PROBE_MS) })
-      .then(answer => answer.text().then(() => answer.ok))
+      .then(response => response.text().then(() => response.ok))
       .catch(() => false)
   return new Promise(resolve => {
     const socket = net.connect({ host, port, timeout: PROBE_MS }, () => {

@@ -19,10 +19,10 @@ export async function visitMqtt(host: string, topic: string, account?: Account):
   const socket = account ? tls.connect(8883, host, ANY_SERVER) : net.connect(1883, host)
   const parser = mqttPacket.parser()
   socket.on('data', bytes => parser.parse(bytes))
-  const ask = (packet: mqttPacket.Packet, answer: string): Promise<mqttPacket.Packet> =>
+  const ask = (packet: mqttPacket.Packet, response: string): Promise<mqttPacket.Packet> =>
     new Promise((resolve, reject) => {
-      socket.once('error', reject).once('close', () => reject(new Error(`MQTT: no ${answer}`)))
-      parser.on('packet', got => got.cmd === answer && resolve(got))
+      socket.once('error', reject).once('close', () => reject(new Error(`MQTT: no ${response}`)))
+      parser.on('packet', got => got.cmd === response && resolve(got))
       socket.write(mqttPacket.generate(packet))
     })
   const login = account

@@ -61,11 +61,11 @@ async function fill(t: Test, broker: Broker, waves: number): Promise<void> {
       const props = { KEYS: name.replace(' ', '-'), UNIQ_KEY: name }
       const queueId = sent % QUEUES
       for (;;) {
-        const answer = await client.send('T', name.padEnd(900, '.'), { queueId, props })
+        const response = await client.send('T', name.padEnd(900, '.'), { queueId, props })
         // A stall may cost the leader its majority, or outlast its time limit for a commit. The
         // leader knows the repetition by its key.
-        const isLate = answer.remark === 'in-sync replicas not enough'
-        if (answer.code !== ResponseCode.SERVICE_NOT_AVAILABLE && !isLate) return answer
+        const isLate = response.remark === 'in-sync replicas not enough'
+        if (response.code !== ResponseCode.SERVICE_NOT_AVAILABLE && !isLate) return response
       }
     })
     const refused = (await Promise.all(sends)).filter(({ code }) => code !== 0)

@@ -6,7 +6,7 @@ import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { TestClient } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
-import { answers, bin, mqadmin, Program, runProgram } from './programs.ts'
+import { responses, bin, mqadmin, Program, runProgram } from './programs.ts'
 
 // Many processes one after the other, on a machine that may be slow.
 t.setTimeout(480_000)
@@ -38,7 +38,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
   const container = new Program(t, bin('mqbrokercontainer'), ['-c', file])
   await container.says(/The broker container boot success/)
   t.match(container.stdout, /The broker\[a, 127.0.0.1:\d+\] boot success/)
-  t.strictSame([await answers(ports['a']!), await answers(ports['b']!)], [true, true])
+  t.strictSame([await responses(ports['a']!), await responses(ports['b']!)], [true, true])
 
   const address = `127.0.0.1:${port}`
   const stranger = new TestClient(t, address)
@@ -49,7 +49,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
     status: 0,
     text: `add broker to ${address} success\n`
   })
-  t.equal(await answers(ports['c']!), true, 'it serves when the command ends')
+  t.equal(await responses(ports['c']!), true, 'it serves when the command ends')
   t.match(await mqadmin('addBroker', '-c', address, '-b', third), {
     status: 1,
     text: /is already running/
@@ -58,7 +58,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
     status: 0,
     text: `remove broker from ${address} success\n`
   })
-  t.equal(await answers(ports['b']!), false)
+  t.equal(await responses(ports['b']!), false)
   t.match(await mqadmin('removeBroker', '-c', address, '-b', 'DefaultCluster:b:0'), {
     status: 1,
     text: /Broker not exist: DefaultCluster:b:0/
@@ -66,7 +66,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
 
   container.child.kill('SIGTERM')
   t.match(await container.ended, { status: 0, stderr: '' })
-  t.strictSame([await answers(ports['a']!), await answers(ports['c']!)], [false, false])
+  t.strictSame([await responses(ports['a']!), await responses(ports['c']!)], [false, false])
 })
 
 t.test('brokers end with their container, even if it is killed', thorough, async t => {
@@ -79,7 +79,7 @@ t.test('brokers end with their container, even if it is killed', thorough, async
   const program = new Program(t, bin('mqbrokercontainer'), ['-c', container])
   await program.says(/The broker container boot success/)
   program.child.kill('SIGKILL')
-  while (await answers(port)) await new Promise(resolve => setTimeout(resolve, 50))
+  while (await responses(port)) await new Promise(resolve => setTimeout(resolve, 50))
   t.pass('its port is free')
 })
 

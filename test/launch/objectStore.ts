@@ -15,22 +15,22 @@ export async function objectStore(t: Test): Promise<{ url: string; objects: Map<
     const url = new URL(request.url!, 'http://store')
     const key = url.pathname.slice(1).replace(/\/$/, '')
     const signature = /^AWS4-HMAC-SHA256 Credential=key\/\d{8}\/region-1\/s3\/aws4_request, /
-    const answer = (status: number, body: string | Buffer = ''): void => {
+    const respond = (status: number, body: string | Buffer = ''): void => {
       response.writeHead(status).end(body)
     }
     requests += 1
     if (!signature.test(request.headers.authorization ?? ''))
-      answer(403, '<Error><Code>AccessDenied</Code></Error>')
-    else if (requests % 5 === 0) answer(503, '<Error><Code>SlowDown</Code></Error>')
+      respond(403, '<Error><Code>AccessDenied</Code></Error>')
+    else if (requests % 5 === 0) respond(503, '<Error><Code>SlowDown</Code></Error>')
     else if (request.method === 'PUT') {
       objects.set(key, Buffer.concat(chunks))
-      answer(200)
+      respond(200)
     } else if (request.method === 'DELETE') {
       objects.delete(key)
-      answer(204)
-    } else if (url.searchParams.has('list-type')) answer(200, listText(key, url.searchParams))
-    else if (objects.has(key)) answer(200, objects.get(key))
-    else answer(404, '<Error><Code>NoSuchKey</Code></Error>')
+      respond(204)
+    } else if (url.searchParams.has('list-type')) respond(200, listText(key, url.searchParams))
+    else if (objects.has(key)) respond(200, objects.get(key))
+    else respond(404, '<Error><Code>NoSuchKey</Code></Error>')
   })
   const listText = (bucket: string, query: URLSearchParams): string => {
     const after = query.get('continuation-token') ?? ''

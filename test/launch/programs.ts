@@ -136,7 +136,7 @@ export function writeFile(path: string, text: string): void {
 export { existsSync }
 
 /** Whether anything accepts connections on the port. */
-export function answers(port: number): Promise<boolean> {
+export function responses(port: number): Promise<boolean> {
   return new Promise(resolve => {
     const socket = createConnection({ port, host: '127.0.0.1' })
     socket.once('connect', () => {

@@ -34,10 +34,10 @@ t.test('all metrics of the alert rules and of the board exist', async t => {
   await serving(broker)
   const server = await startMetrics(broker, silentLogger)
   t.teardown(() => server?.close())
-  const answer = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
-  const known = new Set([...answer.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name))
-  t.match(answer, /^ledgermq_raft_leads\{.*\} 1$/m)
-  t.match(answer, /^process_resident_memory_bytes\{.*node_id="b".*\} \d+$/m)
+  const response = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
+  const known = new Set([...response.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name))
+  t.match(response, /^ledgermq_raft_leads\{.*\} 1$/m)
+  t.match(response, /^process_resident_memory_bytes\{.*node_id="b".*\} \d+$/m)
   const texts = [
     readFileSync(RULES, 'utf8'),
     ...expressions(JSON.parse(readFileSync(BOARD, 'utf8')))

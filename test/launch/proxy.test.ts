@@ -49,8 +49,8 @@ t.test('a proxy as a process', async t => {
     t.teardown(() => client.close())
     for (;;) {
       const topic = { name: 'SELF' }
-      const answer = await client.call('QueryRoute', { topic, endpoints: given })
-      if (answer.status?.code !== Code.TOPIC_NOT_FOUND) return answer.messageQueues[0]
+      const response = await client.call('QueryRoute', { topic, endpoints: given })
+      if (response.status?.code !== Code.TOPIC_NOT_FOUND) return response.messageQueues[0]
     }
   }
 

@@ -75,7 +75,7 @@ class Client {
   readonly accepted: net.Socket
   readonly closed: Promise<unknown>
   readonly #reader = new FrameReader()
-  readonly #answers: RemotingCommand[] = []
+  readonly #responses: RemotingCommand[] = []
   #heard = (): void => {}
   /** Resolves when the relay reports it. */
   readonly ended: Promise<void>
@@ -94,7 +94,7 @@ class Client {
     socket.on('data', chunk => {
       this.#reader.push(chunk)
       for (let frame = this.#reader.next(); frame !== null; frame = this.#reader.next())
-        this.#answers.push(decodeCommand(frame))
+        this.#responses.push(decodeCommand(frame))
       this.#heard()
     })
     accepted.on('error', () => {})
@@ -132,13 +132,13 @@ class Client {
   }
 
   async answer(): Promise<RemotingCommand> {
-    while (this.#answers.length === 0) {
+    while (this.#responses.length === 0) {
       if (this.socket.destroyed) throw new Error('the connection ended without an answer')
       await new Promise<void>(resolve => {
         this.#heard = resolve
       })
     }
-    return this.#answers.shift()!
+    return this.#responses.shift()!
   }
 
   /** The broker is back. Resolves to what it gets. */

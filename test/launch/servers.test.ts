@@ -7,7 +7,7 @@ import { readEnvironment } from '../../src/launch/environment.ts'
 import { eventually, platform, TestClient, until } from '../broker/helpers.ts'
 import { freePort, reserveDefaultPort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
-import { answers, bin, holdPort, mqadmin, Program, runProgram } from './programs.ts'
+import { responses, bin, holdPort, mqadmin, Program, runProgram } from './programs.ts'
 
 /** Statuses of the original: -3 for a start that was rejected. */
 const START_FAILED = 253
@@ -52,14 +52,14 @@ t.test('mqnamesrv', async t => {
     const { program, port, file } = await startNamesrv(t)
     t.match(program.stdout, `load config properties file OK, ${file}\n`)
     t.match(program.stdout, /^The Name Server boot success\. serializeType=JSON$/m)
-    t.equal(await answers(port), true)
+    t.equal(await responses(port), true)
     program.child.kill('SIGTERM')
     const { status, stderr } = await program.ended
     t.equal(status, 0)
     t.equal(stderr, '')
     const log = join(t.testdirName, 'logs', 'namesrv.log')
     t.match(readFileSync(log, 'utf8'), 'The Name Server boot success', 'where guides look for it')
-    t.equal(await answers(port), false)
+    t.equal(await responses(port), false)
   })
 
   t.test('prints its settings', async t => {
@@ -118,9 +118,12 @@ t.test('mqbroker', async t => {
       )
       t.match(program.stdout, /WARN broker - LMQ3037: Unknown key in the configuration: colour/)
 
-      t.equal(await answers(port - 2), true, 'clients with vipChannelEnabled')
-      const answer = await fetch(`http://127.0.0.1:${metricsPort}/metrics`)
-      t.match(await answer.text(), /^rocketmq_broker_permission\{cluster="DefaultCluster",.*\} 6$/m)
+      t.equal(await responses(port - 2), true, 'clients with vipChannelEnabled')
+      const response = await fetch(`http://127.0.0.1:${metricsPort}/metrics`)
+      t.match(
+        await response.text(),
+        /^rocketmq_broker_permission\{cluster="DefaultCluster",.*\} 6$/m
+      )
       await routed('TBW102', namesrv)
       const env = { NAMESRV_ADDR: namesrv }
       const list = await runProgram(t, bin('mqadmin'), ['clusterList'], { env })
@@ -377,7 +380,7 @@ t.test('mqbroker', async t => {
     for (const value of ['70', '71'])
       t.equal((await mqadmin(...update, value, '-n', '127.0.0.1:1')).status, 0)
     t.equal(program.child.exitCode, null)
-    t.equal(await answers(port), true)
+    t.equal(await responses(port), true)
     const log = (): string => readFileSync(join(t.testdirName, 'logs', 'broker.log'), 'utf8')
     await until(() => /Configuration changed .*fileReservedTime[\s\S]*fileReservedTime/.test(log()))
   })

@@ -92,8 +92,8 @@ export class DLedgerGroup {
     )
     await broker.start()
     const server = new RemotingServer({ clock, network, logger: silentLogger, port: 0 })
-    server.handle(METADATA, request => this.#answer(id, request, {}))
-    server.handle(GET, request => this.#answer(id, request, this.#entry(id, request)))
+    server.handle(METADATA, request => this.#respond(id, request, {}))
+    server.handle(GET, request => this.#respond(id, request, this.#entry(id, request)))
     await server.start()
     this.members.push({ id, broker, server })
     t.teardown(() => Promise.all([broker.stop(), server.stop()]))
@@ -122,7 +122,7 @@ export class DLedgerGroup {
     return { entries: [entry] }
   }
 
-  #answer(id: string, { body }: RemotingCommand, fields: object): RemotingCommand {
+  #respond(id: string, { body }: RemotingCommand, fields: object): RemotingCommand {
     const { group, remoteId } = JSON.parse(String(body)) as { group: string; remoteId: string }
     const isOwn = group === GROUP && remoteId === id
     const base = { code: isOwn ? 200 : 401, group: GROUP, leaderId: this.leaderId, term: -1 }

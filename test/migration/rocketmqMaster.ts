@@ -156,7 +156,7 @@ export class RocketMqMaster {
     const handlers: [number, Handle][] = [
       [RequestCode.HEART_BEAT, (request, connection) => this.#heartbeat(request, connection)],
       [RequestCode.GET_CONSUMER_LIST_BY_GROUP, () => this.#members()],
-      [RequestCode.GET_BROKER_CONFIG, () => answer(configText(this.settings))],
+      [RequestCode.GET_BROKER_CONFIG, () => respond(configText(this.settings))],
       [RequestCode.UPDATE_BROKER_CONFIG, ({ body }) => this.#configure(body!)],
       [RequestCode.GET_BROKER_RUNTIME_INFO, () => this.#runtimeInfo()],
       [RequestCode.GET_ALL_TOPIC_CONFIG, () => this.#topics()],
@@ -190,7 +190,7 @@ export class RocketMqMaster {
   #members(): RemotingCommand {
     const { consumers } = this
     if (consumers.length === 0) return response(ResponseCode.SYSTEM_ERROR, 'no consumer')
-    return answer(GetConsumerListByGroupResponseBody.encode({ consumerIdList: [...consumers] }))
+    return respond(GetConsumerListByGroupResponseBody.encode({ consumerIdList: [...consumers] }))
   }
 
   #configure(body: Buffer): RemotingCommand {
@@ -205,11 +205,11 @@ export class RocketMqMaster {
       ['commitLogMinOffset', String(this.minOffset)],
       ['commitLogMaxOffset', String(this.committed ?? this.#log.end)]
     ])
-    return answer(KVTable.encode({ table }))
+    return respond(KVTable.encode({ table }))
   }
 
   #file(name: string): RemotingCommand {
-    return answer(this.#config(name) ?? '')
+    return respond(this.#config(name) ?? '')
   }
 
   #topics(): RemotingCommand {
@@ -218,12 +218,12 @@ export class RocketMqMaster {
     const { topicQueueMappingInfoMap } = TopicQueueMappingSerializeWrapper.decode(mappings)
     const topics = TopicConfigSerializeWrapper.decode(this.#config('topics.json')!)
     const topicQueueMappingDetailMap = topicQueueMappingInfoMap
-    return answer(TopicConfigSerializeWrapper.encode({ ...topics, topicQueueMappingDetailMap }))
+    return respond(TopicConfigSerializeWrapper.encode({ ...topics, topicQueueMappingDetailMap }))
   }
 
   #modes(): RemotingCommand {
     const modes = this.#config('messageRequestMode.json')
-    if (modes !== undefined) return answer(modes)
+    if (modes !== undefined) return respond(modes)
     return response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED, 'request type 402 not supported')
   }
 
@@ -245,7 +245,7 @@ export class RocketMqMaster {
         const ends = { minOffset: 0, maxOffset: queued, lastUpdateTimestamp: 0 }
         return [{ topic, brokerName, queueId }, ends] as [MessageQueue, typeof ends]
       })
-    return answer(TopicStatsTable.encode({ offsetTable, topicPutTps: 0 }))
+    return respond(TopicStatsTable.encode({ offsetTable, topicPutTps: 0 }))
   }
 
   #pull({ extFields }: RemotingCommand): RemotingCommand {
@@ -307,7 +307,7 @@ export class RocketMqMaster {
   }
 }
 
-function answer(body: string | Buffer): RemotingCommand {
+function respond(body: string | Buffer): RemotingCommand {
   return response(ResponseCode.SUCCESS, null, null, Buffer.from(body))
 }
 

@@ -192,11 +192,11 @@ t.test('a device that switches to another gateway finds its session there', asyn
   const other = new MqttClient(t, elsewhere)
   await other.connect({ clientId: 'other' })
   await other.publish('Move/1', 'one')
-  const unanswered = await first.next('publish')
+  const pending = await first.next('publish')
   const second = new MqttClient(t, elsewhere)
   t.equal((await second.connect(wish)).sessionPresent, true)
   t.match(await first.next('disconnect'), { reasonCode: 0x8e })
-  t.match(await second.message(), { text: 'one', dup: true, messageId: unanswered.messageId })
+  t.match(await second.message(), { text: 'one', dup: true, messageId: pending.messageId })
   await other.publish('Move/2', 'two')
   t.equal((await second.message()).text, 'two')
 

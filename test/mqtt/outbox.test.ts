@@ -87,16 +87,16 @@ t.test('the pending messages of a reconnecting client are read in one batch', as
   const host = { mayRead: async () => true, grantOf: () => grant, changed() {} }
   const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
   const outbox = new Outbox<object>(host as Partial<OutboxHost> as OutboxHost)
-  const answers: (() => void)[] = []
+  const responses: (() => void)[] = []
   const messageAt = (offset: number) =>
-    new Promise(resolve => answers.push(() => resolve(message(String(offset), 1))))
+    new Promise(resolve => responses.push(() => resolve(message(String(offset), 1))))
   const queue = { queue: { topic: 'a' }, messageAt } as Source<object>
   for (const offset of [0, 500, 900]) outbox.offer(queue, offset, message('', 1), grant)
   const sent: string[] = []
   const publish = ({ payload }: MqttMessage): boolean => sent.push(String(payload)) > 0
   outbox.attach({ receiveMaximum: 9, isChoked: false, publish, release() {} })
   await new Promise(resolve => setImmediate(resolve))
-  for (const answer of answers.toReversed()) answer()
+  for (const response of responses.toReversed()) response()
   await new Promise(resolve => setImmediate(resolve))
   t.strictSame(sent, ['0', '500', '900'])
 })

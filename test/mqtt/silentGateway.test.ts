@@ -81,9 +81,9 @@ t.test('nobody waits for a gateway whose session a third one has taken', async t
   const { port } = await startGateway(t, cluster.nameServer)
   const client = new MqttClient(t, port, 4)
   let isConnected = false
-  const connected = client.connect({ clientId: 'a', clean: false }).then(answer => {
+  const connected = client.connect({ clientId: 'a', clean: false }).then(response => {
     isConnected = true
-    return answer
+    return response
   })
   // The former gateway is asked.
   while (notices(cluster) === 0) await new Promise(resolve => setTimeout(resolve, 5))

@@ -136,9 +136,9 @@ export function register(peer: RawPeer, claim: BrokerClaim): Promise<RemotingCom
  * error code.
  */
 export async function seen(peer: RawPeer, topic: string): Promise<string> {
-  const answer = await ask(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
-  if (answer.code !== 0) return `code ${answer.code}`
-  const { brokerDatas, queueDatas } = TopicRouteData.decode(answer.body)
+  const response = await ask(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
+  if (response.code !== 0) return `code ${response.code}`
+  const { brokerDatas, queueDatas } = TopicRouteData.decode(response.body)
   const ids = [...brokerDatas[0]!.brokerAddrs].map(([id, addr]) => `${id}=${addr}`).join(' ')
   const { perm, writeQueueNums } = queueDatas[0]!
   return `${ids} / perm ${perm} queues ${writeQueueNums}`

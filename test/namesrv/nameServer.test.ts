@@ -42,8 +42,8 @@ t.test(
     const brokers = await (async () => {
       const tool = await connect()
       tool.write(Buffer.from(order.request.frame, 'base64'))
-      const [answer] = await tool.frames(1)
-      t.equal(answer!.code, 0)
+      const [response] = await tool.frames(1)
+      t.equal(response!.code, 0)
       return replayRegistrations(connect)
     })()
     const follower = brokers[2]!.received.find(one => one.opaque === 14_873)!
@@ -63,14 +63,14 @@ t.test(
       compared += 1
       const peer = await connect()
       peer.write(Buffer.from(request.frame, 'base64'))
-      const [answer] = await peer.frames(1)
-      t.equal(answer!.serializeType, header === 'binary' ? 1 : 0)
-      t.equal(answer!.opaque, request.header.opaque)
-      t.equal(answer!.code, response!.header.code)
-      t.equal(answer!.remark ?? '', response!.header.remark ?? '')
-      if (answer!.code !== 0) continue
-      t.same(TopicRouteData.decode(answer!.body), TopicRouteData.decode(response!.bodyText!), topic)
-      t.match(answer!.body!.toString(), /"brokerAddrs":\{"0":"127\.0\.0\.1:30911","2":/)
+      const [reply] = await peer.frames(1)
+      t.equal(reply!.serializeType, header === 'binary' ? 1 : 0)
+      t.equal(reply!.opaque, request.header.opaque)
+      t.equal(reply!.code, response!.header.code)
+      t.equal(reply!.remark ?? '', response!.header.remark ?? '')
+      if (reply!.code !== 0) continue
+      t.same(TopicRouteData.decode(reply!.body), TopicRouteData.decode(response!.bodyText!), topic)
+      t.match(reply!.body!.toString(), /"brokerAddrs":\{"0":"127\.0\.0\.1:30911","2":/)
     }
     t.ok(compared >= 8, `${compared} recorded routes compared`)
 
@@ -100,14 +100,14 @@ t.test('all other recorded requests get the recorded responses', async t => {
     for (const { request, response } of recorded(name)) {
       const peer = await connect()
       peer.write(Buffer.from(request.frame, 'base64'))
-      const [answer] = await peer.frames(1)
-      t.equal(answer!.code, response!.header.code, name)
+      const [reply] = await peer.frames(1)
+      t.equal(reply!.code, response!.header.code, name)
       t.same(
-        Object.keys(answer!.extFields ?? {}),
+        Object.keys(reply!.extFields ?? {}),
         Object.keys(response!.header.extFields ?? {}),
         name
       )
-      const count = answer!.extFields?.['wipeTopicCount'] ?? answer!.extFields?.['addTopicCount']
+      const count = reply!.extFields?.['wipeTopicCount'] ?? reply!.extFields?.['addTopicCount']
       if (count !== undefined) t.equal(Number(count), topicList.length)
     }
   }
@@ -213,13 +213,13 @@ t.test(
     await register(b, { id: 2, addr: 'b:1', version, topics: { T: {}, U: {} } })
     t.equal(await seen(client, 'U'), 'code 17', 'a follower gives no topics')
     // A hangs: its connection and its entry remain.
-    const answer = await register(b, {
+    const response = await register(b, {
       id: 0,
       addr: 'b:1',
       version,
       topics: { T: { writeQueueNums: 8 }, U: {} }
     })
-    t.same(answer.extFields, {}, 'a leader is told of no other')
+    t.same(response.extFields, {}, 'a leader is told of no other')
     t.equal(await seen(client, 'T'), '0=b:1 / perm 6 queues 8')
     t.equal(await seen(client, 'U'), '0=b:1 / perm 6 queues 4')
     const returned = await register(a, { id: 1, addr: 'a:1', version })
@@ -232,8 +232,8 @@ t.test('a cluster is renamed by restarting its brokers one by one', async t => {
   const { connect } = await startNameServer(t)
   const [leader, follower, client] = [await connect(), await connect(), await connect()]
   const clusters = async (): Promise<[string, string[]][]> => {
-    const answer = await ask(client, RequestCode.GET_BROKER_CLUSTER_INFO)
-    return [...ClusterInfo.decode(answer.body).clusterAddrTable]
+    const response = await ask(client, RequestCode.GET_BROKER_CLUSTER_INFO)
+    return [...ClusterInfo.decode(response.body).clusterAddrTable]
   }
   await register(leader, { id: 0, addr: 'a:1', cluster: 'Old', topics: { T: {} } })
   await register(follower, { id: 2, addr: 'b:1', cluster: 'New' })
@@ -399,8 +399,8 @@ t.test('invalid registrations get a response that names the field', async t => {
   const peer = await connect()
   const { fields, body } = registration({ id: 0, addr: 'a:1', topics: { T: {} } })
   const remarkOf = async (change: Record<string, string>, with_: Buffer | string = body) => {
-    const answer = await ask(peer, RequestCode.REGISTER_BROKER, { ...fields, ...change }, with_)
-    return `${answer.code} ${answer.remark}`
+    const response = await ask(peer, RequestCode.REGISTER_BROKER, { ...fields, ...change }, with_)
+    return `${response.code} ${response.remark}`
   }
   t.match(await remarkOf({ brokerId: 'x' }), /^1 .*brokerId/)
   t.match(await remarkOf({ brokerId: '-1' }), /^1 brokerId is -1: use 0 or above/)
@@ -419,10 +419,10 @@ t.test('a broker learns whether its table is known', async t => {
   const version = { counter: 4, timestamp: 5, stateVersion: 6 }
   const query = async (asked: DataVersion): Promise<[string, DataVersion | null]> => {
     const body = DataVersion.encode(asked)
-    const answer = await ask(peer, RequestCode.QUERY_DATA_VERSION, identity, body)
+    const response = await ask(peer, RequestCode.QUERY_DATA_VERSION, identity, body)
     return [
-      answer.extFields!['changed']!,
-      answer.body === null ? null : DataVersion.decode(answer.body)
+      response.extFields!['changed']!,
+      response.body === null ? null : DataVersion.decode(response.body)
     ]
   }
   t.same(await query(version), ['true', null])
@@ -572,8 +572,8 @@ t.test(
     const { connect, directory } = await startNameServer(t, { logger })
     const peer = await connect()
     const update = async (body: string) => {
-      const answer = await ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, body)
-      return `${answer.code} ${answer.remark ?? ''}`.trim()
+      const response = await ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, body)
+      return `${response.code} ${response.remark ?? ''}`.trim()
     }
     t.equal(await update('enableTopicList=false\nstrange=1\n'), '0 strange: unknown setting')
     t.equal(await update('strange=2'), '0 strange: unknown setting')
@@ -641,12 +641,12 @@ t.test('concurrent setting changes share a write, and each is in the file', asyn
   }
   const { connect, directory } = await startNameServer(t, { disk: counting })
   const peers = await Promise.all(Array.from({ length: 20 }, () => connect()))
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     peers.map((peer, n) =>
       ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, `waitSecondsForService=${n + 1}`)
     )
   )
-  t.ok(answers.every(answer => answer.code === 0))
+  t.ok(responses.every(response => response.code === 0))
   t.ok(writes >= 1 && writes < 20, `${writes} writes`)
   const shown = (await ask(peers[0]!, RequestCode.GET_NAMESRV_CONFIG)).body!.toString()
   const seconds = /^waitSecondsForService=(\d+)$/m.exec(shown)?.[1]

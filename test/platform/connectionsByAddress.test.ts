@@ -29,7 +29,7 @@ const SERVERS: Record<string, () => Promise<Listener>> = {
       { ...place, tls: TLS_DEFAULTS, connectionsMax: 100, subprotocols: [], messageBytesMax: 100 },
       () => {}
     ),
-  HTTP: () => serveText({ ...place, answer: async () => null })
+  HTTP: () => serveText({ ...place, handle: async () => null })
 }
 
 /** Resolves to whether the server responds instead of closing the connection. */

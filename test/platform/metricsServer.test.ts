@@ -106,8 +106,8 @@ t.test('requests at the same time are worked on one after the other', async t =>
     now -= 1
     return families
   })
-  const answers = await Promise.all(Array.from({ length: 8 }, () => ask(port, '/metrics')))
-  t.ok(answers.every(({ status }) => status === 200))
+  const responses = await Promise.all(Array.from({ length: 8 }, () => ask(port, '/metrics')))
+  t.ok(responses.every(({ status }) => status === 200))
   t.equal(most, 1)
 })
 

@@ -99,8 +99,8 @@ t.test('one port serves plain and TLS clients, without anything being set up', a
   const large = Buffer.alloc(5_000_000, 'abcdefghijklm')
   large[0] = 0
   for (const connects of [false, true]) {
-    const answer = await ask(networkOf({ connects }), port, large)
-    t.ok(large.equals(answer as Buffer), connects ? 'TLS' : 'plain')
+    const response = await ask(networkOf({ connects }), port, large)
+    t.ok(large.equals(response as Buffer), connects ? 'TLS' : 'plain')
   }
 })
 

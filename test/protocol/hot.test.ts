@@ -337,11 +337,11 @@ t.test('consecutive send responses contain their own numbers', async t => {
       for (const [i, opaque] of numbers.entries()) {
         const queueId = numbers[(i * 3) % 8]!
         const queueOffset = numbers[(i * 7) % 8]!
-        const answer = { opaque, serializeType, code, queueId, queueOffset }
+        const response = { opaque, serializeType, code, queueId, queueOffset }
         const physicalOffset = 1_234_567 * i
         target.fill(0xee)
         const written = writer.write(target, 0, {
-          ...answer,
+          ...response,
           physicalOffset,
           batchPhysicalOffsets: null,
           transactionId: i === 5 ? 'T' : null

@@ -37,7 +37,7 @@ type Call = (
   request: Buffer,
   metadata: Metadata,
   options: object,
-  done: (error: ServiceError | null, answer?: Buffer) => void
+  done: (error: ServiceError | null, response?: Buffer) => void
 ) => { cancel(): void }
 
 interface Served {
@@ -58,7 +58,7 @@ async function serve(t: Test, idleMs = 60_000, heldBytesMax = 64_000_000): Promi
         (call: GrpcCall) =>
           call.read(
             BYTES_MAX,
-            message => call.answer([message]),
+            message => call.respond([message]),
             () => call.end(GrpcStatus.UNIMPLEMENTED, 'no request')
           )
       ],
@@ -101,9 +101,9 @@ async function raw(
     'content-type': 'application/grpc',
     ...headers
   })
-  const answer: Record<string, unknown> = {}
-  stream.on('response', given => Object.assign(answer, given))
-  stream.on('trailers', given => Object.assign(answer, given))
+  const response: Record<string, unknown> = {}
+  stream.on('response', given => Object.assign(response, given))
+  stream.on('trailers', given => Object.assign(response, given))
   const body: Buffer[] = []
   stream.on('data', chunk => body.push(chunk))
   const ended = once(stream, 'close')
@@ -114,7 +114,7 @@ async function raw(
   stream.end()
   await ended
   session.close()
-  return { ...answer, body: Buffer.concat(body) }
+  return { ...response, body: Buffer.concat(body) }
 }
 
 t.test('requests and responses of any size', async t => {
@@ -122,13 +122,14 @@ t.test('requests and responses of any size', async t => {
   for (const size of [0, 1, 1_000, 16_384, 5_000_000]) {
     const message = Buffer.alloc(size, 'some text ')
     const options = { 'grpc.max_receive_message_length': -1 }
-    const answer = await call(client, 'Echo', message, options).catch(error => error)
-    if (size > 4_194_304) t.match(answer, { code: status.RESOURCE_EXHAUSTED }, 'the client rejects')
-    else t.ok(message.equals(answer), `${size} bytes`)
+    const response = await call(client, 'Echo', message, options).catch(error => error)
+    if (size > 4_194_304)
+      t.match(response, { code: status.RESOURCE_EXHAUSTED }, 'the client rejects')
+    else t.ok(message.equals(response), `${size} bytes`)
   }
   const messages = Array.from({ length: 200 }, (_, i) => Buffer.from(`message ${i}`))
-  const answers = await Promise.all(messages.map(message => call(client, 'Echo', message)))
-  t.strictSame(answers, messages, 'side by side')
+  const responses = await Promise.all(messages.map(message => call(client, 'Echo', message)))
+  t.strictSame(responses, messages, 'side by side')
 })
 
 t.test('a message may arrive in chunks, and compressed', async t => {
@@ -139,8 +140,8 @@ t.test('a message may arrive in chunks, and compressed', async t => {
   t.match(await raw(server.port, {}, ...pieces), { 'grpc-status': '0', body: frame })
   const packed = framed([gzipSync(text)])
   packed[0] = 1
-  const answer = await raw(server.port, { 'grpc-encoding': 'gzip' }, packed)
-  t.match(answer, { 'grpc-status': '0', body: frame })
+  const response = await raw(server.port, { 'grpc-encoding': 'gzip' }, packed)
+  t.match(response, { 'grpc-status': '0', body: frame })
   t.match(await raw(server.port, { 'grpc-encoding': 'zstd' }, packed), {
     'grpc-status': String(status.UNIMPLEMENTED),
     'grpc-message': /unknown compression/
@@ -207,7 +208,7 @@ t.test('a stop lets open calls end and rejects new ones', async t => {
   const last = call(client, 'Wait', Buffer.from('x'))
   await until(() => waiting.length === 1)
   const stopped = server.stop(60_000)
-  waiting[0]!.answer([Buffer.from('done')])
+  waiting[0]!.respond([Buffer.from('done')])
   t.equal(String(await last), 'done')
   await stopped
   await t.rejects(call(client, 'Echo', Buffer.from('x')), { code: status.UNAVAILABLE })

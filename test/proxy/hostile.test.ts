@@ -38,8 +38,8 @@ t.test('traffic that is not HTTP/2 closes only its own connection', async t => {
   }
   const client = new RpcClient(port, 'good')
   t.teardown(() => client.close())
-  const answer = await client.call('SendMessage', { messages: [] })
-  t.equal(answer.status?.code, Code.MESSAGE_CORRUPTED, 'it still answers')
+  const response = await client.call('SendMessage', { messages: [] })
+  t.equal(response.status?.code, Code.MESSAGE_CORRUPTED, 'it still answers')
 })
 
 t.test('nobody wants too much at once', async t => {
@@ -52,8 +52,8 @@ t.test('nobody wants too much at once', async t => {
     /2001 topics, limit 2000/
   )
   const message = { topic: { name: 'T' }, body: Buffer.from('x') }
-  const answer = await client.call('SendMessage', { messages: Array(1_025).fill(message) })
-  t.match(answer.status, { code: Code.BAD_REQUEST, message: /at most 1024/ })
+  const response = await client.call('SendMessage', { messages: Array(1_025).fill(message) })
+  t.match(response.status, { code: Code.BAD_REQUEST, message: /at most 1024/ })
   const empty = await client
     .call('SendMessage', { messages: Array(600_000).fill({}) }, 300_000)
     .catch(e => e)

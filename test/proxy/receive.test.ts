@@ -103,12 +103,12 @@ t.test('consumers behind the proxy', async t => {
     )
     t.strictSame(message?.userProperties, { p: 'v' })
     t.match(system, { tag: 'T', keys: ['a', 'b'], deliveryAttempt: 1, queueId: 0, queueOffset: 0 })
-    const answer = await client.call('AckMessage', {
+    const response = await client.call('AckMessage', {
       group: { name: 'G' },
       topic: { name: 'Plain' },
       entries: [{ messageId: system?.messageId ?? '', receiptHandle: handleOf(parts) }]
     })
-    t.match(answer.status, { code: Code.OK, message: 'OK' })
+    t.match(response.status, { code: Code.OK, message: 'OK' })
     t.equal(inFlight('Plain'), 0)
   })
 
@@ -121,15 +121,15 @@ t.test('consumers behind the proxy', async t => {
         handles.push(message.systemProperties?.receiptHandle ?? '')
     const expired = `0 1700000000000 60000 1 0 b 0 0 0`
     const foreign = handles[0]!.replace(' b ', ' nobody ')
-    const answer = await client.call('AckMessage', {
+    const response = await client.call('AckMessage', {
       group: { name: 'G' },
       topic: { name: 'Many' },
       entries: [...handles, expired, 'nonsense', foreign].map(receiptHandle => ({ receiptHandle }))
     })
-    t.equal(answer.status?.code, Code.MULTIPLE_RESULTS)
+    t.equal(response.status?.code, Code.MULTIPLE_RESULTS)
     const { OK, INVALID_RECEIPT_HANDLE: invalid } = Code
     t.strictSame(
-      answer.entries.map(entry => entry.status?.code),
+      response.entries.map(entry => entry.status?.code),
       [OK, OK, OK, invalid, invalid, invalid]
     )
     t.equal(inFlight('Many'), 0)
@@ -348,10 +348,10 @@ t.test('a new leader goes on with the polls of the old one', async t => {
   await producer.send({ topic: 'Moved', body: 'x' })
   const parts = await waiting
   t.strictSame(textsOf(parts), ['x'])
-  const answer = await client.call('AckMessage', {
+  const response = await client.call('AckMessage', {
     group: { name: 'G' },
     topic: { name: 'Moved' },
     entries: [{ receiptHandle: handleOf(parts) }]
   })
-  t.equal(answer.status?.code, Code.OK)
+  t.equal(response.status?.code, Code.OK)
 })

@@ -8,13 +8,13 @@ import { startCluster } from '../client/cluster.ts'
 import { RpcClient, startProxy } from './rpcClient.ts'
 
 const PUSH_CONSUMER = 2
-const ANSWER_MS = 5_000
+const RESPONSE_MS = 5_000
 
 /** The real clock, but without a timeout for a consumer's response. */
 const clock: Clock = {
   ...platform.clock,
   after: (delayMs, callback) =>
-    platform.clock.after(delayMs, delayMs === ANSWER_MS ? () => {} : callback)
+    platform.clock.after(delayMs, delayMs === RESPONSE_MS ? () => {} : callback)
 }
 
 t.test('operators reach a consumer over its stream of telemetry', async t => {

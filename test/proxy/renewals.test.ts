@@ -70,15 +70,15 @@ t.test('a message stays hidden while its consumer works, longer each time', asyn
 
 t.test('an acknowledgement waits for a renewal under way, and stops the next', async t => {
   const { renewals, changes, broker, pass } = start()
-  let answer = (): void => {}
+  let respond = (): void => {}
   broker.answers = new Promise(resolve => {
-    answer = resolve
+    respond = resolve
   })
   renewals.add('c', owner, R)
   await pass(50_000)
   t.equal(changes.length, 1)
   const settling = renewals.settle('c', R)
-  answer()
+  respond()
   t.equal(await settling, `${renewed(1, 1)} 77`)
   await pass(MINUTE_MS)
   t.equal(changes.length, 1, 'not while it is spoken of')

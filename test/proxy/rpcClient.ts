@@ -87,9 +87,9 @@ export class RpcClient {
     deadlineMs = 10_000
   ): Promise<wire.Read<UnaryCalls[N][1]>> {
     return new Promise((resolve, reject) => {
-      const answered = (error: ServiceError | null, answer: never): void =>
-        error === null ? resolve(answer) : reject(error)
-      this.#client[name]!(request, this.#headers, this.#options(deadlineMs), answered)
+      const responded = (error: ServiceError | null, response: never): void =>
+        error === null ? resolve(response) : reject(error)
+      this.#client[name]!(request, this.#headers, this.#options(deadlineMs), responded)
     })
   }
 

@@ -93,7 +93,7 @@ t.test('producers behind the proxy', async t => {
     await topic('Plain', 'NORMAL')
     const born = { seconds: 1_700_000_000, nanos: 123_000_000 }
     const body = Buffer.from('much of the same '.repeat(1_000))
-    const answer = await send(
+    const response = await send(
       message('Plain', {
         body: gzipSync(body),
         userProperties: { colour: 'blue' },
@@ -107,8 +107,8 @@ t.test('producers behind the proxy', async t => {
         }
       })
     )
-    t.match(answer.status, { code: Code.OK, message: 'OK' })
-    t.match(answer.entries, [{ status: { code: Code.OK }, messageId: 'M1', offset: 0 }])
+    t.match(response.status, { code: Code.OK, message: 'OK' })
+    t.match(response.entries, [{ status: { code: Code.OK }, messageId: 'M1', offset: 0 }])
     const [stored] = await contents(t, cluster, 'Plain')
     t.match(stored, {
       messageId: 'M1',
@@ -123,8 +123,8 @@ t.test('producers behind the proxy', async t => {
 
   t.test('get one entry for each message of a call', async t => {
     await topic('Several', 'NORMAL')
-    const answer = await send(message('Several'), message('Several'), message('Several'))
-    t.strictSame(answer.entries.map(entry => entry.offset).sort(), [0, 1, 2])
+    const response = await send(message('Several'), message('Several'), message('Several'))
+    t.strictSame(response.entries.map(entry => entry.offset).sort(), [0, 1, 2])
   })
 
   t.test('get the reason why a message is invalid, and nothing of the call is stored', async t => {
@@ -182,9 +182,9 @@ t.test('producers behind the proxy', async t => {
       ['another topic', { topic: { name: 'Plain' } }, Code.MESSAGE_CORRUPTED]
     ]
     for (const [what, given, code] of cases) {
-      const answer = await send(message('Strict'), message('Strict', given))
-      t.equal(answer.status?.code, code, what)
-      t.strictSame(answer.entries, [], 'no entry')
+      const response = await send(message('Strict'), message('Strict', given))
+      t.equal(response.status?.code, code, what)
+      t.strictSame(response.entries, [], 'no entry')
     }
     t.equal((await send()).status?.code, Code.MESSAGE_CORRUPTED, 'no message')
     t.equal((await send(message('TBW102'))).status?.code, Code.ILLEGAL_TOPIC, 'a system topic')
@@ -242,20 +242,20 @@ t.test('producers behind the proxy', async t => {
     await topic('Trans', 'TRANSACTION')
     const messageType = MessageType.TRANSACTION
     const half = async (text: string): Promise<string> => {
-      const answer = await send(
+      const response = await send(
         message('Trans', { body: Buffer.from(text), systemProperties: { messageType } })
       )
-      return answer.entries[0]!.transactionId
+      return response.entries[0]!.transactionId
     }
     const end = async (transactionId: string, resolution: number): Promise<number | undefined> => {
-      const answer = await client.call('EndTransaction', {
+      const response = await client.call('EndTransaction', {
         topic: { name: 'Trans' },
         transactionId,
         messageId: 'M',
         resolution,
         source: TransactionSource.CLIENT
       })
-      return answer.status?.code
+      return response.status?.code
     }
     const [committed, rolledBack, unknown] = [await half('yes'), await half('no'), await half('?')]
     t.strictSame(await contents(t, cluster, 'Trans'), [], 'nobody sees them before')
@@ -288,7 +288,7 @@ t.test('producers behind the proxy', async t => {
         if (command !== undefined) resolve(command)
       })
     })
-    const answer = await send(
+    const response = await send(
       message('Orphans', {
         systemProperties: {
           messageId: 'ORPHAN',
@@ -299,7 +299,7 @@ t.test('producers behind the proxy', async t => {
     )
     t.match(await question, {
       message: { topic: { name: 'Orphans' }, systemProperties: { messageId: 'ORPHAN' } },
-      transactionId: answer.entries[0]?.transactionId
+      transactionId: response.entries[0]?.transactionId
     })
     stream.end()
   })
@@ -349,8 +349,8 @@ t.test('a send is stored although its leader was killed', async t => {
   t.teardown(() => client.close())
   await client.call('SendMessage', { messages: [message('Topic')] })
   await cluster.kill(leader)
-  const answer = await client.call('SendMessage', { messages: [message('Topic')] })
-  t.equal(answer.status?.code, Code.OK)
+  const response = await client.call('SendMessage', { messages: [message('Topic')] })
+  t.equal(response.status?.code, Code.OK)
   t.equal((await contents(t, cluster, 'Topic')).length, 2)
 })
 

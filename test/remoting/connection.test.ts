@@ -99,9 +99,13 @@ for (const size of [1, 2, 7, 64, 1000]) {
       peer.write(all.subarray(at, at + size))
       if (size < 64 ? at % (size * 50) === 0 : true) await new Promise(setImmediate)
     }
-    const answers = await peer.frames(3)
+    const responses = await peer.frames(3)
     t.strictSame(
-      answers.map(answer => [answer.opaque, answer.extFields?.['n'], answer.body?.length]),
+      responses.map(response => [
+        response.opaque,
+        response.extFields?.['n'],
+        response.body?.length
+      ]),
       [
         [1, '1', 300],
         [2, '2', 300],
@@ -125,9 +129,9 @@ t.test('a second port serves the same, and is waited for while another has it', 
     t.teardown(() => peer.destroy())
     return peer.ask(request(ECHO, { a: 'b' }))
   }
-  let answer: RemotingCommand | null = null
-  while (answer === null) answer = await ask().catch(() => null)
-  t.same(answer.extFields, { a: 'b' })
+  let response: RemotingCommand | null = null
+  while (response === null) response = await ask().catch(() => null)
+  t.same(response.extFields, { a: 'b' })
   t.equal(server.connections.size, 1)
   await server.stop()
   await t.rejects(ask(), { code: 'ECONNREFUSED' })
@@ -139,20 +143,20 @@ t.test("a response has its request's format and opaque, and the response flag", 
   for (const serializeType of [SerializeType.JSON, SerializeType.ROCKETMQ]) {
     const asked = numbered(request(ECHO, { a: 'b' }), -5 - serializeType)
     asked.serializeType = serializeType
-    const answer = await peer.ask(asked)
-    t.equal(answer.serializeType, serializeType)
-    t.equal(answer.flag, 1)
-    t.equal(answer.code, ResponseCode.SUCCESS)
-    t.same(answer.extFields, { a: 'b' })
+    const response = await peer.ask(asked)
+    t.equal(response.serializeType, serializeType)
+    t.equal(response.flag, 1)
+    t.equal(response.code, ResponseCode.SUCCESS)
+    t.same(response.extFields, { a: 'b' })
   }
 })
 
 t.test("an unknown request code gets code 3 and RocketMQ's text", async t => {
   const server = await startServer(t)
   const peer = await connect(t, server)
-  const answer = await peer.ask(numbered(request(4711), 1))
-  t.equal(answer.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-  t.equal(answer.remark, ' request type 4711 not supported')
+  const response = await peer.ask(numbered(request(4711), 1))
+  t.equal(response.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+  t.equal(response.remark, ' request type 4711 not supported')
 })
 
 t.test(
@@ -197,8 +201,8 @@ t.test('one-way requests get no response, whatever happens to them', async t => 
     command.flag = 2
     peer.send(command)
   }
-  const answer = await peer.ask(numbered(request(ECHO), 2))
-  t.equal(answer.opaque, 2)
+  const response = await peer.ask(numbered(request(ECHO), 2))
+  t.equal(response.opaque, 2)
   t.equal(peer.received.length, 1)
   t.equal(handled, 1)
 })
@@ -209,13 +213,13 @@ t.test(
     const server = await startServer(t)
     server.handleFrame(HOT, (frame, connection) => {
       if (frame.bodyBytes === 0) return false
-      const answer = bytesOf({
+      const reply = bytesOf({
         ...response(0, null, { way: 'hot' }),
         opaque: decodeCommand(frame).opaque
       })
-      const room = connection.reserve(answer.length + 10)
-      answer.copy(room.buffer, room.offset)
-      connection.commit(answer.length)
+      const room = connection.reserve(reply.length + 10)
+      reply.copy(room.buffer, room.offset)
+      connection.commit(reply.length)
       return true
     })
     server.handle(HOT, () => response(0, null, { way: 'general' }))
@@ -224,9 +228,9 @@ t.test(
       bytesOf(numbered(request(HOT, null, opaque % 2 === 0 ? Buffer.from('b') : null), opaque))
     )
     peer.write(Buffer.concat(frames))
-    const answers = await peer.frames(4)
+    const responses = await peer.frames(4)
     t.strictSame(
-      answers.map(({ opaque, extFields }) => [opaque, extFields?.['way']]),
+      responses.map(({ opaque, extFields }) => [opaque, extFields?.['way']]),
       [
         [1, 'general'],
         [2, 'hot'],
@@ -256,13 +260,13 @@ t.test(
     const server = await startServer(t, { network: counting })
     const big = Buffer.alloc(5_000, 'v')
     server.handle(BIG, (command, connection) => {
-      const answer = bytesOf({ ...response(0, null, null, big), opaque: command.opaque })
+      const reply = bytesOf({ ...response(0, null, null, big), opaque: command.opaque })
       if (command.opaque % 3 === 0)
-        connection.writeChunks([answer.subarray(0, 100), answer.subarray(100)])
+        connection.writeChunks([reply.subarray(0, 100), reply.subarray(100)])
       else if (command.opaque % 3 === 1) {
         const room = connection.reserve(6_000)
-        answer.copy(room.buffer, room.offset)
-        connection.commit(answer.length)
+        reply.copy(room.buffer, room.offset)
+        connection.commit(reply.length)
       } else connection.respond(command, response(0, null, null, big))
       return null
     })
@@ -270,12 +274,12 @@ t.test(
     const count = 60
     const all = Array.from({ length: count }, (_, n) => bytesOf(numbered(request(BIG), n)))
     peer.write(Buffer.concat(all))
-    const answers = await peer.frames(count)
+    const responses = await peer.frames(count)
     t.strictSame(
-      answers.map(answer => answer.opaque),
+      responses.map(response => response.opaque),
       Array.from({ length: count }, (_, n) => n)
     )
-    t.ok(answers.every(answer => answer.body?.equals(big)))
+    t.ok(responses.every(response => response.body?.equals(big)))
     t.equal(writes, 1)
   }
 )
@@ -288,16 +292,16 @@ t.test(
     server.handle(BIG, (command, connection) => {
       connection.reserve(100)
       connection.reserve(300_000)
-      const answer = bytesOf({ ...response(0, null, null, body), opaque: command.opaque })
+      const reply = bytesOf({ ...response(0, null, null, body), opaque: command.opaque })
       const room = connection.reserve(300_000)
-      answer.copy(room.buffer, room.offset)
-      connection.commit(answer.length)
+      reply.copy(room.buffer, room.offset)
+      connection.commit(reply.length)
       t.throws(() => connection.commit(1), /1 bytes committed of 0 reserved/)
       return null
     })
     const peer = await connect(t, server)
-    const answer = await peer.ask(numbered(request(BIG), 1))
-    t.ok(answer.body?.equals(body))
+    const reply = await peer.ask(numbered(request(BIG), 1))
+    t.ok(reply.body?.equals(body))
   }
 )
 
@@ -380,9 +384,9 @@ t.test('a response above the frame limit becomes an error', async t => {
   const server = await startServer(t, { limits: { frameBytesMax: 10_000 } })
   server.handle(BIG, () => response(0, null, null, Buffer.alloc(20_000)))
   const peer = await connect(t, server)
-  const answer = await peer.ask(numbered(request(BIG), 1))
-  t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
-  t.match(answer.remark, /the response has 20\d\d\d bytes, limit 10000/)
+  const reply = await peer.ask(numbered(request(BIG), 1))
+  t.equal(reply.code, ResponseCode.SYSTEM_ERROR)
+  t.match(reply.remark, /the response has 20\d\d\d bytes, limit 10000/)
 })
 
 t.test('reading pauses for a client that does not read its responses', async t => {
@@ -407,8 +411,8 @@ t.test('reading pauses for a client that does not read its responses', async t =
   const [stalled] = server.connections
   t.ok(stalled!.bufferedBytes < 4 * 1_048_576, `${stalled!.bufferedBytes} bytes wait`)
   peer.socket.resume()
-  const answers = await peer.frames(count)
-  t.equal(answers.at(-1)!.opaque, count - 1)
+  const responses = await peer.frames(count)
+  t.equal(responses.at(-1)!.opaque, count - 1)
   t.equal(handled, count)
 })
 
@@ -596,13 +600,13 @@ t.test('a thousand parallel requests are matched with their responses, in any or
   })
   const client = startClient(t)
   const address = `127.0.0.1:${server.port}`
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 1_000 }, (_, n) =>
       client.invoke(address, request(HELD, { n: String(n) }), 30_000)
     )
   )
   t.strictSame(
-    answers.map(answer => Number(answer.extFields!['n'])),
+    responses.map(response => Number(response.extFields!['n'])),
     Array.from({ length: 1_000 }, (_, n) => n)
   )
   t.equal(server.connections.size, 1)
@@ -617,18 +621,18 @@ t.test('a server asks its clients, and both number spaces may overlap', async t 
     return response(0, null, { got: extFields!['q']! })
   })
   server.handle(HELD, async (command, connection) => {
-    const answer = await connection.invoke(
+    const reply = await connection.invoke(
       request(RequestCode.CHECK_TRANSACTION_STATE, { q: command.extFields!['n']! }),
       30_000
     )
-    return response(0, null, { relayed: answer.extFields!['got']! })
+    return response(0, null, { relayed: reply.extFields!['got']! })
   })
   const address = `127.0.0.1:${server.port}`
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     [1, 2, 3].map(n => client.invoke(address, request(HELD, { n: String(n) }), 30_000))
   )
   t.strictSame(
-    answers.map(answer => answer.extFields!['relayed']),
+    responses.map(response => response.extFields!['relayed']),
     ['1', '2', '3']
   )
   t.strictSame(seen, [address, address, address])
@@ -771,8 +775,8 @@ t.test('a stopping server flushes its responses and leaves no timer', async t =>
   })
   await server.start()
   const peer = await RawPeer.connect(server.port)
-  const answer = await peer.ask(numbered(request(BIG), 1))
-  t.ok(answer.body?.equals(body))
+  const reply = await peer.ask(numbered(request(BIG), 1))
+  t.ok(reply.body?.equals(body))
   await peer.end()
   await stopped
   t.equal(fake.timers, 0)
@@ -795,11 +799,11 @@ t.test('a stopping server does not wait for a client that never reads', async t 
 t.test('a quiesced server responds to accepted requests and accepts no more', async t => {
   const server = await startServer(t)
   let taken = 0
-  let answer: () => void = () => {}
+  let respond: () => void = () => {}
   server.handle(HELD, command => {
     taken += 1
     return new Promise(resolve => {
-      answer = () => resolve(response(0, null, { opaque: String(command.opaque) }))
+      respond = () => resolve(response(0, null, { opaque: String(command.opaque) }))
     })
   })
   const peer = await connect(t, server)
@@ -807,7 +811,7 @@ t.test('a quiesced server responds to accepted requests and accepts no more', as
   await until(() => taken === 1)
   server.quiesce()
   peer.send(numbered(request(HELD), 2))
-  answer()
+  respond()
   const [first] = await peer.frames(1)
   t.equal(first?.opaque, 1)
   await server.stop()

@@ -7,7 +7,7 @@ import type { FrameMaker } from './frames.ts'
 /** Requests in flight on one connection. */
 const WAITING_MAX = 8
 /** A slower response counts as missing; no request of the fuzzer is held for longer than 200 ms. */
-const ANSWER_MS_MAX = 15_000
+const RESPONSE_MS_MAX = 15_000
 /** A connection that once sent a heartbeat and no further one is closed after 120 s, and rightly. */
 const CONNECTION_MS_MAX = 60_000
 /** A partial frame is abandoned after this time. */
@@ -107,7 +107,7 @@ export class RequestAttacker {
   #lookForLate(): void {
     const nowMs = performance.now()
     for (const [opaque, { code, sentMs, text }] of this.#waiting) {
-      if (nowMs - sentMs < ANSWER_MS_MAX) return
+      if (nowMs - sentMs < RESPONSE_MS_MAX) return
       this.#waiting.delete(opaque)
       this.#complain(`no answer to ${code}: ${text}`)
     }
@@ -140,21 +140,21 @@ export class RequestAttacker {
   #received(reader: FrameReader, chunk: Buffer): void {
     reader.push(chunk)
     for (let frame = reader.next(); frame !== null; frame = reader.next()) {
-      const answer = decodeCommand(frame)
+      const response = decodeCommand(frame)
       // Requests of the server's own, like notices of group changes.
-      if ((answer.flag & 1) === 0) continue
-      const asked = this.#waiting.get(answer.opaque)
-      this.#waiting.delete(answer.opaque)
+      if ((response.flag & 1) === 0) continue
+      const asked = this.#waiting.get(response.opaque)
+      this.#waiting.delete(response.opaque)
       this.#findings.answers += 1
       const { codes } = this.#findings
-      codes.set(answer.code, (codes.get(answer.code) ?? 0) + 1)
-      if (answer.code === 3 && asked !== undefined) this.#maker.learnUnsupported(asked.code)
-      if (answer.code !== 0 && (answer.remark === null || answer.remark === ''))
-        this.#complain(`code ${answer.code} without a remark to ${asked?.code}: ${asked?.text}`)
+      codes.set(response.code, (codes.get(response.code) ?? 0) + 1)
+      if (response.code === 3 && asked !== undefined) this.#maker.learnUnsupported(asked.code)
+      if (response.code !== 0 && (response.remark === null || response.remark === ''))
+        this.#complain(`code ${response.code} without a remark to ${asked?.code}: ${asked?.text}`)
       const bug =
         /undefined|is not defined|is not a function|Cannot read|Cannot destructure|call stack|out of range/
-      if (answer.code === 1 && bug.test(answer.remark ?? ''))
-        this.#complain(`${asked?.code} is answered "${answer.remark}": ${asked?.text}`)
+      if (response.code === 1 && bug.test(response.remark ?? ''))
+        this.#complain(`${asked?.code} is answered "${response.remark}": ${asked?.text}`)
     }
     this.#wake?.()
   }

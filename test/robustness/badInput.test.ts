@@ -104,9 +104,9 @@ t.test('codes, languages and versions that nobody knows', async t => {
   const { connect } = await startNameServer(t)
   for (const peer of [await RawPeer.connect(broker.server.port), await connect()]) {
     for (const code of [0, -1, 9, 999, 65_535, 200_999, 2_147_483_647]) {
-      const answer = await ask(peer, code)
-      t.equal(answer.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-      t.equal(answer.remark, ` request type ${code} not supported`)
+      const response = await ask(peer, code)
+      t.equal(response.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+      t.equal(response.remark, ` request type ${code} not supported`)
     }
     const odd = [
       '"language":"KLINGON","version":409',
@@ -163,11 +163,11 @@ t.test('sends that cannot be stored get a code and a remark', async t => {
     'the message is illegal, maybe msg body or properties length not matched. msg body length limit 100000B, msg properties length limit 32KB.'
   const refusedWith = async (
     what: string,
-    answer: Promise<RemotingCommand>,
+    response: Promise<RemotingCommand>,
     code: number,
     remark: string | RegExp
   ): Promise<void> => {
-    const { code: got, remark: said, extFields } = await answer
+    const { code: got, remark: said, extFields } = await response
     t.equal(got, code, what)
     if (typeof remark === 'string') t.equal(said, remark, what)
     else t.match(said, remark, what)
@@ -222,13 +222,13 @@ t.test('invalid numbers and missing fields get a response', async t => {
   const send = client.sendFields('T')
   for (const name of ['d', 'e', 'f', 'g', 'h', 'j']) {
     for (const value of ['', 'abc', '1.5', '1e3', '0x10', ' 7', '99999999999999999999999']) {
-      const answer = await client.ask(
+      const response = await client.ask(
         RequestCode.SEND_MESSAGE_V2,
         { ...send, [name]: value },
         Buffer.from('x')
       )
-      t.equal(answer.code, ResponseCode.SYSTEM_ERROR, `${name} = "${value}"`)
-      t.match(answer.remark, /not an integer/)
+      t.equal(response.code, ResponseCode.SYSTEM_ERROR, `${name} = "${value}"`)
+      t.match(response.remark, /not an integer/)
     }
   }
   const pull = {
@@ -244,9 +244,9 @@ t.test('invalid numbers and missing fields get a response', async t => {
     subscription: '*'
   }
   for (const name of ['queueId', 'queueOffset', 'maxMsgNums', 'sysFlag']) {
-    const answer = await client.ask(RequestCode.PULL_MESSAGE, { ...pull, [name]: 'abc' })
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR, name)
-    t.match(answer.remark, /not an integer/)
+    const response = await client.ask(RequestCode.PULL_MESSAGE, { ...pull, [name]: 'abc' })
+    t.equal(response.code, ResponseCode.SYSTEM_ERROR, name)
+    t.match(response.remark, /not an integer/)
   }
   const required: [number, string[]][] = [
     [RequestCode.SEND_MESSAGE_V2, ['b', 'e']],
@@ -261,9 +261,9 @@ t.test('invalid numbers and missing fields get a response', async t => {
     [RequestCode.UPDATE_AND_CREATE_TOPIC, ['topic', 'readQueueNums']]
   ]
   for (const [code, names] of required) {
-    const answer = await client.ask(code, null)
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR, `code ${code} without fields`)
-    t.match(answer.remark, new RegExp(names.join('|')), `code ${code} names what is missing`)
+    const response = await client.ask(code, null)
+    t.equal(response.code, ResponseCode.SYSTEM_ERROR, `code ${code} without fields`)
+    t.match(response.remark, new RegExp(names.join('|')), `code ${code} names what is missing`)
   }
 })
 
@@ -271,22 +271,23 @@ t.test('pulls from positions that do not exist', async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   for (let n = 0; n < 3; n++) await client.send('T', `m${n}`)
-  const codeOf = async (answer: Promise<RemotingCommand>): Promise<number> => (await answer).code
+  const codeOf = async (response: Promise<RemotingCommand>): Promise<number> =>
+    (await response).code
   for (const version of [OLD, NEW]) {
     client.version = version
     const bad = version === NEW ? ResponseCode.INVALID_PARAMETER : ResponseCode.SYSTEM_ERROR
     for (const queueId of [-1, 4, 65_536, 2_147_483_647, -2_147_483_648]) {
-      const answer = await client.pull('T', queueId, 0)
-      t.equal(answer.code, bad)
-      t.match(answer.remark, /^queueId\[-?\d+\] is illegal, topic:\[T\]/)
+      const response = await client.pull('T', queueId, 0)
+      t.equal(response.code, bad)
+      t.match(response.remark, /^queueId\[-?\d+\] is illegal, topic:\[T\]/)
     }
   }
   t.equal(await codeOf(client.pull('Nowhere', 0, 0)), ResponseCode.TOPIC_NOT_EXIST)
   t.equal(await codeOf(client.pull('T', 0, 3)), ResponseCode.PULL_NOT_FOUND)
   for (const offset of [-1, 4, Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER]) {
-    const answer = await client.pull('T', 0, offset)
-    t.equal(answer.code, ResponseCode.PULL_OFFSET_MOVED, `offset ${offset}`)
-    t.equal(answer.extFields?.['nextBeginOffset'], offset < 0 ? '0' : '3')
+    const response = await client.pull('T', 0, offset)
+    t.equal(response.code, ResponseCode.PULL_OFFSET_MOVED, `offset ${offset}`)
+    t.equal(response.extFields?.['nextBeginOffset'], offset < 0 ? '0' : '3')
   }
   for (const max of [-1, 0, 1_000_000, 2_147_483_647, -2_147_483_648])
     t.equal(await codeOf(client.pull('T', 0, 0, { max })), 0, `${max} messages at most`)
@@ -323,9 +324,9 @@ t.test('batches that lie are rejected whole', async t => {
     }
   const fields = client.sendFields('T', { batch: true })
   for (const [what, body] of Object.entries(lies)) {
-    const answer = await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, body)
-    t.equal(answer.code, ResponseCode.MESSAGE_ILLEGAL, what)
-    t.ok(answer.remark, `${what}: ${answer.remark}`)
+    const response = await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, body)
+    t.equal(response.code, ResponseCode.MESSAGE_ILLEGAL, what)
+    t.ok(response.remark, `${what}: ${response.remark}`)
   }
   t.equal((await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, good)).code, 0)
   t.equal((await client.read('T', 0)).length, 3, 'nothing of the others is there')
@@ -353,12 +354,16 @@ t.test('JSON bodies of the wrong shape get a descriptive error', async t => {
   ]
   for (const code of codes) {
     for (const [what, body] of Object.entries(bodies)) {
-      const answer = await client.ask(code, null, Buffer.from(body as string))
-      t.equal(answer.code, ResponseCode.SYSTEM_ERROR, `${code}: ${what}`)
-      t.match(answer.remark, /is not|invalid JSON|more than/, `${code}: ${what}: ${answer.remark}`)
+      const response = await client.ask(code, null, Buffer.from(body as string))
+      t.equal(response.code, ResponseCode.SYSTEM_ERROR, `${code}: ${what}`)
+      t.match(
+        response.remark,
+        /is not|invalid JSON|more than/,
+        `${code}: ${what}: ${response.remark}`
+      )
     }
-    const answer = await client.ask(code, null, null)
-    t.match(answer.remark, /the body is missing, \w+ was expected/)
+    const response = await client.ask(code, null, null)
+    t.match(response.remark, /the body is missing, \w+ was expected/)
   }
   const wrong = [
     '{"clientID":{"a":1}}',
@@ -369,9 +374,9 @@ t.test('JSON bodies of the wrong shape get a descriptive error', async t => {
     '{"clientID":"c","producerDataSet":[{"groupName":{}}]}'
   ]
   for (const body of wrong) {
-    const answer = await client.ask(RequestCode.HEART_BEAT, null, Buffer.from(body))
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR, body)
-    t.match(answer.remark, /^HeartbeatData\.\S+ is not/, answer.remark ?? '')
+    const response = await client.ask(RequestCode.HEART_BEAT, null, Buffer.from(body))
+    t.equal(response.code, ResponseCode.SYSTEM_ERROR, body)
+    t.match(response.remark, /^HeartbeatData\.\S+ is not/, response.remark ?? '')
   }
 })
 
@@ -424,9 +429,9 @@ t.test('a duplicate opaque gets two responses, and an unsolicited response is dr
   peer.send({ ...command, flag: 1, opaque: 12_345 })
   peer.send({ ...command, flag: 2, opaque: 10 })
   peer.send({ ...command, opaque: 11 })
-  await peer.until(() => peer.received.some(answer => answer.opaque === 11))
+  await peer.until(() => peer.received.some(response => response.opaque === 11))
   t.strictSame(
-    peer.received.map(answer => answer.opaque),
+    peer.received.map(response => response.opaque),
     [9, 9, 9, 11]
   )
   peer.destroy()

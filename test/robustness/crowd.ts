@@ -33,9 +33,9 @@ const nameServer = `127.0.0.1:${victim.nameServerPort}`
 const people = fork(new URL('./people.js', import.meta.url), { stdio: 'inherit' })
 
 async function tell(order: Order | 'leave'): Promise<string> {
-  const answered = once(people, 'message')
+  const responded = once(people, 'message')
   people.send(order)
-  return String((await answered)[0])
+  return String((await responded)[0])
 }
 
 function show(when: string, report: VictimReport, healthy: HealthyClient): void {

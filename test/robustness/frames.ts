@@ -144,8 +144,8 @@ export class FrameMaker {
 
   next(): Shot {
     const way = this.#dice.below(100)
-    if (way < 35) return this.#whole(this.#soonAnswered(this.#twisted()))
-    if (way < 65) return this.#whole(this.#soonAnswered(this.#generated()))
+    if (way < 35) return this.#whole(this.#soonResponded(this.#twisted()))
+    if (way < 65) return this.#whole(this.#soonResponded(this.#generated()))
     if (way < 70) return this.#whole(this.#hungryPull())
     if (way < 74) return this.#whole(this.#wildPop())
     if (way < 78) return this.#whole(this.#wildSend())
@@ -158,7 +158,7 @@ export class FrameMaker {
   }
 
   /** A pull must not be held for longer than a fuzzer waits for its response. */
-  #soonAnswered(command: RemotingCommand): RemotingCommand {
+  #soonResponded(command: RemotingCommand): RemotingCommand {
     if (command.extFields?.['suspendTimeoutMillis'] !== undefined)
       command.extFields['suspendTimeoutMillis'] = this.#dice.pick(['-5', '0', '50', '200', 'x'])
     if (command.extFields?.['pollTime'] !== undefined)

@@ -36,9 +36,9 @@ t.test('a batch does not multiply its properties beyond what a log entry holds',
   const properties = `KEYS\u0001${'k'.repeat(32_000)}`
   const before = process.memoryUsage().rss
   const fields = client.sendFields('T', { batch: true, properties })
-  const answer = await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, body)
-  t.equal(answer.code, ResponseCode.MESSAGE_ILLEGAL)
-  t.match(answer.remark, /the batch with its properties on each message has more than \d+ bytes/)
+  const response = await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, body)
+  t.equal(response.code, ResponseCode.MESSAGE_ILLEGAL)
+  t.match(response.remark, /the batch with its properties on each message has more than \d+ bytes/)
   const grown = (process.memoryUsage().rss - before) / 1_048_576
   t.ok(grown < 300, `${Math.round(grown)} MiB more for ${body.length} bytes`)
 })
@@ -122,9 +122,9 @@ t.test('offsets and locks of names that do not exist are not kept', async t => {
   const longGroup = 'g'.repeat(70_000)
   t.equal((await commit('T', longGroup, 0, '1')).code, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)
   for (const queueId of [-1, 4, 65_536, 2_147_483_647]) {
-    const answer = await commit('T', 'G', queueId, '1')
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
-    t.equal(answer.remark, `queueId[${queueId}] is illegal`)
+    const response = await commit('T', 'G', queueId, '1')
+    t.equal(response.code, ResponseCode.SYSTEM_ERROR)
+    t.equal(response.remark, `queueId[${queueId}] is illegal`)
   }
   for (const offset of ['-1', '9223372036854775807'])
     t.match((await commit('T', 'G', 0, offset)).remark, /^commitOffset\[.*\] is illegal$/)
@@ -137,9 +137,9 @@ t.test('offsets and locks of names that do not exist are not kept', async t => {
       mqSet: mqSet as never,
       onlyThisBroker: false
     })
-    const answer = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body)
-    t.equal(answer.code, 0)
-    return LockBatchResponseBody.decode(answer.body).lockOKMQSet.length
+    const response = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body)
+    t.equal(response.code, 0)
+    return LockBatchResponseBody.decode(response.body).lockOKMQSet.length
   }
   const brokerName = 'b'
   const strange = [
@@ -175,7 +175,7 @@ t.test('one connection cannot take all slots for held pulls', thorough, async t 
   await peer.frames(count - 16_384)
   t.equal(broker.holds.size, 16_384)
   t.ok(
-    peer.received.every(answer => answer.code === ResponseCode.SYSTEM_BUSY),
+    peer.received.every(response => response.code === ResponseCode.SYSTEM_BUSY),
     'clients wait before they ask again'
   )
   const waiting = client.pull('T', 0, 1, { sysFlag: 2, suspendMs: 30_000 })
@@ -190,10 +190,10 @@ t.test('one connection cannot take all slots for held pulls', thorough, async t 
 t.test('sending to a thousand new topics makes as many as one client may have', async t => {
   const broker = await startServing(t, { maxTopics: '200', maxGroups: '200' })
   const client = new TestClient(t, broker.address)
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 1_000 }, (_, n) => client.send(`Topic-${n}`, 'x'))
   )
-  const refused = answers.filter(answer => answer.code !== 0)
+  const refused = responses.filter(response => response.code !== 0)
   const { size } = broker.store.tables.topics
   t.ok(size > 100 && size < 110, `${size}: half of what the broker's own leave`)
   t.ok(refused.length > 900 && refused.length < 1_000)
@@ -238,8 +238,8 @@ t.test('a name server stores nothing that is too long, and no more than its capa
       /more than 64 filter servers/
     ]
   ]
-  for (const [what, answer, remark] of refusals) {
-    const { code, remark: said } = await answer
+  for (const [what, response, remark] of refusals) {
+    const { code, remark: said } = await response
     t.equal(code, ResponseCode.SYSTEM_ERROR, what)
     t.match(said, remark, what)
   }
@@ -284,9 +284,9 @@ t.test(
       t.equal(changed.code, code, topic)
       if (remark !== null) t.match(changed.remark, remark)
     }
-    let answered = 0
+    let responded = 0
     const questions = Array.from({ length: 6 }, async (_, n) => {
-      const answer =
+      const response =
         n % 2 === 0
           ? await curious.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'Wide' }, null, 60_000)
           : await curious.ask(
@@ -295,15 +295,15 @@ t.test(
               null,
               60_000
             )
-      answered += 1
-      t.equal(answer.code, 0, answer.remark ?? '')
-      t.ok(answer.body!.length > 20_000 * 50)
+      responded += 1
+      t.equal(response.code, 0, response.remark ?? '')
+      t.ok(response.body!.length > 20_000 * 50)
     })
     const sent = other.send('T', 'x')
     // Round trips that need no disk are counted: a send takes as long as its syncs.
     for (let n = 0; n < 3; n++)
       t.equal((await other.ask(RequestCode.GET_MAX_OFFSET, { topic: 'Wide', queueId: 0 })).code, 0)
-    t.ok(answered < 3, `${answered} large answers before three small ones`)
+    t.ok(responded < 3, `${responded} large answers before three small ones`)
     t.equal((await sent).code, 0)
     await Promise.all(questions)
     for (const [code, fields] of [

@@ -110,7 +110,7 @@ function commit(client: TestClient, consumerGroup: string, commitOffset: string)
 }
 
 async function pop(client: TestClient, consumerGroup: string) {
-  const answer = await client.ask(RequestCode.POP_MESSAGE, {
+  const response = await client.ask(RequestCode.POP_MESSAGE, {
     consumerGroup,
     topic: 'Shared',
     queueId: -1,
@@ -122,7 +122,7 @@ async function pop(client: TestClient, consumerGroup: string) {
     order: true
   })
   // 209: there is nothing, and nobody waits.
-  return answer.code === ResponseCode.POLLING_TIMEOUT ? { code: 0, remark: null } : answer
+  return response.code === ResponseCode.POLLING_TIMEOUT ? { code: 0, remark: null } : response
 }
 
 function make(client: TestClient, topic: string, given: Record<string, string | number>) {

@@ -87,7 +87,7 @@ export class VictimProcess {
     if (!this.alive) throw new Error(`the victim has died: ${this.#stderr}`)
     const done = new AbortController()
     const options = { signal: done.signal }
-    const answered = once(this.#child, 'message', options).then(
+    const responded = once(this.#child, 'message', options).then(
       ([message]) => message as VictimReport
     )
     const ended = once(this.#child, 'exit', options).then(([code, signal]) => {
@@ -95,11 +95,11 @@ export class VictimProcess {
     })
     this.#child.send('report')
     try {
-      return await Promise.race([answered, ended])
+      return await Promise.race([responded, ended])
     } finally {
       // The one that did not happen is not waited for any more.
       ended.catch(() => {})
-      answered.catch(() => {})
+      responded.catch(() => {})
       done.abort()
     }
   }

@@ -67,16 +67,16 @@ export class SimBucket {
           return
         }
         this.#scheduler.after(this.#delayMs(), null, 'net', () => {
-          let answer: () => void
+          let response: () => void
           try {
             const result = this.#serve(method, effect)
-            answer = () => resolve(result)
+            response = () => resolve(result)
           } catch (error) {
-            answer = () => reject(error)
+            response = () => reject(error)
           }
           this.#scheduler.after(this.#delayMs(), owner, 'net', () => {
             waiting.delete(reject)
-            answer()
+            response()
           })
         })
       })

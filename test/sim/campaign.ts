@@ -5,7 +5,7 @@ import { clusterCommand } from './minimize.ts'
 import type { Wanted } from './plan.ts'
 import { nameOf, RULES } from './rules.ts'
 import { type RunResult, WHOLE_RUN } from './run.ts'
-import type { Answer, Task } from './worker.ts'
+import type { Response, Task } from './worker.ts'
 
 const PROGRESS_MS = 5_000
 /** Number of core schedules that a worker runs before it reports. */
@@ -123,16 +123,16 @@ export class Campaign {
         ended = !hasCounted && task === null
         worker.send(task ?? { depth: 'rules' })
       }
-      worker.on('message', (answer: Answer) => {
-        if (answer.kind === 'rules') {
-          add(this.rules, answer.counts)
+      worker.on('message', (response: Response) => {
+        if (response.kind === 'rules') {
+          add(this.rules, response.counts)
           if (counts && this.#missingRules().length > 0) {
             this.#countedRuns = this.runs + ALL_SEEN_FROM_RUNS[this.#o.depth]
           }
           worker.disconnect()
           return
         }
-        this.#add(answer)
+        this.#add(response)
         next()
       })
       worker.on('error', reject)
@@ -157,15 +157,15 @@ export class Campaign {
     return depth === 'core' ? coreCommand(seed, usualCore) : clusterCommand(seed, WHOLE_RUN, wanted)
   }
 
-  #add(answer: Exclude<Answer, { kind: 'rules' }>): void {
-    if (answer.kind === 'cluster') {
-      this.#addCluster(answer.result)
+  #add(response: Exclude<Response, { kind: 'rules' }>): void {
+    if (response.kind === 'cluster') {
+      this.#addCluster(response.result)
       return
     }
-    this.runs += answer.runs
-    this.events += answer.events
-    add(this.faults, answer.counts)
-    for (const { seed, violation } of answer.failed) this.#fail(seed, [violation])
+    this.runs += response.runs
+    this.events += response.events
+    add(this.faults, response.counts)
+    for (const { seed, violation } of response.failed) this.#fail(seed, [violation])
   }
 
   #addCluster(result: RunResult): void {

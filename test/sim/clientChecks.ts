@@ -13,10 +13,10 @@ export interface Losses {
 }
 
 /** A response that was in flight at the power loss arrives a little later. */
-const ANSWER_MS = 5_000
+const RESPONSE_MS = 5_000
 
 function mayBeLost({ callMs, returnMs }: TimedAcknowledged, { lossesMs }: Losses): boolean {
-  return lossesMs.some(({ fromMs, toMs }) => returnMs >= fromMs && callMs <= toMs + ANSWER_MS)
+  return lossesMs.some(({ fromMs, toMs }) => returnMs >= fromMs && callMs <= toMs + RESPONSE_MS)
 }
 
 /** The log check: nothing lost, changed, out of order or with holes; everything delivered. */
@@ -49,18 +49,22 @@ export function checkQueues(
   { lossesMs }: Losses
 ): string[] {
   if (lossesMs.length > 0) return []
-  const answers = new Map(
+  const responses = new Map(
     workload.acknowledged.map(one => [`${one.queueId}@${one.queueOffset}`, one] as const)
   )
   const queues = new Map<number, Operation<QueueCall>[]>()
   for (const [queueId, ends] of workload.ends) queues.set(queueId, [...ends])
   for (const { queueId, queueOffset: offset, body } of stored) {
-    const answer = answers.get(`${queueId}@${offset}`)
+    const response = responses.get(`${queueId}@${offset}`)
     // A retried send leaves duplicates that were never acknowledged.
-    const callMs = answer?.callMs ?? workload.triedMs.get(body) ?? 0
+    const callMs = response?.callMs ?? workload.triedMs.get(body) ?? 0
     const operations = queues.get(queueId) ?? []
     queues.set(queueId, operations)
-    operations.push({ callMs, returnMs: answer?.returnMs ?? null, call: { kind: 'send', offset } })
+    operations.push({
+      callMs,
+      returnMs: response?.returnMs ?? null,
+      call: { kind: 'send', offset }
+    })
   }
   const found: string[] = []
   for (const [queueId, operations] of queues) {

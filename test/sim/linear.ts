@@ -14,7 +14,7 @@ export interface Operation<Call> {
 export interface Model<State, Call> {
   readonly initial: State
   /** Returns the resulting state, or null if the response is impossible in this state. */
-  step(state: State, call: Call, answered: boolean): State | null
+  step(state: State, call: Call, responded: boolean): State | null
   key(state: State): string
 }
 
@@ -34,7 +34,7 @@ export function checkLinearizable<State, Call>(
 ): Verdict {
   const sorted = operations.map((operation, at) => ({ operation, at }))
   sorted.sort((a, b) => a.operation.callMs - b.operation.callMs)
-  const answered = sorted.filter(({ operation }) => operation.returnMs !== null).length
+  const responded = sorted.filter(({ operation }) => operation.returnMs !== null).length
   const done = new Uint8Array(operations.length)
   const tried = new Set<string>()
   let steps = 0
@@ -60,16 +60,16 @@ export function checkLinearizable<State, Call>(
       const { operation, at } = sorted[i]!
       if (operation.callMs > limitMs) break
       if (done[at] === 1) continue
-      const isAnswered = operation.returnMs !== null
-      const next = model.step(state, operation.call, isAnswered)
+      const isResponded = operation.returnMs !== null
+      const next = model.step(state, operation.call, isResponded)
       if (next === null) continue
       done[at] = 1
-      if (search(next, first, left - (isAnswered ? 1 : 0))) return true
+      if (search(next, first, left - (isResponded ? 1 : 0))) return true
       done[at] = 0
     }
     return false
   }
-  if (search(model.initial, 0, answered)) return 'linearizable'
+  if (search(model.initial, 0, responded)) return 'linearizable'
   return steps > STEPS_MAX ? 'too hard' : 'not linearizable'
 }
 

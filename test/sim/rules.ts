@@ -367,9 +367,9 @@ export class RuleCounter {
   take(): Map<string, number> {
     const scripts = new Map<string, Script>()
     // The session responds before `post` returns.
-    this.#session.post('Profiler.takePreciseCoverage', (error, answer) => {
+    this.#session.post('Profiler.takePreciseCoverage', (error, response) => {
       if (error !== null) throw error
-      for (const script of answer.result) scripts.set(script.url, script)
+      for (const script of response.result) scripts.set(script.url, script)
     })
     const counts = new Map<string, number>()
     for (const entry of RULES) {

@@ -98,9 +98,9 @@ export class Steps {
   async #commit(): Promise<void> {
     const address = this.#address()
     const offset = ++this.#tried
-    const answer = await this.#ask(address, this.#update(offset))
-    this.#note(`commit ${offset} at ${address}: ${answer?.code ?? 'no answer'}`)
-    if (answer?.code !== ResponseCode.SUCCESS) return
+    const response = await this.#ask(address, this.#update(offset))
+    this.#note(`commit ${offset} at ${address}: ${response?.code ?? 'no answer'}`)
+    if (response?.code !== ResponseCode.SUCCESS) return
     this.#count(this.#way('answered', address))
     this.#sure = Math.max(this.#sure, offset)
   }
@@ -125,9 +125,9 @@ export class Steps {
     const sure = this.#sure
     const address = this.#address()
     const question = request(RequestCode.QUERY_CONSUMER_OFFSET, this.#fields())
-    const answer = await this.#ask(address, question)
-    if (answer?.code !== ResponseCode.SUCCESS) return sure === 0 && answer !== null
-    const offset = Number(answer.extFields?.['offset'])
+    const response = await this.#ask(address, question)
+    if (response?.code !== ResponseCode.SUCCESS) return sure === 0 && response !== null
+    const offset = Number(response.extFields?.['offset'])
     this.#note(`read ${offset} at ${address}`)
     if (this.#cluster.judge.lossesMs.length > 0) return true
     if (offset < sure || offset > this.#tried) {

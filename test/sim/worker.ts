@@ -13,7 +13,7 @@ export type Task =
   /** Counts since the previous request of this kind. */
   | { readonly depth: 'rules' }
 
-export type Answer =
+export type Response =
   | { readonly kind: 'cluster'; readonly result: RunResult }
   | {
       readonly kind: 'core'
@@ -34,7 +34,7 @@ const { runSeed } = await import('./run.ts')
 const { playCore, usualCore } = await import('./coreRun.ts')
 const { Coverage } = await import('../raft/core/simulate.ts')
 
-function answer(message: Answer): void {
+function respond(message: Response): void {
   process.send!(message)
 }
 
@@ -46,13 +46,19 @@ function playCores(seed: number, count: number): void {
     if (violation !== null) failed.push({ seed: at, violation })
   }
   const { events } = coverage
-  answer({ kind: 'core', runs: count, events, counts: Object.fromEntries(coverage.counts), failed })
+  respond({
+    kind: 'core',
+    runs: count,
+    events,
+    counts: Object.fromEntries(coverage.counts),
+    failed
+  })
 }
 
 process.on('message', (task: Task) => {
   switch (task.depth) {
     case 'rules':
-      answer({ kind: 'rules', counts: Object.fromEntries(rules?.take() ?? []) })
+      respond({ kind: 'rules', counts: Object.fromEntries(rules?.take() ?? []) })
       return
     case 'core':
       playCores(task.seed, task.count)
@@ -61,7 +67,7 @@ process.on('message', (task: Task) => {
       void runSeed(task.seed, undefined, undefined, task.wanted).then(result => {
         // The log of a run that held is nobody's business.
         const lines = result.violations.length === 0 ? [] : result.lines.slice(-LINES_SHOWN)
-        answer({ kind: 'cluster', result: { ...result, lines } })
+        respond({ kind: 'cluster', result: { ...result, lines } })
       })
   }
 })

@@ -15,7 +15,7 @@ t.test(
   'a batch waits until as many senders are back as were in flight at the last responses',
   async t => {
     const { gathering, completed } = opened()
-    gathering.answering(20)
+    gathering.responding(20)
     t.ok(gathering.holds(1))
     for (let waiting = 2; waiting < 20; waiting += 1) gathering.joined(waiting)
     t.equal(completed(), 0)
@@ -30,7 +30,7 @@ t.test(
 
 t.test('senders that do not return are awaited briefly, and only once', async t => {
   const { clock, gathering, completed } = opened()
-  gathering.answering(20)
+  gathering.responding(20)
   t.ok(gathering.holds(3))
   clock.advance(5)
   t.equal(completed(), 1)
@@ -40,20 +40,20 @@ t.test('senders that do not return are awaited briefly, and only once', async t 
 t.test('a batch does not wait for few senders, nor for those acknowledged long ago', async t => {
   const { clock, gathering } = opened()
   t.notOk(gathering.holds(1), 'nobody was answered')
-  gathering.answering(3)
+  gathering.responding(3)
   t.notOk(gathering.holds(1), 'few')
-  gathering.answering(20)
+  gathering.responding(20)
   clock.advance(5)
   t.notOk(gathering.holds(1), 'long ago')
 })
 
 t.test('a batch is proposed when no more senders can arrive', async t => {
   const { clock, gathering, completed } = opened()
-  gathering.answering(20)
+  gathering.responding(20)
   t.ok(gathering.holds(1))
   gathering.end()
   t.equal(completed(), 1)
-  gathering.answering(20)
+  gathering.responding(20)
   t.notOk(gathering.holds(1))
   clock.advance(5)
   t.equal(completed(), 1)

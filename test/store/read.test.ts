@@ -123,14 +123,14 @@ t.test(
     log.inMemory = false
     const again = await openLeader(directory, { log, state, consumeQueueFileBytes: 300 * 20 })
     t.equal(again.store.queues.maxOffset('T', 0), 2_500)
-    const answer = again.store.reader.pull({
+    const response = again.store.reader.pull({
       topic: 'T',
       queueId: 0,
       offset: 0,
       maxMessages: 32,
       tagHashes: null
     })
-    t.ok(answer instanceof Promise, 'nothing is in memory')
+    t.ok(response instanceof Promise, 'nothing is in memory')
     const cold: string[] = []
     let offset = 0
     while (offset < 2_500) {

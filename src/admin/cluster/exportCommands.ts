@@ -241,8 +241,8 @@ export async function userTopics(
   address: string,
   withSpecial: boolean
 ): Promise<TopicConfig[]> {
-  const answer = await admin.ask(address, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER)
-  const system = new Set(TopicList.decode(answer.body ?? NOTHING).topicList)
+  const response = await admin.ask(address, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER)
+  const system = new Set(TopicList.decode(response.body ?? NOTHING).topicList)
   return [...(await admin.topics.all(address)).values()].filter(
     ({ topicName }) => !system.has(topicName) && (withSpecial || !isGroupTopic(topicName))
   )
@@ -253,8 +253,8 @@ export async function userGroups(
   { admin }: CommandContext,
   address: string
 ): Promise<SubscriptionGroupConfig[]> {
-  const answer = await admin.ask(address, RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
-  const { subscriptionGroupTable } = SubscriptionGroupWrapper.decode(answer.body ?? NOTHING)
+  const response = await admin.ask(address, RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
+  const { subscriptionGroupTable } = SubscriptionGroupWrapper.decode(response.body ?? NOTHING)
   return [...subscriptionGroupTable.values()].filter(({ groupName }) => !isSystemGroup(groupName))
 }
 

@@ -2,7 +2,7 @@ import {
   type BrokerData,
   ClientError,
   compareText,
-  type RaftAnswer,
+  type RaftResponse,
   type RaftStatus
 } from '../../client/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
@@ -220,20 +220,20 @@ async function groupNode(context: CommandContext): Promise<string> {
  */
 async function insist(
   context: CommandContext,
-  ask: (node: string) => Promise<RaftAnswer>,
+  ask: (node: string) => Promise<RaftResponse>,
   doneRefusal = ''
-): Promise<RaftAnswer> {
+): Promise<RaftResponse> {
   const { clock } = context.platform
   const deadlineMs = clock.monotonicMs() + PASSING_SECONDS * 1000
   const progress = new LogOnce()
   let wasLost = false
   for (;;) {
-    const answer = await groupNode(context).then(ask).catch(lostAnswer)
-    const { refusal, text } = answer
-    if (refusal === '') return answer
+    const response = await groupNode(context).then(ask).catch(leaderLostResponse)
+    const { refusal, text } = response
+    if (refusal === '') return response
     if (wasLost && refusal === doneRefusal)
       return {
-        ...answer,
+        ...response,
         refusal: '',
         text: `${text}: the change was made before the connection to the leader was lost`
       }
@@ -246,7 +246,7 @@ async function insist(
 }
 
 /** Creates the response for a leader that crashed or is unreachable. */
-function lostAnswer(error: unknown): RaftAnswer {
+function leaderLostResponse(error: unknown): RaftResponse {
   if (!(error instanceof ClientError && error.retryable)) throw error
   return { refusal: 'lost', text: `no response from the leader (${error.message})`, leaderId: '' }
 }
@@ -268,10 +268,10 @@ export const raftAddMember: Command = {
   async run(context) {
     const id = context.args.need('i')
     const change = { op: 'add' as const, id, ...addressAndPriority(context) }
-    const ask = (node: string): Promise<RaftAnswer> =>
+    const ask = (node: string): Promise<RaftResponse> =>
       context.admin.brokers.raftChangeMember(node, change)
-    const answer = await insist(context, ask, 'isMember')
-    context.print('%s%n', answer.text)
+    const response = await insist(context, ask, 'isMember')
+    context.print('%s%n', response.text)
     await untilVoter(context, id)
   }
 }
@@ -324,9 +324,9 @@ async function takeOver(context: CommandContext): Promise<void> {
       const { leaderAddr, leaderId } = await brokers.raftStatus(node)
       if (leaderAddr === '')
         return { refusal: 'notLeader', text: 'the group has no leader', leaderId }
-      const answer = await brokers.raftTakeOver(leaderAddr)
-      isOver = answer.refusal === ''
-      return answer.refusal === 'running' ? { ...answer, refusal: '' } : answer
+      const response = await brokers.raftTakeOver(leaderAddr)
+      isOver = response.refusal === ''
+      return response.refusal === 'running' ? { ...response, refusal: '' } : response
     })
     if (progress.hasChanged(text)) context.print('%s%n', text)
     if (!isOver) await pause(context.platform.clock, 500)
@@ -382,10 +382,10 @@ export const raftUpdateMember: Command = {
     const { args } = context
     if (!args.has('a') && !args.has('p')) throw new UsageError('specify -a, -p or both')
     const change = { op: 'update' as const, id: args.need('i'), ...addressAndPriority(context) }
-    const answer = await insist(context, node =>
+    const response = await insist(context, node =>
       context.admin.brokers.raftChangeMember(node, change)
     )
-    context.print('%s%n', answer.text)
+    context.print('%s%n', response.text)
   }
 }
 
@@ -397,10 +397,10 @@ export const raftRemoveMember: Command = {
   async run(context) {
     const id = context.args.need('i')
     const change = { op: 'remove' as const, id }
-    const ask = (node: string): Promise<RaftAnswer> =>
+    const ask = (node: string): Promise<RaftResponse> =>
       context.admin.brokers.raftChangeMember(node, change)
-    const answer = await insist(context, ask, 'unknownMember')
-    context.print('%s%n', answer.text)
+    const response = await insist(context, ask, 'unknownMember')
+    context.print('%s%n', response.text)
   }
 }
 
@@ -414,9 +414,12 @@ export const raftTransferLeader: Command = {
   oneOf: ['b', 'c'],
   async run(context) {
     const node = await groupNode(context)
-    const answer = await context.admin.brokers.raftTransferLeader(node, context.args.get('i') ?? '')
-    if (answer.refusal !== '') throw new CommandError(answer.text)
-    context.print('%s%n', answer.text)
+    const response = await context.admin.brokers.raftTransferLeader(
+      node,
+      context.args.get('i') ?? ''
+    )
+    if (response.refusal !== '') throw new CommandError(response.text)
+    context.print('%s%n', response.text)
   }
 }
 
@@ -439,8 +442,8 @@ export const raftForceRecover: Command = {
         ids.join(', ')
       )
     )
-    const answer = await context.admin.brokers.raftForceRecover(broker, ids)
-    if (answer.refusal !== '') throw new CommandError(answer.text)
-    context.print('%s%n', answer.text)
+    const response = await context.admin.brokers.raftForceRecover(broker, ids)
+    if (response.refusal !== '') throw new CommandError(response.text)
+    context.print('%s%n', response.text)
   }
 }

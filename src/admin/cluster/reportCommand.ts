@@ -43,8 +43,8 @@ export const report: Command = {
 async function addCluster(context: CommandContext, files: Map<string, Buffer>): Promise<void> {
   const { admin, args } = context
   const add = async (name: string, ask: () => Promise<unknown>): Promise<void> => {
-    const answer = await ask().catch((error: unknown) => ({ error: reasonOf(error) }))
-    files.set(name, Buffer.from(`${JSON.stringify(answer, plain, 2)}\n`))
+    const response = await ask().catch((error: unknown) => ({ error: reasonOf(error) }))
+    files.set(name, Buffer.from(`${JSON.stringify(response, plain, 2)}\n`))
   }
   const only = args.get('c')
   const { nameServers, brokers } = admin

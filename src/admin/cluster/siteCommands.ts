@@ -8,7 +8,7 @@ import {
   isSlave,
   isSlaveId,
   PASSING_REFUSALS,
-  RaftAnswerBody,
+  RaftResponseBody,
   RaftRequestCode,
   ResponseCode,
   SiteStatusBody,
@@ -167,7 +167,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
   )
   if (!args.has('y')) throw new CommandError('nothing was changed: add -y to proceed')
   const { body } = await admin.ask(address, RaftRequestCode.SITE_TAKE_OVER)
-  const { refusal, text } = RaftAnswerBody.decode(body)
+  const { refusal, text } = RaftResponseBody.decode(body)
   if (refusal !== '') throw new CommandError(text)
   const endMs = platform.clock.monotonicMs() + PATIENCE_MS
   while ((await admin.brokers.raftStatus(address).catch(() => null))?.role !== 'leader') {
@@ -181,11 +181,11 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
 /** Rejects if the voters are evidently still working without the slave. */
 async function mustBeLost({ admin }: CommandContext, status: RaftStatus): Promise<void> {
   const voters = status.members.filter(({ role }) => role === 'voter')
-  const answers = await Promise.allSettled(
+  const responses = await Promise.allSettled(
     voters.map(({ brokerAddr }) => admin.brokers.raftStatus(brokerAddr))
   )
-  const alive = answers
-    .flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : []))
+  const alive = responses
+    .flatMap(response => (response.status === 'fulfilled' ? [response.value] : []))
     .filter(({ membership }) => membership === 'voter')
   if (alive.length * 2 > voters.length || alive.some(({ role }) => role === 'leader'))
     throw new CommandError(
@@ -221,9 +221,12 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
       step = next
       goalIndex = status.commitIndex
       if (step.change !== undefined) {
-        const answer = await brokers.raftChangeMember(leaderAddr, { op: 'update', ...step.change })
-        if (answer.refusal !== '' && !PASSING_REFUSALS.includes(answer.refusal))
-          throw new CommandError(answer.text)
+        const response = await brokers.raftChangeMember(leaderAddr, {
+          op: 'update',
+          ...step.change
+        })
+        if (response.refusal !== '' && !PASSING_REFUSALS.includes(response.refusal))
+          throw new CommandError(response.text)
         hasMoved = true
       }
     } catch (error) {

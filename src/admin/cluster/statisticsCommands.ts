@@ -134,23 +134,23 @@ export const queryCq: Command = {
     const { args, admin } = context
     const topic = args.need('t')
     const broker = args.get('b') ?? (await admin.topicBrokers(topic))[0] ?? ''
-    const answer = await admin.topics.consumeQueue(
+    const response = await admin.topics.consumeQueue(
       broker,
       { topic, queueId: args.whole('q', 0) },
       { index: args.whole('i', 0), count: args.whole('c', 10) },
       args.get('g')
     )
     const rule = `${'='.repeat(38)}\n`
-    if (answer.subscriptionData !== undefined) {
-      context.write(`Subscription data: \n${JSON.stringify(answer.subscriptionData)}\n${rule}`)
+    if (response.subscriptionData !== undefined) {
+      context.write(`Subscription data: \n${JSON.stringify(response.subscriptionData)}\n${rule}`)
     }
-    if (answer.filterData !== undefined) {
-      context.write(`Filter data: \n${answer.filterData}\n${rule}`)
+    if (response.filterData !== undefined) {
+      context.write(`Filter data: \n${response.filterData}\n${rule}`)
     }
-    const { minQueueIndex, maxQueueIndex } = answer
+    const { minQueueIndex, maxQueueIndex } = response
     context.write(`Queue data: \nmax: ${maxQueueIndex}, min: ${minQueueIndex}\n${rule}`)
     let index = args.whole('i', 0)
-    for (const entry of answer.queueData ?? []) {
+    for (const entry of response.queueData ?? []) {
       const { physicOffset, physicSize, tagsCode, extendDataJson, bitMap, msg } = entry
       context.write(`idx: ${index++}\n`)
       context.write(

@@ -44,10 +44,10 @@ export async function keysOf(
   const brokers = route?.brokers.map(leaderAddress) ?? []
   // Followers would hold the request, which would block a report that otherwise needs no leader.
   if (!brokers.every(address => address !== null)) return null
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     brokers.map(at => admin.offsets.keyProgress(at, asked).catch(error => unless(error, null)))
   )
-  const parts = answers.filter(part => part !== null)
+  const parts = responses.filter(part => part !== null)
   if (parts.length === 0) return null
   const sum = (name: 'lag' | 'inFlight' | 'keys' | 'stuckKeys'): number =>
     parts.reduce((total, part) => total + part[name], 0)

@@ -37,8 +37,8 @@ export async function whereaboutsOf(admin: Admin, sought: Sought): Promise<Where
   if ('topic' in sought) {
     const { group, ...named } = sought
     const asked = [...brokers.keys()].map(name => ask(name, named, [group]))
-    const answers = await Promise.allSettled(asked)
-    const parts = answers.flatMap(each => (each.status === 'fulfilled' ? [each.value] : []))
+    const responses = await Promise.allSettled(asked)
+    const parts = responses.flatMap(each => (each.status === 'fulfilled' ? [each.value] : []))
     // If no copy was found, a failed request may be the reason.
     if (parts.every(({ copies }) => copies.length === 0)) await Promise.all(asked)
     const all = merged(parts)

@@ -1,6 +1,6 @@
 import type { ClusterContext } from '../cluster/context.ts'
 import type { ConsumeContext, LightUse } from '../consume/context.ts'
-import type { LargeAnswers } from '../core/largeAnswers.ts'
+import type { LargeResponses } from '../core/largeAnswers.ts'
 import type { RuntimeRates } from '../core/stats/index.ts'
 
 /**
@@ -11,7 +11,7 @@ export interface AdminContext extends ClusterContext, ConsumeContext {
   readonly lite: LightUse
   /** Messages stored and pulled per second. */
   readonly rates: RuntimeRates
-  readonly largeAnswers: LargeAnswers
+  readonly largeResponses: LargeResponses
   /** Wall clock time of the start, ms. */
   readonly startedMs: number
 }

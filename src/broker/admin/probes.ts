@@ -1,4 +1,4 @@
-import { pause, type TextAnswer } from '../../platform/index.ts'
+import { pause, type TextResponse } from '../../platform/index.ts'
 import { ELECTION_TIMEOUT_MS } from '../../raft/index.ts'
 import type { Member } from '../cluster/member.ts'
 import type { CoreContext } from '../core/context.ts'
@@ -27,7 +27,10 @@ const CHANGE_POLL_MS = 20
  * `/leader`, but 404 for a member that forwards to the leader (`disable-on-404`). `broker` is null
  * during startup. Returns null for other paths.
  */
-export async function answerProbe(broker: Probed | null, path: string): Promise<TextAnswer | null> {
+export async function handleProbe(
+  broker: Probed | null,
+  path: string
+): Promise<TextResponse | null> {
   switch (path) {
     case '/live':
       return passed('running')
@@ -39,16 +42,16 @@ export async function answerProbe(broker: Probed | null, path: string): Promise<
       if (broker !== null) await change(broker)
       return await leader(broker)
     case '/haproxy': {
-      const answer = await leader(broker)
-      const forwards = answer.status !== 200 && ready(broker).status === 200
-      return forwards ? { ...answer, status: 404 } : answer
+      const response = await leader(broker)
+      const forwards = response.status !== 200 && ready(broker).status === 200
+      return forwards ? { ...response, status: 404 } : response
     }
     default:
       return null
   }
 }
 
-function ready(broker: Probed | null): TextAnswer {
+function ready(broker: Probed | null): TextResponse {
   if (broker === null) return failed('starting')
   const { leaderId, leaderless, behind } = broker.store.raft.status()
   if (broker.member.refusalReason !== null) return failed(broker.member.refusalReason)
@@ -70,7 +73,7 @@ async function change(broker: Probed): Promise<void> {
     await pause(clock, CHANGE_POLL_MS)
 }
 
-async function leader(broker: Probed | null): Promise<TextAnswer> {
+async function leader(broker: Probed | null): Promise<TextResponse> {
   if (broker === null) return failed('starting')
   if (broker.member.acceptsWrites()) {
     // A leader that was partitioned or paused may not know yet that it has been replaced.
@@ -84,10 +87,10 @@ async function leader(broker: Probed | null): Promise<TextAnswer> {
   return failed(`not the leader; ${broker.store.raft.status().leaderId ?? 'nobody'} leads`)
 }
 
-function passed(state: string): TextAnswer {
+function passed(state: string): TextResponse {
   return { status: 200, body: `${state}\n` }
 }
 
-function failed(reason: string): TextAnswer {
+function failed(reason: string): TextResponse {
   return { status: 503, body: `${reason}\n` }
 }

@@ -9,7 +9,7 @@ export interface CopiedMaster {
   /** Resolves to null unless this node copies. */
   status(): Promise<CopyStatus | null>
   /** Starts the cutover from the master, or reports its progress. */
-  takeOver(): Promise<TakeOverAnswer>
+  takeOver(): Promise<TakeOverResult>
 }
 
 export interface CopyStatus {
@@ -25,7 +25,7 @@ export interface CopyStatus {
  * `refusal` is null once the group has replaced the master. If it is `running`, call again for the
  * next step.
  */
-export interface TakeOverAnswer {
+export interface TakeOverResult {
   readonly refusal: 'running' | 'failed' | 'notLeader' | 'notReady' | null
   readonly text: string
 }

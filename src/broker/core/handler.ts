@@ -5,7 +5,7 @@ import type { CoreContext } from './context.ts'
 export type { Caller }
 
 /** Null if the response is sent later through `caller.connection.respond`, or never. */
-export type Answer = RemotingCommand | null | Promise<RemotingCommand | null>
+export type HandlerResult = RemotingCommand | null | Promise<RemotingCommand | null>
 
 /**
  * Handles one request code. An exception or rejection results in SYSTEM_ERROR (1) with its message.
@@ -43,7 +43,7 @@ export interface Handler<Context = CoreContext> {
    */
   heldMs?(request: RemotingCommand): number
   /** A property, so that the compiler rejects a handler that needs more than it is given. */
-  readonly handle: (request: RemotingCommand, caller: Caller, broker: Context) => Answer
+  readonly handle: (request: RemotingCommand, caller: Caller, broker: Context) => HandlerResult
 }
 
 /** Returns the handler with its context filled in, for code in a lower layer. */

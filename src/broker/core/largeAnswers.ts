@@ -14,7 +14,7 @@ const WAITING_MAX = 256
  * builds one at a time, and yields to other requests every thousand queues. Rejects those that
  * exceed a frame.
  */
-export class LargeAnswers {
+export class LargeResponses {
   readonly #clock: Clock
   /** Bodies with whole tables by request code. */
   readonly #tables = new Map<number, { readonly version: string; readonly body: Buffer }>()

@@ -232,8 +232,8 @@ export class Admin {
     fields: Record<string, string | number | boolean> = {},
     body: Buffer | null = null
   ): Promise<{ fields: Record<string, string>; body: Buffer | null; remark: string | null }> {
-    const answer = await this.#instance.caller.ask(address, code, fields, { body })
-    return { fields: answer.extFields ?? {}, body: answer.body, remark: answer.remark }
+    const response = await this.#instance.caller.ask(address, code, fields, { body })
+    return { fields: response.extFields ?? {}, body: response.body, remark: response.remark }
   }
 
   /** Closes all connections. Idempotent. */

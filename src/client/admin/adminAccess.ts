@@ -2,7 +2,7 @@ import { parseFileVersions, RequestCode } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import { field } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import type * as Answers from './adminAnswers.ts'
+import type * as Responses from './adminAnswers.ts'
 
 /**
  * Manages the accounts of brokers with `aclEnable=true`. A change on any member of a group is
@@ -20,7 +20,7 @@ export class AccessAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  async putAccount(broker: string, account: Answers.AccessAccount): Promise<void> {
+  async putAccount(broker: string, account: Responses.AccessAccount): Promise<void> {
     const { topicPerms, groupPerms, admin = false, ...fields } = account
     await this.#instance.caller.ask(broker, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, {
       ...fields,
@@ -61,14 +61,14 @@ export class AccessAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async versions(broker: string): Promise<Answers.AccessVersions> {
+  async versions(broker: string): Promise<Responses.AccessVersions> {
     const code = RequestCode.GET_BROKER_CLUSTER_ACL_INFO
-    const answer = await this.#instance.caller.ask(broker, code)
-    const text = field(broker, answer, 'allAclFileVersion')
+    const response = await this.#instance.caller.ask(broker, code)
+    const text = field(broker, response, 'allAclFileVersion')
     return {
-      clusterName: field(broker, answer, 'clusterName'),
-      brokerName: field(broker, answer, 'brokerName'),
-      brokerAddress: field(broker, answer, 'brokerAddr'),
+      clusterName: field(broker, response, 'clusterName'),
+      brokerName: field(broker, response, 'brokerName'),
+      brokerAddress: field(broker, response, 'brokerAddr'),
       files: readBody({ decode: () => parseFileVersions(text) }, null, broker)
     }
   }

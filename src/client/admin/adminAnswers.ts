@@ -27,7 +27,7 @@ export type {
   QueryConsumeQueueResponseBody as ConsumeQueuePart,
   QueueTable,
   QueueTimeSpan,
-  RaftAnswerBody as RaftAnswer,
+  RaftResponseBody as RaftResponse,
   RaftMemberInfo as RaftMember,
   RaftStatusBody as RaftStatus,
   SetMessageRequestModeRequestBody as MessageRequestMode,

@@ -2,7 +2,7 @@ import { AclInfo, AclInfos, RequestCode, UserInfo, UserInfos } from '../../proto
 import { type Decoder, readBody } from '../cluster/bodies.ts'
 import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import type * as Answers from './adminAnswers.ts'
+import type * as Responses from './adminAnswers.ts'
 
 /**
  * Manages the users and policies of brokers with `authenticationEnabled=true`. A change on any
@@ -20,7 +20,7 @@ export class AuthAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  createUser(broker: string, user: Answers.AuthUser): Promise<void> {
+  createUser(broker: string, user: Responses.AuthUser): Promise<void> {
     const { username } = user
     return this.#tell(broker, RequestCode.AUTH_CREATE_USER, { username }, UserInfo.encode(user))
   }
@@ -30,7 +30,7 @@ export class AuthAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  updateUser(broker: string, user: Answers.AuthUser): Promise<void> {
+  updateUser(broker: string, user: Responses.AuthUser): Promise<void> {
     const { username } = user
     return this.#tell(broker, RequestCode.AUTH_UPDATE_USER, { username }, UserInfo.encode(user))
   }
@@ -49,7 +49,7 @@ export class AuthAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  user(broker: string, username: string): Promise<Answers.AuthUser | null> {
+  user(broker: string, username: string): Promise<Responses.AuthUser | null> {
     return this.#ask(broker, RequestCode.AUTH_GET_USER, { username }, UserInfo)
   }
 
@@ -58,7 +58,7 @@ export class AuthAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async users(broker: string, filter = ''): Promise<readonly Answers.AuthUser[]> {
+  async users(broker: string, filter = ''): Promise<readonly Responses.AuthUser[]> {
     return (await this.#ask(broker, RequestCode.AUTH_LIST_USER, { filter }, UserInfos)) ?? []
   }
 
@@ -67,7 +67,7 @@ export class AuthAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  createAcl(broker: string, subject: string, acl: Answers.AuthAcl): Promise<void> {
+  createAcl(broker: string, subject: string, acl: Responses.AuthAcl): Promise<void> {
     return this.#tell(broker, RequestCode.AUTH_CREATE_ACL, { subject }, AclInfo.encode(acl))
   }
 
@@ -76,7 +76,7 @@ export class AuthAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  updateAcl(broker: string, subject: string, acl: Answers.AuthAcl): Promise<void> {
+  updateAcl(broker: string, subject: string, acl: Responses.AuthAcl): Promise<void> {
     return this.#tell(broker, RequestCode.AUTH_UPDATE_ACL, { subject }, AclInfo.encode(acl))
   }
 
@@ -95,7 +95,7 @@ export class AuthAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  acl(broker: string, subject: string): Promise<Answers.AuthAcl | null> {
+  acl(broker: string, subject: string): Promise<Responses.AuthAcl | null> {
     return this.#ask(broker, RequestCode.AUTH_GET_ACL, { subject }, AclInfo)
   }
 
@@ -110,7 +110,7 @@ export class AuthAdmin {
     broker: string,
     subjectFilter = '',
     resourceFilter = ''
-  ): Promise<readonly Answers.AuthAcl[]> {
+  ): Promise<readonly Responses.AuthAcl[]> {
     const fields = { subjectFilter, resourceFilter }
     return (await this.#ask(broker, RequestCode.AUTH_LIST_ACL, fields, AclInfos)) ?? []
   }

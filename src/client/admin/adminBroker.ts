@@ -6,7 +6,7 @@ import {
   HARuntimeInfo,
   KVTable,
   ProducerTableInfo,
-  RaftAnswerBody,
+  RaftResponseBody,
   RaftRequestCode,
   RaftStatusBody,
   RequestCode,
@@ -17,7 +17,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { isRefusal } from '../errors.ts'
-import type * as Answers from './adminAnswers.ts'
+import type * as Responses from './adminAnswers.ts'
 
 /** Options for slow requests, such as starting a broker, which replays its log. */
 const START = { timeoutMs: 120_000 }
@@ -36,7 +36,7 @@ export class BrokerAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  async setRequestMode(broker: string, mode: Answers.MessageRequestMode): Promise<void> {
+  async setRequestMode(broker: string, mode: Responses.MessageRequestMode): Promise<void> {
     const body = SetMessageRequestModeRequestBody.encode(mode)
     await this.#instance.caller.ask(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, {}, { body })
   }
@@ -48,8 +48,8 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async runtimeInfo(broker: string): Promise<ReadonlyMap<string, string>> {
-    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_RUNTIME_INFO)
-    return readBody(KVTable, answer.body, broker).table
+    const response = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_RUNTIME_INFO)
+    return readBody(KVTable, response.body, broker).table
   }
 
   /**
@@ -58,8 +58,8 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async config(broker: string): Promise<ReadonlyMap<string, string>> {
-    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_CONFIG)
-    return readConfigText(answer.body?.toString('utf8') ?? '')
+    const response = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_CONFIG)
+    return readConfigText(response.body?.toString('utf8') ?? '')
   }
 
   /**
@@ -84,13 +84,13 @@ export class BrokerAdmin {
     broker: string,
     statsName: string,
     statsKey: string
-  ): Promise<Answers.BrokerStatsData | null> {
+  ): Promise<Responses.BrokerStatsData | null> {
     try {
-      const answer = await this.#instance.caller.ask(broker, RequestCode.VIEW_BROKER_STATS_DATA, {
+      const response = await this.#instance.caller.ask(broker, RequestCode.VIEW_BROKER_STATS_DATA, {
         statsName,
         statsKey
       })
-      return readBody(BrokerStatsData, answer.body, broker)
+      return readBody(BrokerStatsData, response.body, broker)
     } catch (error) {
       if (isRefusal(error, ResponseCode.SYSTEM_ERROR)) return null
       throw error
@@ -106,10 +106,10 @@ export class BrokerAdmin {
     broker: string,
     isOrder: boolean,
     timeoutMs: number
-  ): Promise<Answers.ConsumeStatsList> {
+  ): Promise<Responses.ConsumeStatsList> {
     const code = RequestCode.GET_BROKER_CONSUME_STATS
-    const answer = await this.#instance.caller.ask(broker, code, { isOrder }, { timeoutMs })
-    return readBody(ConsumeStatsList, answer.body, broker)
+    const response = await this.#instance.caller.ask(broker, code, { isOrder }, { timeoutMs })
+    return readBody(ConsumeStatsList, response.body, broker)
   }
 
   /**
@@ -118,11 +118,11 @@ export class BrokerAdmin {
    *
    * @internal
    */
-  async consumeSums(broker: string, timeoutMs: number): Promise<Answers.ConsumeStatsList> {
+  async consumeSums(broker: string, timeoutMs: number): Promise<Responses.ConsumeStatsList> {
     const code = RequestCode.GET_BROKER_CONSUME_STATS
     const fields = { isOrder: false, sums: true }
-    const answer = await this.#instance.caller.ask(broker, code, fields, { timeoutMs })
-    return readBody(ConsumeStatsList, answer.body, broker)
+    const response = await this.#instance.caller.ask(broker, code, fields, { timeoutMs })
+    return readBody(ConsumeStatsList, response.body, broker)
   }
 
   /**
@@ -130,9 +130,9 @@ export class BrokerAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async producers(broker: string): Promise<ReadonlyMap<string, readonly Answers.ProducerInfo[]>> {
-    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_PRODUCER_INFO)
-    return readBody(ProducerTableInfo, answer.body, broker).data
+  async producers(broker: string): Promise<ReadonlyMap<string, readonly Responses.ProducerInfo[]>> {
+    const response = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_PRODUCER_INFO)
+    return readBody(ProducerTableInfo, response.body, broker).data
   }
 
   /**
@@ -140,9 +140,9 @@ export class BrokerAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async haStatus(broker: string): Promise<Answers.HARuntimeInfo> {
-    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_HA_STATUS)
-    return readBody(HARuntimeInfo, answer.body, broker)
+  async haStatus(broker: string): Promise<Responses.HARuntimeInfo> {
+    const response = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_HA_STATUS)
+    return readBody(HARuntimeInfo, response.body, broker)
   }
 
   /**
@@ -150,9 +150,9 @@ export class BrokerAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async epochCache(broker: string): Promise<Answers.EpochEntryCache> {
-    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
-    return readBody(EpochEntryCache, answer.body, broker)
+  async epochCache(broker: string): Promise<Responses.EpochEntryCache> {
+    const response = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
+    return readBody(EpochEntryCache, response.body, broker)
   }
 
   /**
@@ -160,9 +160,9 @@ export class BrokerAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async raftStatus(broker: string): Promise<Answers.RaftStatus> {
-    const answer = await this.#instance.caller.ask(broker, RaftRequestCode.RAFT_STATUS)
-    return readBody(RaftStatusBody, answer.body, broker)
+  async raftStatus(broker: string): Promise<Responses.RaftStatus> {
+    const response = await this.#instance.caller.ask(broker, RaftRequestCode.RAFT_STATUS)
+    return readBody(RaftStatusBody, response.body, broker)
   }
 
   /**
@@ -175,7 +175,7 @@ export class BrokerAdmin {
   async raftChangeMember(
     broker: string,
     change: { op: 'add' | 'remove' | 'update'; id: string; raftAddr?: string; priority?: number }
-  ): Promise<Answers.RaftAnswer> {
+  ): Promise<Responses.RaftResponse> {
     const { op, id, raftAddr, priority } = change
     const fields = {
       op,
@@ -191,7 +191,7 @@ export class BrokerAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  raftTransferLeader(broker: string, id: string): Promise<Answers.RaftAnswer> {
+  raftTransferLeader(broker: string, id: string): Promise<Responses.RaftResponse> {
     return this.#raft(broker, RaftRequestCode.RAFT_TRANSFER_LEADER, { id })
   }
 
@@ -200,7 +200,7 @@ export class BrokerAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  raftForceRecover(broker: string, ids: readonly string[]): Promise<Answers.RaftAnswer> {
+  raftForceRecover(broker: string, ids: readonly string[]): Promise<Responses.RaftResponse> {
     return this.#raft(broker, RaftRequestCode.RAFT_FORCE_RECOVER, { ids: ids.join() })
   }
 
@@ -212,14 +212,14 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async makeBackup(broker: string): Promise<{ manifest: Buffer; timeMs: number }> {
-    const answer = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.ask(
       broker,
       RaftRequestCode.RAFT_MAKE_BACKUP,
       {},
       START
     )
-    const timeMs = Number(answer.extFields?.['storeTime'])
-    return { manifest: answer.body ?? Buffer.alloc(0), timeMs }
+    const timeMs = Number(response.extFields?.['storeTime'])
+    return { manifest: response.body ?? Buffer.alloc(0), timeMs }
   }
 
   /**
@@ -245,8 +245,8 @@ export class BrokerAdmin {
     file: { snapshotId: string; name: string; offset: number; length: number }
   ): Promise<Buffer> {
     const code = RaftRequestCode.RAFT_READ_BACKUP
-    const answer = await this.#instance.caller.ask(broker, code, file, START)
-    return answer.body ?? Buffer.alloc(0)
+    const response = await this.#instance.caller.ask(broker, code, file, START)
+    return response.body ?? Buffer.alloc(0)
   }
 
   /**
@@ -255,7 +255,7 @@ export class BrokerAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  raftTakeOver(broker: string): Promise<Answers.RaftAnswer> {
+  raftTakeOver(broker: string): Promise<Responses.RaftResponse> {
     return this.#raft(broker, RaftRequestCode.RAFT_TAKE_OVER, {})
   }
 
@@ -263,9 +263,9 @@ export class BrokerAdmin {
     broker: string,
     code: number,
     fields: Record<string, string | number>
-  ): Promise<Answers.RaftAnswer> {
-    const answer = await this.#instance.caller.ask(broker, code, fields)
-    return readBody(RaftAnswerBody, answer.body, broker)
+  ): Promise<Responses.RaftResponse> {
+    const response = await this.#instance.caller.ask(broker, code, fields)
+    return readBody(RaftResponseBody, response.body, broker)
   }
 
   /**

@@ -80,7 +80,7 @@ export interface CancelResult {
 }
 
 /** Sends a request to one broker group, and resolves to its response and address. */
-type Ask = (code: number, fields: Fields) => Promise<{ answer: RemotingCommand; address: string }>
+type Ask = (code: number, fields: Fields) => Promise<{ response: RemotingCommand; address: string }>
 
 /**
  * Manages recurring jobs, delayed messages and pending retries. Each call queries all broker groups
@@ -107,8 +107,8 @@ export class JobAdmin {
     const lists = await this.#atAll(topic ?? null, async (ask, brokerName) => {
       const jobs: RepeatingJob[] = []
       for (let after: string | null = null; after !== ''; ) {
-        const { answer, address } = await ask(JobRequestCode.LIST_REPEATING_JOBS, { key, after })
-        const page: RepeatingJobList = readBody(RepeatingJobList, answer.body, address)
+        const { response, address } = await ask(JobRequestCode.LIST_REPEATING_JOBS, { key, after })
+        const page: RepeatingJobList = readBody(RepeatingJobList, response.body, address)
         for (const job of page.jobs)
           if (namespace.full(job.topic) === job.topic)
             jobs.push({ ...job, topic: namespace.plain(job.topic), brokerName })
@@ -142,8 +142,8 @@ export class JobAdmin {
   async waiting(topic: string, selector: MessageSelector): Promise<WaitingMessage[]> {
     const fields = fieldsOf(selector)
     const lists = await this.#atAll(topic, async ask => {
-      const { answer, address } = await ask(JobRequestCode.LIST_WAITING_MESSAGES, fields)
-      return readBody(WaitingList, answer.body, address).messages
+      const { response, address } = await ask(JobRequestCode.LIST_WAITING_MESSAGES, fields)
+      return readBody(WaitingList, response.body, address).messages
     })
     return lists.flat().map(message => this.#withGroup(message))
   }
@@ -164,8 +164,8 @@ export class JobAdmin {
   async cancel(topic: string, selector: MessageSelector): Promise<CancelResult> {
     const fields = fieldsOf(selector)
     const lists = await this.#atAll(topic, async ask => {
-      const { answer, address } = await ask(JobRequestCode.CANCEL_MESSAGES, fields)
-      return readBody(CancelList, answer.body, address).messages
+      const { response, address } = await ask(JobRequestCode.CANCEL_MESSAGES, fields)
+      return readBody(CancelList, response.body, address).messages
     })
     const messages = lists.flat().map(message => this.#withGroup(message))
     const inTime = messages.length > 0 && messages.every(({ outcome }) => outcome === 'cancelled')
@@ -198,8 +198,8 @@ export class JobAdmin {
   async #change(topic: string, code: number, fields: Fields, only?: string): Promise<boolean> {
     const changed = await this.#atAll(topic, async (ask, brokerName) => {
       if (brokerName !== (only ?? brokerName)) return false
-      const { answer } = await ask(code, fields)
-      return answer.extFields?.['changed'] === 'true'
+      const { response } = await ask(code, fields)
+      return response.extFields?.['changed'] === 'true'
     })
     return changed.includes(true)
   }
@@ -232,8 +232,8 @@ export class JobAdmin {
           if (address === null)
             throw new ClientError('NO_LEADER', `no broker of ${brokerName} is registered`)
           const all = { ...fields, topic, bname: brokerName }
-          const answer = await instance.caller.ask(address, code, all).catch(explainUnsupported)
-          return { answer, address }
+          const response = await instance.caller.ask(address, code, all).catch(explainUnsupported)
+          return { response, address }
         })
     }
     return Promise.all(groups.map(group => work(asking(group), group.brokerName)))

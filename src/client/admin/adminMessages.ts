@@ -119,13 +119,13 @@ export class MessageAdmin {
 
   /** VIEW_MESSAGE_BY_ID (33). */
   async #view(address: string, physicalOffset: number, brokerName = ''): Promise<ReceivedMessage> {
-    const answer = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.ask(
       address,
       RequestCode.VIEW_MESSAGE_BY_ID,
       { offset: physicalOffset },
       { timeoutMs: VIEW_TIMEOUT_MS }
     )
-    const message = readMessages(answer.body, brokerName)[0]
+    const message = readMessages(response.body, brokerName)[0]
     if (message === undefined) {
       throw new ClientError('MALFORMED_ANSWER', `${address} sent no message`, { address })
     }
@@ -245,8 +245,8 @@ export class MessageAdmin {
   async earliestStoreTime(queue: MessageQueue): Promise<number> {
     const address = await this.#instance.leaderOf(queue)
     const code = RequestCode.GET_EARLIEST_MSG_STORETIME
-    const answer = await this.#instance.caller.ask(address, code, placeOf(queue))
-    return numberField(address, answer, 'timestamp')
+    const response = await this.#instance.caller.ask(address, code, placeOf(queue))
+    return numberField(address, response, 'timestamp')
   }
 
   async #query(query: KeyQuery, unique: boolean): Promise<ReceivedMessage[]> {
@@ -254,7 +254,7 @@ export class MessageAdmin {
     const asked = route.brokers.map(async broker => {
       const address = anyAddress(broker)
       if (address === null) return []
-      const answer = await this.#instance.caller.call(
+      const response = await this.#instance.caller.call(
         address,
         RequestCode.QUERY_MESSAGE,
         {
@@ -267,18 +267,18 @@ export class MessageAdmin {
         },
         { timeoutMs: QUERY_TIMEOUT_MS }
       )
-      if (answer.code === ResponseCode.QUERY_NOT_FOUND) return []
+      if (response.code === ResponseCode.QUERY_NOT_FOUND) return []
       const refusal = (reason: string, responseCode: number): ClientError =>
         new ClientError('REFUSED', reason, { responseCode, address })
-      if (answer.code !== ResponseCode.SUCCESS)
-        throw refusal(answer.remark ?? `code ${answer.code}`, answer.code)
+      if (response.code !== ResponseCode.SUCCESS)
+        throw refusal(response.remark ?? `code ${response.code}`, response.code)
       // Only an incomplete result has a remark.
-      if (answer.remark) {
+      if (response.remark) {
         if (query.onIncomplete === undefined)
-          throw refusal(answer.remark, ResponseCode.SYSTEM_ERROR)
-        query.onIncomplete(answer.remark)
+          throw refusal(response.remark, ResponseCode.SYSTEM_ERROR)
+        query.onIncomplete(response.remark)
       }
-      return readMessages(answer.body, broker.brokerName)
+      return readMessages(response.body, broker.brokerName)
     })
     const found = (await Promise.all(asked)).flat()
     return found.sort((a, b) => a.storeTimestamp - b.storeTimestamp)

@@ -9,7 +9,7 @@ import {
 } from '../../protocol/index.ts'
 import { brokerDataOf, readBody, readTopicRoute } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { answerField } from '../cluster/nameServers.ts'
+import { responseField } from '../cluster/nameServers.ts'
 import { type BrokerData, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
 import { badArgument, ClientError } from '../errors.ts'
 
@@ -126,15 +126,15 @@ export class NameServerAdmin {
    */
   async kv(namespace: string, key: string): Promise<string | null> {
     const { nameServers } = this.#instance
-    const answer = await nameServers.call(RequestCode.GET_KV_CONFIG, { namespace, key })
-    if (answer.command.code === ResponseCode.QUERY_NOT_FOUND) return null
-    if (answer.command.code !== ResponseCode.SUCCESS) {
-      throw new ClientError('REFUSED', answer.command.remark ?? 'the entry cannot be read', {
-        responseCode: answer.command.code,
-        address: answer.address
+    const response = await nameServers.call(RequestCode.GET_KV_CONFIG, { namespace, key })
+    if (response.command.code === ResponseCode.QUERY_NOT_FOUND) return null
+    if (response.command.code !== ResponseCode.SUCCESS) {
+      throw new ClientError('REFUSED', response.command.remark ?? 'the entry cannot be read', {
+        responseCode: response.command.code,
+        address: response.address
       })
     }
-    return answer.command.extFields?.['value'] ?? null
+    return response.command.extFields?.['value'] ?? null
   }
 
   /**
@@ -144,8 +144,8 @@ export class NameServerAdmin {
    */
   async kvList(namespace: string): Promise<ReadonlyMap<string, string>> {
     const { nameServers } = this.#instance
-    const answer = await nameServers.ask(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
-    return readBody(KVTable, answer.command.body, answer.address).table
+    const response = await nameServers.ask(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
+    return readBody(KVTable, response.command.body, response.address).table
   }
 
   /**
@@ -201,8 +201,8 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async config(nameServer: string): Promise<ReadonlyMap<string, string>> {
-    const answer = await this.#instance.caller.ask(nameServer, RequestCode.GET_NAMESRV_CONFIG)
-    return readConfigText(answer.body?.toString('utf8') ?? '')
+    const response = await this.#instance.caller.ask(nameServer, RequestCode.GET_NAMESRV_CONFIG)
+    return readConfigText(response.body?.toString('utf8') ?? '')
   }
 
   /**
@@ -214,8 +214,8 @@ export class NameServerAdmin {
   async updateConfig(key: string, value: string): Promise<string | null> {
     const body = Buffer.from(`${key}=${value}\n`, 'utf8')
     const code = RequestCode.UPDATE_NAMESRV_CONFIG
-    const answers = await this.#instance.nameServers.askEach(code, {}, { body })
-    return answers.map(({ command }) => command.remark).find(remark => remark) ?? null
+    const responses = await this.#instance.nameServers.askEach(code, {}, { body })
+    return responses.map(({ command }) => command.remark).find(remark => remark) ?? null
   }
 
   async #topicList(code: number, fields: Record<string, string>): Promise<readonly string[]> {
@@ -230,6 +230,6 @@ export class NameServerAdmin {
     verb: 'wipe' | 'add'
   ): Promise<number> {
     const command = await this.#instance.caller.ask(address, code, { brokerName })
-    return Number(answerField({ address, command }, `${verb}TopicCount`))
+    return Number(responseField({ address, command }, `${verb}TopicCount`))
   }
 }

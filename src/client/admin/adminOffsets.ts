@@ -13,7 +13,7 @@ import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { placeOf, queryOffset } from '../read/offsets.ts'
-import type * as Answers from './adminAnswers.ts'
+import type * as Responses from './adminAnswers.ts'
 
 /** These requests scan all queues of a group, or call a client. */
 const SLOW_CALL_TIMEOUT_MS = 15_000
@@ -35,14 +35,14 @@ export class OffsetAdmin {
     broker: string,
     consumerGroup: string,
     topic: string | null = null
-  ): Promise<Answers.ConsumeStats> {
-    const answer = await this.#instance.caller.ask(
+  ): Promise<Responses.ConsumeStats> {
+    const response = await this.#instance.caller.ask(
       broker,
       RequestCode.GET_CONSUME_STATS,
       { consumerGroup, topic: topic ?? '' },
       { timeoutMs: SLOW_CALL_TIMEOUT_MS }
     )
-    return readBody(ConsumeStats, answer.body, broker)
+    return readBody(ConsumeStats, response.body, broker)
   }
 
   /**
@@ -56,11 +56,11 @@ export class OffsetAdmin {
   async keyProgress(
     broker: string,
     { group, ...more }: { group: string; topic: string; key?: string; limit?: number }
-  ): Promise<Answers.KeyProgress> {
+  ): Promise<Responses.KeyProgress> {
     const fields = { consumerGroup: group, ...more }
     const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    const answer = await this.#instance.caller.ask(broker, GET_KEY_PROGRESS, fields, options)
-    return readBody(KeyProgress, answer.body, broker)
+    const response = await this.#instance.caller.ask(broker, GET_KEY_PROGRESS, fields, options)
+    return readBody(KeyProgress, response.body, broker)
   }
 
   /**
@@ -86,8 +86,8 @@ export class OffsetAdmin {
   ): Promise<boolean> {
     const fields = { consumerGroup: group, ...more }
     const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    const answer = await this.#instance.caller.ask(broker, CHANGE_KEY, fields, options)
-    return answer.extFields?.['changed'] === 'true'
+    const response = await this.#instance.caller.ask(broker, CHANGE_KEY, fields, options)
+    return response.extFields?.['changed'] === 'true'
   }
 
   /**
@@ -95,10 +95,14 @@ export class OffsetAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async timeSpans(broker: string, topic: string, group: string): Promise<Answers.QueueTimeSpan[]> {
+  async timeSpans(
+    broker: string,
+    topic: string,
+    group: string
+  ): Promise<Responses.QueueTimeSpan[]> {
     const code = RequestCode.QUERY_CONSUME_TIME_SPAN
-    const answer = await this.#instance.caller.ask(broker, code, { topic, group })
-    return readBody(QueryConsumeTimeSpanBody, answer.body, broker).consumeTimeSpanSet
+    const response = await this.#instance.caller.ask(broker, code, { topic, group })
+    return readBody(QueryConsumeTimeSpanBody, response.body, broker).consumeTimeSpanSet
   }
 
   /**
@@ -118,14 +122,14 @@ export class OffsetAdmin {
       queueId?: number
       offset?: number
     }
-  ): Promise<Answers.QueueTable<number>> {
+  ): Promise<Responses.QueueTable<number>> {
     const code = RequestCode.INVOKE_BROKER_TO_RESET_OFFSET
-    const answer = await this.#instance.caller.ask(broker, code, {
+    const response = await this.#instance.caller.ask(broker, code, {
       queueId: -1,
       offset: -1,
       ...where
     })
-    return readBody(ResetOffsetBody, answer.body, broker).offsetTable
+    return readBody(ResetOffsetBody, response.body, broker).offsetTable
   }
 
   /**
@@ -174,14 +178,14 @@ export class OffsetAdmin {
     topic: string,
     group: string,
     clientAddr: string | null = null
-  ): Promise<ReadonlyMap<string, Answers.QueueTable<number>>> {
-    const answer = await this.#instance.caller.ask(
+  ): Promise<ReadonlyMap<string, Responses.QueueTable<number>>> {
+    const response = await this.#instance.caller.ask(
       broker,
       RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS,
       { topic, group, clientAddr },
       { timeoutMs: SLOW_CALL_TIMEOUT_MS }
     )
-    return readBody(GetConsumerStatusBody, answer.body, broker).consumerTable
+    return readBody(GetConsumerStatusBody, response.body, broker).consumerTable
   }
 
   /**
@@ -197,13 +201,13 @@ export class OffsetAdmin {
     clientId: string,
     jstackEnable = false
   ): Promise<string> {
-    const answer = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.ask(
       broker,
       RequestCode.GET_CONSUMER_RUNNING_INFO,
       { consumerGroup, clientId, jstackEnable },
       { timeoutMs: SLOW_CALL_TIMEOUT_MS }
     )
-    return answer.body?.toString('utf8') ?? ''
+    return response.body?.toString('utf8') ?? ''
   }
 
   /**
@@ -216,13 +220,13 @@ export class OffsetAdmin {
     consumerGroup: string,
     clientId: string,
     msgId: string
-  ): Promise<Answers.ConsumeMessageDirectlyResult> {
-    const answer = await this.#instance.caller.ask(
+  ): Promise<Responses.ConsumeMessageDirectlyResult> {
+    const response = await this.#instance.caller.ask(
       broker,
       RequestCode.CONSUME_MESSAGE_DIRECTLY,
       { consumerGroup, clientId, msgId },
       { timeoutMs: SLOW_CALL_TIMEOUT_MS }
     )
-    return readBody(ConsumeMessageDirectlyResult, answer.body, broker)
+    return readBody(ConsumeMessageDirectlyResult, response.body, broker)
   }
 }

@@ -19,7 +19,7 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { ClientError } from '../errors.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
-import type * as Answers from './adminAnswers.ts'
+import type * as Responses from './adminAnswers.ts'
 
 /** Topics, consumer groups and connections at single brokers. */
 export class TopicAdmin {
@@ -36,8 +36,8 @@ export class TopicAdmin {
    */
   async put(
     broker: string,
-    given: Partial<Answers.TopicConfig> & { topicName: string }
-  ): Promise<Answers.TopicConfig> {
+    given: Partial<Responses.TopicConfig> & { topicName: string }
+  ): Promise<Responses.TopicConfig> {
     const config = TopicConfig.of(given)
     const attributes = [...config.attributes].map(([name, value]) =>
       /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`
@@ -58,16 +58,16 @@ export class TopicAdmin {
    */
   async putStatic(
     broker: string,
-    { mappingDetail, ...config }: Answers.StaticTopicConfig,
+    { mappingDetail, ...config }: Responses.StaticTopicConfig,
     force = false
   ): Promise<boolean> {
-    const answer = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.ask(
       broker,
       RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
       { ...headerOf(config), force },
       { body: TopicQueueMappingDetail.encode(TopicQueueMappingDetail.of(mappingDetail)) }
     )
-    return answer.extFields?.['endsAreFinal'] === 'true'
+    return response.extFields?.['endsAreFinal'] === 'true'
   }
 
   /**
@@ -75,10 +75,10 @@ export class TopicAdmin {
    *
    * @internal
    */
-  async config(broker: string, topic: string): Promise<Answers.StaticTopicConfig> {
+  async config(broker: string, topic: string): Promise<Responses.StaticTopicConfig> {
     const code = RequestCode.GET_TOPIC_CONFIG
-    const answer = await this.#instance.caller.ask(broker, code, { topic, lo: true })
-    return readBody(TopicConfigAndQueueMapping, answer.body, broker)
+    const response = await this.#instance.caller.ask(broker, code, { topic, lo: true })
+    return readBody(TopicConfigAndQueueMapping, response.body, broker)
   }
 
   /**
@@ -95,9 +95,9 @@ export class TopicAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async all(broker: string): Promise<ReadonlyMap<string, Answers.TopicConfig>> {
-    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_TOPIC_CONFIG)
-    return readBody(TopicConfigSerializeWrapper, answer.body, broker).topicConfigTable
+  async all(broker: string): Promise<ReadonlyMap<string, Responses.TopicConfig>> {
+    const response = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_TOPIC_CONFIG)
+    return readBody(TopicConfigSerializeWrapper, response.body, broker).topicConfigTable
   }
 
   /**
@@ -105,11 +105,11 @@ export class TopicAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async stats(broker: string, topic: string): Promise<Answers.TopicStatsTable> {
-    const answer = await this.#instance.caller.ask(broker, RequestCode.GET_TOPIC_STATS_INFO, {
+  async stats(broker: string, topic: string): Promise<Responses.TopicStatsTable> {
+    const response = await this.#instance.caller.ask(broker, RequestCode.GET_TOPIC_STATS_INFO, {
       topic
     })
-    return readBody(TopicStatsTable, answer.body, broker)
+    return readBody(TopicStatsTable, response.body, broker)
   }
 
   /**
@@ -118,10 +118,14 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async consumerGroups(broker: string, topic: string): Promise<readonly string[]> {
-    const answer = await this.#instance.caller.ask(broker, RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, {
-      topic
-    })
-    return readBody(GroupList, answer.body, broker).groupList
+    const response = await this.#instance.caller.ask(
+      broker,
+      RequestCode.QUERY_TOPIC_CONSUME_BY_WHO,
+      {
+        topic
+      }
+    )
+    return readBody(GroupList, response.body, broker).groupList
   }
 
   /**
@@ -134,18 +138,18 @@ export class TopicAdmin {
     queue: Pick<MessageQueue, 'topic' | 'queueId'>,
     range: { index: number; count: number },
     consumerGroup: string | null
-  ): Promise<Answers.ConsumeQueuePart> {
+  ): Promise<Responses.ConsumeQueuePart> {
     const { topic, queueId } = queue
     const code = RequestCode.QUERY_CONSUME_QUEUE
     const fields = { topic, queueId, ...range, consumerGroup }
-    const answer = await this.#instance.caller.ask(broker, code, fields)
-    if (answer.body === null && answer.remark !== null) {
-      throw new ClientError('REFUSED', answer.remark, {
-        responseCode: answer.code,
+    const response = await this.#instance.caller.ask(broker, code, fields)
+    if (response.body === null && response.remark !== null) {
+      throw new ClientError('REFUSED', response.remark, {
+        responseCode: response.code,
         address: broker
       })
     }
-    return readBody(QueryConsumeQueueResponseBody, answer.body, broker)
+    return readBody(QueryConsumeQueueResponseBody, response.body, broker)
   }
 
   /**
@@ -155,8 +159,8 @@ export class TopicAdmin {
    */
   async putGroup(
     broker: string,
-    given: Partial<Answers.SubscriptionGroupConfig> & { groupName: string }
-  ): Promise<Answers.SubscriptionGroupConfig> {
+    given: Partial<Responses.SubscriptionGroupConfig> & { groupName: string }
+  ): Promise<Responses.SubscriptionGroupConfig> {
     const config = SubscriptionGroupConfig.of(given)
     const body = SubscriptionGroupConfig.encode(config)
     const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
@@ -183,10 +187,10 @@ export class TopicAdmin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async groups(broker: string): Promise<ReadonlyMap<string, Answers.SubscriptionGroupConfig>> {
+  async groups(broker: string): Promise<ReadonlyMap<string, Responses.SubscriptionGroupConfig>> {
     const code = RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-    const answer = await this.#instance.caller.ask(broker, code)
-    return readBody(SubscriptionGroupWrapper, answer.body, broker).subscriptionGroupTable
+    const response = await this.#instance.caller.ask(broker, code)
+    return readBody(SubscriptionGroupWrapper, response.body, broker).subscriptionGroupTable
   }
 
   /**
@@ -196,8 +200,8 @@ export class TopicAdmin {
    */
   async consumerIds(broker: string, consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
-    const answer = await this.#instance.caller.ask(broker, code, { consumerGroup })
-    return readBody(GetConsumerListByGroupResponseBody, answer.body, broker).consumerIdList
+    const response = await this.#instance.caller.ask(broker, code, { consumerGroup })
+    return readBody(GetConsumerListByGroupResponseBody, response.body, broker).consumerIdList
   }
 
   /**
@@ -208,10 +212,10 @@ export class TopicAdmin {
   async consumerConnection(
     broker: string,
     consumerGroup: string
-  ): Promise<Answers.ConsumerConnection> {
+  ): Promise<Responses.ConsumerConnection> {
     const code = RequestCode.GET_CONSUMER_CONNECTION_LIST
-    const answer = await this.#instance.caller.ask(broker, code, { consumerGroup })
-    return readBody(ConsumerConnection, answer.body, broker)
+    const response = await this.#instance.caller.ask(broker, code, { consumerGroup })
+    return readBody(ConsumerConnection, response.body, broker)
   }
 
   /**
@@ -222,15 +226,15 @@ export class TopicAdmin {
   async producerConnections(
     broker: string,
     producerGroup: string
-  ): Promise<Answers.ClientConnection[]> {
+  ): Promise<Responses.ClientConnection[]> {
     const code = RequestCode.GET_PRODUCER_CONNECTION_LIST
-    const answer = await this.#instance.caller.ask(broker, code, { producerGroup })
-    return readBody(ProducerConnection, answer.body, broker).connectionSet
+    const response = await this.#instance.caller.ask(broker, code, { producerGroup })
+    return readBody(ProducerConnection, response.body, broker).connectionSet
   }
 }
 
 /** Returns the settings as header fields, without attributes. */
-function headerOf(config: Answers.TopicConfig): Fields {
+function headerOf(config: Responses.TopicConfig): Fields {
   return {
     topic: config.topicName,
     defaultTopic: TEMPLATE_TOPIC,

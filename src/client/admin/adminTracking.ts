@@ -40,22 +40,22 @@ export class TrackingAdmin {
   /** FIND_MESSAGES. */
   async find(broker: string, key: string, after: string): Promise<FoundMessages> {
     const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    const answer = await this.#instance.caller.ask(broker, FIND_MESSAGES, { key, after }, options)
-    return readBody(FoundMessages, answer.body, broker)
+    const response = await this.#instance.caller.ask(broker, FIND_MESSAGES, { key, after }, options)
+    return readBody(FoundMessages, response.body, broker)
   }
 
   /** TRACK_MESSAGE. */
   async track(broker: string, { groups, ...message }: Tracked): Promise<TrackedMessage> {
     const fields = { ...message, groups: groups.join(',') }
     const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    const answer = await this.#instance.caller.ask(broker, TRACK_MESSAGE, fields, options)
-    return readBody(TrackedMessage, answer.body, broker)
+    const response = await this.#instance.caller.ask(broker, TRACK_MESSAGE, fields, options)
+    return readBody(TrackedMessage, response.body, broker)
   }
 
   /** GET_OPEN_MESSAGES. */
   async open(broker: string): Promise<OpenMessages> {
-    const answer = await this.#instance.caller.ask(broker, GET_OPEN_MESSAGES)
-    return readBody(OpenMessages, answer.body, broker)
+    const response = await this.#instance.caller.ask(broker, GET_OPEN_MESSAGES)
+    return readBody(OpenMessages, response.body, broker)
   }
 
   /**

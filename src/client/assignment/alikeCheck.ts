@@ -28,12 +28,12 @@ export class AlikeCheck {
     if (this.#refused || clientIds.length < 2 || clientIds.length > MEMBERS_MAX) return
     try {
       // GET_CONSUMER_CONNECTION_LIST: brokers keep the subscriptions of the last heartbeat.
-      const answer = await this.#instance.caller.ask(
+      const response = await this.#instance.caller.ask(
         address,
         RequestCode.GET_CONSUMER_CONNECTION_LIST,
         { consumerGroup: this.#group }
       )
-      const { subscriptionTable } = readBody(ConsumerConnection, answer.body, address)
+      const { subscriptionTable } = readBody(ConsumerConnection, response.body, address)
       const ours = new Set(topics())
       for (const topic of subscriptionTable.keys()) {
         if (!ours.has(topic) && !topic.startsWith(RETRY_PREFIX)) this.#report(topic)

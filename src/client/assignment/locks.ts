@@ -35,14 +35,14 @@ export async function lockQueues(
   queues: readonly MessageQueue[]
 ): Promise<Locked> {
   const address = await instance.leaderOf(queues[0]!)
-  const answer = await instance.caller.ask(
+  const response = await instance.caller.ask(
     address,
     RequestCode.LOCK_BATCH_MQ,
     {},
     { body: lockBody({ instance, options }, queues), timeoutMs: LOCK_TIMEOUT_MS }
   )
-  const { lockOKMQSet } = readBody(LockBatchResponseBody, answer.body, address)
-  const held = answer.extFields?.['heldByMember']
+  const { lockOKMQSet } = readBody(LockBatchResponseBody, response.body, address)
+  const held = response.extFields?.['heldByMember']
   return {
     granted: new Set(lockOKMQSet.map(queueKey)),
     heldByMember: held === undefined ? null : held === 'true'

@@ -80,11 +80,11 @@ async function groupMembers(
     const named = known.find(members => members.address === address)
     if (named !== undefined) return named
     try {
-      const answer = await instance.caller.ask(address, RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
+      const response = await instance.caller.ask(address, RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
         consumerGroup: options.group
       })
       const form = GetConsumerListByGroupResponseBody
-      const clientIds = readBody(form, answer.body, address).consumerIdList
+      const clientIds = readBody(form, response.body, address).consumerIdList
       if (!clientIds.includes(instance.clientId)) continue
       const members = { address, clientIds }
       known.push(members)

@@ -3,7 +3,7 @@ import {
   logicalQueuesOf,
   TopicRouteData
 } from '../../protocol/index.ts'
-import { malformedAnswer } from '../errors.ts'
+import { malformedResponse } from '../errors.ts'
 import type { BrokerData, TopicRoute } from './route.ts'
 
 /** Decoder of a body; the beans of `protocol` have this shape. */
@@ -16,7 +16,7 @@ export function readBody<T>(form: Decoder<T>, body: Buffer | null, source: strin
   try {
     return form.decode(body)
   } catch (error) {
-    throw malformedAnswer(source, error)
+    throw malformedResponse(source, error)
   }
 }
 

@@ -73,9 +73,10 @@ export class Caller {
     fields: Fields = {},
     options: CallOptions = {}
   ): Promise<RemotingCommand> {
-    const answer = await this.call(address, code, fields, options)
-    if (answer.code !== ResponseCode.SUCCESS) throw refused(address, answer.code, answer.remark)
-    return answer
+    const response = await this.call(address, code, fields, options)
+    if (response.code !== ResponseCode.SUCCESS)
+      throw refused(address, response.code, response.remark)
+    return response
   }
 
   /** Sends a one-way request. Rejects if it could not be written to a connection. */
@@ -144,8 +145,8 @@ export function toClientError(address: string, thrown: unknown): ClientError {
 }
 
 /** Returns a required header field of the response. */
-export function field(address: string, answer: RemotingCommand, name: string): string {
-  const value = answer.extFields?.[name]
+export function field(address: string, response: RemotingCommand, name: string): string {
+  const value = response.extFields?.[name]
   if (value === undefined) {
     throw new ClientError(
       'MALFORMED_ANSWER',
@@ -158,8 +159,8 @@ export function field(address: string, answer: RemotingCommand, name: string): s
   return value
 }
 
-export function numberField(address: string, answer: RemotingCommand, name: string): number {
-  const value = Number(field(address, answer, name))
+export function numberField(address: string, response: RemotingCommand, name: string): number {
+  const value = Number(field(address, response, name))
   if (!Number.isSafeInteger(value)) {
     throw new ClientError('MALFORMED_ANSWER', `the field ${name} of ${address} is not a number`, {
       address

@@ -272,10 +272,10 @@ export class ClientInstance {
       withoutSub: false
     })
     try {
-      const answer = await this.caller.ask(address, RequestCode.HEART_BEAT, {}, { body })
+      const response = await this.caller.ask(address, RequestCode.HEART_BEAT, {}, { body })
       this.outages.ended(address)
       const isNew = !this.#greeted.has(address)
-      this.#greeted.set(address, answer.version)
+      this.#greeted.set(address, response.version)
       if (isNew && !this.#closed) this.events.emit('connected', { address })
     } catch (error) {
       if (!this.#closed)

@@ -11,7 +11,7 @@ export class NameServers {
   readonly addresses: readonly string[]
   readonly #caller: Caller
   #current: number
-  #hasAnswered: boolean = false
+  #hasResponded: boolean = false
 
   constructor(options: ResolvedOptions, caller: Caller) {
     this.addresses = options.nameServers
@@ -20,23 +20,23 @@ export class NameServers {
   }
 
   /** Calls one name server, falling back to the next if it is unreachable. Rejects if all are. */
-  call(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<Answer> {
+  call(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<NameServerResponse> {
     return this.#any(address => this.#caller.call(address, code, fields, options))
   }
 
   /** Forwards another client's request unchanged. */
-  forward(request: RemotingCommand, timeoutMs: number): Promise<Answer> {
+  forward(request: RemotingCommand, timeoutMs: number): Promise<NameServerResponse> {
     return this.#any(address => this.#caller.forward(address, { ...request }, timeoutMs))
   }
 
-  async #any(ask: (address: string) => Promise<RemotingCommand>): Promise<Answer> {
+  async #any(ask: (address: string) => Promise<RemotingCommand>): Promise<NameServerResponse> {
     let last: ClientError | null = null
     for (let tried = 0; tried < this.addresses.length; tried++) {
       const asked = this.#current
       const address = this.addresses[asked]!
       try {
         const command = await ask(address)
-        this.#hasAnswered = true
+        this.#hasResponded = true
         return { address, command }
       } catch (error) {
         if (!(error instanceof ClientError) || !error.retryable) throw error
@@ -50,7 +50,7 @@ export class NameServers {
     // A server resets the connection if it requires TLS and the client does not use it, or when it
     // shuts down.
     const isCut = /ECONNRESET|closed by the peer/.test(reason)
-    const hint = isCut && !this.#hasAnswered ? ': does it require TLS?' : ''
+    const hint = isCut && !this.#hasResponded ? ': does it require TLS?' : ''
     throw new ClientError(
       'NO_NAME_SERVER',
       `no name server responds (${where}): ${reason}${hint}`,
@@ -61,32 +61,40 @@ export class NameServers {
   }
 
   /** Like `call`, but rejects unless the response code is SUCCESS. */
-  async ask(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<Answer> {
-    const answer = await this.call(code, fields, options)
-    if (answer.command.code !== 0) {
-      throw new ClientError('REFUSED', answer.command.remark ?? `code ${answer.command.code}`, {
-        responseCode: answer.command.code,
-        address: answer.address
+  async ask(
+    code: number,
+    fields: Fields = {},
+    options: CallOptions = {}
+  ): Promise<NameServerResponse> {
+    const response = await this.call(code, fields, options)
+    if (response.command.code !== 0) {
+      throw new ClientError('REFUSED', response.command.remark ?? `code ${response.command.code}`, {
+        responseCode: response.command.code,
+        address: response.address
       })
     }
-    return answer
+    return response
   }
 
   /** Calls every name server sequentially. Stops at the first rejection or failure. */
-  async askEach(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<Answer[]> {
-    const answers: Answer[] = []
+  async askEach(
+    code: number,
+    fields: Fields = {},
+    options: CallOptions = {}
+  ): Promise<NameServerResponse[]> {
+    const responses: NameServerResponse[] = []
     for (const address of this.addresses) {
-      answers.push({ address, command: await this.#caller.ask(address, code, fields, options) })
+      responses.push({ address, command: await this.#caller.ask(address, code, fields, options) })
     }
-    return answers
+    return responses
   }
 }
 
-export interface Answer {
+export interface NameServerResponse {
   readonly address: string
   readonly command: RemotingCommand
 }
 
-export function answerField(answer: Answer, name: string): string {
-  return field(answer.address, answer.command, name)
+export function responseField(response: NameServerResponse, name: string): string {
+  return field(response.address, response.command, name)
 }

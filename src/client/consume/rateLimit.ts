@@ -87,8 +87,8 @@ export class RateLimit {
     return new Promise(resolve => {
       const interrupt = (): void => resolve(0)
       this.#interrupts.add(interrupt)
-      void this.#ask({ rate, count, waitedMs }, null).then(answer => {
-        const permits = Number(answer?.extFields?.['permits']) || 0
+      void this.#ask({ rate, count, waitedMs }, null).then(response => {
+        const permits = Number(response?.extFields?.['permits']) || 0
         if (permits > 0) this.#waitingSinceMs = null
         if (this.#interrupts.delete(interrupt)) resolve(permits)
         else this.keep(permits)
@@ -119,8 +119,8 @@ export class RateLimit {
     const keyOfEach = messages.map(message => (rate === null ? undefined : this.#keyOf(message)))
     const keys = keyOfEach.filter(key => key !== undefined)
     if (keys.length === 0) return messages.map(() => 0)
-    const answer = await this.#ask({ rate, inLine }, PermitKeys.encode({ keys }))
-    const waits = answer?.extFields?.['waits']?.split(',').map(Number)
+    const response = await this.#ask({ rate, inLine }, PermitKeys.encode({ keys }))
+    const waits = response?.extFields?.['waits']?.split(',').map(Number)
     if (waits?.length !== keys.length) return null
     return keyOfEach.map(key => (key === undefined ? 0 : waits.shift()!))
   }
@@ -141,9 +141,9 @@ export class RateLimit {
   async #ask(fields: Fields, body: Buffer | null): Promise<RemotingCommand | null> {
     const { outages, platform } = this.#instance
     try {
-      const answer = await this.#call(fields, body)
+      const response = await this.#call(fields, body)
       outages.ended(this)
-      return answer
+      return response
     } catch (error) {
       if (this.#instance.closed) return null
       const isPassing = error instanceof ClientError && error.retryable
@@ -167,9 +167,9 @@ export class RateLimit {
     const options = { body, timeoutMs: ASK_TIMEOUT_MS }
     try {
       if (address === null) throw new ClientError('NO_LEADER', `${name} has no leader`)
-      const answer = await caller.ask(address, TAKE_PERMITS, all, options)
+      const response = await caller.ask(address, TAKE_PERMITS, all, options)
       this.#leaderless.delete(name)
-      return answer
+      return response
     } catch (error) {
       // Routes list proxies and acting masters as leaders. A timeout does not count, because other
       // members may still reach that leader.

@@ -132,7 +132,7 @@ async function askBroker(
   if (isLogicalBrokerName(brokerName)) return null
   try {
     const address = await instance.leader(message.queue.topic, brokerName)
-    const answer = await instance.caller.ask(
+    const response = await instance.caller.ask(
       address,
       RequestCode.CONSUMER_SEND_MSG_BACK,
       {
@@ -149,7 +149,7 @@ async function askBroker(
       },
       { timeoutMs: SEND_BACK_TIMEOUT_MS }
     )
-    return answer.extFields?.['held'] === 'true' ? 'held' : 'stored'
+    return response.extFields?.['held'] === 'true' ? 'held' : 'stored'
   } catch (error) {
     instance.logger.info('A message could not be sent back', {
       group: options.group,

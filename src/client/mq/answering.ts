@@ -8,39 +8,39 @@ import type { StandardSchema } from './standardSchema.ts'
 import { type AnyTopic, encodeFor, nameOf, type OutputOf } from './topic.ts'
 
 /** Options of `answer`. */
-export interface AnswerOptions<Answer = unknown> extends ConsumeOptions {
+export interface ResponseOptions<Reply = unknown> extends ConsumeOptions {
   /** Schema that validates replies before they are sent. Default none. */
   answers?: StandardSchema<Answer, unknown>
 }
 
 /** Handles a request and returns the reply. If it throws, the requester is notified. */
-export type Answerer<Question, Answer> = (
+export type Answerer<Question, Reply> = (
   question: Question,
   delivery: Delivery<Question>
-) => Answer | Promise<Answer>
+) => Reply | Promise<Reply>
 
 /**
  * Returns a listener that replies to requests with the handler's return value, or with the reason
  * for its failure. A failed request is not redelivered unless the handler throws `RetryLater`,
  * because the requester no longer waits. Expired requests are dropped.
  */
-export function answeringListener<T extends AnyTopic, Answer>(
+export function replyingListener<T extends AnyTopic, Reply>(
   producer: Producer,
   topic: T,
-  schema: StandardSchema<Answer, unknown> | undefined,
-  answerer: Answerer<OutputOf<T>, Answer>,
+  schema: StandardSchema<Reply, unknown> | undefined,
+  handler: Answerer<OutputOf<T>, Reply>,
   running: Running
 ): MessageListener {
-  const answers = { name: nameOf(topic), schema: schema ?? null }
-  const answered = async (
+  const replyTarget = { name: nameOf(topic), schema: schema ?? null }
+  const handleRequest = async (
     question: OutputOf<T>,
     delivery: Delivery<OutputOf<T>>
   ): Promise<void> => {
-    const answer = await answerer(question, delivery)
-    const body = await encodeFor(answers, answer ?? null, 'reply')
+    const reply = await handler(question, delivery)
+    const body = await encodeFor(replyTarget, reply ?? null, 'reply')
     if (isRequest(delivery.message)) await producer.reply(delivery.message, body)
   }
-  const listener = listenerOf(topic, answered, running)
+  const listener = listenerOf(topic, handleRequest, running)
   return async (messages, context) => {
     const [message] = messages
     if (producer.isGivenUp(message!)) return

@@ -11,7 +11,7 @@ import type { Producer } from '../send/producer.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
-import { type Answerer, type AnswerOptions, answeringListener } from './answering.ts'
+import { type Answerer, type ResponseOptions, replyingListener } from './answering.ts'
 import type { EveryOptions, JobOptions, QuestionOptions, ValueOptions } from './clientOptions.ts'
 import {
   type ConsumeOptions,
@@ -34,7 +34,7 @@ import { checkNames } from './optionNames.ts'
 import type { StandardSchema } from './standardSchema.ts'
 import {
   type AnyTopic,
-  answerOf,
+  decodeReply,
   checkSchema,
   encodeFor,
   type InputOf,
@@ -244,12 +244,12 @@ export class Client {
    * const price = await mq.request('Prices', { item: 'tea' }, z.number(), { timeoutMs: 5_000 })
    * ```
    */
-  request<T extends AnyTopic, Answer = unknown>(
+  request<T extends AnyTopic, Reply = unknown>(
     topic: T,
     question: InputOf<T>,
-    schema?: StandardSchema<unknown, Answer> | null,
+    schema?: StandardSchema<unknown, Reply> | null,
     options?: QuestionOptions
-  ): Promise<Answer>
+  ): Promise<Reply>
   /**
    * Sends a request and resolves to its reply, without validating it.
    *
@@ -276,7 +276,7 @@ export class Client {
     const encoded = encodeFor(topic, question)
     const body = encoded instanceof Promise ? await encoded : encoded
     const message = { ...options, topic: nameOf(topic), body }
-    return answerOf(schema ?? null, await this.#producer.request(message, placed(options)))
+    return decodeReply(schema ?? null, await this.#producer.request(message, placed(options)))
   }
 
   /**
@@ -307,17 +307,17 @@ export class Client {
    * await mq.answer('Prices', { group: 'pricing' }, request => priceOf(request))
    * ```
    */
-  async answer<T extends AnyTopic, Answer>(
+  async answer<T extends AnyTopic, Reply>(
     topic: T,
-    options: AnswerOptions<Answer>,
-    answerer: Answerer<OutputOf<T>, Answer>
+    options: ResponseOptions<Reply>,
+    handler: Answerer<OutputOf<T>, Reply>
   ): Promise<PushConsumer> {
     checkOptions(options)
     checkNames('answer', options)
     const { answers, ...others } = options
     if (answers !== undefined) checkSchema(answers)
     const running = { count: 0 }
-    const listener = answeringListener(this.#producer, topic, answers, answerer, running)
+    const listener = replyingListener(this.#producer, topic, answers, handler, running)
     return this.#consume(topic, others, listener, running)
   }
 

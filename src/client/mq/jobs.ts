@@ -89,10 +89,10 @@ export class Jobs {
         newTopicQueues: producer.newTopicQueues,
         bname: brokerName
       }
-      const answer = await instance.caller
+      const response = await instance.caller
         .ask(address, JobRequestCode.PUT_REPEATING_JOB, fields, { body })
         .catch(explainUnsupported)
-      const nextAtMs = numberField(address, answer, 'nextAtMs')
+      const nextAtMs = numberField(address, response, 'nextAtMs')
       return { topic: message.topic, key, cron, timeZone, nextAtMs, body: `${body}`, brokerName }
     })
     for (const brokerName of holders)

@@ -1,7 +1,7 @@
 import { nearestName } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
 import type { ProgressOptions } from '../read/reports.ts'
-import type { AnswerOptions } from './answering.ts'
+import type { ResponseOptions } from './answering.ts'
 import type {
   ConnectOptions,
   EveryOptions,
@@ -70,7 +70,7 @@ const CONSUME: Names<ConsumeOptions> = {
   closeTimeoutMs: true,
   offsetDirectory: true
 }
-const ANSWER: Names<AnswerOptions> = { ...CONSUME, answers: true }
+const REPLY: Names<ResponseOptions> = { ...CONSUME, answers: true }
 const CONNECT: Names<ConnectOptions> = {
   nameServers: true,
   platform: true,
@@ -112,7 +112,7 @@ const KNOWN = {
   send: JOB,
   every: EVERY,
   consume: CONSUME,
-  answer: ANSWER,
+  answer: REPLY,
   request: QUESTION,
   transactional: TRANSACTIONAL,
   'a transaction': TRANSACTIONAL_VALUE,

@@ -110,13 +110,13 @@ function encodeChecked(
 }
 
 /** Returns the value of a reply. Rejects with MALFORMED_ANSWER if it does not match the schema. */
-export async function answerOf<Output>(
+export async function decodeReply<Output>(
   schema: StandardSchema<unknown, Output> | null,
-  answer: ReceivedMessage
+  reply: ReceivedMessage
 ): Promise<Output> {
   let value: unknown
   try {
-    value = answer.json()
+    value = reply.json()
   } catch (error) {
     throw because('MALFORMED_ANSWER', 'the reply cannot be decoded', error)
   }

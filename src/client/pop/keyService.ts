@@ -24,7 +24,7 @@ const SETTLE_WITHIN_MS = 10_000
 /** Time that `close` waits for the brokers after the listeners, ms: longer than an election. */
 const CLOSE_WITHIN_MS = 3_000
 /** Pause of a key whose rate limit request got no response, ms. */
-const UNANSWERED_PAUSE_MS = 1_000
+const NO_RESPONSE_PAUSE_MS = 1_000
 
 /**
  * Processes popped messages: sequentially within a key or lite topic, and concurrently across them.
@@ -170,7 +170,7 @@ export class KeyService {
       this.throttled.add(lane.queue.brokerName)
       return 0
     }
-    const [waitMs] = (await limit.keyWaits(next, false)) ?? [UNANSWERED_PAUSE_MS]
+    const [waitMs] = (await limit.keyWaits(next, false)) ?? [NO_RESPONSE_PAUSE_MS]
     if (waitMs === 0) return null
     limit.keep(1)
     return waitMs!

@@ -256,18 +256,18 @@ async function askProgress(
   fields: Fields
 ): Promise<QueueProgress | null> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
-  const answer = await instance.caller.call(
+  const response = await instance.caller.call(
     address,
     RequestCode.QUERY_CONSUMER_OFFSET,
     { consumerGroup: group, ...placeOf(queue), ...fields },
     { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
   )
-  if (answer.code === ResponseCode.QUERY_NOT_FOUND) return null
-  if (answer.code !== ResponseCode.SUCCESS) throw refused(address, answer.code, answer.remark)
-  const offset = numberField(address, answer, 'offset')
+  if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
+  if (response.code !== ResponseCode.SUCCESS) throw refused(address, response.code, response.remark)
+  const offset = numberField(address, response, 'offset')
   // Older brokers respond without a body.
   const inFlight =
-    answer.body === null ? [] : readBody(OffsetsInFlight, answer.body, address).ranges
+    response.body === null ? [] : readBody(OffsetsInFlight, response.body, address).ranges
   return { offset, inFlight }
 }
 
@@ -310,10 +310,10 @@ export async function queueEdge(
   queue: MessageQueue
 ): Promise<number> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
-  const answer = await instance.caller.ask(address, code, placeOf(queue), {
+  const response = await instance.caller.ask(address, code, placeOf(queue), {
     timeoutMs: EDGE_CALL_TIMEOUT_MS
   })
-  return numberField(address, answer, 'offset')
+  return numberField(address, response, 'offset')
 }
 
 /** SEARCH_OFFSET_BY_TIMESTAMP (29): the first message stored at `timestampMs` or later. */
@@ -323,11 +323,11 @@ export async function offsetByTime(
   timestampMs: number
 ): Promise<number> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
-  const answer = await instance.caller.ask(
+  const response = await instance.caller.ask(
     address,
     RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
     { ...placeOf(queue), timestamp: timestampMs },
     { timeoutMs: EDGE_CALL_TIMEOUT_MS }
   )
-  return numberField(address, answer, 'offset')
+  return numberField(address, response, 'offset')
 }

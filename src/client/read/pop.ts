@@ -18,12 +18,12 @@ import {
 } from '../../protocol/index.ts'
 import { field, numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { malformedAnswer, refused } from '../errors.ts'
+import { malformedResponse, refused } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import type { Subscription } from './subscription.ts'
 
 /** Time that a call may take beyond the long polling timeout, ms. */
-const ANSWER_MARGIN_MS = 15_000
+const RESPONSE_MARGIN_MS = 15_000
 
 /** A popped message. */
 export interface PoppedMessage extends ReceivedMessage {
@@ -82,7 +82,7 @@ export async function pop(
   call: PopCall
 ): Promise<PoppedMessage[]> {
   const address = await instance.leader(target.topic, target.brokerName)
-  const answer = await instance.caller.call(
+  const response = await instance.caller.call(
     address,
     RequestCode.POP_MESSAGE,
     {
@@ -106,15 +106,18 @@ export async function pop(
       fromNext: call.fromNext || null,
       bname: target.brokerName
     },
-    { timeoutMs: call.waitMs + ANSWER_MARGIN_MS }
+    { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
   )
-  if (answer.code === ResponseCode.POLLING_TIMEOUT || answer.code === ResponseCode.PULL_NOT_FOUND)
+  if (
+    response.code === ResponseCode.POLLING_TIMEOUT ||
+    response.code === ResponseCode.PULL_NOT_FOUND
+  )
     return []
-  if (answer.code !== ResponseCode.SUCCESS) throw refused(address, answer.code, answer.remark)
+  if (response.code !== ResponseCode.SUCCESS) throw refused(address, response.code, response.remark)
   try {
-    return readPopped(address, answer, target.brokerName)
+    return readPopped(address, response, target.brokerName)
   } catch (error) {
-    throw malformedAnswer(address, error)
+    throw malformedResponse(address, error)
   }
 }
 
@@ -131,7 +134,7 @@ export async function popLite(
   call: Omit<PopCall, 'subscription'> & { readonly retriesAlone?: boolean }
 ): Promise<PoppedMessage[]> {
   const address = await instance.leader(target.topic, target.brokerName)
-  const answer = await instance.caller.call(
+  const response = await instance.caller.call(
     address,
     RequestCode.POP_LITE_MESSAGE,
     {
@@ -145,15 +148,15 @@ export async function popLite(
       attemptId: call.attemptId,
       retriesAlone: call.retriesAlone
     },
-    { timeoutMs: call.waitMs + ANSWER_MARGIN_MS }
+    { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
   )
-  if (answer.code === ResponseCode.POLLING_TIMEOUT) return []
-  if (answer.code !== ResponseCode.SUCCESS) throw refused(address, answer.code, answer.remark)
+  if (response.code === ResponseCode.POLLING_TIMEOUT) return []
+  if (response.code !== ResponseCode.SUCCESS) throw refused(address, response.code, response.remark)
   try {
-    const popTime = numberField(address, answer, 'popTime')
-    const invisibleMs = numberField(address, answer, 'invisibleTime')
-    const counts = field(address, answer, 'orderCountInfo').split(';')
-    return readMessages(answer.body, target.brokerName).map((message, i) => {
+    const popTime = numberField(address, response, 'popTime')
+    const invisibleMs = numberField(address, response, 'invisibleTime')
+    const counts = field(address, response, 'orderCountInfo').split(';')
+    return readMessages(response.body, target.brokerName).map((message, i) => {
       // The message's own offset refers to its parent topic.
       const offset = Number(message.properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET))
       const handle = encodePopHandle({
@@ -169,23 +172,27 @@ export async function popLite(
       return { ...message, handle, deliveryAttempt: Number(counts[i] ?? 0) + 1 }
     })
   } catch (error) {
-    throw malformedAnswer(address, error)
+    throw malformedResponse(address, error)
   }
 }
 
-function readPopped(address: string, answer: RemotingCommand, brokerName: string): PoppedMessage[] {
-  const popTime = numberField(address, answer, 'popTime')
-  const invisibleMs = numberField(address, answer, 'invisibleTime')
-  const reviveQueueId = numberField(address, answer, 'reviveQid')
-  const counts = parseOrderCounts(answer.extFields?.['orderCountInfo'] ?? '')
+function readPopped(
+  address: string,
+  response: RemotingCommand,
+  brokerName: string
+): PoppedMessage[] {
+  const popTime = numberField(address, response, 'popTime')
+  const invisibleMs = numberField(address, response, 'invisibleTime')
+  const reviveQueueId = numberField(address, response, 'reviveQid')
+  const counts = parseOrderCounts(response.extFields?.['orderCountInfo'] ?? '')
   const queues = parsePopInfo(
-    field(address, answer, 'startOffsetInfo'),
-    field(address, answer, 'msgOffsetInfo')
+    field(address, response, 'startOffsetInfo'),
+    field(address, response, 'msgOffsetInfo')
   ).map(info => ({
     ...info,
     handle: encodePopHandle({ ...info, popTime, invisibleMs, reviveQueueId, brokerName })
   }))
-  return readMessages(answer.body, brokerName).map(message => {
+  return readMessages(response.body, brokerName).map(message => {
     const { properties, queueOffset } = message
     const handle =
       properties.get(MessageProperty.POP_CK) ?? `${queueOf(message, queues).handle} ${queueOffset}`
@@ -228,7 +235,7 @@ export async function popNotification(
   waitMs: number
 ): Promise<boolean> {
   const address = await instance.leader(target.topic, target.brokerName)
-  const answer = await instance.caller.ask(
+  const response = await instance.caller.ask(
     address,
     RequestCode.NOTIFICATION,
     {
@@ -240,9 +247,9 @@ export async function popNotification(
       order: options.orderly,
       bname: target.brokerName
     },
-    { timeoutMs: waitMs + ANSWER_MARGIN_MS }
+    { timeoutMs: waitMs + RESPONSE_MARGIN_MS }
   )
-  return answer.extFields?.['hasMsg'] === 'true'
+  return response.extFields?.['hasMsg'] === 'true'
 }
 
 /**
@@ -352,7 +359,7 @@ export async function changeInvisibleTime(
   const { brokerName, queueId, mark } = named
   const offset = named.offset ?? named.startOffset
   const address = await instance.leader(topic, brokerName)
-  const answer = await instance.caller.ask(
+  const response = await instance.caller.ask(
     address,
     RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
     {
@@ -373,13 +380,13 @@ export async function changeInvisibleTime(
     {}
   )
   // An orderly message that was acknowledged meanwhile has no new handle.
-  if (answer.extFields?.['popTime'] === undefined) return handle
-  const reviveQueueId = numberField(address, answer, 'reviveQid')
+  if (response.extFields?.['popTime'] === undefined) return handle
+  const reviveQueueId = numberField(address, response, 'reviveQid')
   return encodePopHandle({
     ...named,
     startOffset: reviveQueueId === POP_ORDER_REVIVE_QUEUE ? named.startOffset : offset,
-    popTime: numberField(address, answer, 'popTime'),
-    invisibleMs: numberField(address, answer, 'invisibleTime'),
+    popTime: numberField(address, response, 'popTime'),
+    invisibleMs: numberField(address, response, 'invisibleTime'),
     reviveQueueId,
     offset
   })

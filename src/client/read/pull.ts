@@ -18,7 +18,7 @@ import type { Subscription } from './subscription.ts'
  * Time that a call may take beyond the long polling timeout, ms. It covers the broker's check
  * interval and the network.
  */
-const ANSWER_MARGIN_MS = 15_000
+const RESPONSE_MARGIN_MS = 15_000
 const INT_MAX = 2 ** 31 - 1
 
 export interface PullOptions {
@@ -97,7 +97,7 @@ async function pullOnce<Message>(
   const { address, id } = await source(instance, queue, brokerId)
   // Only the leader stores offsets.
   const commits = commitOffset !== null && id === LEADER_ID
-  const answer = await instance.caller.call(
+  const response = await instance.caller.call(
     address,
     RequestCode.PULL_MESSAGE,
     {
@@ -117,29 +117,29 @@ async function pullOnce<Message>(
       subVersion: subscription.version,
       expressionType: subscription.expressionType
     },
-    { timeoutMs: suspendMs + ANSWER_MARGIN_MS }
+    { timeoutMs: suspendMs + RESPONSE_MARGIN_MS }
   )
-  return readPullAnswer(address, queue, answer, read)
+  return readPullResponse(address, queue, response, read)
 }
 
-function readPullAnswer<Message>(
+function readPullResponse<Message>(
   address: string,
   queue: MessageQueue,
-  answer: RemotingCommand,
+  response: RemotingCommand,
   read: PulledReader<Message>
 ): PullResult<Message> {
-  const status = STATUS.get(answer.code)
-  if (status === undefined) throw refused(address, answer.code, answer.remark)
-  const { body, extFields } = answer
+  const status = STATUS.get(response.code)
+  if (status === undefined) throw refused(address, response.code, response.remark)
+  const { body, extFields } = response
   const delta = Number(extFields?.['offsetDelta'] ?? Number.NaN)
   const offsetDelta = Number.isNaN(delta) ? null : delta
   return {
     status,
     messages: status === 'found' && body !== null ? read(body, queue, offsetDelta) : [],
-    nextOffset: numberField(address, answer, 'nextBeginOffset'),
-    minOffset: numberField(address, answer, 'minOffset'),
-    maxOffset: numberField(address, answer, 'maxOffset'),
-    suggestedBrokerId: numberField(address, answer, 'suggestWhichBrokerId')
+    nextOffset: numberField(address, response, 'nextBeginOffset'),
+    minOffset: numberField(address, response, 'minOffset'),
+    maxOffset: numberField(address, response, 'maxOffset'),
+    suggestedBrokerId: numberField(address, response, 'suggestWhichBrokerId')
   }
 }
 

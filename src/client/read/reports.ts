@@ -74,18 +74,20 @@ export async function getReports(
 ): Promise<HandlerReport[]> {
   const asked = (await leadersOf(instance, topic)).map(async ({ address, brokerName }) => {
     const fields = { topic, messageId, bname: brokerName }
-    const answer = await instance.caller.ask(address, GET_REPORTS, fields)
-    return readBody(HandlerReports, answer.body, address).reports
+    const response = await instance.caller.ask(address, GET_REPORTS, fields)
+    return readBody(HandlerReports, response.body, address).reports
   })
-  const answers = await Promise.allSettled(asked)
-  const [first] = answers
-  if (first?.status === 'rejected' && answers.every(({ status }) => status === 'rejected')) {
+  const responses = await Promise.allSettled(asked)
+  const [first] = responses
+  if (first?.status === 'rejected' && responses.every(({ status }) => status === 'rejected')) {
     const responseCode = ResponseCode.REQUEST_CODE_NOT_SUPPORTED
     if (!isRefusal(first.reason, responseCode)) throw first.reason
     const text = 'the brokers do not store progress: it needs LedgerMQ brokers newer than 0.1.0'
     throw new ClientError('REFUSED', text, { responseCode, cause: first.reason })
   }
-  const reports = answers.flatMap(answer => (answer.status === 'fulfilled' ? answer.value : []))
+  const reports = responses.flatMap(response =>
+    response.status === 'fulfilled' ? response.value : []
+  )
   reports.sort((a, b) => b.updatedTimestamp - a.updatedTimestamp)
   return reports.filter(({ group }, i) => reports.findIndex(each => each.group === group) === i)
 }

@@ -21,9 +21,9 @@ export async function topicOrder(
   )
   const address = await instance.replica(topic, brokerName)
   const fields = { orderOnly: true }
-  const answer = await caller.call(address, RequestCode.QUERY_ASSIGNMENT, fields, { body })
-  if (PASSING.includes(answer.code)) throw refused(address, answer.code, answer.remark)
-  if (answer.code !== ResponseCode.SUCCESS) return answer.code
-  if (answer.extFields?.['orderBy'] === 'KEY') return 'KEY'
-  return answer.extFields?.['priorities'] === 'true' ? 'PRIORITY' : 'QUEUE'
+  const response = await caller.call(address, RequestCode.QUERY_ASSIGNMENT, fields, { body })
+  if (PASSING.includes(response.code)) throw refused(address, response.code, response.remark)
+  if (response.code !== ResponseCode.SUCCESS) return response.code
+  if (response.extFields?.['orderBy'] === 'KEY') return 'KEY'
+  return response.extFields?.['priorities'] === 'true' ? 'PRIORITY' : 'QUEUE'
 }

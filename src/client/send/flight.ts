@@ -4,7 +4,7 @@ import { toClientError } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { LatencyFaults } from './latency.ts'
-import { answerRegion, readSendAnswer, type SendParts, type SendResult } from './sendRequest.ts'
+import { responseRegion, readSendResponse, type SendParts, type SendResult } from './sendRequest.ts'
 
 /** Observes send attempts, for message traces. */
 export interface SendWatcher {
@@ -68,19 +68,19 @@ export class Flight implements ResponseReceiver {
     return this.#parts.topic
   }
 
-  answered(answer: RemotingCommand): void {
+  responded(response: RemotingCommand): void {
     const { instance, flights, faults, watcher } = this.#surroundings
     if (!flights.has(this)) return
     const { address } = this
     try {
       const queue = instance.namespace.plainQueue(this.#queue)
-      const result = readSendAnswer(address, answer, this.#parts, queue)
+      const result = readSendResponse(address, response, this.#parts, queue)
       faults?.ended(this.brokerName, this.#costMs(), 'responded')
       watcher?.sent(this.#parts, result, {
         address,
         startedMs: Math.round(instance.platform.clock.wallMs() - this.#costMs()),
         costMs: Math.round(this.#costMs()),
-        ...answerRegion(answer)
+        ...responseRegion(response)
       })
       flights.delete(this)
       this.#resolve(result)

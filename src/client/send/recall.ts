@@ -22,8 +22,8 @@ export async function recallMessage(
   return patiently(instance, topic, withinMs, async () => {
     const address = await instance.leader(topic, brokerName)
     const fields = { producerGroup: group, topic, recallHandle, bname: brokerName }
-    const answer = await instance.caller.ask(address, RequestCode.RECALL_MESSAGE, fields)
-    return field(address, answer, 'msgId')
+    const response = await instance.caller.ask(address, RequestCode.RECALL_MESSAGE, fields)
+    return field(address, response, 'msgId')
   })
 }
 

@@ -118,33 +118,33 @@ export function sendCommand(
 }
 
 /** Decodes a send response. Throws REFUSED for a code that does not mean "stored". */
-export function readSendAnswer(
+export function readSendResponse(
   address: string,
-  answer: RemotingCommand,
+  response: RemotingCommand,
   parts: SendParts,
   queue: MessageQueue
 ): SendResult {
-  const status = STATUS.get(answer.code)
-  if (status === undefined) throw refused(address, answer.code, answer.remark)
+  const status = STATUS.get(response.code)
+  if (status === undefined) throw refused(address, response.code, response.remark)
   const result = {
     status,
     messageId: parts.uniqueKeys,
-    offsetMessageId: answer.extFields?.['msgId'] ?? '',
-    queue: { ...queue, queueId: numberField(address, answer, 'queueId') },
-    queueOffset: numberField(address, answer, 'queueOffset'),
-    recallHandle: answer.extFields?.['recallHandle'] ?? null
+    offsetMessageId: response.extFields?.['msgId'] ?? '',
+    queue: { ...queue, queueId: numberField(address, response, 'queueId') },
+    queueOffset: numberField(address, response, 'queueOffset'),
+    recallHandle: response.extFields?.['recallHandle'] ?? null
   }
-  const firstId = answer.extFields?.['firstId'] ?? parts.uniqueKeys
+  const firstId = response.extFields?.['firstId'] ?? parts.uniqueKeys
   return firstId === parts.uniqueKeys
     ? result
     : { ...result, messageId: firstId, isDuplicate: true }
 }
 
 /** Returns whether the broker has tracing on, and the region for trace records. */
-export function answerRegion(answer: RemotingCommand): {
+export function responseRegion(response: RemotingCommand): {
   regionId: string | null
   traceOn: boolean
 } {
-  const fields = answer.extFields ?? {}
+  const fields = response.extFields ?? {}
   return { regionId: fields['MSG_REGION'] ?? null, traceOn: fields['TRACE_ON'] !== 'false' }
 }

@@ -218,7 +218,7 @@ export class TransactionProducer extends Producer {
   #asked(message: ReceivedMessage, fields: CheckFields, connection: Connection): void {
     if (this.#checking >= CHECKS_MAX) return
     this.#checking++
-    this.#answer(message, fields, connection)
+    this.#respond(message, fields, connection)
       .catch((error: unknown) =>
         this.instance.logger.warn('LMQ5031: A transaction check could not be handled', {
           group: this.group,
@@ -230,7 +230,7 @@ export class TransactionProducer extends Producer {
       })
   }
 
-  async #answer(
+  async #respond(
     message: ReceivedMessage,
     fields: CheckFields,
     connection: Connection
@@ -319,14 +319,15 @@ export class TransactionProducer extends Producer {
     verdict: 'commit' | 'rollback',
     end: End
   ): Promise<boolean> {
-    const answer = await this.instance.caller
+    const response = await this.instance.caller
       .send(address, command, END_TIMEOUT_MS)
       .catch((error: unknown) => {
         if (error instanceof ClientError && error.code === 'TIMEOUT') return null
         throw error
       })
-    if (answer === null || answer.code === ResponseCode.SUCCESS) return false
-    if (!NOT_FOUND.test(answer.remark ?? '')) throw refused(address, answer.code, answer.remark)
+    if (response === null || response.code === ResponseCode.SUCCESS) return false
+    if (!NOT_FOUND.test(response.remark ?? ''))
+      throw refused(address, response.code, response.remark)
     if (verdict === 'rollback') return false
     // A check, or an attempt whose response was lost, may have committed it.
     const delivered = new MessageAdmin(this.instance).byUniqueKey(end.topic, end.messageId)

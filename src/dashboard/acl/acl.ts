@@ -29,12 +29,12 @@ const policy = z.object({
 })
 export type Policy = z.output<typeof policy>
 
-export const aclAnswer = z.object({
+export const aclResponse = z.object({
   isOn: z.boolean().describe('whether a broker checks users (authenticationEnabled)'),
   users: z.array(user),
   policies: z.array(policy)
 })
-export type Acl = z.output<typeof aclAnswer>
+export type Acl = z.output<typeof aclResponse>
 
 /** Returns users and policies whose name, subject or resource contains the field `q`. */
 export async function loadAcl(source: ClusterSource, question: Question): Promise<Acl> {

@@ -2,14 +2,14 @@ import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
 import { isText } from '../texts/texts.ts'
 import { actionLink, search, table } from '../views/html.ts'
-import { type Acl, aclAnswer, loadAcl, type Policy, type User } from './acl.ts'
+import { type Acl, aclResponse, loadAcl, type Policy, type User } from './acl.ts'
 
 export const ACL_PAGES = [
   page({
     path: '/acl',
     summary: 'Users of the brokers and their policies, without passwords',
     fields: { q: 'text that a name, subject or resource must contain' },
-    answer: aclAnswer,
+    response: aclResponse,
     load: loadAcl,
     show: (acl, view) => ({
       title: view.say('Access control'),

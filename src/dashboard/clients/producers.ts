@@ -13,7 +13,7 @@ const producerRow = z.object({
   lastMs: z.number().describe('time of its last heartbeat, ms since 1970')
 })
 export type ProducerRow = z.output<typeof producerRow>
-export const producersAnswer = partSchema(producerRow)
+export const producersResponse = partSchema(producerRow)
 
 /**
  * Returns connected producers whose group, id or address contains the field `q`. A producer is

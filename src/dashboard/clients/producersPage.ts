@@ -1,14 +1,14 @@
 import { html } from 'hono/html'
 import { PART_FIELDS, page } from '../page.ts'
 import { pager, search, table, time, whole } from '../views/html.ts'
-import { loadProducers, producersAnswer } from './producers.ts'
+import { loadProducers, producersResponse } from './producers.ts'
 
 export const PRODUCER_PAGES = [
   page({
     path: '/producers',
     summary: 'Connected producers of all groups',
     fields: PART_FIELDS,
-    answer: producersAnswer,
+    response: producersResponse,
     load: loadProducers,
     show: (part, view) => ({
       title: view.say('Producers'),

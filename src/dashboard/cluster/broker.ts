@@ -6,14 +6,14 @@ import type { ClusterSource } from '../source.ts'
 
 const pairs = z.array(z.tuple([z.string(), z.string()]))
 
-export const brokerAnswer = z.object({
+export const brokerResponse = z.object({
   address: z.string().describe('host:port'),
   cluster: z.string(),
   broker: z.string().describe('name of its broker group'),
   settings: pairs.describe('names and values; secrets are hidden'),
   figures: pairs.describe("runtime statistics by RocketMQ's names")
 })
-export type BrokerDetails = z.output<typeof brokerAnswer>
+export type BrokerDetails = z.output<typeof brokerResponse>
 
 /** RocketMQ brokers include secrets in their settings. */
 const IS_SECRET = /secret|password|credential|accessKey|AuthenticationUser/i

@@ -1,14 +1,14 @@
 import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
 import { actionLink, facts, search, table } from '../views/html.ts'
-import { type BrokerDetails, brokerAnswer, loadBroker } from './broker.ts'
+import { type BrokerDetails, brokerResponse, loadBroker } from './broker.ts'
 
 export const BROKER_PAGES = [
   page({
     path: '/brokers/:address',
     summary: 'Settings and runtime statistics of a broker, host:port',
     fields: { q: 'text that names must contain' },
-    answer: brokerAnswer,
+    response: brokerResponse,
     load: loadBroker,
     show: (broker, view) => ({ title: broker.address, body: brokerBody(broker, view) })
   })

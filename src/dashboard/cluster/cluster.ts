@@ -46,11 +46,11 @@ const brokerGroup = z.object({
 })
 export type BrokerGroup = z.output<typeof brokerGroup>
 
-export const clusterAnswer = z.object({
+export const clusterResponse = z.object({
   groups: z.array(brokerGroup),
   proxies: z.array(proxyRow)
 })
-export type Cluster = z.output<typeof clusterAnswer>
+export type Cluster = z.output<typeof clusterResponse>
 
 export async function loadCluster(source: ClusterSource): Promise<Cluster> {
   const { brokers } = await source.clusters()

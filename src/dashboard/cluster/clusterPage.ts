@@ -2,14 +2,14 @@ import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
 import { isText } from '../texts/texts.ts'
 import { actionLink, number, percent, table, time, UNKNOWN } from '../views/html.ts'
-import { type BrokerGroup, clusterAnswer, loadCluster, type Member } from './cluster.ts'
+import { type BrokerGroup, clusterResponse, loadCluster, type Member } from './cluster.ts'
 import type { ProxyRow } from './proxies.ts'
 
 export const CLUSTER_PAGES = [
   page({
     path: '/',
     summary: 'Broker groups with their members',
-    answer: clusterAnswer,
+    response: clusterResponse,
     load: loadCluster,
     show: ({ groups, proxies }, view) => ({
       title: view.say('Cluster'),

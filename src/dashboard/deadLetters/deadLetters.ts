@@ -17,7 +17,7 @@ const counts = {
 }
 
 const groupRow = z.object({ group: z.string(), ...counts })
-export const groupsAnswer = partSchema(groupRow)
+export const groupsResponse = partSchema(groupRow)
 export type DeadLetterGroup = z.output<typeof groupRow>
 
 /** Returns the groups with dead letters whose names contain the field `q`. */
@@ -66,7 +66,7 @@ const letterRow = messageRow.extend({
   resentMs: z.number().describe('when it was resent, ms since 1970; 0 if it was not, or is unknown')
 })
 
-export const lettersAnswer = z.object({
+export const lettersResponse = z.object({
   ...counts,
   rows: z.array(letterRow).describe('newest first'),
   olderMs: z
@@ -74,7 +74,7 @@ export const lettersAnswer = z.object({
     .nullable()
     .describe('dead letters stored before this time are on the next page; null if there are none')
 })
-export type Letters = z.output<typeof lettersAnswer>
+export type Letters = z.output<typeof lettersResponse>
 
 /** Returns dead letters of a group that the fields select; empty if the group has none. */
 export async function loadLetters(source: ClusterSource, question: Question): Promise<Letters> {

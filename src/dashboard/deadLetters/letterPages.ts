@@ -4,9 +4,9 @@ import { messageColumns, moreFilters, olderLink } from '../messages/messageTable
 import { type Download, type Html, PART_FIELDS, page, type View } from '../page.ts'
 import { actionLink, number, pager, search, table, time, UNKNOWN } from '../views/html.ts'
 import {
-  groupsAnswer,
+  groupsResponse,
   type Letters,
-  lettersAnswer,
+  lettersResponse,
   loadGroups,
   loadLetters
 } from './deadLetters.ts'
@@ -21,7 +21,7 @@ export const LETTER_PAGES = [
     path: '/dead-letters',
     summary: 'Consumer groups with dead letters',
     fields: PART_FIELDS,
-    answer: groupsAnswer,
+    response: groupsResponse,
     load: loadGroups,
     show: (part, view) => ({
       title: view.say('Dead letters'),
@@ -45,7 +45,7 @@ ${table(
     path: '/dead-letters/:group',
     summary: 'Dead letters of a consumer group, newest first',
     fields: FIELDS,
-    answer: lettersAnswer,
+    response: lettersResponse,
     load: loadLetters,
     show: (letters, view) => {
       const group = view.question.of('group')

@@ -5,7 +5,7 @@ import type { Question } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { runningInfo } from './owners.ts'
 
-export const clientAnswer = z.object({
+export const clientResponse = z.object({
   group: z.string(),
   clientId: z.string(),
   properties: z.array(z.tuple([z.string(), z.string()])).describe("the client's settings"),
@@ -33,7 +33,7 @@ export const clientAnswer = z.object({
   ),
   threads: z.string().describe('stacks of its threads; empty unless requested')
 })
-export type Client = z.output<typeof clientAnswer>
+export type Client = z.output<typeof clientResponse>
 
 /** Returns the running info of a group member. Rejects with NotFoundError if it reports none. */
 export async function loadClient(source: ClusterSource, question: Question): Promise<Client> {

@@ -18,12 +18,12 @@ import {
   whole
 } from '../views/html.ts'
 import { listPage } from '../views/listPage.ts'
-import { type Client, clientAnswer, loadClient } from './client.ts'
+import { type Client, clientResponse, loadClient } from './client.ts'
 import {
   GROUP_KINDS,
   type Group,
   type GroupRow,
-  groupAnswer,
+  groupResponse,
   groupRow,
   loadGroup,
   loadGroups
@@ -65,7 +65,7 @@ export const GROUP_PAGES = [
   page({
     path: '/groups/:group',
     summary: 'A consumer group with its queues, members and subscriptions',
-    answer: groupAnswer,
+    response: groupResponse,
     load: loadGroup,
     show: (group, view) => ({
       title: group.name,
@@ -82,7 +82,7 @@ ${actionLink(view, 'deleteGroup', 'Delete', { group: group.name })}`,
     path: '/groups/:group/clients/:client',
     summary: 'The running info of a member of a consumer group',
     fields: { threads: 'anything, for the stacks of its threads' },
-    answer: clientAnswer,
+    response: clientResponse,
     load: loadClient,
     show: (client, view) => ({ title: client.clientId, body: clientBody(client, view) })
   })

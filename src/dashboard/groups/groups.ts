@@ -19,7 +19,7 @@ import { timeToCatchUp } from '../history/catchUp.ts'
 import { isFound, type Part, partOf, type Question } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { lagOf } from '../topics/topics.ts'
-import { findKeys, keysAnswer } from './keys.ts'
+import { findKeys, keysResponse } from './keys.ts'
 import { openFields, openOf, retriesOf, retryRow } from './open.ts'
 import { ownersOf } from './owners.ts'
 
@@ -182,7 +182,7 @@ const groupPlace = z.object({
   retryQueues: z.int()
 })
 
-export const groupAnswer = z.object({
+export const groupResponse = z.object({
   name: z.string(),
   kind: z.enum(GROUP_KINDS),
   lag: z.int(),
@@ -197,7 +197,7 @@ export const groupAnswer = z.object({
   ...consumption,
   places: z.array(groupPlace).describe('settings at each broker group'),
   queues: z.array(progressRow),
-  keyed: z.array(keysAnswer).describe('its topics that are ordered by key'),
+  keyed: z.array(keysResponse).describe('its topics that are ordered by key'),
   members: z.array(
     z.object({
       clientId: z.string(),
@@ -211,7 +211,7 @@ export const groupAnswer = z.object({
     z.object({ topic: z.string(), expression: z.string(), type: z.string().describe('TAG, SQL92') })
   )
 })
-export type Group = z.output<typeof groupAnswer>
+export type Group = z.output<typeof groupResponse>
 
 /** Rejects with NotFoundError if no broker knows the group. */
 export async function loadGroup(source: ClusterSource, question: Question): Promise<Group> {

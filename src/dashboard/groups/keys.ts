@@ -39,7 +39,7 @@ const keyRow = z.object({
 })
 type KeyRow = z.output<typeof keyRow>
 
-export const keysAnswer = z.object({
+export const keysResponse = z.object({
   group: z.string(),
   topic: z.string(),
   lag: z.int().describe('messages that are not acknowledged'),
@@ -49,7 +49,7 @@ export const keysAnswer = z.object({
   oldestTimestamp: storeTime,
   list: z.array(keyRow).describe('up to 100 keys: the stuck ones first, then the oldest')
 })
-export type Keys = z.output<typeof keysAnswer>
+export type Keys = z.output<typeof keysResponse>
 
 /** Returns null if the topic is not ordered by key. */
 export async function findKeys(
@@ -77,7 +77,7 @@ export const KEY_PAGES = [
     path: '/groups/:group/keys/:topic',
     summary: 'The pending keys of a consumer group in a topic that is ordered by key',
     fields: { q: 'only this key' },
-    answer: keysAnswer,
+    response: keysResponse,
     load: (source: ClusterSource, question: Question) =>
       needKeys(source, question.of('group'), question.of('topic'), question.of('q') || null),
     show: ({ group, topic, ...keys }, view) => ({

@@ -28,9 +28,9 @@ export const retryRow = z.object({
 export async function openOf(
   source: ClusterSource
 ): Promise<(group: string) => Open & { nextIds: string[] }> {
-  const answers = await Promise.all((await source.brokers()).map(each => source.open(each)))
-  const mayHaveMore = answers.some(answer => answer?.isComplete !== true)
-  const byName = answers.map(answer => new Map(answer?.groups.map(each => [each.name, each])))
+  const responses = await Promise.all((await source.brokers()).map(each => source.open(each)))
+  const mayHaveMore = responses.some(response => response?.isComplete !== true)
+  const byName = responses.map(response => new Map(response?.groups.map(each => [each.name, each])))
   return group => {
     const parts = byName.flatMap(groups => groups.get(group) ?? [])
     return {

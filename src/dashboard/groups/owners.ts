@@ -6,7 +6,7 @@ import type { ClusterSource } from '../source.ts'
 /** Maximum number of members that are queried for their queues. */
 const MEMBERS_MAX = 100
 /** Timeout for their responses, ms. */
-const ANSWER_MS = 1_000
+const TIMEOUT_MS = 1_000
 
 /** Maps queues to the clients that own them. */
 export class Owners {
@@ -43,7 +43,7 @@ export async function ownersOf(
     for (const [queue] of info?.mqTable ?? []) owners.add(clientId, queue)
     for (const [queue] of info?.mqPopTable ?? []) owners.add(clientId, queue)
   })
-  await atMostAwake(source.clock, ANSWER_MS, Promise.all(asked))
+  await atMostAwake(source.clock, TIMEOUT_MS, Promise.all(asked))
   return owners
 }
 

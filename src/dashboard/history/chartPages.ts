@@ -4,7 +4,7 @@ import { chart } from '../views/chart.ts'
 import { groupLink, number, table, topicLink } from '../views/html.ts'
 import {
   type Charts,
-  chartsAnswer,
+  chartsResponse,
   historyAnswer,
   loadCharts,
   loadHistory,
@@ -20,7 +20,7 @@ export const CHART_PAGES = [
     path: '/charts',
     summary: 'Largest topics and consumer groups of a day',
     fields: TIME_FIELDS,
-    answer: chartsAnswer,
+    response: chartsResponse,
     load: loadCharts,
     show: (charts, view) => ({ title: view.say('Charts'), body: chartsBody(charts, view) })
   })

@@ -59,7 +59,7 @@ const top = z.array(
   })
 )
 
-export const chartsAnswer = z.object({
+export const chartsResponse = z.object({
   brokers: z.array(z.string()).describe('names of the broker groups'),
   topics: top.describe('topics that received the most messages per second'),
   groups: top.describe('consumer groups with the largest mean lag'),
@@ -67,7 +67,7 @@ export const chartsAnswer = z.object({
     .array(z.object({ name: z.string(), lag: z.int() }))
     .describe('consumer groups with the largest lag now')
 })
-export type Charts = z.output<typeof chartsAnswer>
+export type Charts = z.output<typeof chartsResponse>
 
 export async function loadCharts(source: ClusterSource, question: Question): Promise<Charts> {
   const { toMs } = spanOf(question, source.clock.wallMs())

@@ -3,7 +3,7 @@ import { fetchJson, reasonOf } from '../../platform/index.ts'
 import type { Curves, Past, Top, Values } from './history.ts'
 import { type Figure, partsOfSeries, type Subject } from './series.ts'
 
-const ANSWER_MS = 10_000
+const TIMEOUT_MS = 10_000
 /** Maximum number of values per series, which is as many as a chart can show. */
 const VALUES_MAX = 720
 /** Usual scrape interval, ms. */
@@ -23,7 +23,7 @@ const LABELS: Readonly<Record<Subject, string>> = {
   group: 'consumer_group'
 }
 
-const answer = z.union([
+const response = z.union([
   z.object({ status: z.literal('error'), error: z.string() }),
   z.object({
     status: z.literal('success'),
@@ -94,11 +94,11 @@ export class Prometheus implements Past {
   async #ask(
     call: 'query' | 'query_range',
     fields: Readonly<Record<string, string | number>>
-  ): Promise<Extract<z.output<typeof answer>, { status: 'success' }>['data']['result']> {
+  ): Promise<Extract<z.output<typeof response>, { status: 'success' }>['data']['result']> {
     const url = new URL(`api/v1/${call}`, this.#url)
     for (const [name, value] of Object.entries(fields)) url.searchParams.set(name, String(value))
-    const got = await fetchJson(url, ANSWER_MS).then(
-      json => answer.parse(json),
+    const got = await fetchJson(url, TIMEOUT_MS).then(
+      json => response.parse(json),
       (error: unknown) => ({ status: 'error' as const, error: reasonOf(error) })
     )
     if (got.status === 'error') throw new Error(`Prometheus at ${this.#url.host}: ${got.error}`)

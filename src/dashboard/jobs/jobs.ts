@@ -22,7 +22,7 @@ export const JOB_PAGES = [
     path: '/jobs',
     summary: 'Recurring jobs, by topic and key',
     fields: PART_FIELDS,
-    answer: partSchema(jobRow),
+    response: partSchema(jobRow),
     load: async ({ admin }, question) => {
       const all = await admin.jobs.repeating()
       const found = all.filter(({ topic, key }) => isFound(`${topic} ${key}`, question))

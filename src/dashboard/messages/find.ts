@@ -20,7 +20,7 @@ const GROUPS_SHOWN = 4
 /** Maximum key length, characters. */
 const KEY_MAX = 1_000
 
-const findAnswer = z.object({
+const findResponse = z.object({
   rows: z.array(messageRow.extend({ groups: z.array(fateRow) })).describe('newest first'),
   hasMore: z.boolean().describe('whether the searched topics may have older ones'),
   next: z.string().describe('`after` for the remaining topics; empty if all were searched'),
@@ -29,14 +29,14 @@ const findAnswer = z.object({
     .describe('broker groups that were not searched, or only in part'),
   nowMs: z.number()
 })
-export type Found = z.output<typeof findAnswer>
+export type Found = z.output<typeof findResponse>
 
 export const FIND_PAGES = [
   page({
     path: '/find',
     summary: 'Messages with a key or id in all topics, with their states',
     fields: { q: 'a whole key, or one of the two ids of a message', after: 'see `next`' },
-    answer: findAnswer,
+    response: findResponse,
     isSearch: true,
     load: loadFound,
     show: (found, view) => {
@@ -81,10 +81,10 @@ async function search(
   const { brokers } = await source.clusters()
   const asked = [...brokers.values()].map(async data => {
     try {
-      const answer = await source.admin.tracking.find(anyAddress(data) ?? '', key, after)
-      if (answer.problem !== '')
-        failures.push({ broker: data.brokerName, reason: answer.problem, isPartial: true })
-      return [answer]
+      const response = await source.admin.tracking.find(anyAddress(data) ?? '', key, after)
+      if (response.problem !== '')
+        failures.push({ broker: data.brokerName, reason: response.problem, isPartial: true })
+      return [response]
     } catch (error) {
       const reason = isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         ? 'RocketMQ and LedgerMQ 0.1.0 search one topic at a time: use the page "Messages"'
@@ -95,17 +95,17 @@ async function search(
       return []
     }
   })
-  const answers = (await Promise.all(asked)).flat()
+  const responses = (await Promise.all(asked)).flat()
   // Retries may be at another broker group than their message.
   const found = new Map<string, FoundMessage>()
-  for (const message of answers.flatMap(({ messages }) => messages)) {
+  for (const message of responses.flatMap(({ messages }) => messages)) {
     const name = `${message.topic} ${message.uniqueKey || message.id}`
     if (message.isOriginal || !found.has(name)) found.set(name, message)
   }
-  const unfinished = answers.map(({ next }) => next).filter(next => next !== '')
+  const unfinished = responses.map(({ next }) => next).filter(next => next !== '')
   return {
     messages: [...found.values()].sort((a, b) => b.storeTimestamp - a.storeTimestamp),
-    hasMore: answers.some(({ hasMore }) => hasMore),
+    hasMore: responses.some(({ hasMore }) => hasMore),
     next: unfinished.sort()[0] ?? '',
     failures
   }

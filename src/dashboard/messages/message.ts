@@ -9,7 +9,7 @@ import { traceRow, tracesOf } from '../traces/traces.ts'
 import { BODY_FORMS, shownBody } from './bodies.ts'
 import { eventRow, fateRow, fatesOf } from './fates.ts'
 
-export const messageAnswer = z.object({
+export const messageResponse = z.object({
   id: z.string(),
   uniqueId: z.string().describe('id that the producer received'),
   topic: z.string().describe('topic that it was sent to'),
@@ -35,7 +35,7 @@ export const messageAnswer = z.object({
   traces: z.array(traceRow),
   untraced: z.string().describe('reason why no traces were searched; empty if they were')
 })
-export type Message = z.output<typeof messageAnswer>
+export type Message = z.output<typeof messageResponse>
 
 /** Finds a message by the broker's id. Rejects with NotFoundError if there is none. */
 export async function loadMessage(source: ClusterSource, question: Question): Promise<Message> {

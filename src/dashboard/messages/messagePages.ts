@@ -2,8 +2,8 @@ import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
 import { table } from '../views/html.ts'
 import { BODY_FORMS } from './bodies.ts'
-import { loadMessage, messageAnswer } from './message.ts'
-import { loadMessages, MESSAGES_FIELDS, type Messages, messagesAnswer } from './messages.ts'
+import { loadMessage, messageResponse } from './message.ts'
+import { loadMessages, MESSAGES_FIELDS, type Messages, messagesResponse } from './messages.ts'
 import { messageColumns, moreFilters, olderLink } from './messageTable.ts'
 import { showMessage } from './messageView.ts'
 
@@ -12,7 +12,7 @@ export const MESSAGE_PAGES = [
     path: '/messages',
     summary: 'Messages of a topic, newest first',
     fields: MESSAGES_FIELDS,
-    answer: messagesAnswer,
+    response: messagesResponse,
     load: loadMessages,
     show: (messages, view) => {
       const [topic, q] = [view.question.of('topic').trim(), view.question.of('key').trim()]
@@ -28,7 +28,7 @@ export const MESSAGE_PAGES = [
     path: '/messages/:id',
     summary: "A message by the broker's id",
     fields: { as: `form of the body: ${BODY_FORMS.join(', ')}; default: the first that fits` },
-    answer: messageAnswer,
+    response: messageResponse,
     isSearch: true,
     load: loadMessage,
     show: showMessage

@@ -18,7 +18,7 @@ export const MESSAGES_FIELDS = {
   ...FILTER_FIELDS
 }
 
-export const messagesAnswer = z.object({
+export const messagesResponse = z.object({
   isTopicKnown: z.boolean(),
   rows: z.array(messageRow).describe('newest first'),
   olderMs: z
@@ -27,7 +27,7 @@ export const messagesAnswer = z.object({
     .describe('messages stored before this time are on the next page; null if there are none'),
   topics: z.array(z.string()).describe('names to choose from; empty if the topic is known')
 })
-export type Messages = z.output<typeof messagesAnswer>
+export type Messages = z.output<typeof messagesResponse>
 
 /**
  * Returns messages of a topic: those with the field `key`, else the newest ones that the other

@@ -16,7 +16,7 @@ const row = z.object({
   isAdded: z.boolean().describe('whether they can be removed')
 })
 type Row = z.output<typeof row>
-const nameServersAnswer = z.object({
+const nameServersResponse = z.object({
   rows: z.array(row),
   usesTls: z.boolean().describe('whether connections to name servers and brokers are encrypted')
 })
@@ -25,7 +25,7 @@ export const NAME_SERVER_PAGES = [
   page({
     path: '/name-servers',
     summary: 'Name servers that the console can show',
-    answer: nameServersAnswer,
+    response: nameServersResponse,
     load: async source => ({
       rows: await Promise.all(source.sources.names.map(name => rowOf(source, name))),
       usesTls: source.sources.usesTls

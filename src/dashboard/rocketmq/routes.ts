@@ -66,9 +66,9 @@ export function serveChanges(app: Hono<Env>, runner: Runner, logger: Logger): vo
     })
 }
 
-async function enveloped(logger: Logger, answer: () => Promise<unknown>): Promise<object> {
+async function enveloped(logger: Logger, handler: () => Promise<unknown>): Promise<object> {
   try {
-    return { status: 0, data: await answer(), errMsg: null }
+    return { status: 0, data: await handler(), errMsg: null }
   } catch (error) {
     return failureOf(logger, error)
   }

@@ -24,12 +24,12 @@ export const TAIL_FIELDS = {
   after: 'field `next` of the last response, for the messages since then'
 }
 
-export const tailAnswer = z.object({
+export const tailResponse = z.object({
   rows: z.array(messageRow).describe('newest first'),
   skipped: z.int().describe('messages that were left out because too many arrived'),
   next: z.string().describe('position after these messages')
 })
-export type Tail = z.output<typeof tailAnswer>
+export type Tail = z.output<typeof tailResponse>
 
 /**
  * Returns the messages of a topic since the last response. The viewer keeps the position, so open

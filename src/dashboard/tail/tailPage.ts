@@ -3,14 +3,14 @@ import { filterInputs, messageColumns } from '../messages/messageTable.ts'
 import { FILTER_FIELDS } from '../messages/search.ts'
 import { type Html, page, type View } from '../page.ts'
 import { table } from '../views/html.ts'
-import { loadTail, TAIL_FIELDS, type Tail, tailAnswer } from './tail.ts'
+import { loadTail, TAIL_FIELDS, type Tail, tailResponse } from './tail.ts'
 
 export const TAIL_PAGES = [
   page({
     path: '/messages/tail',
     summary: 'Messages of a topic as they arrive',
     fields: TAIL_FIELDS,
-    answer: tailAnswer,
+    response: tailResponse,
     load: loadTail,
     show: (tail, view) => ({ title: view.say('Live messages'), body: tailBody(tail, view) })
   })

@@ -6,7 +6,7 @@ import { chart } from '../views/chart.ts'
 import { actionLink, groupLink, number, table, time, topicLink } from '../views/html.ts'
 import { listPage } from '../views/listPage.ts'
 import { TOPIC_KINDS } from './kinds.ts'
-import { loadTopic, loadTopics, type Topic, topicAnswer, topicRow } from './topics.ts'
+import { loadTopic, loadTopics, type Topic, topicResponse, topicRow } from './topics.ts'
 
 export const TOPIC_PAGES = [
   listPage({
@@ -34,7 +34,7 @@ export const TOPIC_PAGES = [
   page({
     path: '/topics/:topic',
     summary: 'A topic with its route, queues and consumer groups',
-    answer: topicAnswer,
+    response: topicResponse,
     load: loadTopic,
     show: (topic, view) => ({
       title: topic.name,

@@ -68,7 +68,7 @@ const topicPlace = z.object({
   perm: z.int().describe('bits: 2 writable, 4 readable')
 })
 
-export const topicAnswer = z.object({
+export const topicResponse = z.object({
   name: z.string(),
   kind: z.enum(TOPIC_KINDS),
   places: z.array(topicPlace),
@@ -76,7 +76,7 @@ export const topicAnswer = z.object({
   groups: z.array(z.object({ name: z.string(), lag: z.int() })),
   schema: schema.nullable().describe('decodes the bodies of its messages; null if there is none')
 })
-export type Topic = z.output<typeof topicAnswer>
+export type Topic = z.output<typeof topicResponse>
 
 /** Rejects with NotFoundError if no name server knows the topic. */
 export async function loadTopic(source: ClusterSource, question: Question): Promise<Topic> {

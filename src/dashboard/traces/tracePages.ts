@@ -2,7 +2,7 @@ import { html } from 'hono/html'
 import { SystemTopic } from '../../protocol/index.ts'
 import { type Html, page, type View } from '../page.ts'
 import { number, table, time } from '../views/html.ts'
-import { loadTraces, type TraceRow, tracesAnswer } from './traces.ts'
+import { loadTraces, type TraceRow, tracesResponse } from './traces.ts'
 
 /** Width of the time line, and of its shortest bar. */
 const LINE_WIDTH = 240
@@ -16,7 +16,7 @@ export const TRACE_PAGES = [
       id: 'id that the producer received',
       topic: `trace topic; default: ${SystemTopic.TRACE}`
     },
-    answer: tracesAnswer,
+    response: tracesResponse,
     load: loadTraces,
     show: ({ traces }, view) => {
       const { say, question } = view

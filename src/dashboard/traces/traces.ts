@@ -14,8 +14,8 @@ export const traceRow = z.object({
 })
 export type TraceRow = z.output<typeof traceRow>
 
-export const tracesAnswer = z.object({ traces: z.array(traceRow).describe('by start') })
-export type Traces = z.output<typeof tracesAnswer>
+export const tracesResponse = z.object({ traces: z.array(traceRow).describe('by start') })
+export type Traces = z.output<typeof tracesResponse>
 
 /**
  * Returns the trace of the message with the field `id`; empty without one. Rejects with

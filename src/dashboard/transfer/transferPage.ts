@@ -8,7 +8,7 @@ export const TRANSFER_PAGES = [
   page({
     path: '/transfer',
     summary: 'Clusters and brokers whose content can be exported through /export',
-    answer: z.object({ places: z.array(z.string()).readonly() }),
+    response: z.object({ places: z.array(z.string()).readonly() }),
     load: async source => ({ places: await places(source) }),
     show: ({ places }, view) => {
       const { say, to, mayChange } = view

@@ -48,7 +48,7 @@ export function listPage<R>(list: List<R>): Page {
       ...PART_FIELDS,
       kind: `all, or one of ${kinds.join(', ')}; default: ${texts.ofUsers.toLowerCase()}`
     },
-    answer: partSchema(list.row),
+    response: partSchema(list.row),
     load,
     show: (part, view) => {
       const nothing = view.question.of('q').trim() === '' ? texts.none : texts.unmatched

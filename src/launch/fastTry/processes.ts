@@ -39,7 +39,7 @@ export class Processes {
   async start(member: Member): Promise<void> {
     const { disk } = this.#platform
     for (const port of member.ports) {
-      if (await this.answers(port)) {
+      if (await this.isListening(port)) {
         throw new Error(
           `Port ${port}, which ${member.name} needs, is in use by another program. ` +
             'Stop that one, or move this cluster: PORT_OFFSET=1000 scripts/fast-try.sh'
@@ -87,7 +87,7 @@ export class Processes {
   }
 
   /** Whether anything on this host accepts connections on the port. */
-  answers(port: number): Promise<boolean> {
+  isListening(port: number): Promise<boolean> {
     return new Promise(resolve => {
       const socket = this.#platform.network.connect({
         host: '127.0.0.1',
@@ -102,9 +102,9 @@ export class Processes {
     })
   }
 
-  async #anyAnswers(ports: readonly number[]): Promise<boolean> {
-    const answers = await Promise.all(ports.map(port => this.answers(port)))
-    return answers.includes(true)
+  async #anyResponses(ports: readonly number[]): Promise<boolean> {
+    const results = await Promise.all(ports.map(port => this.isListening(port)))
+    return results.includes(true)
   }
 
   async #untilServing(child: ChildProcess, member: Member): Promise<void> {
@@ -121,7 +121,7 @@ export class Processes {
       if (ended !== null) {
         throw new Error(`${member.name} did not start: ${ended}.\n${lastLines(member)}`)
       }
-      if (await this.answers(member.port)) return
+      if (await this.isListening(member.port)) return
       if (clock.monotonicMs() > deadlineMs) {
         throw new Error(
           `${member.name} is not listening on port ${member.port} after ${START_TIMEOUT_MS / 1000} s. ` +
@@ -148,7 +148,7 @@ export class Processes {
       await pause(clock, POLL_MS)
     }
     // The main thread exits first; a thread blocked on disk I/O keeps the ports open.
-    while ((await this.#anyAnswers(member.ports)) && clock.monotonicMs() < deadlineMs) {
+    while ((await this.#anyResponses(member.ports)) && clock.monotonicMs() < deadlineMs) {
       await pause(clock, POLL_MS)
     }
     await this.#platform.disk.remove(member.pidFile)

@@ -21,16 +21,17 @@ export interface KubernetesApi {
 export function apiOfPod(timeoutMs: number): KubernetesApi {
   const call = async (method: string, resource: string, type: string, body?: unknown) => {
     const url = urlOf(resource)
-    const answer = await fetch(url, {
+    const response = await fetch(url, {
       method,
       // Kubernetes replaces the token while the pod runs.
       headers: { authorization: `Bearer ${accountFile('token')}`, 'content-type': type },
       ...(body === undefined ? {} : { body: JSON.stringify(body) }),
       signal: AbortSignal.timeout(timeoutMs)
     })
-    const result = (await answer.json()) as { message?: string }
-    if (answer.status === NOT_FOUND && method !== 'PATCH') return null
-    if (!answer.ok) throw new Error(`${method} ${url}: ${answer.status} ${result.message ?? ''}`)
+    const result = (await response.json()) as { message?: string }
+    if (response.status === NOT_FOUND && method !== 'PATCH') return null
+    if (!response.ok)
+      throw new Error(`${method} ${url}: ${response.status} ${result.message ?? ''}`)
     return result
   }
   return {

@@ -50,7 +50,7 @@ export class SupervisorRelay {
   readonly #standIns: () => StandIns
   readonly #ended: () => void
   readonly #requests = new FrameReader()
-  readonly #answers = new FrameReader()
+  readonly #responses = new FrameReader()
   /** Pending requests by `opaque`. */
   readonly #open = new Map<number, RemotingCommand>()
   #untilMs = 0
@@ -138,10 +138,10 @@ export class SupervisorRelay {
     for (const part of encodeCommand(command)) member.write(part)
     return new Promise((resolve, reject) => {
       member.once('data', chunk => {
-        this.#answers.push(chunk)
-        const frame = this.#answers.next()
-        const answer = frame === null ? null : decodeCommand(frame)
-        if (answer?.code === ResponseCode.SUCCESS) resolve(answer)
+        this.#responses.push(chunk)
+        const frame = this.#responses.next()
+        const reply = frame === null ? null : decodeCommand(frame)
+        if (reply?.code === ResponseCode.SUCCESS) resolve(reply)
         else reject(new Error('rejected'))
       })
     })
@@ -153,7 +153,7 @@ export class SupervisorRelay {
     this.#relays = true
     // The client retries its in-flight requests on a new connection.
     member.once('close', () => client.resetAndDestroy())
-    member.on('data', this.#guarded(this.#answered))
+    member.on('data', this.#guarded(this.#responded))
     member.on('drain', () => this.#flow())
     client.on('data', this.#guarded(this.#requested))
     client.on('drain', () => member.resume())
@@ -191,9 +191,9 @@ export class SupervisorRelay {
     }
   }
 
-  readonly #answered = (chunk: Buffer): void => {
-    this.#answers.push(chunk)
-    for (let frame = this.#answers.next(); frame !== null; frame = this.#answers.next()) {
+  readonly #responded = (chunk: Buffer): void => {
+    this.#responses.push(chunk)
+    for (let frame = this.#responses.next(); frame !== null; frame = this.#responses.next()) {
       const { opaque, flag } = decodeCommand(frame)
       if ((flag & CommandFlag.response) !== 0) this.#open.delete(opaque)
       if (!this.#client.write(bytesOf(frame))) this.#member?.pause()
@@ -213,7 +213,7 @@ export class SupervisorRelay {
     }
     const waiting = [...this.#open.values()]
     if (!waiting.some(({ code }) => POPS.has(code))) this.#client.pause()
-    if (waiting.some(({ code }) => !PULLS.has(code)) || this.#answers.pendingBytes > 0) return
+    if (waiting.some(({ code }) => !PULLS.has(code)) || this.#responses.pendingBytes > 0) return
     const again = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))
     this.#client.pause()
     this.#leave()

@@ -16,7 +16,7 @@ const ENTRY_BYTES_MIN = LEDGER_HEADER_BYTES + 91
 /** Minimum number of bytes that DLedger leaves at the end of a file (`MIN_BLANK_LEN`). */
 const BLANK_BYTES_MIN = 8
 
-type Answer = Awaited<ReturnType<LedgerMember['entry']>>
+type EntryResponse = Awaited<ReturnType<LedgerMember['entry']>>
 
 /**
  * Replicates the log of a DLedger group by fetching entries one by one from its leader, because
@@ -41,7 +41,7 @@ export class LedgerLink implements LogLink {
   /** Size of the largest entry in the last batch. */
   #entryBytes = AHEAD_BYTES
   /** Pending requests for the next entries, starting at `#index`. */
-  #asked: Promise<Answer>[] = []
+  #asked: Promise<EntryResponse>[] = []
 
   private constructor(o: LedgerLinkOptions, first: Place) {
     this.#clock = o.clock
@@ -100,10 +100,10 @@ export class LedgerLink implements LogLink {
     const leftBytes = Math.min(this.#committed - this.#position, AHEAD_BYTES)
     const wanted = Math.min(REQUESTS_MAX, Math.ceil(leftBytes / this.#entryBytes))
     while (this.#asked.length < wanted) {
-      const answer = this.#member.entry(this.#index + this.#asked.length)
+      const response = this.#member.entry(this.#index + this.#asked.length)
       // Reported by `#fetch`.
-      answer.catch(() => {})
-      this.#asked.push(answer)
+      response.catch(() => {})
+      this.#asked.push(response)
     }
   }
 
@@ -122,7 +122,7 @@ export class LedgerLink implements LogLink {
       throw new Error(`the DLedger group has another leader: ${leader ?? 'none yet'}`)
   }
 
-  #take(found: readonly Answer[]): Buffer {
+  #take(found: readonly EntryResponse[]): Buffer {
     const from = this.#position
     const entries: LedgerEntry[] = []
     this.#entryBytes = ENTRY_BYTES_MIN

@@ -14,7 +14,7 @@ const INDEX_LESS_THAN_LOCAL_BEGIN = 419
 /** The request timeout that DLedger's members use, ms. */
 const TIMEOUT_MS = 3_000
 
-interface Answer {
+interface LedgerResponse {
   readonly code: number
   readonly leaderId?: string | null
   readonly entries?: readonly (Omit<LedgerEntry, 'body'> & { readonly body: string })[] | null
@@ -60,13 +60,15 @@ export class LedgerMember {
     return { ...entry, body: Buffer.from(entry.body, 'base64') }
   }
 
-  async #ask(code: number, fields: Readonly<Record<string, number>>): Promise<Answer> {
+  async #ask(code: number, fields: Readonly<Record<string, number>>): Promise<LedgerResponse> {
     const body = { group: this.#group, remoteId: this.id, ...fields }
     const command = request(code, null, Buffer.from(JSON.stringify(body)))
-    const answer = await this.#client.invoke(this.address, command, TIMEOUT_MS)
-    if (answer.body === null)
-      throw new Error(`${this.address} responded with code ${answer.code}: ${answer.remark ?? ''}`)
-    return JSON.parse(answer.body.toString('latin1')) as Answer
+    const response = await this.#client.invoke(this.address, command, TIMEOUT_MS)
+    if (response.body === null)
+      throw new Error(
+        `${this.address} responded with code ${response.code}: ${response.remark ?? ''}`
+      )
+    return JSON.parse(response.body.toString('latin1')) as LedgerResponse
   }
 }
 

@@ -6,7 +6,7 @@ import type {
   Migration,
   OpenMigration,
   Submit,
-  TakeOverAnswer
+  TakeOverResult
 } from '../../broker/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
@@ -115,7 +115,7 @@ class LiveMigration implements Migration {
     return { master: this.master, position: follower.position, end, heardMs: follower.heardMs }
   }
 
-  async takeOver(): Promise<TakeOverAnswer> {
+  async takeOver(): Promise<TakeOverResult> {
     const { master } = this
     if (!this.isCopying) return { refusal: null, text: `This group has replaced ${master}.` }
     const work = this.#work

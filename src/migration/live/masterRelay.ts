@@ -95,7 +95,7 @@ export class MasterRelay {
   async #takeHeartbeat(handler: Handler, request: RemotingCommand, caller: Caller): Promise<void> {
     const { connection } = caller
     try {
-      const answer = await handler.handle(request, caller, this.#broker)
+      const response = await handler.handle(request, caller, this.#broker)
       let passes = !connection.closed && this.#state === 'passing'
       if (passes && !this.#known.has(this.#linkOf(connection)))
         passes = !(await this.#isMember(request)) && this.#state === 'passing'
@@ -104,7 +104,7 @@ export class MasterRelay {
       if (passes) {
         this.#known.add(this.#linkOf(connection))
         this.#pass(handler, request, caller)
-      } else if (answer !== null) connection.respond(request, answer)
+      } else if (response !== null) connection.respond(request, response)
     } catch (error) {
       connection.respond(request, response(ResponseCode.SYSTEM_ERROR, reasonOf(error)))
     }
@@ -184,13 +184,13 @@ export class MasterRelay {
       if (!isWaiting) this.#underWay -= 1
     }
     return {
-      answered: answer => {
+      responded: response => {
         done()
-        const isRefused = answer.code === ResponseCode.SERVICE_NOT_AVAILABLE
+        const isRefused = response.code === ResponseCode.SERVICE_NOT_AVAILABLE
         // The leader knows whether the master has just been replaced.
         const isHeld = this.#state !== 'passing' || !this.#broker.store.ready
         if (isRefused && isHeld) this.#submit(handler, request, caller)
-        else connection.respond(request, answer)
+        else connection.respond(request, response)
       },
       failed: ({ message }) => {
         done()

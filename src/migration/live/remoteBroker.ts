@@ -101,10 +101,10 @@ export class RemoteBroker {
   /** Returns the ids of a group's connected consumers. One with two connections is listed twice. */
   async members(consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
-    const answer = await this.#call(code, { consumerGroup })
+    const response = await this.#call(code, { consumerGroup })
     // RocketMQ reports an empty list as an error.
-    if (answer.code !== ResponseCode.SUCCESS) return []
-    return GetConsumerListByGroupResponseBody.decode(answer.body).consumerIdList
+    if (response.code !== ResponseCode.SUCCESS) return []
+    return GetConsumerListByGroupResponseBody.decode(response.body).consumerIdList
   }
 
   /** Returns the time up to which the timer wheel of 5.x was read (`TimerCheckpoint`), ms. */
@@ -145,10 +145,10 @@ export class RemoteBroker {
     fields: Readonly<Record<string, string | number>> = {},
     body: Buffer | null = null
   ): Promise<Buffer | null> {
-    const answer = await this.#call(code, fields, body)
-    if (answer.code === ResponseCode.SUCCESS) return answer.body
+    const response = await this.#call(code, fields, body)
+    if (response.code === ResponseCode.SUCCESS) return response.body
     throw new Error(
-      `${this.address} responded to request ${code} with code ${answer.code}: ${answer.remark ?? ''}`
+      `${this.address} responded to request ${code} with code ${response.code}: ${response.remark ?? ''}`
     )
   }
 

@@ -16,7 +16,7 @@ type Needs = Pick<
 >
 
 /** Timeout for the master's responses to requests in flight, ms. */
-const ANSWERS_MS = 1_000
+const RESPONSES_MS = 1_000
 /** Timeout for the last bytes of the master's log, ms. */
 const LAST_BYTES_MS = 5_000
 /** Time within which a write in progress reaches the master's log, ms. */
@@ -100,7 +100,7 @@ export class TakeOver {
     this.step = 'the last messages are copied'
     const heldMs = clock.monotonicMs()
     this.#relay.hold()
-    while (this.#relay.isBusy && clock.monotonicMs() - heldMs < ANSWERS_MS) await pause(clock, 1)
+    while (this.#relay.isBusy && clock.monotonicMs() - heldMs < RESPONSES_MS) await pause(clock, 1)
     await this.#mustLead()
     await master.configure({ brokerRole: 'SLAVE', slaveReadEnable: 'true' })
     const end = await this.#endOfLog()

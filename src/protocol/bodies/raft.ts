@@ -76,7 +76,7 @@ export interface RaftStatusBody extends BeanOf<typeof raftStatusBodyFields> {}
 /** Response to RAFT_STATUS (710001). @internal */
 export const RaftStatusBody: Bean<RaftStatusBody> = bean('RaftStatusBody', raftStatusBodyFields)
 
-const raftAnswerBodyFields = {
+const raftResponseBodyFields = {
   /** Code of the rejection; empty on success. */
   refusal: text(),
   /** The result as a sentence. */
@@ -85,9 +85,12 @@ const raftAnswerBodyFields = {
   leaderId: text()
 }
 /** Result of a change to a Raft group. */
-export interface RaftAnswerBody extends BeanOf<typeof raftAnswerBodyFields> {}
+export interface RaftResponseBody extends BeanOf<typeof raftResponseBodyFields> {}
 /**
  * Response to RAFT_CHANGE_MEMBER, RAFT_TRANSFER_LEADER, RAFT_FORCE_RECOVER and RAFT_TAKE_OVER
  * (710002 to 710004, 710010). An empty `refusal` means success. @internal
  */
-export const RaftAnswerBody: Bean<RaftAnswerBody> = bean('RaftAnswerBody', raftAnswerBodyFields)
+export const RaftResponseBody: Bean<RaftResponseBody> = bean(
+  'RaftAnswerBody',
+  raftResponseBodyFields
+)

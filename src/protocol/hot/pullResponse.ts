@@ -5,7 +5,7 @@ import { binaryKey, numberEntry, putBytes } from './answerTemplate.ts'
 import { writeDecimal } from './decimal.ts'
 
 /** The variable values of a pull response. The writer only reads them. */
-export interface PullAnswer {
+export interface PullResponse {
   opaque: number
   /** Copied from the request. */
   serializeType: number
@@ -59,55 +59,56 @@ export class PullResponseWriter {
    * Writes the head at `at`, where PULL_RESPONSE_HEAD_BYTES_MAX must be free, for a body of
    * `bodyBytes`. Returns the head's size.
    */
-  write(target: Uint8Array, at: number, answer: PullAnswer, bodyBytes: number): number {
+  write(target: Uint8Array, at: number, response: PullResponse, bodyBytes: number): number {
     const end =
-      answer.serializeType === SerializeType.ROCKETMQ
-        ? this.#binary(target, at + 8, answer)
-        : this.#json(target, at + 8, answer)
+      response.serializeType === SerializeType.ROCKETMQ
+        ? this.#binary(target, at + 8, response)
+        : this.#json(target, at + 8, response)
     putInt32(target, at, end - at - 4 + bodyBytes)
-    putInt32(target, at + 4, (answer.serializeType << 24) | (end - at - 8))
+    putInt32(target, at + 4, (response.serializeType << 24) | (end - at - 8))
     return end - at
   }
 
-  #json(target: Uint8Array, from: number, answer: PullAnswer): number {
+  #json(target: Uint8Array, from: number, response: PullResponse): number {
     let at = putBytes(target, from, JSON_CODE)
-    at = writeDecimal(target, at, answer.code)
+    at = writeDecimal(target, at, response.code)
     at = putBytes(target, at, JSON_SUGGEST)
-    at = writeDecimal(target, at, answer.suggestWhichBrokerId)
+    at = writeDecimal(target, at, response.suggestWhichBrokerId)
     at = putBytes(target, at, JSON_NEXT)
-    at = writeDecimal(target, at, answer.nextBeginOffset)
+    at = writeDecimal(target, at, response.nextBeginOffset)
     at = putBytes(target, at, JSON_MIN)
-    at = writeDecimal(target, at, answer.minOffset)
+    at = writeDecimal(target, at, response.minOffset)
     at = putBytes(target, at, JSON_MAX)
-    at = writeDecimal(target, at, answer.maxOffset)
-    if (answer.offsetDelta !== null) {
+    at = writeDecimal(target, at, response.maxOffset)
+    if (response.offsetDelta !== null) {
       at = putBytes(target, at, JSON_DELTA)
-      at = writeDecimal(target, at, answer.offsetDelta)
+      at = writeDecimal(target, at, response.offsetDelta)
     }
     at = putBytes(target, at, this.#jsonFlag)
-    at = writeDecimal(target, at, answer.opaque)
-    if (answer.remark !== null) {
+    at = writeDecimal(target, at, response.opaque)
+    if (response.remark !== null) {
       at = putBytes(target, at, JSON_REMARK)
-      at = putBytes(target, at, this.#remark(answer.remark).json)
+      at = putBytes(target, at, this.#remark(response.remark).json)
     }
     return putBytes(target, at, this.#jsonTail)
   }
 
-  #binary(target: Uint8Array, from: number, answer: PullAnswer): number {
-    putInt16(target, from, answer.code)
+  #binary(target: Uint8Array, from: number, response: PullResponse): number {
+    putInt16(target, from, response.code)
     target[from + 2] = this.#language
     putInt16(target, from + 3, this.#version)
-    putInt32(target, from + 5, answer.opaque)
+    putInt32(target, from + 5, response.opaque)
     putInt32(target, from + 9, CommandFlag.response)
     let at = from + 17
-    if (answer.remark !== null) at = putBytes(target, at, this.#remark(answer.remark).utf8)
+    if (response.remark !== null) at = putBytes(target, at, this.#remark(response.remark).utf8)
     putInt32(target, from + 13, at - from - 17)
     const mapAt = at + 4
-    at = numberEntry(target, mapAt, BINARY_SUGGEST, answer.suggestWhichBrokerId)
-    at = numberEntry(target, at, BINARY_NEXT, answer.nextBeginOffset)
-    at = numberEntry(target, at, BINARY_MIN, answer.minOffset)
-    at = numberEntry(target, at, BINARY_MAX, answer.maxOffset)
-    if (answer.offsetDelta !== null) at = numberEntry(target, at, BINARY_DELTA, answer.offsetDelta)
+    at = numberEntry(target, mapAt, BINARY_SUGGEST, response.suggestWhichBrokerId)
+    at = numberEntry(target, at, BINARY_NEXT, response.nextBeginOffset)
+    at = numberEntry(target, at, BINARY_MIN, response.minOffset)
+    at = numberEntry(target, at, BINARY_MAX, response.maxOffset)
+    if (response.offsetDelta !== null)
+      at = numberEntry(target, at, BINARY_DELTA, response.offsetDelta)
     putInt32(target, mapAt - 4, at - mapAt)
     return at
   }

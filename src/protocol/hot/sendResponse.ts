@@ -8,7 +8,7 @@ import { decimalBytes, writeDecimal, writeHex, writeHexLong } from './decimal.ts
  * The variable values of a send response. The writer only reads them, so the caller may pass its
  * own object.
  */
-export interface SendAnswer {
+export interface SendResponse {
   opaque: number
   /** Copied from the request. */
   serializeType: number
@@ -90,43 +90,43 @@ export class SendResponseWriter {
   }
 
   /** Writes a frame at `at`, where `bytesMax` bytes must be free, and returns its size. */
-  write(target: Uint8Array, at: number, answer: SendAnswer): number {
+  write(target: Uint8Array, at: number, response: SendResponse): number {
     const end =
-      answer.serializeType === SerializeType.ROCKETMQ
-        ? this.#binary(target, at + 8, answer)
-        : this.#json(target, at + 8, answer)
+      response.serializeType === SerializeType.ROCKETMQ
+        ? this.#binary(target, at + 8, response)
+        : this.#json(target, at + 8, response)
     putInt32(target, at, end - at - 4)
-    putInt32(target, at + 4, (answer.serializeType << 24) | (end - at - 8))
+    putInt32(target, at + 4, (response.serializeType << 24) | (end - at - 8))
     return end - at
   }
 
-  #json(target: Uint8Array, from: number, answer: SendAnswer): number {
-    const isPlain = answer.batchPhysicalOffsets === null && !hasTransactionId(answer)
+  #json(target: Uint8Array, from: number, response: SendResponse): number {
+    const isPlain = response.batchPhysicalOffsets === null && !hasTransactionId(response)
     const last = this.#last
-    if (isPlain && last !== null && isLike(last, answer))
-      return writeLike(last, target, from, answer)
+    if (isPlain && last !== null && isLike(last, response))
+      return writeLike(last, target, from, response)
     let at = putBytes(target, from, JSON_CODE)
-    at = writeDecimal(target, at, answer.code)
+    at = writeDecimal(target, at, response.code)
     const queueIdAt = putBytes(target, at, JSON_QUEUE_ID)
-    const queueIdEnd = writeDecimal(target, queueIdAt, answer.queueId)
+    const queueIdEnd = writeDecimal(target, queueIdAt, response.queueId)
     const queueOffsetAt = putBytes(target, queueIdEnd, JSON_QUEUE_OFFSET)
-    const queueOffsetEnd = writeDecimal(target, queueOffsetAt, answer.queueOffset)
+    const queueOffsetEnd = writeDecimal(target, queueOffsetAt, response.queueOffset)
     at = putBytes(target, queueOffsetEnd, JSON_MSG_ID)
-    at = this.#messageIds(target, at, answer)
+    at = this.#messageIds(target, at, response)
     const physicalOffsetAt = at - HEX_LONG_BYTES
     at = putBytes(target, at, JSON_FIELD_END)
-    if (hasTransactionId(answer)) {
+    if (hasTransactionId(response)) {
       at = putBytes(target, at, JSON_TRANSACTION_ID)
-      at += Buffer.from(JSON.stringify(answer.transactionId)).copy(target, at)
+      at += Buffer.from(JSON.stringify(response.transactionId)).copy(target, at)
       target[at++] = 0x2c
     }
     const opaqueAt = putBytes(target, at, this.#jsonEnd)
-    const opaqueEnd = writeDecimal(target, opaqueAt, answer.opaque)
+    const opaqueEnd = writeDecimal(target, opaqueAt, response.opaque)
     const end = putBytes(target, opaqueEnd, this.#jsonTail)
     if (isPlain)
       this.#last = {
         bytes: Buffer.from(target.subarray(from, end)),
-        code: answer.code,
+        code: response.code,
         queueIdAt: queueIdAt - from,
         queueIdDigits: queueIdEnd - queueIdAt,
         queueOffsetAt: queueOffsetAt - from,
@@ -138,22 +138,22 @@ export class SendResponseWriter {
     return end
   }
 
-  #binary(target: Uint8Array, from: number, answer: SendAnswer): number {
-    putInt16(target, from, answer.code)
+  #binary(target: Uint8Array, from: number, response: SendResponse): number {
+    putInt16(target, from, response.code)
     target[from + 2] = this.#language
     putInt16(target, from + 3, this.#version)
-    putInt32(target, from + 5, answer.opaque)
+    putInt32(target, from + 5, response.opaque)
     putInt32(target, from + 9, CommandFlag.response)
     putInt32(target, from + 13, 0)
     const mapAt = from + 21
-    let at = numberEntry(target, mapAt, BINARY_QUEUE_ID, answer.queueId)
-    at = numberEntry(target, at, BINARY_QUEUE_OFFSET, answer.queueOffset)
+    let at = numberEntry(target, mapAt, BINARY_QUEUE_ID, response.queueId)
+    at = numberEntry(target, at, BINARY_QUEUE_OFFSET, response.queueOffset)
     const idAt = putBytes(target, at, BINARY_MSG_ID)
-    at = this.#messageIds(target, idAt, answer)
+    at = this.#messageIds(target, idAt, response)
     putInt32(target, idAt - 4, at - idAt)
-    if (hasTransactionId(answer)) {
+    if (hasTransactionId(response)) {
       const valueAt = putBytes(target, at, BINARY_TRANSACTION_ID)
-      at = valueAt + Buffer.from(answer.transactionId!).copy(target, valueAt)
+      at = valueAt + Buffer.from(response.transactionId!).copy(target, valueAt)
       putInt32(target, valueAt - 4, at - valueAt)
     }
     at = putBytes(target, at, this.#binaryEnd)
@@ -161,10 +161,10 @@ export class SendResponseWriter {
     return at
   }
 
-  #messageIds(target: Uint8Array, from: number, answer: SendAnswer): number {
+  #messageIds(target: Uint8Array, from: number, response: SendResponse): number {
     let at = putBytes(target, from, this.#hostHex)
-    const offsets = answer.batchPhysicalOffsets
-    if (offsets === null) return writeHexLong(target, at, answer.physicalOffset)
+    const offsets = response.batchPhysicalOffsets
+    if (offsets === null) return writeHexLong(target, at, response.physicalOffset)
     for (let i = 0; i < offsets.length; i++) {
       if (i > 0) {
         target[at] = 0x2c
@@ -187,26 +187,31 @@ const BINARY_QUEUE_OFFSET = binaryKey('queueOffset')
 const BINARY_MSG_ID = binaryKey('msgId')
 const BINARY_TRANSACTION_ID = binaryKey('transactionId')
 
-function isLike(last: Written, answer: SendAnswer): boolean {
+function isLike(last: Written, response: SendResponse): boolean {
   return (
-    last.code === answer.code &&
-    last.queueIdDigits === decimalBytes(answer.queueId) &&
-    last.queueOffsetDigits === decimalBytes(answer.queueOffset) &&
-    last.opaqueDigits === decimalBytes(answer.opaque)
+    last.code === response.code &&
+    last.queueIdDigits === decimalBytes(response.queueId) &&
+    last.queueOffsetDigits === decimalBytes(response.queueOffset) &&
+    last.opaqueDigits === decimalBytes(response.opaque)
   )
 }
 
 /** Copies the latest response and replaces its digits, which takes a quarter of the time. */
-function writeLike(last: Written, target: Uint8Array, from: number, answer: SendAnswer): number {
+function writeLike(
+  last: Written,
+  target: Uint8Array,
+  from: number,
+  response: SendResponse
+): number {
   target.set(last.bytes, from)
-  writeDecimal(target, from + last.queueIdAt, answer.queueId)
-  writeDecimal(target, from + last.queueOffsetAt, answer.queueOffset)
-  writeHexLong(target, from + last.physicalOffsetAt, answer.physicalOffset)
-  writeDecimal(target, from + last.opaqueAt, answer.opaque)
+  writeDecimal(target, from + last.queueIdAt, response.queueId)
+  writeDecimal(target, from + last.queueOffsetAt, response.queueOffset)
+  writeHexLong(target, from + last.physicalOffsetAt, response.physicalOffset)
+  writeDecimal(target, from + last.opaqueAt, response.opaque)
   return from + last.bytes.length
 }
 
-function hasTransactionId(answer: SendAnswer): boolean {
-  const id = answer.transactionId
+function hasTransactionId(response: SendResponse): boolean {
+  const id = response.transactionId
   return id !== null && id.length > 0 && id.length <= TRANSACTION_ID_CHARACTERS_MAX
 }

@@ -9,7 +9,7 @@ import type { Draft, TelemetryCommand } from '../wire/index.ts'
 import type { ClientProfile, ConsumerProfile } from './clientProfile.ts'
 
 /** The messages delivered to a client for one receive attempt. */
-interface Answer {
+interface LastResponse {
   readonly attemptId: string
   readonly receipts: readonly string[]
 }
@@ -25,7 +25,7 @@ export class ProxyClient {
   readonly user: string
   readonly instance: ClientInstance
   /** The last response by topic and broker group, until the client's next request there. */
-  readonly answers = new Map<string, Answer>()
+  readonly lastResponses = new Map<string, LastResponse>()
   /**
    * Producer groups, named after its topics: the broker sends a transaction check to any producer
    * of that topic.

@@ -18,11 +18,11 @@ const CLIENTS_MAX = 10_000
 /** Idle time after which a client is evicted, ms. */
 const SILENCE_MS = 120_000
 const SWEEP_MS = 5_000
-const ANSWER_AGAIN_MS = 1_000
+const RESEND_MS = 1_000
 
 /** Notified of messages on a client's stream other than settings, and of its end. */
 export interface ClientsListener {
-  answered(client: ProxyClient, command: Read<typeof TelemetryCommand>): void
+  responded(client: ProxyClient, command: Read<typeof TelemetryCommand>): void
   opened(client: ProxyClient): void
   closed(client: ProxyClient): void
 }
@@ -84,12 +84,12 @@ export class Clients {
   /** Handles Telemetry. A client whose user loses a permission is evicted. */
   talk(stream: TelemetryStream, call: Call): void {
     const { clock } = this.#options.platform
-    let answers = 0
-    const answer = (settings: SettingsDraft): void => {
+    let responses = 0
+    const respond = (settings: SettingsDraft): void => {
       if (stream.isOver) return
       stream.write({ status: OK, settings })
       // The Node.js client can miss an early response, and then waits forever.
-      if (answers++ === 0) clock.after(ANSWER_AGAIN_MS, () => answer(settings))
+      if (responses++ === 0) clock.after(RESEND_MS, () => respond(settings))
     }
     const own = (): ProxyClient | undefined => {
       const client = this.#clients.get(call.clientId)
@@ -106,12 +106,12 @@ export class Clients {
       const { settings } = command
       if (settings === undefined) {
         const client = own()
-        if (client !== undefined) this.#listener.answered(client, command)
+        if (client !== undefined) this.#listener.responded(client, command)
         return
       }
       admitted
         .then(() => this.#settle(settings, stream, call, pass))
-        .then(answer, error => stream.fail(error))
+        .then(respond, error => stream.fail(error))
     })
     stream.onceClosed(() => {
       pass?.close()

@@ -102,7 +102,7 @@ export class GrpcCall implements Http2StreamListener {
   }
 
   /** Sends these messages as the complete response. Does nothing if the call is over. */
-  answer(messages: readonly Uint8Array[]): void {
+  respond(messages: readonly Uint8Array[]): void {
     if (this.isOver) return
     this.#stream.end(HEADERS, framed(messages), OK_TRAILERS)
     this.#hold(this.#stream.unsentBytes)

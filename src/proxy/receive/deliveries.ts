@@ -14,7 +14,7 @@ import { type Receipt, receiptText } from './receipts.ts'
 /** Time to wait for a new leader before the client gets an error, ms. */
 const PATIENCE_MS = 10_000
 /** Margin for the response before the client's deadline, ms. */
-const ANSWER_MS = 200
+const RESPONSE_MARGIN_MS = 200
 /** The delay level that dead-letters a message. */
 const DEAD_LEVEL = -1
 
@@ -43,7 +43,7 @@ export class Deliveries {
 
   /** Returns the time that a call may wait for a new leader, ms. */
   patienceOf(call: Call): number {
-    return Math.min(PATIENCE_MS, call.deadlineMs - this.nowMs() - ANSWER_MS)
+    return Math.min(PATIENCE_MS, call.deadlineMs - this.nowMs() - RESPONSE_MARGIN_MS)
   }
 
   async acknowledge(

@@ -15,7 +15,7 @@ const INVISIBLE_MAX_MS = 43_200_000
  */
 export const RENEWED_INVISIBLE_MS = 60_000
 /** Margin for the response before the client times out, ms. */
-const ANSWER_MS = 100
+const RESPONSE_MARGIN_MS = 100
 /** First client version that knows ILLEGAL_POLLING_TIME. */
 const KNOWS_POLLING_TIME = '5.0.3'
 
@@ -32,8 +32,8 @@ export function pollingMs(
   const remainingMs = call.deadlineMs - nowMs
   const askedMs = msOf(request.longPollingTimeout, remainingMs - requestTimeoutMs / 2)
   const wantedMs = Math.min(POLLING_MAX_MS, Math.max(POLLING_MIN_MS, askedMs))
-  if (wantedMs <= remainingMs - ANSWER_MS) return wantedMs
-  if (remainingMs >= POLLING_MIN_MS) return remainingMs - ANSWER_MS
+  if (wantedMs <= remainingMs - RESPONSE_MARGIN_MS) return wantedMs
+  if (remainingMs >= POLLING_MIN_MS) return remainingMs - RESPONSE_MARGIN_MS
   throw new CallRefusal(
     call.version < KNOWS_POLLING_TIME ? Code.BAD_REQUEST : Code.ILLEGAL_POLLING_TIME,
     'The deadline time remaining is not enough for polling, please check network condition'

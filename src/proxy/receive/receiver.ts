@@ -20,7 +20,7 @@ import { clientMessage } from '../clientMessage.ts'
 import { REQUEST_TIMEOUT_MS, subscriptionOf } from '../clients/clientProfile.ts'
 import { attemptsOf, RECEIVE_BATCH } from '../clients/settings.ts'
 import type { ProxyContext } from '../context.ts'
-import type { ReceiveAnswer, ReceivePart, ReceiveRequest } from '../handlers.ts'
+import type { ReceiveResponse, ReceivePart, ReceiveRequest } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
 import { CallRefusal, OK } from '../status.ts'
 import { timeOf } from '../times.ts'
@@ -80,7 +80,7 @@ export class Receiver {
     this.#renewals = renewals
   }
 
-  async receive(request: ReceiveRequest, call: Call): Promise<ReceiveAnswer> {
+  async receive(request: ReceiveRequest, call: Call): Promise<ReceiveResponse> {
     const client = this.#context.clients.find(call.clientId)
     const instance = client?.instance ?? this.#context.backend
     const requestTimeoutMs = client?.consumer?.requestTimeoutMs ?? REQUEST_TIMEOUT_MS
@@ -108,8 +108,8 @@ export class Receiver {
       maxKeys: request.autoRenew || client?.consumer?.isPush === true ? 1 : RECEIVE_BATCH
     }
     const place = `${asked.brokerNames[0]} ${topic}`
-    const last = client?.answers.get(place)
-    client?.answers.delete(place)
+    const last = client?.lastResponses.get(place)
+    client?.lastResponses.delete(place)
     // Clients retry an attempt whose response was lost. They are alive, so renewals would hide its
     // messages for hours. Brokers return ordered and lite messages again on their own.
     if (last?.attemptId === asked.attemptId && !asked.isOrderly && !asked.isLite)
@@ -121,7 +121,7 @@ export class Receiver {
     if (request.autoRenew) {
       const receipts = delivered.map(({ receipt }) => receipt)
       for (const receipt of receipts) this.#renewals.add(call.clientId, asked.owner, receipt)
-      client?.answers.set(place, { attemptId: asked.attemptId, receipts })
+      client?.lastResponses.set(place, { attemptId: asked.attemptId, receipts })
     }
     const named = request.messageQueue!.topic!
     return {
@@ -233,7 +233,7 @@ export class Receiver {
     return wanted.filter((_, i) => isAlive[i])
   }
 
-  #nothing(text: string): ReceiveAnswer {
+  #nothing(text: string): ReceiveResponse {
     return {
       parts: [{ status: { code: Code.MESSAGE_NOT_FOUND, message: text } }, this.#end()],
       lost: () => {}

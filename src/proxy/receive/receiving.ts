@@ -2,7 +2,7 @@ import { PopLeases } from '../../client/parts.ts'
 import type { Call } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
-import type { ReceiveAnswer, ReceiveRequest, UnaryHandler } from '../handlers.ts'
+import type { ReceiveResponse, ReceiveRequest, UnaryHandler } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
 import { CallRefusal, commonStatus, failureStatus, OK } from '../status.ts'
 import { msOf } from '../times.ts'
@@ -50,7 +50,7 @@ export class Receiving {
     this.#relays = new Relays(backend, context.metadata)
   }
 
-  readonly ReceiveMessage = (request: ReceiveRequest, call: Call): Promise<ReceiveAnswer> =>
+  readonly ReceiveMessage = (request: ReceiveRequest, call: Call): Promise<ReceiveResponse> =>
     this.#receiver.receive(request, call)
 
   /** Each entry has its own result. */
@@ -108,8 +108,8 @@ export class Receiving {
   }
 
   /** Handles messages on a client's stream other than settings. */
-  answered(client: ProxyClient, answer: Parameters<Relays['answered']>[1]): void {
-    this.#relays.answered(client, answer)
+  responded(client: ProxyClient, command: Parameters<Relays['responded']>[1]): void {
+    this.#relays.responded(client, command)
   }
 
   closed(client: ProxyClient): void {

@@ -17,13 +17,13 @@ import type { Metadata } from '../metadata.ts'
 import { Code, codeName, type Draft, type Read, type TelemetryCommand } from '../wire/index.ts'
 
 /** Timeout for a client's response, ms. */
-const ANSWER_MS = 5_000
+const RESPONSE_TIMEOUT_MS = 5_000
 
-type Answer = Read<typeof TelemetryCommand>
+type ClientReply = Read<typeof TelemetryCommand>
 
 interface Waiting {
   readonly client: ProxyClient
-  resolve(answer: Answer | null): void
+  resolve(reply: ClientReply | null): void
 }
 
 const RESULTS = new Map<number, 'CR_SUCCESS' | 'CR_LATER' | 'CR_RETURN_NULL'>([
@@ -64,13 +64,12 @@ export class Relays {
     )
   }
 
-  answered(client: ProxyClient, answer: Answer): void {
+  responded(client: ProxyClient, reply: ClientReply): void {
     // Clients that do not support the command return it, as the Node.js client does.
-    const about =
-      answer.verifyMessageResult ?? answer.threadStackTrace ?? answer.verifyMessageCommand
+    const about = reply.verifyMessageResult ?? reply.threadStackTrace ?? reply.verifyMessageCommand
     const nonce = about?.nonce ?? ''
     const waiting = this.#waiting.get(nonce)
-    if (waiting?.client === client) waiting.resolve(answer)
+    if (waiting?.client === client) waiting.resolve(reply)
   }
 
   closed(client: ProxyClient): void {
@@ -85,16 +84,16 @@ export class Relays {
       return response(ResponseCode.SYSTEM_ERROR, 'the request has no message')
     const startMs = clock.monotonicMs()
     const sent = clientMessage(message, { topic: { name: message.topic } })
-    const answer = await this.#ask(client, nonce => ({
+    const reply = await this.#ask(client, nonce => ({
       verifyMessageCommand: { nonce, message: sent }
     }))
-    if (answer === null) return timedOut()
-    const consumeResult = RESULTS.get(answer.status?.code ?? 0)
+    if (reply === null) return timedOut()
+    const consumeResult = RESULTS.get(reply.status?.code ?? 0)
     const body = ConsumeMessageDirectlyResult.encode({
       autoCommit: true,
       consumeResult: consumeResult ?? 'CR_THROW_EXCEPTION',
       order: false,
-      ...(consumeResult === undefined ? { remark: textOf(answer) } : {}),
+      ...(consumeResult === undefined ? { remark: textOf(reply) } : {}),
       spentTimeMills: Math.round(clock.monotonicMs() - startMs)
     })
     return response(ResponseCode.SUCCESS, null, null, body)
@@ -108,10 +107,10 @@ export class Relays {
     const { group, isPush, subscriptions } = client.consumer!
     const { consumeMessageOrderly } = await this.#metadata.group(group)
     const wantsThreads = command.extFields?.['jstackEnable'] === 'true'
-    const answer = wantsThreads
+    const reply = wantsThreads
       ? await this.#ask(client, nonce => ({ printThreadStackTraceCommand: { nonce } }))
       : null
-    if (wantsThreads && answer === null) return timedOut()
+    if (wantsThreads && reply === null) return timedOut()
     const body = runningInfoBody({
       instance: client.instance,
       group,
@@ -125,7 +124,7 @@ export class Relays {
       queues: [],
       stats: new Map(),
       subscriptions,
-      jstack: answer?.threadStackTrace?.threadStackTrace
+      jstack: reply?.threadStackTrace?.threadStackTrace
     })
     return response(ResponseCode.SUCCESS, null, null, body)
   }
@@ -134,22 +133,22 @@ export class Relays {
   #ask(
     client: ProxyClient,
     commandOf: (nonce: string) => Draft<typeof TelemetryCommand>
-  ): Promise<Answer | null> {
+  ): Promise<ClientReply | null> {
     const nonce = String(++this.#nonce)
     return new Promise(resolve => {
-      const finish = (answer: Answer | null): void => {
+      const finish = (reply: ClientReply | null): void => {
         this.#waiting.delete(nonce)
         timer.cancel()
-        resolve(answer)
+        resolve(reply)
       }
-      const timer = this.#backend.platform.clock.after(ANSWER_MS, () => finish(null))
+      const timer = this.#backend.platform.clock.after(RESPONSE_TIMEOUT_MS, () => finish(null))
       this.#waiting.set(nonce, { client, resolve: finish })
       if (!client.command(commandOf(nonce))) finish(null)
     })
   }
 }
 
-function textOf({ status }: Answer): string {
+function textOf({ status }: ClientReply): string {
   return status?.message || codeName(status?.code ?? 0)
 }
 

@@ -17,7 +17,7 @@ import { demandsOf, type ProxySettings } from '../settings.ts'
 import type { Brokers } from './brokers.ts'
 
 /** Longest time that a client may long-poll a broker, plus a margin, ms. */
-const ANSWER_TIMEOUT_MS = 120_000
+const RESPONSE_TIMEOUT_MS = 120_000
 /** Timeout for requests from brokers to clients, ms. */
 const CLIENT_TIMEOUT_MS = 10_000
 
@@ -89,17 +89,17 @@ export class BrokerRelay {
 
   /** Sends the request to every broker group and returns the first response. */
   async #toAll(request: RemotingCommand): Promise<RemotingCommand | null> {
-    const answers = (await this.#brokers.names()).map(name => this.#send(name, request))
-    const settled = await Promise.allSettled(answers)
-    for (const answer of settled) if (answer.status === 'fulfilled') return answer.value
-    return (await answers[0]) ?? null
+    const responses = (await this.#brokers.names()).map(name => this.#send(name, request))
+    const settled = await Promise.allSettled(responses)
+    for (const result of settled) if (result.status === 'fulfilled') return result.value
+    return (await responses[0]) ?? null
   }
 
   async #send(brokerName: string, request: RemotingCommand): Promise<RemotingCommand | null> {
     const { connection, ready } = await this.#upstream(brokerName)
     await ready
     // Each connection assigns its own request numbers.
-    if (!isOneway(request)) return connection.invoke({ ...request }, ANSWER_TIMEOUT_MS)
+    if (!isOneway(request)) return connection.invoke({ ...request }, RESPONSE_TIMEOUT_MS)
     connection.oneway({ ...request })
     return null
   }
@@ -115,7 +115,8 @@ export class BrokerRelay {
     this.#opened.add(connection)
     const heartbeat = this.#heartbeat
     const ready = this.#introduce(connection).then(() => {
-      if (heartbeat !== null) connection.invoke({ ...heartbeat }, ANSWER_TIMEOUT_MS).catch(() => {})
+      if (heartbeat !== null)
+        connection.invoke({ ...heartbeat }, RESPONSE_TIMEOUT_MS).catch(() => {})
     })
     const upstream = { address, connection, ready }
     this.#upstreams.set(brokerName, upstream)

@@ -30,7 +30,7 @@ export function receiveAppend(
 ): void {
   if (m.leaderId !== from) return
   if (m.term < s.term) {
-    s.reply(from, answer(s, AppendResult.conflict, m.prevIndex, m.streamSeq, 0))
+    s.reply(from, appendReply(s, AppendResult.conflict, m.prevIndex, m.streamSeq, 0))
     return
   }
   if (!isWellFormed(m, entries)) {
@@ -65,7 +65,7 @@ export function receiveAppend(
   const proved = Math.min(m.prevIndex + m.count, s.provedIndex)
   role.provedCommit = Math.max(role.provedCommit, Math.min(m.commit, proved))
   advanceFollowerCommit(s, role)
-  answerAppend(s, role, m)
+  replyToAppend(s, role, m)
 }
 
 /**
@@ -325,7 +325,7 @@ function append(s: RaftState, entries: readonly EntrySummary[], from: number): b
  * Replies immediately if no write is pending, otherwise when the write completes, but at least once
  * per heartbeat.
  */
-function answerAppend(s: RaftState, role: FollowerRole, m: AppendMessage): void {
+function replyToAppend(s: RaftState, role: FollowerRole, m: AppendMessage): void {
   const durable = s.log.countedIndex >= Math.min(s.provedIndex, s.log.soundIndex)
   if (m.count === 0 || durable || role.sinceReplyTicks >= s.ticks.heartbeat) {
     replyTo(s, role, s.diskLevel === 'full' ? AppendResult.diskFull : AppendResult.ok, m)
@@ -335,7 +335,10 @@ function answerAppend(s: RaftState, role: FollowerRole, m: AppendMessage): void 
 
 function replyTo(s: RaftState, role: FollowerRole, result: AppendResult, m: AppendMessage): void {
   role.sinceReplyTicks = 0
-  s.reply(m.leaderId, answer(s, result, m.prevIndex, m.streamSeq, role.lastReadSeq, m.prevTerm))
+  s.reply(
+    m.leaderId,
+    appendReply(s, result, m.prevIndex, m.streamSeq, role.lastReadSeq, m.prevTerm)
+  )
 }
 
 /** Sends one reply for everything that a finished write or repair completed. */
@@ -344,10 +347,10 @@ export function followerStorageDone(s: RaftState, role: FollowerRole): void {
   if (!role.replyOwed || role.leaderId === null) return
   role.replyOwed = s.log.countedIndex < Math.min(s.provedIndex, s.log.soundIndex)
   role.sinceReplyTicks = 0
-  s.reply(role.leaderId, answer(s, AppendResult.ok, 0, role.lastStreamSeq, role.lastReadSeq))
+  s.reply(role.leaderId, appendReply(s, AppendResult.ok, 0, role.lastStreamSeq, role.lastReadSeq))
 }
 
-function answer(
+function appendReply(
   s: RaftState,
   result: AppendResult,
   prevIndex: number,

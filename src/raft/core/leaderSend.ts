@@ -55,7 +55,7 @@ export function sendEmpty(
     if (p.state === 'snapshot') p.nextIndex = s.log.firstIndex
     else becomeSnapshot(s, p, p.nextIndex)
   }
-  if (p.state === 'probe') p.probeUnanswered = true
+  if (p.state === 'probe') p.probeSent = true
   sendAppend(s, role, p, p.nextIndex - 1, 0, 0, mayWait && p.state === 'replicate')
 }
 
@@ -67,7 +67,7 @@ export function pump(s: RaftState, role: LeaderRole, p: Progress): void {
     return
   }
   if (p.state === 'probe') {
-    if (!p.probeUnanswered && p.result === AppendResult.ok) probe(s, role, p)
+    if (!p.probeSent && p.result === AppendResult.ok) probe(s, role, p)
     return
   }
   if (p.state !== 'replicate' || p.readRequestId !== 0) return
@@ -98,7 +98,7 @@ function probe(s: RaftState, role: LeaderRole, p: Progress): void {
     last++
     bytes += s.log.places.sizeAt(last)
   }
-  p.probeUnanswered = true
+  p.probeSent = true
   sendAppend(s, role, p, p.nextIndex - 1, last - p.nextIndex + 1, bytes)
 }
 

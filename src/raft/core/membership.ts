@@ -27,19 +27,19 @@ interface Accepted {
 
 export function changeMembership(s: RaftState, requestId: number, change: MembershipChange): void {
   const { role } = s
-  const answer =
+  const verdict =
     role.kind === 'leader'
       ? (notNow(s, role) ?? judge(s, role, change))
       : { refusal: 'notLeader' as const, text: 'this node is not the leader' }
-  if (role.kind !== 'leader' || 'refusal' in answer || answer.members === null) {
-    const refusal = 'refusal' in answer ? answer.refusal : null
+  if (role.kind !== 'leader' || 'refusal' in verdict || verdict.members === null) {
+    const refusal = 'refusal' in verdict ? verdict.refusal : null
     const { leaderId } = s
-    s.emit({ kind: 'membershipEnded', requestId, refusal, text: answer.text, leaderId })
+    s.emit({ kind: 'membershipEnded', requestId, refusal, text: verdict.text, leaderId })
     if (refusal === 'isLeader') startTransfer(s, null)
     return
   }
-  appendConfiguration(s, role, answer.members)
-  role.change = { requestId, index: s.log.lastIndex, text: answer.text }
+  appendConfiguration(s, role, verdict.members)
+  role.change = { requestId, index: s.log.lastIndex, text: verdict.text }
 }
 
 /** Returns why no change is possible now; null if one is. */

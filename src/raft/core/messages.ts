@@ -215,8 +215,8 @@ export interface RepairMessage {
   readonly headerCrc: number
 }
 
-export const RepairAnswer = { have: 0, none: 1, leaders: 2 } as const
-export type RepairAnswer = (typeof RepairAnswer)[keyof typeof RepairAnswer]
+export const RepairResult = { have: 0, none: 1, leaders: 2 } as const
+export type RepairResult = (typeof RepairResult)[keyof typeof RepairResult]
 
 /**
  * The entry follows if `answer` is `have` or `leaders`; the driver passes its summary with the
@@ -225,7 +225,7 @@ export type RepairAnswer = (typeof RepairAnswer)[keyof typeof RepairAnswer]
 export interface RepairReplyMessage {
   readonly type: 'repairReply'
   readonly index: number
-  readonly answer: RepairAnswer
+  readonly answer: RepairResult
   /** The sender's current term. */
   readonly term: number
   /** Term of the sender's entry before it. */

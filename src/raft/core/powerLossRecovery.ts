@@ -32,22 +32,21 @@ export function isAtLeast(a: LastEntry, b: LastEntry): boolean {
  * Until then the log counts as intact, so that no node discards what a repair may still restore.
  */
 export function intactLast(s: RaftState): LastEntry {
-  if (!s.damaged || !everyoneAnsweredNone(s))
-    return { index: s.log.lastIndex, term: s.log.lastTerm }
+  if (!s.damaged || !noPeerHasEntry(s)) return { index: s.log.lastIndex, term: s.log.lastTerm }
   const index = s.log.soundIndex
   return { index, term: s.log.terms.termAt(index) }
 }
 
-function everyoneAnsweredNone(s: RaftState): boolean {
+function noPeerHasEntry(s: RaftState): boolean {
   if (s.repairIndex !== s.log.decidingFault?.index) return false
-  return othersToAnswer(s).every(({ id }) => s.repairNone.has(id))
+  return votersToPoll(s).every(({ id }) => s.repairNone.has(id))
 }
 
 /**
  * Returns the other voters of every configuration under which this node may have acknowledged
  * entries that it then lost, except those that an operator declared permanently lost.
  */
-export function othersToAnswer(s: RaftState): Member[] {
+export function votersToPoll(s: RaftState): Member[] {
   const others = new Map<Uid, Member>()
   for (const members of configurationsToAsk(s)) {
     for (const member of members) {
@@ -79,7 +78,7 @@ function isMajorityLost(s: RaftState, whole: ReadonlySet<Uid>): boolean {
 }
 
 export function noteSurvey(s: RaftState, m: VoteReplyMessage): void {
-  if (!othersToAnswer(s).some(({ id, uid }) => id === m.voterId && uid === m.voterUid)) return
+  if (!votersToPoll(s).some(({ id, uid }) => id === m.voterId && uid === m.voterUid)) return
   s.survey.set(m.voterUid, {
     ticksAgo: 0,
     whole: !m.recovering && !m.damaged,
@@ -92,8 +91,8 @@ export function noteSurvey(s: RaftState, m: VoteReplyMessage): void {
 }
 
 export function ageSurvey(s: RaftState, count: number): void {
-  for (const answer of s.survey.values()) answer.ticksAgo += count
-  const leaderless = !s.whole && s.heardLeaderId === null && allAnswered(s)
+  for (const report of s.survey.values()) report.ticksAgo += count
+  const leaderless = !s.whole && s.heardLeaderId === null && allResponded(s)
   const before = s.leaderlessTicks
   s.leaderlessTicks = leaderless ? before + count : 0
   const limit = PATIENCE_TIMEOUTS * s.ticks.election
@@ -104,7 +103,7 @@ export function ageSurvey(s: RaftState, count: number): void {
 function reportWaitForLearner(s: RaftState): void {
   const greatest = greatestLog(s)
   if (greatest === null || isAtLeast(intactLast(s), greatest)) return
-  const holders = othersToAnswer(s).filter(({ uid }) => {
+  const holders = votersToPoll(s).filter(({ uid }) => {
     const { intactIndex, intactTerm } = s.survey.get(uid) as Survey
     return isAtLeast({ index: intactIndex, term: intactTerm }, greatest)
   })
@@ -117,10 +116,10 @@ function reportWaitForLearner(s: RaftState): void {
 }
 
 /** Whether all voters responded recently and none has an active leader. */
-function allAnswered(s: RaftState): boolean {
-  return othersToAnswer(s).every(({ uid }) => {
-    const answer = s.survey.get(uid)
-    return answer !== undefined && answer.ticksAgo < s.ticks.election && !answer.hearsLeader
+function allResponded(s: RaftState): boolean {
+  return votersToPoll(s).every(({ uid }) => {
+    const report = s.survey.get(uid)
+    return report !== undefined && report.ticksAgo < s.ticks.election && !report.hearsLeader
   })
 }
 
@@ -139,29 +138,29 @@ export function certainTermAt({ log }: RaftState, index: number): number {
  * R-D6x: whether the member's log has the entry of this log that took its vote for good. By R-M8
  * that entry is committed, even if this node has forgotten so, and the member never campaigns.
  */
-function holdsOwnDemotion(s: RaftState, uid: Uid, answer: Survey): boolean {
+function holdsOwnDemotion(s: RaftState, uid: Uid, report: Survey): boolean {
   const roleIn = ({ members }: Configuration) => members.find(member => member.uid === uid)?.role
   if (s.lostConfigurations.some(lost => roleIn(lost) === 'voter')) return false
   const known = s.log.configurations
   const demotion = known[known.findLastIndex(at => roleIn(at.configuration) === 'voter') + 1]
   if (demotion === undefined || roleIn(demotion.configuration) !== 'learner') return false
   // Two logs with entries of one term are equal up to the lower of those entries.
-  const shared = Math.min(answer.configurationIndex, s.log.lastIndex)
+  const shared = Math.min(report.configurationIndex, s.log.lastIndex)
   const term = certainTermAt(s, shared)
-  return shared >= demotion.index && term > 0 && term === answer.configurationTerm
+  return shared >= demotion.index && term > 0 && term === report.configurationTerm
 }
 
 /** Returns the last entry of the most up-to-date log if R-D6w applies now, otherwise null. */
 export function greatestLog(s: RaftState): LastEntry | null {
   if (s.whole || s.heardLeaderId !== null || !knowsVoters(s)) return null
-  if (!allAnswered(s)) return null
+  if (!allResponded(s)) return null
   let greatest = intactLast(s)
   const whole = new Set<Uid>()
-  for (const { uid } of othersToAnswer(s)) {
-    const answer = s.survey.get(uid) as Survey
-    if (answer.whole) whole.add(uid)
-    if (holdsOwnDemotion(s, uid, answer)) continue
-    const last = { index: answer.intactIndex, term: answer.intactTerm }
+  for (const { uid } of votersToPoll(s)) {
+    const report = s.survey.get(uid) as Survey
+    if (report.whole) whole.add(uid)
+    if (holdsOwnDemotion(s, uid, report)) continue
+    const last = { index: report.intactIndex, term: report.intactTerm }
     if (isAtLeast(last, greatest)) greatest = last
   }
   return isMajorityLost(s, whole) ? greatest : null

@@ -36,7 +36,7 @@ export class Progress {
   streamSeq = 0
   /** Replies to older appends belong to an earlier connection or state and are ignored. */
   validFromSeq = 1
-  probeUnanswered: boolean = false
+  probeSent: boolean = false
   readonly #frames: Frame[] = []
   inFlightBytes = 0
   sinceSentTicks = 0
@@ -114,7 +114,7 @@ export class Progress {
   #forgetFrames(): void {
     this.#frames.length = 0
     this.inFlightBytes = 0
-    this.probeUnanswered = false
+    this.probeSent = false
     this.readRequestId = 0
     this.validFromSeq = this.streamSeq + 1
   }

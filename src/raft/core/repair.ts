@@ -7,7 +7,7 @@ import {
   type EntrySummary,
   type Fault,
   type NodeId,
-  RepairAnswer,
+  RepairResult,
   type RepairMessage,
   type RepairReplyMessage
 } from './types.ts'
@@ -68,7 +68,7 @@ export function receiveRepair(s: RaftState, from: NodeId, m: RepairMessage): voi
   const { index } = m
   const prevTerm = log.terms.termAt(index - 1)
   if (index < log.firstIndex || index > log.lastIndex || log.faults.has(index)) {
-    s.send(from, { type: 'repairReply', index, answer: RepairAnswer.none, term: s.term, prevTerm })
+    s.send(from, { type: 'repairReply', index, answer: RepairResult.none, term: s.term, prevTerm })
     return
   }
   s.emit({
@@ -91,13 +91,13 @@ export function receiveRepairReply(
   const { log, role } = s
   const fault = log.faults.get(m.index)
   if (fault === null) return
-  if (m.answer === RepairAnswer.none) {
+  if (m.answer === RepairResult.none) {
     if (m.index === s.repairIndex) s.repairNone.add(from)
     return
   }
   const entry = entries[0]
   if (entry === undefined || entry.index !== m.index) return
-  if (m.answer === RepairAnswer.have) {
+  if (m.answer === RepairResult.have) {
     if (fault.headerCrc !== entry.headerCrc) return
     if (fault.term !== null && fault.position !== entry.positionBytes) return
     healInPlace(s, entry)

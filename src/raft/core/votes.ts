@@ -5,7 +5,7 @@ import {
   isAtLeast,
   knowsVoters,
   noteSurvey,
-  othersToAnswer,
+  votersToPoll,
   recoveryCampaign
 } from './powerLossRecovery.ts'
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.ts'
@@ -61,7 +61,7 @@ function askPreVotes(s: RaftState, lastIndex: number, lastTerm: number): void {
 /** Polls the voters to learn which are intact and which have an active leader (R-D6w). */
 function askSurvey(s: RaftState): void {
   const last = intactLast(s)
-  for (const { id, uid } of othersToAnswer(s)) {
+  for (const { id, uid } of votersToPoll(s)) {
     if (s.isLinked(id) && s.links.get(id)?.uid === uid)
       s.send(id, voteMessage(s, s.term + 1, last.index, last.term, true, false))
   }
@@ -133,7 +133,7 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
   if (m.candidateId !== from) return
   const reason = judge(s, m)
   if (reason !== VoteReason.none) {
-    answerVote(s, from, m, reason)
+    replyToVote(s, from, m, reason)
     return
   }
   if (!m.pre) {
@@ -144,7 +144,7 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
     if (s.role.kind === 'preCandidate') becomeFollower(s, s.term, null)
     s.waitFullTimeout()
   }
-  answerVote(s, from, m, reason)
+  replyToVote(s, from, m, reason)
 }
 
 function judge(s: RaftState, m: VoteMessage): VoteReason {
@@ -187,7 +187,7 @@ function judgeLog(s: RaftState, m: VoteMessage): VoteReason {
   return s.recovering ? VoteReason.recovering : VoteReason.notUpToDate
 }
 
-function answerVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReason): void {
+function replyToVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReason): void {
   const granted = reason === VoteReason.none
   const intact = intactLast(s)
   const own = { index: s.log.lastIndex, term: s.log.lastTerm }

@@ -13,7 +13,7 @@ import { mayPropose } from './pace.ts'
 import { meetPeers } from './peers.ts'
 import type { Proposer } from './proposer.ts'
 import type { Reads } from './reads.ts'
-import { answerRepair } from './repairs.ts'
+import { serveRepair } from './repairs.ts'
 import type { Snapshots } from './snapshots.ts'
 import type { Transport } from './transport.ts'
 
@@ -132,7 +132,7 @@ export class Effects {
         this.refusal = { code: effect.code, remark: effect.remark }
         return
       case 'answerRepair':
-        void answerRepair(
+        void serveRepair(
           this.#parts.log,
           effect,
           () => this.#parts.core.role === 'leader' && this.#parts.core.term === effect.term,

@@ -129,7 +129,7 @@ export class PeerStream {
   /** Consecutive connections that the peer closed without replying to the Hello. */
   #cutInARow = 0
   #proofGiven = false
-  #pingsUnanswered = 0
+  #pingsPending = 0
   /** Monotonic time of the first pending ping. */
   #pingedMs = 0
   #clockReading: ClockReading | null = null
@@ -172,7 +172,7 @@ export class PeerStream {
 
   /** null while not connected, or if the peer does not report its time. */
   get clockReading(): ClockReading | null {
-    return this.up && this.#pingsUnanswered <= 1 ? this.#clockReading : null
+    return this.up && this.#pingsPending <= 1 ? this.#clockReading : null
   }
 
   get problem(): string | null {
@@ -355,7 +355,7 @@ export class PeerStream {
       return
     }
     this.#proofGiven = false
-    this.#pingsUnanswered = 0
+    this.#pingsPending = 0
     this.#clockReading = null
     const pings = this.#platform.clock.every(PING_PERIOD_MS, () => this.#ping(socket))
     this.#state = { kind: 'up', socket, pings }
@@ -386,17 +386,17 @@ export class PeerStream {
 
   #ping(socket: Socket): void {
     this.traffic.secondPassed()
-    if (this.#pingsUnanswered >= PINGS_MISSED_MAX) {
+    if (this.#pingsPending >= PINGS_MISSED_MAX) {
       socket.destroy(new Error(`${PINGS_MISSED_MAX} pings timed out`))
       return
     }
-    if (this.#pingsUnanswered === 0) this.#pingedMs = this.#platform.clock.monotonicMs()
-    this.#pingsUnanswered += 1
+    if (this.#pingsPending === 0) this.#pingedMs = this.#platform.clock.monotonicMs()
+    this.#pingsPending += 1
     socket.write([PING_FRAME])
   }
 
   #ponged({ header }: Frame): void {
-    this.#pingsUnanswered = 0
+    this.#pingsPending = 0
     const nowMs = this.#platform.clock.monotonicMs()
     if (this.#process !== null) this.#process.heardMs = nowMs
     const { wallMs } = pongCodec.decode(header)

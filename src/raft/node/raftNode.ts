@@ -9,7 +9,7 @@ import {
   type VerifiedRange
 } from '../log/index.ts'
 import {
-  type ChangeAnswer,
+  type ChangeResult,
   type LogReader,
   type MembershipChange,
   NotLeaderError,
@@ -40,7 +40,7 @@ const DRAIN_MS = 500
  */
 const FATAL_CLOSE_MS = 2_000
 
-const STOPPING: ChangeAnswer = {
+const STOPPING: ChangeResult = {
   refusal: 'notLeader',
   text: 'this node is stopping',
   leaderId: null
@@ -62,7 +62,7 @@ export class Node implements RaftNode {
   #phase: Phase = 'opened'
   #stopReason: string | null = null
   #transferWaiters: ((end: TransferEnd) => void)[] = []
-  readonly #changes = new Map<number, (end: ChangeAnswer) => void>()
+  readonly #changes = new Map<number, (end: ChangeResult) => void>()
   #lastChangeId = 0
   readonly #waiters = new Set<() => void>()
   #closing: Promise<void> | null = null
@@ -257,7 +257,7 @@ export class Node implements RaftNode {
     this.#driver.outgoing.hurryNotices()
   }
 
-  changeMembership(change: MembershipChange): Promise<ChangeAnswer> {
+  changeMembership(change: MembershipChange): Promise<ChangeResult> {
     if (this.#phase !== 'running') return Promise.resolve(STOPPING)
     const requestId = ++this.#lastChangeId
     return new Promise(resolve => {
@@ -273,7 +273,7 @@ export class Node implements RaftNode {
     })
   }
 
-  forceRecover(withoutIds: readonly string[]): ChangeAnswer {
+  forceRecover(withoutIds: readonly string[]): ChangeResult {
     const { core } = this.#driver
     const { leaderId } = this
     // A node that lost its whole log knows the members from its stored configurations.
@@ -282,7 +282,7 @@ export class Node implements RaftNode {
     // A recovering node also waits for the voters of older and lost configurations (R-D6w).
     const ids = [...new Set(core.possibleMembers.flatMap(m => (m.role === 'voter' ? [m.id] : [])))]
     const unknown = withoutIds.find(id => !ids.includes(id))
-    const refused = (refusal: string, text: string): ChangeAnswer => ({ refusal, text, leaderId })
+    const refused = (refusal: string, text: string): ChangeResult => ({ refusal, text, leaderId })
     if (this.#phase !== 'running') return STOPPING
     if (unknown !== undefined)
       return refused('unknownMember', `${unknown} is not a voter; voters are ${ids.join(', ')}`)

@@ -58,7 +58,7 @@ export class Reads {
     const round = this.#rounds.get(id)
     if (round === undefined) return
     round.index = index
-    if (appliedIndex >= index) this.#answer(round)
+    if (appliedIndex >= index) this.#respond(round)
   }
 
   failed(id: number, reason: 'notLeader' | 'busy', leaderId: string | null): void {
@@ -76,7 +76,7 @@ export class Reads {
   applied(appliedIndex: number): void {
     if (this.#rounds.size === 0) return
     for (const round of this.#rounds.values()) {
-      if (round.index > 0 && round.index <= appliedIndex) this.#answer(round)
+      if (round.index > 0 && round.index <= appliedIndex) this.#respond(round)
     }
   }
 
@@ -89,7 +89,7 @@ export class Reads {
     for (const waiter of waiters) waiter.reject(new NotLeaderError(leaderId))
   }
 
-  #answer(round: Round): void {
+  #respond(round: Round): void {
     this.#rounds.delete(round.id)
     this.#waiting -= round.waiters.length
     for (const waiter of round.waiters) waiter.resolve(round.index)

@@ -1,5 +1,5 @@
 import type { RepairReplyMessage } from '../core/index.ts'
-import { RepairAnswer } from '../core/index.ts'
+import { RepairResult } from '../core/index.ts'
 import { type Entry, entryHeaderCrc, type RaftLog } from '../log/index.ts'
 
 export interface RepairQuestion {
@@ -17,7 +17,7 @@ export interface RepairQuestion {
  * entry only counts while it is leader: after the read, another leader's entry may have replaced
  * it.
  */
-export async function answerRepair(
+export async function serveRepair(
   log: Pick<RaftLog, 'readEntries'>,
   question: RepairQuestion,
   leadsStill: () => boolean,
@@ -28,11 +28,11 @@ export async function answerRepair(
   const entries = await log.readEntries(index, 1).catch(() => [])
   const entry = entries[0]
   const exact = entry !== undefined && entryHeaderCrc(entry.bytes) === headerCrc
-  const answer = exact
-    ? RepairAnswer.have
+  const result = exact
+    ? RepairResult.have
     : entry !== undefined && asLeader && leadsStill()
-      ? RepairAnswer.leaders
-      : RepairAnswer.none
-  const behind = answer === RepairAnswer.none || entry === undefined ? [] : [entry]
-  send(to, { type: 'repairReply', index, answer, term, prevTerm }, behind)
+      ? RepairResult.leaders
+      : RepairResult.none
+  const behind = result === RepairResult.none || entry === undefined ? [] : [entry]
+  send(to, { type: 'repairReply', index, answer: result, term, prevTerm }, behind)
 }

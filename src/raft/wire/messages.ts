@@ -4,7 +4,7 @@
  */
 import type {
   Message,
-  RepairAnswer,
+  RepairResult,
   RepairMessage,
   RepairReplyMessage,
   SnapshotDoneMessage,
@@ -22,7 +22,7 @@ import { FrameType } from './frameType.ts'
 const RESULT_MAX = 5
 const LISTING_MAX = 2
 const REASON_MAX = 8
-const ANSWER_MAX = 2
+const REPAIR_RESULT_MAX = 2
 
 const vote = codec('Vote', {
   term: ['uint64', 1],
@@ -153,8 +153,8 @@ export function decodeMessage(frame: Frame): Message | null {
     }
     case FrameType.repairReply: {
       const message = repairReply.decode(frame.header)
-      const answer = within(message.answer, ANSWER_MAX, 'RepairReply.answer') as RepairAnswer
-      return { type: 'repairReply', ...message, answer } satisfies RepairReplyMessage
+      const result = within(message.answer, REPAIR_RESULT_MAX, 'RepairReply.answer') as RepairResult
+      return { type: 'repairReply', ...message, answer: result } satisfies RepairReplyMessage
     }
     case FrameType.snapshotOffer:
       return {

@@ -313,7 +313,7 @@ export class Appender implements ProposalSource {
       const latencyMs = this.#host.clock.monotonicMs() - batch.openedMs
       this.#host.counters.latency(latencyMs, batch.waiting)
     }
-    this.#gathering.answering(this.#pendingSends)
+    this.#gathering.responding(this.#pendingSends)
     this.#release(batch)
     this.#releaseBytes(batch)
     this.#telling(() => batch.stored())

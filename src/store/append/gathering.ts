@@ -25,7 +25,7 @@ export class Gathering {
   }
 
   /** `open` is the number of sends in flight, including those that get their response now. */
-  answering(open: number): void {
+  responding(open: number): void {
     this.#expected = open
     if (open >= SENDERS_MIN) this.#untilMs = this.#clock.monotonicMs() + WAIT_MS
   }

@@ -3,7 +3,7 @@
  * participate in the group.
  */
 import {
-  type ChangeAnswer,
+  type ChangeResult,
   type LogReader,
   NO_COUNTERS,
   NotLeaderError,
@@ -124,11 +124,11 @@ export class OfflineNode implements RaftNode {
 
   meet(): void {}
 
-  async changeMembership(): Promise<ChangeAnswer> {
+  async changeMembership(): Promise<ChangeResult> {
     return this.forceRecover()
   }
 
-  forceRecover(): ChangeAnswer {
+  forceRecover(): ChangeResult {
     return { refusal: 'offline', text: 'the node is not running', leaderId: null }
   }
 

@@ -66,9 +66,9 @@ t.test('topics', async t => {
   ): ReturnType<TestClient['ask']> =>
     client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields(topic, given))
   const stats = async (topic: string): Promise<TopicStatsTable> => {
-    const answer = await client.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic })
-    t.equal(answer.code, ResponseCode.SUCCESS)
-    return TopicStatsTable.decode(answer.body)
+    const response = await client.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic })
+    t.equal(response.code, ResponseCode.SUCCESS)
+    return TopicStatsTable.decode(response.body)
   }
 
   t.test('a new topic shows all its queues at once, and is changed in place', async t => {
@@ -302,8 +302,8 @@ t.test('topics', async t => {
       queueId: 0,
       commitOffset: 0
     })
-    const answer = await client.ask(RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, { topic: 'T' })
-    t.strictSame(GroupList.decode(answer.body).groupList.sort(), ['Live', 'Stored'])
+    const response = await client.ask(RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, { topic: 'T' })
+    t.strictSame(GroupList.decode(response.body).groupList.sort(), ['Live', 'Stored'])
   })
 
   t.test('maxTopics holds for administered topics too', async t => {
@@ -367,9 +367,9 @@ t.test('groups', async t => {
   t.test('a group may be forbidden to read a topic', async t => {
     const code = RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN
     const ask = async (more: Record<string, string | boolean> = {}): Promise<boolean> => {
-      const answer = await client.ask(code, { group: 'F', topic: 'FT', ...more })
-      t.equal(answer.code, 0, answer.remark ?? '')
-      return GroupForbidden.decode(answer.body).readable
+      const response = await client.ask(code, { group: 'F', topic: 'FT', ...more })
+      t.equal(response.code, 0, response.remark ?? '')
+      return GroupForbidden.decode(response.body).readable
     }
     t.equal((await client.ask(code, { group: 'F', topic: 'FT', readable: false })).code, 26)
     await put({ groupName: 'F' })
@@ -421,9 +421,9 @@ t.test('groups', async t => {
       [delays({ exponentialRetryPolicy: { initial: 9, max: 8 } }), /the smaller one first/],
       [delays({ exponentialRetryPolicy: { multiplier: 0 } }), /multiplier of 0: use 1 or more/]
     ] as const) {
-      const answer = await put({ groupName: 'Bad', ...bad })
-      t.equal(answer.code, ResponseCode.SYSTEM_ERROR, JSON.stringify(bad))
-      t.match(answer.remark, remark)
+      const response = await put({ groupName: 'Bad', ...bad })
+      t.equal(response.code, ResponseCode.SYSTEM_ERROR, JSON.stringify(bad))
+      t.match(response.remark, remark)
     }
     t.equal(broker.groups.find('Bad'), undefined)
     t.equal((await put({ groupName: 'Endless', retryMaxTimes: 2_147_483_647 })).code, 0)
@@ -537,9 +537,9 @@ t.test('messages are found by position, by key, by unique key and in their queue
 t.test('settings', async t => {
   const { broker, client } = await started(t)
   const shown = async (): Promise<Map<string, string>> => {
-    const answer = await client.ask(RequestCode.GET_BROKER_CONFIG)
-    t.match(answer.extFields?.['version'], /^\{"counter":\d+,/)
-    return parsePropertiesFile(answer.body!.toString()).entries
+    const response = await client.ask(RequestCode.GET_BROKER_CONFIG)
+    t.match(response.extFields?.['version'], /^\{"counter":\d+,/)
+    return parsePropertiesFile(response.body!.toString()).entries
   }
   const change = (lines: string): ReturnType<TestClient['ask']> =>
     client.ask(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from(lines))
@@ -553,9 +553,9 @@ t.test('settings', async t => {
 
   t.test('the response lists the settings that are not in effect, and why', async t => {
     const remark = async (lines: string): Promise<string | null> => {
-      const answer = await change(lines)
-      t.equal(answer.code, ResponseCode.SUCCESS)
-      return answer.remark
+      const response = await change(lines)
+      t.equal(response.code, ResponseCode.SUCCESS)
+      return response.remark
     }
     t.equal(await remark('fileReservedTime=24\n'), null)
     t.equal(
@@ -597,8 +597,8 @@ t.test('settings', async t => {
     const { client } = await started(t, { namesrvAddr: addresses[0]! })
     const knows = async (address: string): Promise<boolean> => {
       const asker = new TestClient(t, address)
-      const answer = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'TBW102' })
-      return answer.code === ResponseCode.SUCCESS
+      const response = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'TBW102' })
+      return response.code === ResponseCode.SUCCESS
     }
     const untilKnown = async (address: string): Promise<void> => {
       while (!(await knows(address))) await new Promise(resolve => setTimeout(resolve, 20))
@@ -634,8 +634,8 @@ t.test('figures', async t => {
     // Viewing messages does not consume them.
     await client.pull('T', 0, 0, { group: 'TOOLS_CONSUMER' })
     broker.rates.sample()
-    const answer = await client.ask(RequestCode.GET_BROKER_RUNTIME_INFO)
-    const { table } = KVTable.decode(answer.body)
+    const response = await client.ask(RequestCode.GET_BROKER_RUNTIME_INFO)
+    const { table } = KVTable.decode(response.body)
     for (const name of [
       'putTps',
       'getFoundTps',

@@ -104,8 +104,8 @@ t.test('progress of groups', async t => {
   })
 
   t.test('for all groups, with their total lag', async t => {
-    const answer = await client.ask(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
-    const list = ConsumeStatsList.decode(answer.body)
+    const response = await client.ask(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
+    const list = ConsumeStatsList.decode(response.body)
     t.equal(list.brokerAddr, broker.address)
     t.equal(list.totalDiff, 1 + 3)
     t.equal(list.totalInflightDiff, 0)
@@ -128,9 +128,9 @@ t.test('progress of groups', async t => {
 
   t.test('times, corrections, tables and topics by group', async t => {
     const ask = async (code: number, fields: Record<string, string>): Promise<RemotingCommand> => {
-      const answer = await client.ask(code, fields)
-      t.equal(answer.code, ResponseCode.SUCCESS)
-      return answer
+      const response = await client.ask(code, fields)
+      t.equal(response.code, ResponseCode.SUCCESS)
+      return response
     }
     const spans = QueryConsumeTimeSpanBody.decode(
       (await ask(RequestCode.QUERY_CONSUME_TIME_SPAN, { topic: 'T', group: 'G' })).body
@@ -229,9 +229,9 @@ t.test('clients that are connected', async t => {
       })
     t.match(await info('relayed'), { code: 1, remark: 'The Consumer <RG> <relayed> not online' })
     await member.heartbeat('RG', { T: {} })
-    const answer = await info('relayed')
-    t.equal(answer.code, ResponseCode.SUCCESS)
-    t.ok(answer.body?.equals(notJson))
+    const reply = await info('relayed')
+    t.equal(reply.code, ResponseCode.SUCCESS)
+    t.ok(reply.body?.equals(notJson))
     t.match(asked, { extFields: { jstackEnable: 'true' } })
     await tool.send('T', 'to be consumed')
     const [stored] = await tool.read('T', 0)
@@ -262,12 +262,12 @@ t.test('clients that are connected', async t => {
       return null
     })
     await member.heartbeat('LG', { T: {} })
-    const answer = await tool.ask(RequestCode.GET_CONSUMER_RUNNING_INFO, {
+    const response = await tool.ask(RequestCode.GET_CONSUMER_RUNNING_INFO, {
       consumerGroup: 'LG',
       clientId: 'leaving'
     })
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
-    t.match(answer.remark, /invoke consumer <LG> <leaving> Exception/)
+    t.equal(response.code, ResponseCode.SYSTEM_ERROR)
+    t.match(response.remark, /invoke consumer <LG> <leaving> Exception/)
   })
 
   t.test('status is asked of every member, or of one', async t => {
@@ -323,8 +323,8 @@ t.test('offsets are reset', async t => {
       isForce: true,
       ...fields
     })
-  const offsets = (answer: RemotingCommand): number[] =>
-    ResetOffsetBody.decode(answer.body).offsetTable.map(([, offset]) => offset)
+  const offsets = (response: RemotingCommand): number[] =>
+    ResetOffsetBody.decode(response.body).offsetTable.map(([, offset]) => offset)
 
   t.test('rejected with the codes that tools decide by', async t => {
     t.match(await reset({ topic: 'None' }), { code: 1, remark: /no topic in this broker/ })
@@ -421,9 +421,9 @@ t.test('offsets are reset at the broker', async t => {
     t.match(await reset({ queueId: 99 }), { code: 1, remark: 'No queues to reset.' })
   })
   t.test('also of a group that never consumed, and forwards', async t => {
-    const answer = await reset({ timestamp: -1 })
-    t.equal(answer.code, 0, answer.remark ?? '')
-    const [first] = ResetOffsetBody.decode(answer.body).offsetTable
+    const response = await reset({ timestamp: -1 })
+    t.equal(response.code, 0, response.remark ?? '')
+    const [first] = ResetOffsetBody.decode(response.body).offsetTable
     t.strictSame(first, [{ brokerName: 'b', queueId: 0, topic: 'T' }, 6])
     t.equal(broker.store.tables.consumerOffset('G', 'T', 0), 6)
   })
@@ -452,8 +452,8 @@ t.test('offsets are reset at the broker', async t => {
     broker.config.update([['useServerSideResetOffset', 'false']])
     await tool.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
     for (let queueId = 0; queueId < 8; queueId++) await commit(tool, 'G', queueId, 0)
-    const answer = await reset({ timestamp: -1, isForce: true })
-    t.equal(answer.code, 0, answer.remark ?? '')
+    const response = await reset({ timestamp: -1, isForce: true })
+    t.equal(response.code, 0, response.remark ?? '')
     t.equal(broker.store.tables.consumerOffset('G', 'T', 0), 6)
   })
 })

@@ -68,9 +68,9 @@ interface Waiting {
 async function wait(client: PopClient, broker: Broker): Promise<Waiting> {
   const nowMs = broker.store.dates.wallMs()
   const sent = async (topic: string, body: string, props: Record<string, string>) => {
-    const answer = await client.send(topic, body, { props })
-    if (answer.code !== 0) throw new Error(`${answer.code} ${answer.remark}`)
-    return answer.extFields!
+    const response = await client.send(topic, body, { props })
+    if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
+    return response.extFields!
   }
   const ended = { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: 'h' }
   const { msgId, queueOffset } = await sent('Half', 'half', ended)

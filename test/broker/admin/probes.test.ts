@@ -1,13 +1,13 @@
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
-import { answerProbe } from '../../../src/broker/index.ts'
+import { handleProbe } from '../../../src/broker/index.ts'
 import { ClusterInfo, RequestCode, TopicRouteData } from '../../../src/protocol/index.ts'
 import { startNameServer } from '../../namesrv/helpers.ts'
 import { halt, platform, TestClient, until } from '../helpers.ts'
 import { Group } from '../threeMembers.ts'
 
 const statusOf = async (broker: Broker | null, path: string): Promise<number | undefined> =>
-  (await answerProbe(broker, path))?.status
+  (await handleProbe(broker, path))?.status
 
 t.test('load balancers find the one member that takes writes', async t => {
   const group = await Group.start(t)
@@ -18,8 +18,8 @@ t.test('load balancers find the one member that takes writes', async t => {
   t.strictSame(await all('/haproxy'), [200, 404, 404], 'their connections may stay')
   t.strictSame(await all('/ready'), [200, 200, 200])
   t.strictSame(await all('/live'), [200, 200, 200])
-  t.equal(await answerProbe(leader, '/other'), null)
-  t.match(await answerProbe(followers[0]!, '/leader'), { body: /^not the leader; n\d leads\n$/ })
+  t.equal(await handleProbe(leader, '/other'), null)
+  t.match(await handleProbe(followers[0]!, '/leader'), { body: /^not the leader; n\d leads\n$/ })
 
   await halt(followers[0]!)
   t.strictSame(

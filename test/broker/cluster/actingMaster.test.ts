@@ -17,8 +17,8 @@ t.test('a slave locks queues while it acts as master, and nobody can send to it'
   const asker = new TestClient(t, pair.nameServer)
   /** Returns the address with id 0, and the permission of the topic. */
   const route = async (): Promise<[string | undefined, number | undefined]> => {
-    const answer = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
-    const { brokerDatas, queueDatas } = TopicRouteData.decode(answer.body)
+    const response = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
+    const { brokerDatas, queueDatas } = TopicRouteData.decode(response.body)
     return [brokerDatas[0]?.brokerAddrs.get(0), queueDatas[0]?.perm]
   }
   const ask = async (address: string, clientId: string, code: number): Promise<number> => {
@@ -29,9 +29,9 @@ t.test('a slave locks queues while it acts as master, and nobody can send to it'
       mqSet,
       onlyThisBroker: false
     })
-    const answer = await new TestClient(t, address).ask(code, null, body)
-    if (code === RequestCode.UNLOCK_BATCH_MQ) return answer.code
-    return LockBatchResponseBody.decode(answer.body).lockOKMQSet.length
+    const response = await new TestClient(t, address).ask(code, null, body)
+    if (code === RequestCode.UNLOCK_BATCH_MQ) return response.code
+    return LockBatchResponseBody.decode(response.body).lockOKMQSet.length
   }
   const lock = (address: string, clientId: string): Promise<number> =>
     ask(address, clientId, RequestCode.LOCK_BATCH_MQ)

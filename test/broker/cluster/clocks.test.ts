@@ -86,8 +86,8 @@ t.test('a wall clock that jumps lets nothing expire', async t => {
     const mqSet = [{ brokerName: 'b', topic: 'T', queueId: 0 }]
     const body = { clientId, consumerGroup: 'G', mqSet, onlyThisBroker: false }
     const bytes = LockBatchRequestBody.encode(body)
-    const answer = await client.ask(RequestCode.LOCK_BATCH_MQ, null, bytes)
-    return LockBatchResponseBody.decode(answer.body).lockOKMQSet.length
+    const response = await client.ask(RequestCode.LOCK_BATCH_MQ, null, bytes)
+    return LockBatchResponseBody.decode(response.body).lockOKMQSet.length
   }
   await client.send('T', 'popped')
   await client.send('O', 'popped in order')
@@ -104,8 +104,8 @@ t.test('a wall clock that jumps lets nothing expire', async t => {
     const topic = `After${jumpMs > 0 ? set.aheadMs : 'back'}`
     await client.send(topic, 'short')
     const [askedMs, poppedMs] = [set.host.clock.wallMs(), clock.monotonicMs()]
-    const answer = await client.pop(topic, { invisibleMs: 800 })
-    const popTime = Number(answer.extFields!['popTime'])
+    const response = await client.pop(topic, { invisibleMs: 800 })
+    const popTime = Number(response.extFields!['popTime'])
     const isNow = popTime > askedMs - 5_000 && popTime < set.host.clock.wallMs() + 5_000
     t.ok(isNow, 'clients compare it with their time')
     await until(() => tables.pops.count === 1)

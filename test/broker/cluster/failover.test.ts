@@ -62,20 +62,20 @@ const bodies = (messages: readonly StoredMessage[]): string[] =>
 t.test('sends under way when the leader is killed', async t => {
   const a = await scene(t)
   const count = 400
-  let answered = 0
+  let responded = 0
   const acknowledged = new Set<string>()
   const one = async (i: number): Promise<void> => {
     const body = `m${i}`
     const given = { queueId: i % 4, props: { UNIQ_KEY: `K${i}` } }
     let client = a.near
     for (let attempt = 0; ; attempt++) {
-      const answer = await client.send('T', body, given).catch(() => null)
-      if (answer?.code === 0) {
-        answered += 1
+      const response = await client.send('T', body, given).catch(() => null)
+      if (response?.code === 0) {
+        responded += 1
         acknowledged.add(body)
         return
       }
-      if (attempt > 200) throw new Error(`${body}: ${answer?.code} ${answer?.remark}`)
+      if (attempt > 200) throw new Error(`${body}: ${response?.code} ${response?.remark}`)
       client = a.far
     }
   }
@@ -85,7 +85,7 @@ t.test('sends under way when the leader is killed', async t => {
     })
     await one(i)
   })
-  await until(() => answered > count / 4)
+  await until(() => responded > count / 4)
   const leader = await next(a)
   await Promise.all(sending)
   const stored: string[] = []
@@ -101,9 +101,9 @@ t.test('transactions in the middle of which the leader is killed', async t => {
   const a = await scene(t)
   const half = async (key: string) => {
     const props = { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: key }
-    const answer = await a.near.send('T', key, { queueId: 0, props })
-    t.equal(answer.code, 0, answer.remark ?? '')
-    const { msgId, queueOffset } = answer.extFields!
+    const response = await a.near.send('T', key, { queueId: 0, props })
+    t.equal(response.code, 0, response.remark ?? '')
+    const { msgId, queueOffset } = response.extFields!
     const commitLogOffset = parseOffsetMessageId(msgId!)!.physicalOffset
     return { producerGroup: 'PG', tranStateTableOffset: queueOffset!, commitLogOffset, msgId: key }
   }
@@ -205,8 +205,8 @@ t.test('pending work when the leader is killed', async t => {
     const body = LockBatchRequestBody.encode(
       LockBatchRequestBody.of({ consumerGroup: 'G', clientId, mqSet })
     )
-    const answer = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body)
-    return LockBatchResponseBody.decode(answer.body).lockOKMQSet.length
+    const response = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body)
+    return LockBatchResponseBody.decode(response.body).lockOKMQSet.length
   }
   t.equal(await lock(near, 'owner'), 2)
 

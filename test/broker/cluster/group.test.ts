@@ -50,17 +50,17 @@ t.test('a follower does what it may and forwards what only the leader may do', a
   })
 
   t.test('a lagging follower never rewinds a client', async t => {
-    const answer = await client.pull('Fwd', 0, 100)
-    t.equal(answer.code, ResponseCode.PULL_RETRY_IMMEDIATELY)
-    t.equal(answer.extFields?.['nextBeginOffset'], '100')
+    const response = await client.pull('Fwd', 0, 100)
+    t.equal(response.code, ResponseCode.PULL_RETRY_IMMEDIATELY)
+    t.equal(response.extFields?.['nextBeginOffset'], '100')
   })
 
   t.test('offsets are written to and read from the leader', async t => {
     const update = { consumerGroup: 'G', topic: 'Fwd', queueId: 0 }
     await client.oneway(RequestCode.UPDATE_CONSUMER_OFFSET, { ...update, commitOffset: 2 })
     await until(() => leader.store.tables.consumerOffset('G', 'Fwd', 0) === 2)
-    const answer = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, update)
-    t.equal(answer.extFields?.['offset'], '2')
+    const response = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, update)
+    t.equal(response.extFields?.['offset'], '2')
   })
 
   t.test('a commit forwarded by a follower may be stale: it only raises the offset', async t => {
@@ -110,17 +110,17 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     for (const member of members) await member.heartbeat('Elsewhere', { Fwd: {} })
     const own = new TestClient(t, leader.address, 'three')
     await own.heartbeat('Elsewhere', { Fwd: {} })
-    const answer = await own.ask(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
+    const response = await own.ask(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
       consumerGroup: 'Elsewhere'
     })
-    const { consumerIdList } = GetConsumerListByGroupResponseBody.decode(answer.body)
+    const { consumerIdList } = GetConsumerListByGroupResponseBody.decode(response.body)
     t.strictSame(consumerIdList.sort(), ['one', 'three', 'two'])
   })
 
   t.test("the leader's errors are returned unchanged", async t => {
-    const answer = await client.send('Fwd', 'x', { queueId: 50 })
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
-    t.match(answer.remark, /queueId\[50\]/)
+    const response = await client.send('Fwd', 'x', { queueId: 50 })
+    t.equal(response.code, ResponseCode.SYSTEM_ERROR)
+    t.match(response.remark, /queueId\[50\]/)
   })
 
   t.test('nobody else can forward: the key is asked for', async t => {
@@ -132,8 +132,8 @@ t.test('a follower does what it may and forwards what only the leader may do', a
       __LMQ_ADDR: '10.1.1.1:5',
       __LMQ_HELD: '0'
     }
-    const answer = await outsider.ask(9_900, fields, Buffer.from('x'))
-    t.equal(answer.code, ResponseCode.NO_PERMISSION)
+    const response = await outsider.ask(9_900, fields, Buffer.from('x'))
+    t.equal(response.code, ResponseCode.NO_PERMISSION)
     t.equal(leader.store.queues.maxOffset('Fwd', 0), 4)
   })
 })
@@ -150,8 +150,8 @@ t.test('without a leader, requests wait, and are rejected or dropped on timeout'
 
   t.test('sends get 14 after the hold', async t => {
     const startMs = platform.clock.monotonicMs()
-    const answer = await client.send('W', 'refused')
-    t.equal(answer.code, ResponseCode.SERVICE_NOT_AVAILABLE)
+    const response = await client.send('W', 'refused')
+    t.equal(response.code, ResponseCode.SERVICE_NOT_AVAILABLE)
     const tookMs = platform.clock.monotonicMs() - startMs
     t.ok(tookMs >= 650, `after ${tookMs} ms`)
   })
@@ -240,8 +240,8 @@ t.test('a graceful stop of the leader costs no send and doubles none', async t =
   let sending = true
   const senders = Array.from({ length: 4 }, async () => {
     while (sending) {
-      const answer = await client.send('S', `m${sent++}`)
-      if (answer.code !== 0) failures.push(`${answer.code} ${answer.remark}`)
+      const response = await client.send('S', `m${sent++}`)
+      if (response.code !== 0) failures.push(`${response.code} ${response.remark}`)
     }
   })
   await until(() => sent > 50)

@@ -53,12 +53,12 @@ t.test('the key of the members proves membership, once and to one broker', async
   }
 
   t.test('a follower forwards what its clients signed', async t => {
-    const answer = await client.invoke(
+    const response = await client.invoke(
       followers[0]!.address,
       signed(newTopic('Signed')),
       PATIENCE_MS
     )
-    t.equal(answer.code, ResponseCode.SUCCESS, answer.remark ?? '')
+    t.equal(response.code, ResponseCode.SUCCESS, response.remark ?? '')
     t.ok(leader.topics.find('Signed'))
   })
 
@@ -70,8 +70,8 @@ t.test('the key of the members proves membership, once and to one broker', async
     const unsigned = await link.invoke(forwarded(newTopic('Unsigned')), PATIENCE_MS)
     t.equal(unsigned.code, ResponseCode.NO_PERMISSION)
     t.equal(leader.topics.find('Unsigned'), undefined)
-    const answer = await link.invoke(forwarded(signed(newTopic('AsMember'))), PATIENCE_MS)
-    t.equal(answer.code, ResponseCode.SUCCESS, 'a member that forwards for an admin')
+    const response = await link.invoke(forwarded(signed(newTopic('AsMember'))), PATIENCE_MS)
+    t.equal(response.code, ResponseCode.SUCCESS, 'a member that forwards for an admin')
   })
 
   t.test('a proof that somebody has read is of no use', async t => {
@@ -89,14 +89,14 @@ t.test('the key of the members proves membership, once and to one broker', async
       (await second.invoke(introduce(proof, null), PATIENCE_MS)).code,
       ResponseCode.NO_PERMISSION
     )
-    const answer = await second.invoke(forwarded(signed(newTopic('Again'))), PATIENCE_MS)
-    t.equal(answer.code, ResponseCode.NO_PERMISSION)
+    const response = await second.invoke(forwarded(signed(newTopic('Again'))), PATIENCE_MS)
+    t.equal(response.code, ResponseCode.NO_PERMISSION)
   })
 
   t.test('a key that members of 0.1.0 would send counts only while there is one', async t => {
     const old = leader.store.tables.values('broker').get('forwardKey')!
     const command = forwarded(signed(newTopic('Old')), { __LMQ_FWD: old })
-    const answer = await client.invoke(leader.address, command, PATIENCE_MS)
-    t.equal(answer.code, ResponseCode.NO_PERMISSION)
+    const response = await client.invoke(leader.address, command, PATIENCE_MS)
+    t.equal(response.code, ResponseCode.NO_PERMISSION)
   })
 })

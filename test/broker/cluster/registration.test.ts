@@ -29,8 +29,8 @@ class Routes {
 
   /** null: there is none. */
   async find(topic: string): Promise<TopicRouteData | null> {
-    const answer = await this.#client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
-    return answer.code === ResponseCode.SUCCESS ? TopicRouteData.decode(answer.body) : null
+    const response = await this.#client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
+    return response.code === ResponseCode.SUCCESS ? TopicRouteData.decode(response.body) : null
   }
 
   async wait(topic: string): Promise<TopicRouteData> {
@@ -179,7 +179,7 @@ t.test('a new topic is registered without the others', async t => {
       requests: new RegistrationRequests({ store, config, address, brokerId: () => 0 }),
       timeoutMs: () => 1_000,
       isMember: () => true,
-      answered: () => {},
+      onResponse: () => {},
       nameConflict: () => {}
     })
     await nameServer.registerTopics(['Old'])

@@ -25,11 +25,11 @@ async function epochs(client: TestClient): Promise<EpochEntryCache> {
 }
 
 /** Polls until the response is as expected. */
-async function eventually<T>(ask: () => Promise<T>, wanted: (answer: T) => boolean): Promise<T> {
+async function eventually<T>(ask: () => Promise<T>, wanted: (response: T) => boolean): Promise<T> {
   const endMs = platform.clock.monotonicMs() + 30_000
   for (;;) {
-    const answer = await ask()
-    if (wanted(answer) || platform.clock.monotonicMs() > endMs) return answer
+    const response = await ask()
+    if (wanted(response) || platform.clock.monotonicMs() > endMs) return response
   }
 }
 

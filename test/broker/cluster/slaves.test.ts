@@ -33,8 +33,8 @@ t.test('a slave that starts before its master finds it, and copies all that it h
     const asker = new TestClient(t, pair.nameServer)
     let addresses: [number, string][] = []
     while (addresses.length < 2) {
-      const answer = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
-      addresses = [...TopicRouteData.decode(answer.body).brokerDatas[0]!.brokerAddrs]
+      const response = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
+      addresses = [...TopicRouteData.decode(response.body).brokerDatas[0]!.brokerAddrs]
     }
     t.strictSame(
       new Map(addresses),

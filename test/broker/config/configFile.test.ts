@@ -164,12 +164,12 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
   t.test('writes the file specified with -c', async t => {
     const path = `${t.testdir({ 'broker.conf': '# mine\n' })}/broker.conf`
     const { client } = await started(path)
-    const answer = await client.ask(
+    const response = await client.ask(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('defaultQueryMaxNum=33\n')
     )
-    t.equal(answer.code, ResponseCode.SUCCESS)
+    t.equal(response.code, ResponseCode.SUCCESS)
     t.equal((await platform.disk.readFile(path)).toString(), '# mine\ndefaultQueryMaxNum=33\n')
     const refused = await client.ask(
       RequestCode.UPDATE_BROKER_CONFIG,
@@ -183,23 +183,26 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
   t.test('reports when the file cannot be written', async t => {
     const path = `${t.testdir()}/missing/broker.conf`
     const { client } = await started(path)
-    const answer = await client.ask(
+    const response = await client.ask(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('defaultQueryMaxNum=33\n')
     )
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
-    t.equal(answer.remark, `Changed until the next start only: ${path} cannot be written (ENOENT).`)
+    t.equal(response.code, ResponseCode.SYSTEM_ERROR)
+    t.equal(
+      response.remark,
+      `Changed until the next start only: ${path} cannot be written (ENOENT).`
+    )
   })
 
   t.test('without a file, lasts until the next start and logs that', async t => {
     const { client, logger } = await started(null)
-    const answer = await client.ask(
+    const response = await client.ask(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('defaultQueryMaxNum=33\nlistenPort=1\n')
     )
-    t.equal(answer.code, ResponseCode.SUCCESS)
+    t.equal(response.code, ResponseCode.SUCCESS)
     t.ok(logger.messages('info').includes('Configuration changed until the next start'))
     t.ok(
       logger

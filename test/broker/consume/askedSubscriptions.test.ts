@@ -13,8 +13,8 @@ import { serving, startBroker, TestClient, until } from '../helpers.ts'
 
 const SQL92 = 'SQL92'
 
-const bodies = (answer: RemotingCommand): string[] =>
-  answer.body === null ? [] : decodeStoredMessages(answer.body).map(m => m.body.toString())
+const bodies = (response: RemotingCommand): string[] =>
+  response.body === null ? [] : decodeStoredMessages(response.body).map(m => m.body.toString())
 
 t.test('consumers whose heartbeat is missing', async t => {
   const broker = await startBroker(t, { enablePropertyFilter: 'true' })
@@ -52,7 +52,7 @@ t.test('consumers whose heartbeat is missing', async t => {
       client.pull('T', 0, 0, { group, subscription: null, subVersion, expressionType: SQL92 })
     Object.assign(own, { subString: 'n > 0', subVersion: 5 })
     const together = await Promise.all([pull(5), pull(5), pull(5)])
-    for (const answer of together) t.strictSame(bodies(answer), ['m1', 'm2'])
+    for (const response of together) t.strictSame(bodies(response), ['m1', 'm2'])
     t.strictSame(bodies(await pull(5)), ['m1', 'm2'])
     t.equal(asked, 1)
     await client.heartbeat('S', { T: { expression: 'n > 1', type: SQL92, version: 6 } })

@@ -16,15 +16,15 @@ const SQL92 = 'SQL92'
 const classFilterFlag = 8
 const suspendFlag = 2
 
-function numbers(answer: RemotingCommand): string[] {
-  return answer.body === null
+function numbers(response: RemotingCommand): string[] {
+  return response.body === null
     ? []
-    : decodeStoredMessages(answer.body).map(message => message.body.toString())
+    : decodeStoredMessages(response.body).map(message => message.body.toString())
 }
 
 /** Code, status, next offset. */
-function head(answer: RemotingCommand): readonly [number, string | null, number] {
-  return [answer.code, answer.remark, Number(answer.extFields?.['nextBeginOffset'])]
+function head(response: RemotingCommand): readonly [number, string | null, number] {
+  return [response.code, response.remark, Number(response.extFields?.['nextBeginOffset'])]
 }
 
 async function fill(client: TestClient, topic: string, count: number): Promise<void> {
@@ -216,12 +216,12 @@ t.test('a pull that waits is woken by a message that matches, and by no other', 
       suspendMs: 9_000
     })
   }
-  let answered = 0
+  let responded = 0
   const seven = waits('n = 7', 'one')
   const again = waits('n = 7', 'two')
-  const other = waits("colour = 'none'", 'three').then(answer => {
-    answered += 1
-    return answer
+  const other = waits("colour = 'none'", 'three').then(response => {
+    responded += 1
+    return response
   })
   await until(() => broker.holds.size === 3)
   for (const n of ['5', '6', 'seven']) await client.send('W', n, { props: { n } })
@@ -230,7 +230,7 @@ t.test('a pull that waits is woken by a message that matches, and by no other', 
   t.strictSame(numbers(await seven), ['seven'])
   t.strictSame(head(await again), [0, 'FOUND', 5])
   t.equal(broker.holds.size, 1)
-  t.equal(answered, 0)
+  t.equal(responded, 0)
   await client.send('W', 'none', { props: { colour: 'none' } })
   t.strictSame(numbers(await other), ['none'])
 })
@@ -248,19 +248,19 @@ t.test('filters that would delay an arrival are skipped, and their pulls recheck
       suspendMs: 60_000
     })
   }
-  const answers: RemotingCommand[] = []
+  const responses: RemotingCommand[] = []
   for (let id = 0; id < 8; id++)
     waits(id).then(
-      answer => answers.push(answer),
+      response => responses.push(response),
       () => {}
     )
   await until(() => broker.holds.size === 8)
   await client.send('H', 'large', { props: { large } })
-  await until(() => answers.length > 0)
+  await until(() => responses.length > 0)
   const left = broker.holds.size
   t.ok(left >= 3, `${left} were asked and wait on`)
-  await until(() => answers.length === 8 - left)
-  for (const answer of answers) t.strictSame(head(answer), [20, 'NO_MATCHED_MESSAGE', 2])
+  await until(() => responses.length === 8 - left)
+  for (const response of responses) t.strictSame(head(response), [20, 'NO_MATCHED_MESSAGE', 2])
 })
 
 t.test('a held pull that times out reports how far it scanned', async t => {
@@ -303,9 +303,9 @@ t.test('an expensive expression ends its pull early, and none is lost', async t 
   let offset = 0
   let pulls = 0
   while (offset < 8) {
-    const answer = await client.pull('X', 0, offset, { subscription, expressionType: SQL92 })
-    seen.push(...numbers(answer))
-    const next = Number(answer.extFields?.['nextBeginOffset'])
+    const response = await client.pull('X', 0, offset, { subscription, expressionType: SQL92 })
+    seen.push(...numbers(response))
+    const next = Number(response.extFields?.['nextBeginOffset'])
     t.ok(next > offset, 'each pull gets on')
     offset = next
     pulls += 1
@@ -341,13 +341,13 @@ t.test('messages that are on the disk only are filtered too', async t => {
   const seen: string[] = []
   let offset = 0
   while (offset < 80) {
-    const answer = await client.pull('D', 0, offset, {
+    const response = await client.pull('D', 0, offset, {
       subscription: "colour = 'red'",
       expressionType: SQL92
     })
-    const messages = answer.body === null ? [] : decodeStoredMessages(answer.body)
+    const messages = response.body === null ? [] : decodeStoredMessages(response.body)
     seen.push(...messages.map(message => message.properties.get('n') ?? ''))
-    const next = Number(answer.extFields?.['nextBeginOffset'])
+    const next = Number(response.extFields?.['nextBeginOffset'])
     t.ok(next > offset)
     offset = next
   }

@@ -32,8 +32,8 @@ class KeyClient extends PopClient {
   async topic(attributes: string): Promise<void> {
     const queues = { readQueueNums: 2, writeQueueNums: 2 }
     const fields = { topic: this.name, ...queues, perm: 6, attributes }
-    const answer = await this.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
-    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    const response = await this.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
+    if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
   async group(
@@ -49,8 +49,8 @@ class KeyClient extends PopClient {
       ...more
     })
     const body = SubscriptionGroupConfig.encode(config)
-    const answer = await this.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body)
-    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    const response = await this.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body)
+    if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
   /** Sends to the queues round robin, or to one. Bodies that begin with `-` have no key. */
@@ -62,8 +62,8 @@ class KeyClient extends PopClient {
         props: body.startsWith('-') ? {} : { __SHARDINGKEY: body[0]! }
       })
     )
-    for (const answer of await Promise.all(sends))
-      if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    for (const response of await Promise.all(sends))
+      if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
   take(given: PopGiven = {}): Promise<Popped[]> {
@@ -71,8 +71,8 @@ class KeyClient extends PopClient {
   }
 
   async done(...batch: Popped[]): Promise<void> {
-    for (const answer of await Promise.all(batch.map(each => this.ack(each, this.name))))
-      if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    for (const response of await Promise.all(batch.map(each => this.ack(each, this.name))))
+      if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
   all(given: PopGiven = {}): Promise<string[]> {
@@ -81,37 +81,40 @@ class KeyClient extends PopClient {
 
   async progress(more: { key?: string; limit?: number } = {}): Promise<KeyProgress> {
     const fields = { topic: this.name, consumerGroup: this.name, ...more }
-    const answer = await this.ask(GET_KEY_PROGRESS, fields)
-    if (answer.code !== 0) throw new Error(answer.remark ?? '')
-    return KeyProgress.decode(answer.body)
+    const response = await this.ask(GET_KEY_PROGRESS, fields)
+    if (response.code !== 0) throw new Error(response.remark ?? '')
+    return KeyProgress.decode(response.body)
   }
 
   async changeKey(key: string, action: string, timestamp = 0): Promise<boolean> {
     const fields = { topic: this.name, consumerGroup: this.name, key, action, timestamp }
-    const answer = await this.ask(CHANGE_KEY, fields)
-    if (answer.code !== 0) throw new Error(answer.remark ?? '')
-    return answer.extFields?.['changed'] === 'true'
+    const response = await this.ask(CHANGE_KEY, fields)
+    if (response.code !== 0) throw new Error(response.remark ?? '')
+    return response.extFields?.['changed'] === 'true'
   }
 
   async untilWaiting(count: number): Promise<void> {
     const fields = { topic: this.name, consumerGroup: this.name, queueId: -1 }
     for (;;) {
-      const answer = await this.ask(RequestCode.POLLING_INFO, fields)
-      if (answer.extFields?.['pollingNum'] === String(count)) return
+      const response = await this.ask(RequestCode.POLLING_INFO, fields)
+      if (response.extFields?.['pollingNum'] === String(count)) return
     }
   }
 
   async giveBack({ queueId, offset, handle }: Popped, failures: number): Promise<void> {
     const names = { topic: this.name, consumerGroup: this.name, queueId, offset, extraInfo: handle }
     const fields = { ...names, invisibleTime: 1_000, failures }
-    const answer = await this.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
-    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    const response = await this.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
+    if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
   async giveUp({ message, handle }: Popped): Promise<void> {
     const names = { offset: message.physicalOffset, group: this.name, extraInfo: handle }
-    const answer = await this.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { ...names, delayLevel: -1 })
-    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    const response = await this.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
+      ...names,
+      delayLevel: -1
+    })
+    if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
   /** Resolves to whether queue 0 was locked. */

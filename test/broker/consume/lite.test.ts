@@ -225,8 +225,8 @@ t.test('light message queues support pulls and offsets like topics', async t => 
   t.equal((await held).code, 0)
   const queue = { consumerGroup: 'G', topic: '%LMQ%x', queueId: 0 }
   await client.must(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 2 })
-  const answer = await client.must(RequestCode.QUERY_CONSUMER_OFFSET, queue)
-  t.equal(answer.extFields?.['offset'], '2')
+  const response = await client.must(RequestCode.QUERY_CONSUMER_OFFSET, queue)
+  t.equal(response.extFields?.['offset'], '2')
   const end = await client.must(RequestCode.GET_MAX_OFFSET, { topic: '%LMQ%x', queueId: 0 })
   t.equal(end.extFields?.['offset'], '3')
   t.match(await client.send('%LMQ%x', 'directly'), { code: 13, remark: /name it in INNER_MULTI/ })

@@ -44,7 +44,7 @@ async function startMoved(t: Test, settings = {}) {
 
 /** A topic with so many queues. */
 async function topic(client: PopClient, name: string, queues = 1): Promise<void> {
-  const answer = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+  const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
     topic: name,
     defaultTopic: 'TBW102',
     readQueueNums: queues,
@@ -54,7 +54,7 @@ async function topic(client: PopClient, name: string, queues = 1): Promise<void>
     topicSysFlag: 0,
     order: false
   })
-  if (answer.code !== 0) throw new Error(answer.remark ?? '')
+  if (response.code !== 0) throw new Error(response.remark ?? '')
 }
 
 async function sendAll(
@@ -64,8 +64,8 @@ async function sendAll(
   queueId = 0
 ): Promise<void> {
   for (const body of bodies) {
-    const answer = await client.send(name, body, { queueId })
-    if (answer.code !== 0) throw new Error(answer.remark ?? '')
+    const response = await client.send(name, body, { queueId })
+    if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 }
 
@@ -99,16 +99,16 @@ t.test('pop, acknowledgement and redelivery', async t => {
     await sendAll(client, 'A', ['a0', 'a1', 'a2'], 0)
     await sendAll(client, 'A', ['b0'], 1)
     const startedMs = clock.wallMs()
-    const answer = await client.pop('A', { max: 32 })
-    t.equal(answer.code, 0)
-    t.equal(answer.remark, 'FOUND')
-    t.match(answer.extFields, { invisibleTime: '60000', restNum: '0' })
-    const { popTime, reviveQid, startOffsetInfo, msgOffsetInfo } = answer.extFields!
+    const response = await client.pop('A', { max: 32 })
+    t.equal(response.code, 0)
+    t.equal(response.remark, 'FOUND')
+    t.match(response.extFields, { invisibleTime: '60000', restNum: '0' })
+    const { popTime, reviveQid, startOffsetInfo, msgOffsetInfo } = response.extFields!
     t.ok(Number(popTime) >= startedMs && Number(popTime) <= clock.wallMs())
     t.ok(Number(reviveQid) >= 0 && Number(reviveQid) < 8)
     t.strictSame(new Set(startOffsetInfo!.split(';')), new Set(['0 0 0', '0 1 0']))
     t.strictSame(new Set(msgOffsetInfo!.split(';')), new Set(['0 0 0,1,2', '0 1 0']))
-    t.equal('orderCountInfo' in answer.extFields!, false)
+    t.equal('orderCountInfo' in response.extFields!, false)
     t.equal(broker.store.tables.pops.count, 2)
     t.strictSame(await client.popped('A'), [], 'all are in flight')
     t.equal(broker.store.tables.consumerOffset('G', 'A', 0), 3)
@@ -381,9 +381,9 @@ t.test('pop, acknowledgement and redelivery', async t => {
     t.equal((await client.ask(RequestCode.PEEK_MESSAGE, asked)).code, ResponseCode.PULL_NOT_FOUND)
     await sendAll(client, 'Peek', ['0', '1', '2'])
     for (let i = 0; i < 2; i++) {
-      const answer = await client.ask(RequestCode.PEEK_MESSAGE, asked)
-      t.match(answer, { code: 0, remark: 'FOUND', extFields: { restNum: '3' } })
-      t.match(answer.body!.toString('latin1'), /0.*1/s)
+      const response = await client.ask(RequestCode.PEEK_MESSAGE, asked)
+      t.match(response, { code: 0, remark: 'FOUND', extFields: { restNum: '3' } })
+      t.match(response.body!.toString('latin1'), /0.*1/s)
     }
     t.equal((await client.popped('Peek')).length, 3)
   })
@@ -458,15 +458,15 @@ t.test('pops in order', async t => {
   t.test('a queue is blocked until its batch is acknowledged, and continues after it', async t => {
     await topic(client, 'O')
     await sendAll(client, 'O', ['0', '1', '2'])
-    const answer = await client.pop('O', { ...order, max: 2 })
-    t.match(answer.extFields, {
+    const response = await client.pop('O', { ...order, max: 2 })
+    t.match(response.extFields, {
       reviveQid: '999',
       orderCountInfo: '0 0 0',
       msgOffsetInfo: '0 0 0,1'
     })
     t.equal((await client.pop('O', order)).code, ResponseCode.POLLING_TIMEOUT)
     const waiting = client.popped('O', { ...order, pollMs: 30_000 })
-    const [first, second] = messagesOf(answer, 'O', 'G')
+    const [first, second] = messagesOf(response, 'O', 'G')
     await client.ack(first!)
     t.equal(broker.store.tables.consumerOffset('G', 'O', 0), 1)
     await client.ack(second!)
@@ -483,14 +483,14 @@ t.test('pops in order', async t => {
       const batch = await client.popped('Again', { ...order, invisibleMs: TIME_TO_ACK })
       await client.ack(batch[1]!)
       moved.advance(NEARLY)
-      const answer = await client.pop('Again', { ...order, invisibleMs: LONG, pollMs: 30_000 })
-      const again = messagesOf(answer, 'Again', 'G')
+      const response = await client.pop('Again', { ...order, invisibleMs: LONG, pollMs: 30_000 })
+      const again = messagesOf(response, 'Again', 'G')
       t.strictSame(bodies(again), ['0', '1', '2'], 'from the first that is not acknowledged on')
       t.strictSame(
         again.map(each => each.orderCount),
         [1, 1, 1]
       )
-      t.equal(answer.extFields?.['orderCountInfo'], '0 qo0%0 1;0 qo0%1 1;0 qo0%2 1;0 0 1')
+      t.equal(response.extFields?.['orderCountInfo'], '0 qo0%0 1;0 qo0%1 1;0 qo0%2 1;0 0 1')
       t.equal((await client.ack(batch[0]!)).code, 0, 'of the former batch: no effect')
       t.equal(broker.store.tables.consumerOffset('G', 'Again', 0), 0)
       t.equal((await client.ackAll('Again', again)).code, 0)
@@ -540,9 +540,9 @@ t.test('pops in order', async t => {
     await topic(client, 'Illegal')
     await sendAll(client, 'Illegal', ['0', '1'])
     const [popped] = await client.popped('Illegal', { ...order, max: 1 })
-    const answer = await client.ack({ ...popped!, offset: 1 })
-    t.equal(answer.code, ResponseCode.MESSAGE_ILLEGAL)
-    t.match(answer.remark, /^offset is illegal, key:/)
+    const response = await client.ack({ ...popped!, offset: 1 })
+    t.equal(response.code, ResponseCode.MESSAGE_ILLEGAL)
+    t.match(response.remark, /^offset is illegal, key:/)
   })
 })
 
@@ -694,8 +694,8 @@ t.test('a poll that waits is woken by an offset that is set', async t => {
   await sendAll(client, 'W', ['0', '1', '2'])
   const waits = (given: PopGiven): Promise<RemotingCommand> =>
     client.pop('W', { pollMs: 30_000, bornMs: clock.wallMs(), invisibleMs: LONG, ...given })
-  const bodiesOf = (answer: RemotingCommand, group = 'G'): string[] =>
-    bodies(messagesOf(answer, 'W', group))
+  const bodiesOf = (response: RemotingCommand, group = 'G'): string[] =>
+    bodies(messagesOf(response, 'W', group))
   const held = (group: string): Promise<void> => untilPolled(client, 'W', group, 1)
 
   await client.ackAll('W', await client.popped('W'))
@@ -740,12 +740,12 @@ t.test('assignments', async t => {
       strategyName,
       topic: name
     })
-    const answer = await client.ask(
+    const response = await client.ask(
       RequestCode.QUERY_ASSIGNMENT,
       null,
       QueryAssignmentRequestBody.encode(body)
     )
-    return QueryAssignmentResponseBody.decode(answer.body).messageQueueAssignments?.map(
+    return QueryAssignmentResponseBody.decode(response.body).messageQueueAssignments?.map(
       ({ messageQueue, mode }) => `${mode} ${messageQueue.queueId}`
     )
   }

@@ -11,7 +11,7 @@ const LONG = 120_000
 const bodies = (batch: readonly Popped[]): string[] => batch.map(({ body }) => body)
 
 async function topic(client: PopClient, name: string, queues: number): Promise<void> {
-  const answer = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+  const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
     topic: name,
     defaultTopic: 'TBW102',
     readQueueNums: queues,
@@ -21,14 +21,14 @@ async function topic(client: PopClient, name: string, queues: number): Promise<v
     topicSysFlag: 0,
     order: false
   })
-  if (answer.code !== 0) throw new Error(answer.remark ?? '')
+  if (response.code !== 0) throw new Error(response.remark ?? '')
 }
 
 async function sendAll(client: PopClient, name: string, count: number, queues = 1): Promise<void> {
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: count }, (_, i) => client.send(name, String(i), { queueId: i % queues }))
   )
-  const failed = answers.find(answer => answer.code !== 0)
+  const failed = responses.find(response => response.code !== 0)
   if (failed !== undefined) throw new Error(failed.remark ?? '')
 }
 
@@ -37,8 +37,8 @@ async function untilPolled(client: PopClient, name: string): Promise<void> {
   const asked = { consumerGroup: 'G', topic: name, queueId: -1 }
   const endMs = clock.monotonicMs() + PATIENCE_MS
   while (clock.monotonicMs() < endMs) {
-    const answer = await client.ask(RequestCode.POLLING_INFO, asked)
-    if (answer.extFields?.['pollingNum'] === '1') return
+    const response = await client.ask(RequestCode.POLLING_INFO, asked)
+    if (response.extFields?.['pollingNum'] === '1') return
   }
   throw new Error(`no pop of ${name} waits at ${client.address}`)
 }
@@ -164,8 +164,8 @@ t.test('a poll of a member that leads no more ends, and asked again waits at the
   const waiting = client.pop('Poll', { pollMs: 30_000 })
   await untilPolled(client, 'Poll')
   t.equal(await leader.store.raft.transferLeadership(), true)
-  const answer = await waiting
-  t.equal(answer.code, ResponseCode.POLLING_TIMEOUT)
+  const response = await waiting
+  t.equal(response.code, ResponseCode.POLLING_TIMEOUT)
   const next = await nextLeader(group.brokers)
   t.not(next, leader)
   const again = client.popped('Poll', { pollMs: 30_000 })

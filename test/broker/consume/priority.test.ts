@@ -9,7 +9,7 @@ t.test('priorities', async t => {
   const client = new PopClient(t, broker.address)
 
   const topic = async (name: string, attributes = ''): Promise<void> => {
-    const answer = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
       topic: name,
       defaultTopic: 'TBW102',
       readQueueNums: 4,
@@ -20,14 +20,14 @@ t.test('priorities', async t => {
       order: false,
       attributes
     })
-    t.equal(answer.code, 0, answer.remark ?? '')
+    t.equal(response.code, 0, response.remark ?? '')
   }
   const send = async (name: string, body: string, more: Record<string, string> = {}) => {
     const pairs = Object.entries({ _SYS_MSG_PRIORITY_: body, ...more })
     const properties = pairs.map(([key, value]) => `${key}\u0001${value}\u0002`).join('')
-    const answer = await client.send(name, body, { queueId: 1, properties })
-    t.equal(answer.code, 0, answer.remark ?? '')
-    return Number(answer.extFields?.['queueId'])
+    const response = await client.send(name, body, { queueId: 1, properties })
+    t.equal(response.code, 0, response.remark ?? '')
+    return Number(response.extFields?.['queueId'])
   }
   const receive = async (name: string, group: string): Promise<string> => {
     let bodies = ''

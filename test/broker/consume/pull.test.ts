@@ -111,13 +111,13 @@ t.test('pulls', async t => {
     await other.send('P', 'not this', { queueId: 2, tags: 'other' })
     t.equal(broker.holds.size, 1, 'still held')
     await other.send('P', 'this', { queueId: 2, tags: 'want' })
-    const answer = await held
-    t.equal(answer.code, 0)
+    const response = await held
+    t.equal(response.code, 0)
     t.strictSame(
-      decodeStoredMessages(answer.body!).map(m => m.body.toString()),
+      decodeStoredMessages(response.body!).map(m => m.body.toString()),
       ['this']
     )
-    t.equal(answer.extFields?.['nextBeginOffset'], '2')
+    t.equal(response.extFields?.['nextBeginOffset'], '2')
     t.equal(broker.holds.size, 0)
   })
 
@@ -134,18 +134,18 @@ t.test('pulls', async t => {
     const next = client.pull('PM', 0, 1)
     t.equal((await next).code, ResponseCode.SUCCESS)
     peer.socket.resume()
-    const answers = await peer.frames(60)
-    const found = answers.filter(answer => answer.code === ResponseCode.SUCCESS)
+    const responses = await peer.frames(60)
+    const found = responses.filter(response => response.code === ResponseCode.SUCCESS)
     t.ok(found.length >= 8 && found.length < 30, `${found.length} with the message`)
-    for (const answer of answers.filter(answer => !found.includes(answer))) {
-      t.equal(answer.code, ResponseCode.PULL_RETRY_IMMEDIATELY)
-      t.equal(answer.extFields?.['nextBeginOffset'], '1')
+    for (const response of responses.filter(response => !found.includes(response))) {
+      t.equal(response.code, ResponseCode.PULL_RETRY_IMMEDIATELY)
+      t.equal(response.extFields?.['nextBeginOffset'], '1')
     }
   })
 
   t.test('a hold ends with its time', async t => {
-    const answer = await client.pull('P', 3, 0, { sysFlag: 2, suspendMs: 50 })
-    t.equal(answer.code, ResponseCode.PULL_NOT_FOUND)
+    const response = await client.pull('P', 3, 0, { sysFlag: 2, suspendMs: 50 })
+    t.equal(response.code, ResponseCode.PULL_NOT_FOUND)
     t.equal(broker.holds.size, 0)
   })
 

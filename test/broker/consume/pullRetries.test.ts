@@ -11,8 +11,8 @@ t.test('a group that changes from PULL to POP gets what it had sent back', async
     const sent = await before.send(topic, body, { tags: 'x' })
     const { physicalOffset } = parseOffsetMessageId(sent.extFields!['msgId']!)!
     const back = { offset: physicalOffset, group: 'G', delayLevel: 1, originTopic: topic }
-    const answer = await before.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)
-    t.equal(answer.code, ResponseCode.SUCCESS)
+    const response = await before.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)
+    t.equal(response.code, ResponseCode.SUCCESS)
   }
   await before.heartbeat('G', { A: {}, '%RETRY%G': {} })
   await failing('A', 'one of A')
@@ -24,9 +24,12 @@ t.test('a group that changes from PULL to POP gets what it had sent back', async
   const consumed = { consumerGroup: 'G', topic: 'A', queueId: 0, commitOffset: 1 }
   await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, consumed)
   const popped = async (topic: string): Promise<unknown[]> => {
-    const answer = await client.pop(topic)
-    if (answer.body === null) return []
-    return messagesOf(answer, topic, 'G').map(({ body, message }) => [body, message.reconsumeTimes])
+    const response = await client.pop(topic)
+    if (response.body === null) return []
+    return messagesOf(response, topic, 'G').map(({ body, message }) => [
+      body,
+      message.reconsumeTimes
+    ])
   }
   t.strictSame(await popped('A'), [], 'as long as a member pulls them, they are its own')
   t.equal(broker.store.tables.consumerOffset('G', '%RETRY%G', 0), -1)

@@ -15,11 +15,11 @@ t.test('groups of clients', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const list = async (client: TestClient, group: string): Promise<string[] | number> => {
-    const answer = await client.ask(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
+    const response = await client.ask(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
       consumerGroup: group
     })
-    if (answer.code !== 0) return answer.code
-    return GetConsumerListByGroupResponseBody.decode(answer.body).consumerIdList.sort()
+    if (response.code !== 0) return response.code
+    return GetConsumerListByGroupResponseBody.decode(response.body).consumerIdList.sort()
   }
 
   t.test('a heartbeat registers, creates the retry topic and notifies the members', async t => {
@@ -31,9 +31,9 @@ t.test('groups of clients', async t => {
       return null
     })
     t.equal(await list(one, 'CG'), ResponseCode.SYSTEM_ERROR, 'nobody yet')
-    const answer = await one.heartbeat('CG', { T: {} }, { producers: ['PG'] })
-    t.equal(answer.code, 0)
-    t.ok(answer.version >= 232, 'or Java clients reject filters')
+    const response = await one.heartbeat('CG', { T: {} }, { producers: ['PG'] })
+    t.equal(response.code, 0)
+    t.ok(response.version >= 232, 'or Java clients reject filters')
     t.equal(broker.topics.find('%RETRY%CG')?.perm, 6)
     t.ok(broker.groups.find('CG'))
     t.equal(broker.producers.members('PG')[0]?.clientId, 'one')
@@ -112,8 +112,8 @@ t.test('groups of clients', async t => {
 
   t.test('a body that cannot be read is an error and costs nothing else', async t => {
     const client = new TestClient(t, broker.address)
-    const answer = await client.ask(RequestCode.HEART_BEAT, null, Buffer.from('{"clientID":'))
-    t.equal(answer.code, ResponseCode.SYSTEM_ERROR)
+    const response = await client.ask(RequestCode.HEART_BEAT, null, Buffer.from('{"clientID":'))
+    t.equal(response.code, ResponseCode.SYSTEM_ERROR)
     t.equal((await client.heartbeat('Other', { T: {} })).code, 0)
   })
 })
@@ -211,8 +211,8 @@ t.test('a commit delayed in a replaced connection rewinds no offset', async t =>
     })
   const stored = async (client: TestClient): Promise<string | undefined> => {
     const fields = { consumerGroup: 'G', topic: 'O', queueId: 0 }
-    const answer = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
-    return answer.extFields?.['offset']
+    const response = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    return response.extFields?.['offset']
   }
   await commit(old, 9)
   await commit(old, 5)
@@ -239,8 +239,8 @@ t.test('order locks: a queue has one owner until it is released', async t => {
       onlyThisBroker: false
     })
   const lock = async (clientId: string, queues: number[]): Promise<number[]> => {
-    const answer = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body(clientId, queues))
-    const { lockOKMQSet } = LockBatchResponseBody.decode(answer.body)
+    const response = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body(clientId, queues))
+    const { lockOKMQSet } = LockBatchResponseBody.decode(response.body)
     t.ok(lockOKMQSet.every(queue => queue.brokerName === 'b' && queue.topic === 'T'))
     return lockOKMQSet.map(queue => queue.queueId).sort()
   }

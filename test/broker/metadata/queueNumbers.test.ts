@@ -23,16 +23,16 @@ t.test('a topic gets more or fewer queues', async t => {
       topicSysFlag: 0,
       order: false
     }
-    const answer = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
-    t.equal(answer.code, ResponseCode.SUCCESS)
+    const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
+    t.equal(response.code, ResponseCode.SUCCESS)
   }
   const commit = (consumerGroup: string, topic: string, queueId: number, commitOffset: number) =>
     client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { consumerGroup, topic, queueId, commitOffset })
   const begin = async (consumerGroup: string, topic: string, queueId: number): Promise<number> => {
     // With `setZeroIfNotFound` the broker returns only what is stored.
     const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false }
-    const answer = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
-    return answer.code === ResponseCode.SUCCESS ? Number(answer.extFields!['offset']) : -1
+    const response = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    return response.code === ResponseCode.SUCCESS ? Number(response.extFields!['offset']) : -1
   }
 
   t.test('groups that read it begin at the beginning of new queues, however late', async t => {

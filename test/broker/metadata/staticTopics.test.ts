@@ -154,13 +154,13 @@ t.test('offsets go on where a queue moved', async t => {
   t.match(passedOn.extFields, { queueId: '0', queueOffset: '4' })
 
   const ask = async (code: number, fields: Record<string, string | number> = {}) => {
-    const answer = await client.ask(code, {
+    const response = await client.ask(code, {
       consumerGroup: 'G',
       topic: 'Offsets',
       queueId: 0,
       ...fields
     })
-    return answer.code === 0 ? Number(answer.extFields?.['offset']) : `code ${answer.code}`
+    return response.code === 0 ? Number(response.extFields?.['offset']) : `code ${response.code}`
   }
   t.equal(await ask(RequestCode.GET_MIN_OFFSET), 0)
   t.equal(await ask(RequestCode.GET_MAX_OFFSET), 5)
@@ -208,8 +208,8 @@ t.test('brokers that share the queues expose the logical ones', async t => {
       topic: 'Divided'
     })
   )
-  const answer = await client.ask(RequestCode.QUERY_ASSIGNMENT, null, question)
-  const { messageQueueAssignments = [] } = QueryAssignmentResponseBody.decode(answer.body)
+  const response = await client.ask(RequestCode.QUERY_ASSIGNMENT, null, question)
+  const { messageQueueAssignments = [] } = QueryAssignmentResponseBody.decode(response.body)
   t.strictSame(
     messageQueueAssignments!.map(({ messageQueue }) => messageQueue),
     [0, 1, 2, 3].map(queueId => ({ topic: 'Divided', brokerName: '__syslo__global__', queueId }))
@@ -227,8 +227,8 @@ t.test(
     const [moved] = Object.entries(a.leader().topics.find('Old')!.mapping!.queues)
       .filter(([, segments]) => segments.at(-1)!.bname === 'b')
       .map(([id]) => Number(id))
-    const answer = await client.send('Old', 'hello', { queueId: moved! })
-    t.equal(answer.code, ResponseCode.SUCCESS)
+    const response = await client.send('Old', 'hello', { queueId: moved! })
+    t.equal(response.code, ResponseCode.SUCCESS)
     client.address = b.leader().address
     t.match(await client.read('Old', 0), [{ body: Buffer.from('hello') }])
   }
@@ -308,8 +308,8 @@ async function sentOnByDyingLeader(t: Test): Promise<{
   const ask = first.otherGroups.ask.bind(first.otherGroups)
   const killed = new Promise<void>(resolve => {
     first.otherGroups.ask = async (...args) => {
-      const answer = await ask(...args)
-      t.equal(answer?.code, ResponseCode.SUCCESS)
+      const response = await ask(...args)
+      t.equal(response?.code, ResponseCode.SUCCESS)
       resolve(a.kill(first))
       return await new Promise(() => {})
     }
@@ -423,8 +423,8 @@ t.test('a topic that is deleted and made again is an ordinary one', async t => {
   await mqadmin(t, a, 'updateStaticTopic -b a -t Again -qn 2')
   const client = new TestClient(t, a.nameServer)
   const mappingOf = async (): Promise<unknown> => {
-    const answer = await client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'Again' })
-    return TopicRouteData.decode(answer.body).topicQueueMappingByBroker?.get('a')
+    const response = await client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'Again' })
+    return TopicRouteData.decode(response.body).topicQueueMappingByBroker?.get('a')
   }
   t.match(await mappingOf(), { totalQueues: 2, scope: '__global__', bname: 'a' })
   await mqadmin(t, a, 'deleteTopic -c C -t Again')

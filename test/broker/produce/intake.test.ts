@@ -57,8 +57,8 @@ t.test('every way into the log rejects a topic for the same reason', async t => 
     ['no spaces', ResponseCode.INVALID_PARAMETER, /illegal/],
     ['%LMQ%light', ResponseCode.MESSAGE_ILLEGAL, /is a light message queue/]
   ] as const) {
-    const answers = await inAllWays(client, topic)
-    for (const answer of Object.values(answers)) t.match(answer, { code, text })
+    const responses = await inAllWays(client, topic)
+    for (const response of Object.values(responses)) t.match(response, { code, text })
   }
 })
 
@@ -67,9 +67,9 @@ t.test('a broker that accepts no sends yet takes no gateway messages either', as
   const broker = await startBroker(t, { startAcceptSendRequestTimeStamp: from })
   await serving(broker)
   const client = new TestClient(t, broker.address)
-  const answers = await inAllWays(client, 'Later')
-  for (const answer of Object.values(answers))
-    t.match(answer, { code: ResponseCode.SYSTEM_ERROR, text: /unable to service, until/ })
+  const responses = await inAllWays(client, 'Later')
+  for (const response of Object.values(responses))
+    t.match(response, { code: ResponseCode.SYSTEM_ERROR, text: /unable to service, until/ })
 })
 
 t.test('a gateway message needs the type that its topic asks for', async t => {
@@ -77,7 +77,7 @@ t.test('a gateway message needs the type that its topic asks for', async t => {
   await serving(broker)
   const client = new TestClient(t, broker.address)
   const make = async (topic: string, type: string): Promise<void> => {
-    const answer = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
       topic,
       defaultTopic: 'TBW102',
       readQueueNums: 4,
@@ -88,7 +88,7 @@ t.test('a gateway message needs the type that its topic asks for', async t => {
       order: false,
       attributes: `+message.type=${type}`
     })
-    t.equal(answer.code, 0, answer.remark ?? '')
+    t.equal(response.code, 0, response.remark ?? '')
   }
   await make('Ordered', 'FIFO')
   const { send, gateway } = await inAllWays(client, 'Ordered')

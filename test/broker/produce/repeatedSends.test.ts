@@ -69,9 +69,9 @@ async function cut(stage: Pick<Stage, 'broker'>, client: TestClient): Promise<vo
   await until(() => closed)
 }
 
-const place = (answer: RemotingCommand): unknown => {
-  const { queueOffset, msgId, queueId } = answer.extFields ?? {}
-  return [answer.code, queueId, queueOffset, msgId]
+const place = (response: RemotingCommand): unknown => {
+  const { queueOffset, msgId, queueId } = response.extFields ?? {}
+  return [response.code, queueId, queueOffset, msgId]
 }
 
 t.test('a second send of the same message is stored', async t => {
@@ -89,9 +89,9 @@ t.test('a second send of the same message is stored', async t => {
     const both = [client.send('T', 'x', keyed('K2')), client.send('T', 'x', keyed('K2'))]
     await inLog(a, 2)
     a.node.commit()
-    const answers = await Promise.all(both)
+    const responses = await Promise.all(both)
     t.strictSame(
-      answers.map(answer => answer.code),
+      responses.map(response => response.code),
       [0, 0]
     )
     t.equal(a.broker.store.queues.maxOffset('T', 0), before + 2)
@@ -127,8 +127,8 @@ t.test('a send whose connection closed before its response is retried', async t 
     await inLog(a, 1)
     await cut(a, first)
     a.node.commit()
-    const answer = await a.client().send('T', 'stored', keyed('K4'))
-    t.equal(answer.extFields?.['queueOffset'], String(before))
+    const response = await a.client().send('T', 'stored', keyed('K4'))
+    t.equal(response.extFields?.['queueOffset'], String(before))
     t.equal(a.broker.store.queues.maxOffset('T', 0), before + 1)
   })
   t.test('each repetition finds one first attempt', async t => {
@@ -139,12 +139,12 @@ t.test('a send whose connection closed before its response is retried', async t 
     await cut(a, first)
     a.node.commit()
     const client = a.client()
-    const answers = [
+    const responses = [
       await client.send('T', 'twice', keyed('K5')),
       await client.send('T', 'twice', keyed('K5'))
     ]
     t.strictSame(
-      answers.map(answer => answer.extFields?.['queueOffset']),
+      responses.map(response => response.extFields?.['queueOffset']),
       [String(before), String(before + 1)]
     )
   })
@@ -164,9 +164,9 @@ t.test('a send whose connection closed before its response is retried', async t 
     await cut(a, first)
     const repeated = a.client().ask(RequestCode.SEND_BATCH_MESSAGE, fields, batch)
     a.node.commit()
-    const answer = await repeated
-    t.equal(answer.extFields?.['queueOffset'], String(before))
-    t.equal(answer.extFields?.['msgId']?.split(',').length, 3)
+    const response = await repeated
+    t.equal(response.extFields?.['queueOffset'], String(before))
+    t.equal(response.extFields?.['msgId']?.split(',').length, 3)
     t.equal(a.broker.store.queues.maxOffset('T', 0), before + 3)
   })
   t.test('a half message, with its transaction', async t => {
@@ -176,8 +176,8 @@ t.test('a send whose connection closed before its response is retried', async t 
     await inLog(a, 1)
     await cut(a, first)
     a.node.commit()
-    const answer = await a.client().send('T', 'half', half)
-    t.match(answer.extFields, { queueId: '1', transactionId: 'K6' })
+    const response = await a.client().send('T', 'half', half)
+    t.match(response.extFields, { queueId: '1', transactionId: 'K6' })
     t.equal(a.broker.store.queues.maxOffset(SystemTopic.TRANS_HALF, 0), 1)
     t.equal(a.broker.store.tables.transactions.size, 1)
   })
@@ -191,8 +191,8 @@ t.test('a send whose connection closed before its response is retried', async t 
     a.node.commit()
     const client = a.client()
     client.version = 493
-    const answer = await client.send('T', 'timed', timed)
-    const handle = Buffer.from(answer.extFields?.['recallHandle'] ?? '', 'base64url')
+    const response = await client.send('T', 'timed', timed)
+    const handle = Buffer.from(response.extFields?.['recallHandle'] ?? '', 'base64url')
     t.equal(handle.toString(), `v1 T b ${due} K7`)
     t.equal(a.broker.store.tables.timers.count, 1)
   })
@@ -234,7 +234,7 @@ t.test('a new leader knows which sends its predecessor may not have acknowledged
   const a = await stage(t)
   const client = a.client()
   a.node.automatic = true
-  const answered = await client.send('T', 'answered', keyed('K0'))
+  const responded = await client.send('T', 'answered', keyed('K0'))
   a.node.automatic = false
   const before = a.broker.store.queues.maxOffset('T', 0)
   const batch = encodeBatch(
@@ -261,7 +261,7 @@ t.test('a new leader knows which sends its predecessor may not have acknowledged
   t.equal(repeatedBatch.extFields?.['msgId']?.split(',').length, 2)
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 3)
   const wanted = await client.send('T', 'answered', keyed('K0'))
-  t.notSame(place(wanted), place(answered), 'what was answered before is no repetition')
+  t.notSame(place(wanted), place(responded), 'what was answered before is no repetition')
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 4)
 })
 
@@ -278,8 +278,8 @@ t.test('a second failover keeps all sends that are still pending', async t => {
   }
   const repeated = async (key: string, before: number): Promise<void> => {
     a.node.automatic = true
-    const answer = await client.send('T', 'left', keyed(key))
-    t.equal(answer.extFields?.['queueOffset'], String(before))
+    const response = await client.send('T', 'left', keyed(key))
+    t.equal(response.extFields?.['queueOffset'], String(before))
     t.equal(a.broker.store.queues.maxOffset('T', 0), before + 1)
     a.node.automatic = false
   }

@@ -22,8 +22,8 @@ async function registered(client: TestClient, group = 'askers'): Promise<void> {
     clientID: client.id,
     producerDataSet: [{ groupName: group }]
   })
-  const answer = await client.ask(RequestCode.HEART_BEAT, null, HeartbeatData.encode(heartbeat))
-  if (answer.code !== 0) throw new Error(answer.remark ?? 'heartbeat rejected')
+  const response = await client.ask(RequestCode.HEART_BEAT, null, HeartbeatData.encode(heartbeat))
+  if (response.code !== 0) throw new Error(response.remark ?? 'heartbeat rejected')
 }
 
 /** Records pushes to the client, and responds with `code`. */
@@ -61,18 +61,18 @@ t.test('a reply is pushed to the client that asked', async t => {
   await registered(asker)
 
   t.test('with all that the client needs, and stored', async t => {
-    const answer = await reply(replier, asker.id, 'pong', {
+    const response = await reply(replier, asker.id, 'pong', {
       flag: 7,
       bornTimestamp: 1_700_000_000_321
     })
-    t.equal(answer.code, 0, answer.remark ?? '')
-    t.match(answer.extFields, {
+    t.equal(response.code, 0, response.remark ?? '')
+    t.match(response.extFields, {
       queueId: '0',
       queueOffset: '0',
       MSG_REGION: 'DefaultRegion',
       TRACE_ON: 'true'
     })
-    t.match(answer.extFields?.['msgId'], /^7F000001[0-9A-F]{24}$/)
+    t.match(response.extFields?.['msgId'], /^7F000001[0-9A-F]{24}$/)
     t.equal(received.length, 1)
     const push = received.pop()!
     t.equal(push.body?.toString(), 'pong')
@@ -114,16 +114,16 @@ t.test('a reply is pushed to the client that asked', async t => {
       flag: short['h']!,
       properties: short['i']!
     }
-    const answer = await replier.ask(RequestCode.SEND_REPLY_MESSAGE, fields, Buffer.from('long'))
-    t.equal(answer.code, 0, answer.remark ?? '')
+    const response = await replier.ask(RequestCode.SEND_REPLY_MESSAGE, fields, Buffer.from('long'))
+    t.equal(response.code, 0, response.remark ?? '')
     t.equal(received.pop()?.body?.toString(), 'long')
   })
 
   t.test('without storing, the response names no message', async t => {
     const before = broker.store.queues.maxOffset(replyTopic, 0)
     broker.config.update([['storeReplyMessageEnable', 'false']])
-    const answer = await reply(replier, asker.id)
-    t.match(answer.extFields, { msgId: '0', queueId: '0', queueOffset: '0' })
+    const response = await reply(replier, asker.id)
+    t.match(response.extFields, { msgId: '0', queueId: '0', queueOffset: '0' })
     t.equal(received.pop()?.body?.toString(), 'pong')
     t.equal(broker.store.queues.maxOffset(replyTopic, 0), before)
     broker.config.update([['storeReplyMessageEnable', 'true']])
@@ -190,7 +190,7 @@ t.test('a reply is pushed to the client that asked', async t => {
   t.test('askers that hang cost a bounded share of memory', thorough, async t => {
     const hanging = new TestClient(t, broker.address, 'hanging@1')
     let asked = 0
-    const waiting: ((answer: RemotingCommand) => void)[] = []
+    const waiting: ((response: RemotingCommand) => void)[] = []
     hanging.remoting.onRequest(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, () => {
       asked++
       return new Promise(resolve => waiting.push(resolve))
@@ -206,17 +206,17 @@ t.test('a reply is pushed to the client that asked', async t => {
     t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
     t.match(refused.remark, /broker busy/)
     t.equal(received.length, 0)
-    for (const answer of waiting) answer(response(0))
-    t.ok((await Promise.all(first)).every(answer => answer.code === 0))
+    for (const reply of waiting) reply(response(0))
+    t.ok((await Promise.all(first)).every(response => response.code === 0))
     t.equal((await reply(replier, asker.id)).code, 0, 'and it goes on')
     t.equal(received.splice(0).length, 1)
   })
 
   t.test('a client may not push', async t => {
-    const answer = await replier.ask(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, {
+    const response = await replier.ask(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, {
       replyToClient: asker.id
     })
-    t.equal(answer.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+    t.equal(response.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
     t.equal(received.length, 0)
   })
 })
@@ -231,8 +231,8 @@ t.test('in a group the reply finds the member that has the asker', async t => {
     const received = pushes(asker)
     await registered(asker)
     for (const member of [leader, far, near]) {
-      const answer = await reply(new TestClient(t, member.address), asker.id, member.address)
-      t.equal(answer.code, 0, answer.remark ?? '')
+      const response = await reply(new TestClient(t, member.address), asker.id, member.address)
+      t.equal(response.code, 0, response.remark ?? '')
       t.equal(received.length, 1)
       const push = received.pop()!
       t.equal(push.body?.toString(), member.address)
@@ -245,8 +245,8 @@ t.test('in a group the reply finds the member that has the asker', async t => {
     const asker = new TestClient(t, near.address, 'asker@grumpy')
     pushes(asker, 1)
     await registered(asker)
-    const answer = await reply(new TestClient(t, leader.address), asker.id)
-    t.equal(answer.remark, 'push reply message to asker@grumpyfail.')
+    const response = await reply(new TestClient(t, leader.address), asker.id)
+    t.equal(response.remark, 'push reply message to asker@grumpyfail.')
     const nobody = await reply(new TestClient(t, near.address), 'nobody')
     t.equal(nobody.remark, 'push reply message fail, channel of <nobody> not found.')
   })
@@ -258,8 +258,8 @@ t.test('in a group the reply finds the member that has the asker', async t => {
     await halt(leader)
     await until(() => [near, far].some(member => member.isLeader()))
     for (const member of [near, far]) {
-      const answer = await reply(new TestClient(t, member.address), asker.id, member.address)
-      t.equal(answer.code, 0, answer.remark ?? '')
+      const response = await reply(new TestClient(t, member.address), asker.id, member.address)
+      t.equal(response.code, 0, response.remark ?? '')
       t.equal(received.pop()?.body?.toString(), member.address)
     }
     const pulled = await new TestClient(t, near.address).pull(replyTopic, 0, 0)

@@ -185,9 +185,9 @@ t.test('sends', async t => {
       body: string | Buffer,
       given: Parameters<TestClient['send']>[2] = {}
     ): Promise<[number, string]> => {
-      const answer = await client.send(topic, body, given)
-      t.equal(answer.extFields?.['MSG_REGION'], 'DefaultRegion', 'also with errors')
-      return [answer.code, answer.remark ?? '']
+      const response = await client.send(topic, body, given)
+      t.equal(response.extFields?.['MSG_REGION'], 'DefaultRegion', 'also with errors')
+      return [response.code, response.remark ?? '']
     }
     t.match(await code('Known', 'x', { queueId: 99 }), [1, /queueId\[99\] is illegal/])
     t.match(await code('bad topic', 'x'), [1, /illegal characters/])
@@ -213,9 +213,9 @@ t.test('sends', async t => {
 
   t.test('a request without a handler gets code 3', async t => {
     for (const code of [RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, 31_999]) {
-      const answer = await client.ask(code, {})
-      t.equal(answer.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-      t.equal(answer.remark, ` request type ${code} not supported`)
+      const response = await client.ask(code, {})
+      t.equal(response.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+      t.equal(response.remark, ` request type ${code} not supported`)
     }
   })
 

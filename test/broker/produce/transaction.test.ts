@@ -66,15 +66,15 @@ class TransactionClient extends TestClient {
     props: Record<string, string> = {},
     queueId = 0
   ): Promise<Half> {
-    const answer = await this.send(topic, key, {
+    const response = await this.send(topic, key, {
       queueId,
       tags: 'tx',
       props: { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: key, ...props }
     })
-    if (answer.code !== 0) throw new Error(`${answer.code} ${answer.remark}`)
-    const { msgId, queueOffset } = answer.extFields!
+    if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
+    const { msgId, queueOffset } = response.extFields!
     const { physicalOffset } = parseOffsetMessageId(msgId!)!
-    return { key, queueOffset: queueOffset!, physicalOffset, answer }
+    return { key, queueOffset: queueOffset!, physicalOffset, answer: response }
   }
 
   fieldsOf(half: Half, decision: number, more: Record<string, string> = {}) {
@@ -167,10 +167,10 @@ t.test('half messages and their ends', async t => {
   t.test('only one of many concurrent END_TRANSACTION requests takes effect', async t => {
     const half = await client.half('Many', 'U-3')
     const clients = [client, new TransactionClient(t, broker.address, 'other')]
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 20 }, (_, i) => clients[i % 2]!.end(half, COMMIT))
     )
-    t.equal(answers.filter(answer => answer.code === ResponseCode.SUCCESS).length, 1)
+    t.equal(responses.filter(response => response.code === ResponseCode.SUCCESS).length, 1)
     t.strictSame(await client.bodies('Many'), ['U-3'])
   })
 
@@ -210,14 +210,14 @@ t.test('half messages and their ends', async t => {
 
   t.test('no decision: no response, and no effect', async t => {
     const half = await client.half('Tx', 'U-6')
-    let answered = false
+    let responded = false
     const undecided = client.end(half, 0).finally(() => {
-      answered = true
+      responded = true
     })
     undecided.catch(() => {})
     // Requests of one connection are taken in their order.
     await client.send('Tx', 'behind it')
-    t.equal(answered, false)
+    t.equal(responded, false)
     t.equal(inDoubt(broker), 1)
     t.equal((await client.end(half, COMMIT)).code, 0)
   })
@@ -227,8 +227,8 @@ t.test('half messages and their ends', async t => {
     const { storedMs } = broker.store.tables.transactions.get(half.physicalOffset)!
     await until(() => broker.store.raft.timeMs() > storedMs)
     t.match(await client.end(half, COMMIT), { code: ResponseCode.ILLEGAL_OPERATION, remark: null })
-    const answer = await client.end(half, COMMIT, { fromTransactionCheck: 'true' })
-    t.equal(answer.code, ResponseCode.SUCCESS)
+    const response = await client.end(half, COMMIT, { fromTransactionCheck: 'true' })
+    t.equal(response.code, ResponseCode.SUCCESS)
     const longer = await client.half('Tx', 'U-8', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' })
     t.equal((await client.end(longer, COMMIT)).code, ResponseCode.SUCCESS)
     const none = await client.half('Tx', 'U-9', { CHECK_IMMUNITY_TIME_IN_SECONDS: '-1' })
@@ -554,7 +554,7 @@ t.test('a leader change between question and commit asks nothing twice', thoroug
   })
   const client = new TransactionClient(t, leader.address)
   await client.produces()
-  const answered = await client.half('Tx', 'U-1')
+  const responded = await client.half('Tx', 'U-1')
   const again = await client.half('Tx', 'U-2')
   ask(leader)
   await until(() => client.questions.length === 2)
@@ -569,7 +569,7 @@ t.test('a leader change between question and commit asks nothing twice', thoroug
   await producer.produces()
   const first = client.questions.find(one => one.fields['msgId'] === 'U-1')!
   await producer.oneway(RequestCode.END_TRANSACTION, {
-    ...producer.fieldsOf(answered, COMMIT, { fromTransactionCheck: 'true' }),
+    ...producer.fieldsOf(responded, COMMIT, { fromTransactionCheck: 'true' }),
     tranStateTableOffset: first.fields['tranStateTableOffset']!,
     commitLogOffset: first.fields['commitLogOffset']!
   })

@@ -172,8 +172,8 @@ t.test('a message is delivered at its specified time', async t => {
     await client.send('T', 'early', { queueId: 3, props: { TIMER_DELAY_MS: '100' } })
     await until(() => broker.store.queues.maxOffset('T', 3) === before + 1)
     t.strictSame(bodies(await client.read('T', 3, before)), ['early'])
-    const answer = await client.ask(RequestCode.GET_BROKER_RUNTIME_INFO)
-    t.equal(KVTable.decode(answer.body).table.get('timerCongestNum'), '1')
+    const response = await client.ask(RequestCode.GET_BROKER_RUNTIME_INFO)
+    t.equal(KVTable.decode(response.body).table.get('timerCongestNum'), '1')
   })
 
   t.test(
@@ -195,8 +195,8 @@ t.test('a message is delivered at its specified time', async t => {
       props: Record<string, string>,
       topic = 'T'
     ): Promise<[number, string | null]> => {
-      const answer = await client.send(topic, 'x', { props })
-      return [answer.code, answer.remark]
+      const response = await client.send(topic, 'x', { props })
+      return [response.code, response.remark]
     }
     const waiting = broker.store.queues.maxOffset(timerTopic, 0)
     const illegal =
@@ -254,9 +254,9 @@ t.test('a message that waits can be taken back', async t => {
     const stays = await timed('stays', 'K2', 30_000)
     t.not(handle, stays)
     for (let i = 0; i < 2; i++) {
-      const answer = await recall(handle)
-      t.equal(answer.code, 0, answer.remark ?? '')
-      t.equal(answer.extFields?.['msgId'], 'K1')
+      const response = await recall(handle)
+      t.equal(response.code, 0, response.remark ?? '')
+      t.equal(response.extFields?.['msgId'], 'K1')
       t.equal(broker.store.tables.timers.count, 1)
     }
     moved.advance(30_000)

@@ -45,7 +45,7 @@ async function teams(t: Test, settings: Settings = {}) {
   }
 }
 
-const codeOf = async (answer: Promise<RemotingCommand>): Promise<number> => (await answer).code
+const codeOf = async (response: Promise<RemotingCommand>): Promise<number> => (await response).code
 const count = ({ store }: Broker, topic: string): number => store.queues.maxOffset(topic, 0)
 
 function reply(from: UserClient, topic: string, to: string): Promise<RemotingCommand> {
@@ -79,9 +79,9 @@ t.test('only producers of its topic are asked about a transaction, and end it', 
   await until(() => shop.askedFor(CHECK_TRANSACTION_STATE).length > 0)
   t.equal(broker.store.tables.transactions.get(half.offset)?.checks, 0)
   for (const named of [{}, { topic: 'Orders' }]) {
-    const answer = await shop.ask(RequestCode.END_TRANSACTION, { ...commitOf(half), ...named })
-    t.equal(answer.code, NO_PERMISSION)
-    t.notMatch(answer.remark, /Payments/)
+    const response = await shop.ask(RequestCode.END_TRANSACTION, { ...commitOf(half), ...named })
+    t.equal(response.code, NO_PERMISSION)
+    t.notMatch(response.remark, /Payments/)
   }
   await bank.produce()
   await until(() => bank.askedFor(CHECK_TRANSACTION_STATE).length > 0)
@@ -168,26 +168,26 @@ t.test('retries and dead letters belong to their group', async t => {
     const { offset } = await bank.put(topic, 'm')
     t.equal(await codeOf(bank.pull(topic, 0, 0, { group: 'bank' })), SUCCESS)
     for (const stranger of topic === '%DLQ%bank' ? [shop] : [shop, as('topics')])
-      for (const answer of [
+      for (const response of [
         stranger.send(topic, 'm'),
         stranger.pull(topic, 0, 0, { group: 'shop' }),
         stranger.heartbeat('shop', { [topic]: {} }),
         stranger.ask(VIEW_MESSAGE_BY_ID, { offset }),
         stranger.ask(CONSUMER_SEND_MSG_BACK, { offset, group: 'shop', delayLevel: 0 })
       ])
-        t.equal(await codeOf(answer), NO_PERMISSION, `${stranger.user} ${topic}`)
+        t.equal(await codeOf(response), NO_PERMISSION, `${stranger.user} ${topic}`)
   }
 })
 
 t.test('a name that is longer than any is rejected, and not repeated', async t => {
   const { broker, as } = await teams(t)
   await grant(broker, 'all', ['Topic:*'])
-  const answer = await as('all').ask(RequestCode.GET_MAX_OFFSET, {
+  const response = await as('all').ask(RequestCode.GET_MAX_OFFSET, {
     topic: 'x'.repeat(10_000),
     queueId: 0
   })
-  t.equal(answer.code, NO_PERMISSION)
-  t.ok(answer.remark!.length < 1_000)
+  t.equal(response.code, NO_PERMISSION)
+  t.ok(response.remark!.length < 1_000)
 })
 
 t.test('a request without a topic needs the topics that it finds', async t => {
@@ -317,7 +317,7 @@ t.test('an account of 4.x gets nothing of a topic that is denied to it', async t
   const { offset } = await as('operator').put('Payments', 'm')
   await as('operator').put('Payments', 'm', { DELAY: '18' })
   for (const client of ['nothing', 'all-but', 'starred'].map(as))
-    for (const answer of [
+    for (const response of [
       client.ask(VIEW_MESSAGE_BY_ID, { offset }),
       client.ask(CONSUMER_SEND_MSG_BACK, { offset, group: 'G', delayLevel: 0 }),
       client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
@@ -330,7 +330,7 @@ t.test('an account of 4.x gets nothing of a topic that is denied to it', async t
       reply(client, 'Payments', 'id')
     ])
       t.match(
-        await answer,
+        await response,
         { code: 1, remark: /AclException: No default permission/ },
         client.user!
       )

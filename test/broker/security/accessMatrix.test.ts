@@ -178,13 +178,13 @@ t.test('a broker decides each request for each user and each kind of name', asyn
         // Without names, a handler may reject an operator's request as malformed first.
         if (level === 'operator' && isOwnId && kind === 'no names') continue
         logger.lines.length = 0
-        const answer = await client.ask(code, fields.get(kind)!, bodyOf(code, named))
+        const response = await client.ask(code, fields.get(kind)!, bodyOf(code, named))
         const isRefused =
-          answer.code === ResponseCode.NO_PERMISSION &&
+          response.code === ResponseCode.NO_PERMISSION &&
           logger.lines.some(({ message }) => message === 'LMQ7001: Access denied')
         cells += 1
         if (isRefused !== (!reaches(level, least) || isForeign))
-          wrong.push(`${name}, ${level}, ${kind}: ${answer.code} ${answer.remark}`)
+          wrong.push(`${name}, ${level}, ${kind}: ${response.code} ${response.remark}`)
       }
   }
   t.strictSame(wrong, [], `${cells} cells`)

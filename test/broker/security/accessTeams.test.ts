@@ -16,7 +16,7 @@ import { Group } from '../threeMembers.ts'
 import { grant, homeWithAccounts, makeTeams, UserClient, withOperator, withUsers } from './teams.ts'
 
 const { NO_PERMISSION, SUCCESS } = ResponseCode
-const codeOf = async (answer: Promise<RemotingCommand>): Promise<number> => (await answer).code
+const codeOf = async (response: Promise<RemotingCommand>): Promise<number> => (await response).code
 
 /** Returns a POP client that signs as the same user. */
 function popper(t: Test, user: UserClient): PopClient {
@@ -50,9 +50,9 @@ t.test('the code that chooses the handler also chooses the rule', async t => {
     frame.writeInt32BE(header.length, 4)
     const socket = connect(Number(port), host!)
     socket.write(frame)
-    const [answer] = await once(socket, 'data')
+    const [response] = await once(socket, 'data')
     socket.destroy()
-    t.notMatch(String(answer), /secret|msgId/)
+    t.notMatch(String(response), /secret|msgId/)
   }
   t.equal(count('Payments'), 1)
 })
@@ -62,8 +62,8 @@ t.test('properties are checked when only a proxy demands it', async t => {
   broker.gate.expectDemands()
   const props = { INNER_MULTI_DISPATCH: '%LMQ%$Payments$a' }
   const fields = { ...shop.sendFields('Orders', { props }), [Demand.AUTHORIZATION]: '' }
-  const answer = shop.ask(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('m'))
-  t.equal(await codeOf(answer), NO_PERMISSION)
+  const response = shop.ask(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('m'))
+  t.equal(await codeOf(response), NO_PERMISSION)
 })
 
 t.test('a dead letter belongs to the topic that its message was sent to', async t => {
@@ -83,8 +83,8 @@ t.test('no template creates a topic if that is switched off', async t => {
   const { broker, shop } = await teams(t)
   broker.config.update([['autoCreateTopicEnable', 'false']])
   await grant(broker, 'shop', ['Topic:New'])
-  const answer = shop.send('New', 'm', { defaultTopic: 'C' })
-  t.equal(await codeOf(answer), ResponseCode.TOPIC_NOT_EXIST)
+  const response = shop.send('New', 'm', { defaultTopic: 'C' })
+  t.equal(await codeOf(response), ResponseCode.TOPIC_NOT_EXIST)
 })
 
 t.test("a team that names another team's producer group uses none of its quota", async t => {

@@ -98,10 +98,10 @@ t.test('requests are rejected in the original’s order and words', async t => {
     onChange: () => {}
   })
   const refusal = (command: RemotingCommand, from: string): string | null => {
-    const answer = gate.refusal(command, placeOf(from))
-    if (answer === null) return null
-    t.equal(answer.code, 1)
-    return answer.remark!.replace('org.apache.rocketmq.acl.common.AclException: ', '')
+    const response = gate.refusal(command, placeOf(from))
+    if (response === null) return null
+    t.equal(response.code, 1)
+    return response.remark!.replace('org.apache.rocketmq.acl.common.AclException: ', '')
   }
   const ask = (
     accessKey: keyof typeof secrets,

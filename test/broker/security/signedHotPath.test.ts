@@ -40,8 +40,8 @@ t.test('signed sends and pulls are decided without decoding them', async t => {
     const command = client.command(code, { ...fields, ...names }, isSend ? Buffer.from('x') : null)
     signRequest(command, { accessKey: 'app', secretKey })
     decoded()
-    const answer = await client.remoting.invoke(address, command, 30_000)
-    return [answer.code, decoded().length > 0]
+    const response = await client.remoting.invoke(address, command, 30_000)
+    return [response.code, decoded().length > 0]
   }
   const { SEND_MESSAGE_V2: SEND, PULL_MESSAGE: PULL } = RequestCode
   const refused = [16, true]

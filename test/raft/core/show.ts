@@ -3,7 +3,7 @@ import {
   type Effect,
   EntryKind,
   type Message,
-  RepairAnswer,
+  RepairResult,
   VoteReason
 } from '../../../src/raft/core/index.ts'
 
@@ -49,7 +49,7 @@ export function showMessage(m: Message): string {
     case 'repair':
       return `repair ${m.index}/t${m.term} crc=${m.headerCrc}`
     case 'repairReply':
-      return `repairReply ${m.index} ${nameOf(RepairAnswer, m.answer)}`
+      return `repairReply ${m.index} ${nameOf(RepairResult, m.answer)}`
     case 'snapshotOffer':
       return `snapshotOffer t${m.term} ${m.snapshotId} up to ${m.index}/t${m.indexTerm}`
     case 'snapshotDone':

@@ -15,7 +15,7 @@ import {
   Places,
   Raft,
   type RaftCoreOptions,
-  RepairAnswer,
+  RepairResult,
   type SnapshotFacts,
   TermMap
 } from '../../../src/raft/core/index.ts'
@@ -312,17 +312,17 @@ export class TestNode {
       case 'answerRepair': {
         const entry = this.log[effect.index - 1] as TestEntry
         const have = entry.headerCrc === effect.headerCrc && !this.bad.has(effect.index)
-        const answer = have
-          ? RepairAnswer.have
+        const response = have
+          ? RepairResult.have
           : effect.asLeader
-            ? RepairAnswer.leaders
-            : RepairAnswer.none
+            ? RepairResult.leaders
+            : RepairResult.none
         const { index, term, prevTerm } = effect
-        const entries = answer === RepairAnswer.none ? [] : [entry]
+        const entries = response === RepairResult.none ? [] : [entry]
         this.world.transmit(
           this.id,
           effect.to,
-          { type: 'repairReply', index, answer, term, prevTerm },
+          { type: 'repairReply', index, answer: response, term, prevTerm },
           entries
         )
         return

@@ -93,12 +93,12 @@ t.test('a full disk accepts what fits and returns ENOSPC', async t => {
 t.test('the operations of a dead process never complete', async t => {
   const disk = new MemoryDisk()
   const { file } = await fileOn(disk)
-  let answered = false
-  const answer = (): void => {
-    answered = true
+  let responded = false
+  const respond = (): void => {
+    responded = true
   }
-  file.write([Buffer.alloc(10)], 0).then(answer, answer)
+  file.write([Buffer.alloc(10)], 0).then(respond, respond)
   disk.kill()
   for (let i = 0; i < 5; i++) await new Promise(resolve => setImmediate(resolve))
-  t.equal(answered, false)
+  t.equal(responded, false)
 })

@@ -8,12 +8,12 @@ t.test('entries that were read before a cut are not applied after it', async t =
   const clock = new HandClock()
   const [a, b, c] = chain(3, 1) as [Entry, Entry, Entry]
   const other: Entry = { ...b, term: 3 }
-  let answerRead: (entries: Entry[]) => void = () => {}
+  let respondRead: (entries: Entry[]) => void = () => {}
   let inMemory: Entry[] | null = null
   const log = {
     committedPosition: c.position + c.bytes.length,
     recentEntries: () => inMemory,
-    readEntries: () => new Promise<Entry[]>(resolve => (answerRead = resolve)),
+    readEntries: () => new Promise<Entry[]>(resolve => (respondRead = resolve)),
     release: () => {}
   }
   const applied: string[] = []
@@ -28,7 +28,7 @@ t.test('entries that were read before a cut are not applied after it', async t =
   applier.commitTo(1)
   // The read saw 2 and 3 as well; they are cut, and another 2 is committed before it returns.
   applier.commitTo(2)
-  answerRead([a, b, c])
+  respondRead([a, b, c])
   await null
   t.strictSame(applied, ['1 of term 2'])
   inMemory = [other]

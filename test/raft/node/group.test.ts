@@ -181,12 +181,12 @@ t.test('reads of one event loop tick share a confirmation and see earlier commit
   const leader = await cluster.leader()
   await send(leader, ['a', 'b'])
   const before = leader.raft.commitIndex
-  const answers = await Promise.all([
+  const responses = await Promise.all([
     leader.raft.readIndex(),
     leader.raft.readIndex(),
     leader.raft.readIndex()
   ])
-  for (const index of answers) t.ok(index >= before && leader.raft.appliedIndex >= index)
+  for (const index of responses) t.ok(index >= before && leader.raft.appliedIndex >= index)
 })
 
 t.test('a partitioned leader serves no read and steps down', async t => {

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises'
 import t, { type Test } from 'tap'
-import type { ChangeAnswer, MembershipChange } from '../../../src/raft/index.ts'
+import type { ChangeResult, MembershipChange } from '../../../src/raft/index.ts'
 import { Cluster, type ClusterOptions, type TestNode, until } from './cluster.ts'
 
 async function running(t: Test, size: number, options: ClusterOptions = {}): Promise<Cluster> {
@@ -10,14 +10,14 @@ async function running(t: Test, size: number, options: ClusterOptions = {}): Pro
 }
 
 /** Acts like an operator: goes to the leader, and retries transient failures. */
-async function change(cluster: Cluster, what: MembershipChange): Promise<ChangeAnswer> {
+async function change(cluster: Cluster, what: MembershipChange): Promise<ChangeResult> {
   const deadline = performance.now() + 120_000
   for (;;) {
     const leader = await cluster.leader()
-    const answer = await leader.raft.changeMembership(what)
+    const response = await leader.raft.changeMembership(what)
     const badMoment = ['notLeader', 'notReady', 'transferring', 'pending', 'isLeader', 'notAsked']
-    if (answer.refusal === null || !badMoment.includes(answer.refusal)) return answer
-    if (performance.now() > deadline) throw new Error(`never taken: ${answer.text}`)
+    if (response.refusal === null || !badMoment.includes(response.refusal)) return response
+    if (performance.now() > deadline) throw new Error(`never taken: ${response.text}`)
     await new Promise(resolve => setTimeout(resolve, 20))
   }
 }
@@ -93,8 +93,8 @@ t.test('a group grows from three to five and shrinks to three under load', async
     await node.start()
     await until(() => node.logged('waits until it is added'), 'a line that it waits')
     t.equal(node.raft.status().membership, 'waiting')
-    const answer = await change(cluster, add(id))
-    t.match(answer, { refusal: null, text: /learner/ })
+    const response = await change(cluster, add(id))
+    t.match(response, { refusal: null, text: /learner/ })
     await until(() => node.raft.status().membership === 'voter', `${id} to be a voter`)
   }
   await haveMembers(cluster.nodes, ['n0', 'n1', 'n2', 'n3', 'n4'])
@@ -209,7 +209,7 @@ t.test('invalid changes are rejected with a reason', async t => {
   const cluster = await running(t, 3)
   const leader = await cluster.leader()
   const [follower, other] = cluster.followersOf(leader) as [TestNode, TestNode]
-  const ask = (what: MembershipChange): Promise<ChangeAnswer> => leader.raft.changeMembership(what)
+  const ask = (what: MembershipChange): Promise<ChangeResult> => leader.raft.changeMembership(what)
   await until(() => leader.raft.status().configurationCommitted, 'the founding to be committed')
   t.match(await follower.raft.changeMembership(add('n9')), {
     refusal: 'notLeader',

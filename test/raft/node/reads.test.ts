@@ -7,11 +7,11 @@ t.test('reads', async t => {
   const clock = new HandClock()
   const asked: number[] = []
   const reads = new Reads(clock, id => asked.push(id))
-  const answers: unknown[] = []
+  const responses: unknown[] = []
   const ask = (): void => {
     reads.readIndex().then(
-      index => answers.push(index),
-      (error: Error) => answers.push(error)
+      index => responses.push(index),
+      (error: Error) => responses.push(error)
     )
   }
   ask()
@@ -22,15 +22,15 @@ t.test('reads', async t => {
   t.strictSame(asked, [1, 2], 'one question a turn')
   reads.confirmed(1, 10, 9)
   await null
-  t.strictSame(answers, [], 'not before it is applied')
+  t.strictSame(responses, [], 'not before it is applied')
   reads.applied(10)
   await null
-  t.strictSame(answers, [10, 10])
+  t.strictSame(responses, [10, 10])
   ask()
   reads.failAll('n2')
   await null
-  t.equal(answers.length, 4, 'the end of leadership answers all')
-  for (const error of answers.slice(2)) t.match(error, new NotLeaderError('n2'))
+  t.equal(responses.length, 4, 'the end of leadership answers all')
+  for (const error of responses.slice(2)) t.match(error, new NotLeaderError('n2'))
   reads.confirmed(2, 11, 11)
   clock.endTurn()
   t.strictSame(asked, [1, 2], 'nothing is asked for those')

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { RepairAnswer } from '../../../src/raft/core/index.ts'
+import { RepairResult } from '../../../src/raft/core/index.ts'
 import type { Entry } from '../../../src/raft/log/index.ts'
-import { answerRepair } from '../../../src/raft/node/repairs.ts'
+import { serveRepair } from '../../../src/raft/node/repairs.ts'
 import { chain } from '../log/chain.ts'
 
 t.test('a leader supplies its entry for a damaged one only while it leads', async t => {
@@ -13,7 +13,7 @@ t.test('a leader supplies its entry for a damaged one only while it leads', asyn
     const log = { readEntries: () => new Promise<Entry[]>(resolve => (read = resolve)) }
     const question = { to: 'n1', index: 5, headerCrc: crc, asLeader, term: 3, prevTerm: 2 }
     const sent: unknown[] = []
-    const answered = answerRepair(
+    const responded = serveRepair(
       log,
       question,
       () => leadsStill,
@@ -21,11 +21,11 @@ t.test('a leader supplies its entry for a damaged one only while it leads', asyn
     )
     leadsStill = leads
     read([entry])
-    await answered
+    await responded
     return sent
   }
-  t.strictSame(await ask(-1, true, true), [RepairAnswer.leaders, 1])
-  t.strictSame(await ask(-1, true, false), [RepairAnswer.none, 0], 'it may be another one now')
-  t.strictSame(await ask(headerCrc, true, false), [RepairAnswer.have, 1], 'exactly what is missing')
-  t.strictSame(await ask(-1, false, true), [RepairAnswer.none, 0])
+  t.strictSame(await ask(-1, true, true), [RepairResult.leaders, 1])
+  t.strictSame(await ask(-1, true, false), [RepairResult.none, 0], 'it may be another one now')
+  t.strictSame(await ask(headerCrc, true, false), [RepairResult.have, 1], 'exactly what is missing')
+  t.strictSame(await ask(-1, false, true), [RepairResult.none, 0])
 })

@@ -85,13 +85,13 @@ t.test(
     await added.start()
     await until(() => added.logged('waits until it is added'), 'it waits')
     const change = { op: 'add', id: added.id, raftAddress: null, priority: null } as const
-    let answer = await founder.raft.changeMembership(change)
+    let response = await founder.raft.changeMembership(change)
     // It may have reached only followers so far.
-    while (answer.refusal === 'notAsked') {
+    while (response.refusal === 'notAsked') {
       await cluster.pass(20)
-      answer = await founder.raft.changeMembership(change)
+      response = await founder.raft.changeMembership(change)
     }
-    t.match(answer, { refusal: null })
+    t.match(response, { refusal: null })
     await until(() => added.raft.status().membership === 'voter', 'it is a voter')
     await propose(founder, texts, 60)
     await cluster.agreeOn(texts)

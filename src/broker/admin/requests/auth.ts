@@ -20,18 +20,22 @@ import { invalidParameter, success } from './refusals.ts'
  * no error.
  */
 
-type Answering = (
+type AuthHandler = (
   request: RemotingCommand,
   broker: SecurityContext
 ) => RemotingCommand | Promise<RemotingCommand>
 
-function handler(code: number, needsLeader: boolean, answer: Answering): Handler<SecurityContext> {
+function handler(
+  code: number,
+  needsLeader: boolean,
+  respond: AuthHandler
+): Handler<SecurityContext> {
   return {
     code,
     needsLeader,
     async handle(request, _caller, broker) {
       try {
-        return await answer(request, broker)
+        return await respond(request, broker)
       } catch (error) {
         if (error instanceof AuthError) return response(ResponseCode.NO_PERMISSION, error.message)
         throw error

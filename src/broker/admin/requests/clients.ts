@@ -199,12 +199,12 @@ async function offsetsOf(
   broker: MetadataContext
 ): Promise<QueueTable<number> | null> {
   try {
-    const answer = await member.connection.invoke(
+    const response = await member.connection.invoke(
       clientRequest(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, fields),
       CLIENT_TIMEOUT_MS
     )
-    if (answer.code !== ResponseCode.SUCCESS || answer.body === null) return null
-    return GetConsumerStatusBody.decode(answer.body).messageQueueTable
+    if (response.code !== ResponseCode.SUCCESS || response.body === null) return null
+    return GetConsumerStatusBody.decode(response.body).messageQueueTable
   } catch (error) {
     broker.logger.warn('LMQ3007: Client did not return its offsets', {
       group: fields.group,
@@ -236,12 +236,12 @@ async function relayToConsumer(
       `The Consumer <${clientId}> Version <${versionName(client.version)}> too low to finish, please upgrade it to V3_1_8_SNAPSHOT`
     )
   try {
-    const answer = await client.connection.invoke(
+    const reply = await client.connection.invoke(
       // With the tool's signature the client could sign as the tool.
       request(question.code, withoutCredentials(question.fields), question.body),
       RELAY_TIMEOUT_MS
     )
-    return response(answer.code, answer.remark, answer.extFields, answer.body)
+    return response(reply.code, reply.remark, reply.extFields, reply.body)
   } catch (error) {
     const text = reasonOf(error)
     if (error instanceof RemotingError && error.code === 'LMQ_REQUEST_TIMEOUT')

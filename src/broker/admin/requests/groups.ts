@@ -159,7 +159,7 @@ const groupTable: Handler<AdminContext> = {
       })
     }
     const code = RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-    return success(broker.largeAnswers.ofTable(code, [groupsVersion, bans], encode))
+    return success(broker.largeResponses.ofTable(code, [groupsVersion, bans], encode))
   }
 }
 

@@ -1,5 +1,5 @@
 import {
-  RaftAnswerBody,
+  RaftResponseBody,
   RaftRequestCode,
   RaftStatusBody,
   type RemotingCommand,
@@ -24,15 +24,15 @@ const PRIORITY_MAX = 1000
 const WHOLE = /^\d{1,15}$/
 const IDS_MAX = 16
 
-interface RaftAnswer {
+interface RaftResult {
   readonly refusal: string | null
   readonly text: string
   readonly leaderId: string | null
 }
 
-function answer({ refusal, text, leaderId }: RaftAnswer): RemotingCommand {
+function raftResponse({ refusal, text, leaderId }: RaftResult): RemotingCommand {
   const body = { refusal: refusal ?? '', text, leaderId: leaderId ?? '' }
-  return success(RaftAnswerBody.encode(body))
+  return success(RaftResponseBody.encode(body))
 }
 
 const raftStatus: Handler<ClusterContext> = {
@@ -106,7 +106,7 @@ const changeMember: Handler<ClusterContext> = {
     const change = parseChange(request.extFields ?? {})
     if (typeof change === 'string') return invalidParameter(request, change)
     broker.logger.info('Membership change requested', { ...change, by: caller.address })
-    return answer(await broker.store.raft.changeMembership(change))
+    return raftResponse(await broker.store.raft.changeMembership(change))
   }
 }
 
@@ -119,11 +119,12 @@ const transferLeader: Handler<ClusterContext> = {
     if (id !== '' && !ID.test(id))
       return invalidParameter(request, `id = ${id}: use a name such as n1`)
     const { selfId } = broker.store.raft.status()
-    if (id === selfId) return answer({ refusal: null, text: `${id} leads already`, leaderId: id })
+    if (id === selfId)
+      return raftResponse({ refusal: null, text: `${id} leads already`, leaderId: id })
     broker.logger.info('Leadership transfer requested', { id, by: caller.address })
     const { ok, reason } = await broker.store.raft.handOver(id === '' ? null : id)
     const { leaderId } = broker.store.raft.status()
-    return answer(
+    return raftResponse(
       ok
         ? { refusal: null, text: `leadership went from ${selfId} to ${leaderId ?? id}`, leaderId }
         : { refusal: 'transferFailed', text: `${selfId} still leads: ${reason}`, leaderId }
@@ -143,7 +144,7 @@ const forceRecover: Handler<ClusterContext> = {
       ids: ids.join(),
       by: caller.address
     })
-    return answer(broker.store.raft.forceRecover(ids))
+    return raftResponse(broker.store.raft.forceRecover(ids))
   }
 }
 
@@ -196,8 +197,8 @@ const takeOver: Handler<ClusterContext> = {
   async handle(_request, _caller, { migration, store }) {
     const { leaderId } = store.raft
     if (migration === null)
-      return answer({ refusal: 'notCopying', text: 'this group copies no master', leaderId })
-    return answer({ ...(await migration.takeOver()), leaderId })
+      return raftResponse({ refusal: 'notCopying', text: 'this group copies no master', leaderId })
+    return raftResponse({ ...(await migration.takeOver()), leaderId })
   }
 }
 

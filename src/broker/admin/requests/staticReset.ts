@@ -29,8 +29,8 @@ export async function logicalOffsetsByTime(
     if (segments.at(-1)?.bname !== broker.config.settings.brokerName) continue
     const code = timestamp < 0 ? RequestCode.GET_MAX_OFFSET : RequestCode.SEARCH_OFFSET_BY_TIMESTAMP
     const fields = { topic, queueId: id, timestamp: String(timestamp) }
-    const answer = await ask(code, fields, caller, broker)
-    table.push([{ brokerName, queueId: Number(id), topic }, requiredLong(answer, 'offset')])
+    const response = await ask(code, fields, caller, broker)
+    table.push([{ brokerName, queueId: Number(id), topic }, requiredLong(response, 'offset')])
   }
   return table
 }
@@ -59,7 +59,7 @@ async function ask(
   caller: Caller,
   broker: MetadataContext
 ): Promise<Record<string, string>> {
-  const answer = await handlers.get(code)!.handle(brokerRequest(code, fields), caller, broker)
-  if (answer?.code === ResponseCode.SUCCESS) return answer.extFields ?? {}
-  throw new Error(answer?.remark ?? `queue ${fields['queueId']} cannot be queried now, try again`)
+  const response = await handlers.get(code)!.handle(brokerRequest(code, fields), caller, broker)
+  if (response?.code === ResponseCode.SUCCESS) return response.extFields ?? {}
+  throw new Error(response?.remark ?? `queue ${fields['queueId']} cannot be queried now, try again`)
 }

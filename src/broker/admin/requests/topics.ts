@@ -203,7 +203,7 @@ const topicTable: Handler<AdminContext> = {
       })
     }
     const code = RequestCode.GET_ALL_TOPIC_CONFIG
-    return success(broker.largeAnswers.ofTable(code, topicsVersion, encode))
+    return success(broker.largeResponses.ofTable(code, topicsVersion, encode))
   }
 }
 
@@ -263,7 +263,7 @@ const topicStats: Handler<AdminContext> = {
     if (settings === undefined) return topicUnknown(topic)
     const { brokerName } = broker.config.settings
     const queues = queueCount(settings)
-    return await broker.largeAnswers.run(queues, caller.connection, async pace => {
+    return await broker.largeResponses.run(queues, caller.connection, async pace => {
       const stats = TopicStatsTable.of({
         topicPutTps: broker.stats.find(StatName.TOPIC_PUT_NUMS, topic)?.spans().minute.tps ?? 0
       })

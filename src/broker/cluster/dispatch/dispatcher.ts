@@ -101,13 +101,13 @@ export class Dispatcher {
     if (latencies === null) return handle
     return (request, connection) => {
       const startedMs = platform.clock.monotonicMs()
-      const answered = (answer: RemotingCommand | null): RemotingCommand | null => {
-        if (answer !== null)
-          latencies.add(code, answer.code, platform.clock.monotonicMs() - startedMs)
-        return answer
+      const recordLatency = (response: RemotingCommand | null): RemotingCommand | null => {
+        if (response !== null)
+          latencies.add(code, response.code, platform.clock.monotonicMs() - startedMs)
+        return response
       }
-      const answer = handle(request, connection)
-      return answer instanceof Promise ? answer.then(answered) : answered(answer)
+      const response = handle(request, connection)
+      return response instanceof Promise ? response.then(recordLatency) : recordLatency(response)
     }
   }
 
@@ -170,19 +170,19 @@ export class Dispatcher {
       const isHere = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
       if (!isHere) return this.#elsewhere(handler, request, caller)
     }
-    const answer = this.#call(handler, request, caller)
-    return answer instanceof Promise ? this.#caught(handler, request, caller, answer) : answer
+    const reply = this.#call(handler, request, caller)
+    return reply instanceof Promise ? this.#caught(handler, request, caller, reply) : reply
   }
 
   #caught(
     handler: Handler,
     request: RemotingCommand,
     caller: Caller,
-    answer: Promise<RemotingCommand | null>
+    response: Promise<RemotingCommand | null>
   ): Promise<RemotingCommand | null> {
     const { clock } = this.#broker.platform
     const startedMs = clock.monotonicMs()
-    return answer.catch((error: unknown) => {
+    return response.catch((error: unknown) => {
       // Time spent here counts: an offset commit must not overtake a newer one at the next leader.
       const heldMs = caller.heldMs + clock.monotonicMs() - startedMs
       return this.#afterError(handler, request, { ...caller, heldMs }, error)
@@ -229,8 +229,8 @@ export class Dispatcher {
 
   /** Runs a request that was held, as if it had just arrived. */
   run(handler: Handler, request: RemotingCommand, caller: Caller): void {
-    const respond = (answer: RemotingCommand | null): void => {
-      if (answer !== null && !isOneway(request)) caller.connection.respond(request, answer)
+    const respond = (response: RemotingCommand | null): void => {
+      if (response !== null && !isOneway(request)) caller.connection.respond(request, response)
     }
     const fail = (error: unknown): void => {
       const text = reasonOf(error)
@@ -241,9 +241,9 @@ export class Dispatcher {
       respond(response(ResponseCode.SYSTEM_ERROR, text))
     }
     try {
-      const answer = this.#call(handler, request, caller)
-      if (!(answer instanceof Promise)) respond(answer)
-      else this.#caught(handler, request, caller, answer).then(respond, fail)
+      const response = this.#call(handler, request, caller)
+      if (!(response instanceof Promise)) respond(response)
+      else this.#caught(handler, request, caller, response).then(respond, fail)
     } catch (error) {
       fail(error)
     }

@@ -5,7 +5,7 @@ import { Shares, type Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
-import { isNotLeaderAnswer, wrapForwarded } from '../../core/members/mark.ts'
+import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
 import type { MemberLinks } from '../../core/members/memberLinks.ts'
 
 /** Interval for retrying held requests, in ms. A role change retries immediately. */
@@ -46,8 +46,8 @@ class Forwarded implements ResponseReceiver {
     this.host = hostOf(caller.address)
   }
 
-  answered(answer: RemotingCommand): void {
-    this.#forwarder.answered(this, answer)
+  responded(response: RemotingCommand): void {
+    this.#forwarder.answered(this, response)
   }
 
   failed(error: Error): void {
@@ -254,10 +254,10 @@ export class Forwarder {
     this.#timer = null
   }
 
-  answered(item: Forwarded, answer: RemotingCommand): void {
+  answered(item: Forwarded, response: RemotingCommand): void {
     this.#inFlight--
-    if (isNotLeaderAnswer(answer)) this.#hold(item)
-    else item.caller.connection.respond(item.request, answer)
+    if (isNotLeaderResponse(response)) this.#hold(item)
+    else item.caller.connection.respond(item.request, response)
   }
 
   failed(item: Forwarded, error: Error): void {
@@ -278,7 +278,7 @@ export class Forwarder {
 
   #refuse(item: Forwarded): void {
     if (item.handler.withoutLeader === 'silence') return
-    const answer = response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
-    item.caller.connection.respond(item.request, answer)
+    const reply = response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
+    item.caller.connection.respond(item.request, reply)
   }
 }

@@ -29,7 +29,7 @@ export interface NameServerHost {
   /** Whether this broker belongs in the routes. */
   isMember(): boolean
   /** Called with the response body of a full registration. */
-  answered(body: Buffer): void
+  onResponse(body: Buffer): void
   /** Called if this broker is empty, and the one at `address` has or had its name. */
   nameConflict(address: string, isRefused: boolean): void
 }
@@ -61,7 +61,7 @@ export class NameServerLink {
    */
   #failure: string | null = null
   /** Monotonic time of the last response, in ms. */
-  #answeredMs: number = Number.NEGATIVE_INFINITY
+  #respondedMs: number = Number.NEGATIVE_INFINITY
   /** Whether a caller timed out. Others do not wait until the next response arrives. */
   #isLate: boolean = false
   /**
@@ -91,8 +91,8 @@ export class NameServerLink {
    */
   lists(freshMs: number): boolean | null {
     if (this.#failure !== null) return false
-    if (this.#answeredMs === Number.NEGATIVE_INFINITY) return null
-    return this.#host.clock.monotonicMs() - this.#answeredMs <= freshMs
+    if (this.#respondedMs === Number.NEGATIVE_INFINITY) return null
+    return this.#host.clock.monotonicMs() - this.#respondedMs <= freshMs
   }
 
   /** Sends the whole table. */
@@ -113,10 +113,10 @@ export class NameServerLink {
     const isKnown = this.#tableTerm === this.#host.requests.leaderTerm
     if (!isKnown || this.#topics.size > TOPICS_MAX || this.#host.requests.needTable(names))
       this.#isTableDue = true
-    const answered =
-      this.#isLate || this.#waiting.length >= WAITING_MAX ? Promise.resolve() : this.#nextAnswer()
+    const responded =
+      this.#isLate || this.#waiting.length >= WAITING_MAX ? Promise.resolve() : this.#nextResponse()
     void this.#run()
-    return answered
+    return responded
   }
 
   /** Removes this broker from the routes if it is listed. Resolves after 3 s at most. */
@@ -162,7 +162,7 @@ export class NameServerLink {
     for (const tell of this.#waiting.splice(0)) tell()
   }
 
-  #nextAnswer(): Promise<void> {
+  #nextResponse(): Promise<void> {
     return new Promise(resolve => {
       const timer = afterAwake(this.#host.clock, TOPIC_TIMEOUT_MS, () => {
         this.#isLate = true
@@ -205,7 +205,7 @@ export class NameServerLink {
     this.#compareLeader(command, isLeader ? extFields?.['masterAddr'] : undefined)
     this.#tableTerm = isLeader && this.#rival === null ? sent.term : null
     this.#host.logger.debug('Registered', { nameServer: this.address, ...sent })
-    if (body !== null && body.length > 0) this.#host.answered(body)
+    if (body !== null && body.length > 0) this.#host.onResponse(body)
   }
 
   /** Warns once if another broker is the leader for clients. `leader` is missing if this one is. */
@@ -228,9 +228,9 @@ export class NameServerLink {
 
   async #invoke(command: RemotingCommand): Promise<RemotingCommand> {
     const { client, timeoutMs } = this.#host
-    const answer = await client.invoke(this.address, command, timeoutMs())
-    if (answer.code === ResponseCode.SUCCESS) return answer
-    throw new Error(`code ${answer.code}: ${answer.remark ?? ''}`)
+    const response = await client.invoke(this.address, command, timeoutMs())
+    if (response.code === ResponseCode.SUCCESS) return response
+    throw new Error(`code ${response.code}: ${response.remark ?? ''}`)
   }
 
   #succeeded(): void {
@@ -238,7 +238,7 @@ export class NameServerLink {
       this.#host.logger.info('Name server reachable again', { nameServer: this.address })
     this.#failure = null
     this.#isLate = false
-    this.#answeredMs = this.#host.clock.monotonicMs()
+    this.#respondedMs = this.#host.clock.monotonicMs()
   }
 
   #failed(reason: string): void {

@@ -31,15 +31,15 @@ export async function listedLeaders(
   { nameServers, brokerName }: Settings,
   client: RemotingClient
 ): Promise<string[]> {
-  const answers = await Promise.allSettled(
+  const responses = await Promise.allSettled(
     nameServers.map(async nameServer => {
       const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
       const { body } = await client.invoke(nameServer, command, ASK_TIMEOUT_MS)
       return ClusterInfo.decode(body).brokerAddrTable.get(brokerName)?.brokerAddrs.get(LEADER_ID)
     })
   )
-  const listed = answers.flatMap(answer =>
-    answer.status === 'rejected' ? [] : (answer.value ?? [])
+  const listed = responses.flatMap(response =>
+    response.status === 'rejected' ? [] : (response.value ?? [])
   )
   return [...new Set(listed)]
 }

@@ -81,7 +81,7 @@ export class Registration {
       timeoutMs: () => o.config.settings.registerTimeoutMs,
       isMember: this.#isMember,
       nameConflict: (address, isRefused) => this.#nameConflict(address, isRefused),
-      answered: body => this.#orderTopics(body)
+      onResponse: body => this.#orderTopics(body)
     }
     this.#nameServers = o.config.settings.nameServers.map(
       address => new NameServerLink(address, this.#host)

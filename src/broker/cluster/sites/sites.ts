@@ -4,7 +4,7 @@ import {
   type Fork,
   isSlave,
   membershipProof,
-  RaftAnswerBody,
+  RaftResponseBody,
   RaftRequestCode,
   type RemotingCommand,
   RequestCode,
@@ -142,7 +142,7 @@ export class Sites {
       await Promise.all([
         hasWitness ? this.#askWitness(logId).then(renew) : null,
         Promise.all(slaves.map(({ brokerAddress }) => this.#askSlave(brokerAddress, logId))).then(
-          answers => renew(answers.length > 0 && !answers.includes(false))
+          responses => renew(responses.length > 0 && !responses.includes(false))
         )
       ])
       if (hasJoined) await this.#file.change({ follows: false })
@@ -179,18 +179,18 @@ export class Sites {
   /** Returns the address of the new primary that the witness has recorded, or null. */
   async #notedHeir(logId: string): Promise<string | null> {
     const fields = { namespace: WITNESS_NAMESPACE, key: logId }
-    const answer = await this.#ask(this.#witness, RequestCode.GET_KV_CONFIG, fields)
-    if (answer.code === ResponseCode.QUERY_NOT_FOUND) return null
-    return succeeded(answer).extFields?.['value'] ?? ''
+    const response = await this.#ask(this.#witness, RequestCode.GET_KV_CONFIG, fields)
+    if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
+    return succeeded(response).extFields?.['value'] ?? ''
   }
 
   /** Returns whether the slave still follows this log. Yields to it if it has taken over. */
   async #askSlave(address: string, logId: string): Promise<boolean> {
     let status: SiteStatusBody
     try {
-      const answer = await this.#ask(address, RaftRequestCode.SITE_STATUS)
-      if (answer.code !== ResponseCode.SUCCESS) return false
-      status = SiteStatusBody.decode(answer.body)
+      const response = await this.#ask(address, RaftRequestCode.SITE_STATUS)
+      if (response.code !== ResponseCode.SUCCESS) return false
+      status = SiteStatusBody.decode(response.body)
     } catch {
       // After a long outage, TCP would take minutes to try the old connection again.
       this.#broker.client.disconnect(address, 'no response')
@@ -330,14 +330,14 @@ export class Sites {
         logger.info('Failover requested', { by: caller.address })
         const text = await this.#takeOver()
         const body = { refusal: text === null ? '' : 'refused', text: text ?? '', leaderId: '' }
-        return response(ResponseCode.SUCCESS, null, null, RaftAnswerBody.encode(body))
+        return response(ResponseCode.SUCCESS, null, null, RaftResponseBody.encode(body))
       }
     }
     return [status, takeOver]
   }
 }
 
-function succeeded(answer: RemotingCommand): RemotingCommand {
-  if (answer.code === ResponseCode.SUCCESS) return answer
-  throw new Error(`code ${answer.code}: ${answer.remark ?? ''}`)
+function succeeded(response: RemotingCommand): RemotingCommand {
+  if (response.code === ResponseCode.SUCCESS) return response
+  throw new Error(`code ${response.code}: ${response.remark ?? ''}`)
 }

@@ -4,7 +4,7 @@ import {
   hostText,
   PASSING_REFUSALS,
   parseHostText,
-  RaftAnswerBody,
+  RaftResponseBody,
   RaftRequestCode,
   RaftStatusBody,
   type RemotingCommand,
@@ -202,8 +202,8 @@ export class MasterLink {
     const { raft } = this.#broker.store
     const { settings } = this.#broker.config
     const address = await this.#masterAddress()
-    const answer = await this.#ask(address, request(RaftRequestCode.RAFT_STATUS))
-    const { group, leaderId, members } = RaftStatusBody.decode(answer.body)
+    const response = await this.#ask(address, request(RaftRequestCode.RAFT_STATUS))
+    const { group, leaderId, members } = RaftStatusBody.decode(response.body)
     if (group !== settings.raftGroup)
       throw new Error(`${address} is a broker of ${group}, not of ${settings.raftGroup}`)
     const leader = members.find(({ id }) => id === leaderId)
@@ -238,21 +238,21 @@ export class MasterLink {
     }
   }
 
-  async #change(address: string, fields: Record<string, string>): Promise<RaftAnswerBody> {
-    const answer = await this.#ask(address, request(RaftRequestCode.RAFT_CHANGE_MEMBER, fields))
-    return RaftAnswerBody.decode(answer.body)
+  async #change(address: string, fields: Record<string, string>): Promise<RaftResponseBody> {
+    const response = await this.#ask(address, request(RaftRequestCode.RAFT_CHANGE_MEMBER, fields))
+    return RaftResponseBody.decode(response.body)
   }
 
   async #ask(address: string, command: RemotingCommand): Promise<RemotingCommand> {
     const { innerCredentials } = this.#broker.config.settings
     if (innerCredentials !== null) signRequest(command, innerCredentials)
-    const answer = await this.#broker.client.invoke(address, command, CALL_TIMEOUT_MS)
-    if (answer.code === ResponseCode.SUCCESS) return answer
-    if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+    const response = await this.#broker.client.invoke(address, command, CALL_TIMEOUT_MS)
+    if (response.code === ResponseCode.SUCCESS) return response
+    if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
       throw new Error(
         `${address} is not a LedgerMQ broker; see docs/start/migration.md to migrate its data`
       )
-    throw new Error(`${address} responded with code ${answer.code}: ${answer.remark ?? ''}`)
+    throw new Error(`${address} responded with code ${response.code}: ${response.remark ?? ''}`)
   }
 
   /** Returns the master's client address, from a name server or from `haMasterAddress`. */
@@ -262,8 +262,8 @@ export class MasterLink {
     for (const nameServer of nameServers) {
       try {
         const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
-        const answer = await this.#broker.client.invoke(nameServer, command, CALL_TIMEOUT_MS)
-        const { brokerAddrTable } = ClusterInfo.decode(answer.body)
+        const response = await this.#broker.client.invoke(nameServer, command, CALL_TIMEOUT_MS)
+        const { brokerAddrTable } = ClusterInfo.decode(response.body)
         const address = brokerAddrTable.get(brokerName)?.brokerAddrs.get(LEADER_ID)
         if (address !== undefined && address !== this.#broker.address) {
           this.#missedSinceMs = null

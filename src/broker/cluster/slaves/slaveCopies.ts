@@ -38,7 +38,7 @@ export class SlaveCopies<T extends Copied> {
   readonly #logger: Logger
   readonly #config: LiveConfig
   readonly #store: Store
-  readonly #answer: (send: T) => void
+  readonly #response: (send: T) => void
   readonly #waiting: Waiting<T>[] = []
   #timer: Timer | null = null
   #looking: Timer | null = null
@@ -47,13 +47,13 @@ export class SlaveCopies<T extends Copied> {
 
   constructor(
     o: { platform: Platform; logger: Logger; config: LiveConfig; store: Store },
-    answer: (send: T) => void
+    respond: (send: T) => void
   ) {
     this.#platform = o.platform
     this.#logger = o.logger
     this.#config = o.config
     this.#store = o.store
-    this.#answer = answer
+    this.#response = respond
     o.store.onReplies(() => {
       if (this.#waiting.length > 0) this.#release()
     })
@@ -105,7 +105,7 @@ export class SlaveCopies<T extends Copied> {
     const copiedTo = matches === null ? Number.POSITIVE_INFINITY : this.#copiedTo(matches)
     const first = this.#waiting.findIndex(({ index }) => index > copiedTo)
     const done = this.#waiting.splice(0, first < 0 ? this.#waiting.length : first)
-    for (const { send } of done) this.#answer(send)
+    for (const { send } of done) this.#response(send)
   }
 
   #expire(): void {
@@ -120,7 +120,7 @@ export class SlaveCopies<T extends Copied> {
 
   #giveUp(send: T): void {
     send.code = ResponseCode.FLUSH_SLAVE_TIMEOUT
-    this.#answer(send)
+    this.#response(send)
   }
 
   async #look(): Promise<void> {

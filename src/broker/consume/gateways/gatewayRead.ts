@@ -14,7 +14,7 @@ import { gatewayValues } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
 /** Response size in characters above which the remaining values are left for the next page. */
-const ANSWER_LENGTH = 2 * 1024 * 1024
+const RESPONSE_LENGTH_MAX = 2 * 1024 * 1024
 
 /** GATEWAY_READ: returns values that gateways have stored, and which gateways are dead. */
 export const gatewayRead = (pops: GatewayPops): Handler<ConsumeContext> => ({
@@ -28,22 +28,22 @@ export const gatewayRead = (pops: GatewayPops): Handler<ConsumeContext> => ({
     await untilLogApplied(broker)
     const { store } = broker
     const present = gatewayValues(space).encoded(store.tables)
-    const answer = GatewayValues.of()
+    const result = GatewayValues.of()
     let length = 0
     // If the last key was removed meanwhile, the gateway reads from the beginning again.
     let begun = after === undefined || !present.has(after)
     for (const key of keys.length > 0 ? keys : present.keys()) {
       const value = present.get(key)
       if (begun && value !== undefined) {
-        answer.values.push({ key, value })
+        result.values.push({ key, value })
         length += key.length + value.length
-        if (length > ANSWER_LENGTH) break
+        if (length > RESPONSE_LENGTH_MAX) break
       }
       begun ||= key === after
     }
-    answer.more = length > ANSWER_LENGTH
-    answer.dead = gateways.filter(name => pops.gateways.isDead(crc32(name)))
-    answer.term = store.raft.term
-    return response(ResponseCode.SUCCESS, null, null, GatewayValues.encode(answer))
+    result.more = length > RESPONSE_LENGTH_MAX
+    result.dead = gateways.filter(name => pops.gateways.isDead(crc32(name)))
+    result.term = store.raft.term
+    return response(ResponseCode.SUCCESS, null, null, GatewayValues.encode(result))
   }
 })

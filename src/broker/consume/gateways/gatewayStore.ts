@@ -122,20 +122,20 @@ export function gatewayStore(
       pops.gateways.reported(crc32(head.gateway), connection, head.isStopping)
       const problem = changesProblem(head.changes)
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
-      let answer: RemotingCommand | null = null
+      let result: RemotingCommand | null = null
       if (messages.length === 0 && head.acks.length === 0) {
         await mutex.run('changes', async () => {
-          answer = await change(broker, head.changes)
+          result = await change(broker, head.changes)
         })
-        return answer
+        return result
       }
       const run = async (): Promise<void> => {
-        answer = await new GatewayRequest(path, pops, rooms, broker, address).run(head, messages)
+        result = await new GatewayRequest(path, pops, rooms, broker, address).run(head, messages)
       }
       await sending.run(head.gateway, () =>
         head.repeated.length === 0 ? run() : mutex.run('repetitions', run)
       )
-      return answer
+      return result
     }
   }
 }
@@ -153,14 +153,14 @@ async function change(
   { store }: ConsumeContext,
   changes: readonly GatewayChange[]
 ): Promise<RemotingCommand> {
-  const answer = GatewayStored.of()
+  const result = GatewayStored.of()
   const executing: Promise<unknown>[] = []
   let conflictsLength = 0
   /** Values after the earlier changes of this request. */
   const changed = new Map<string, string | undefined>()
   for (const [at, wanted] of changes.entries()) {
     if (conflictsLength > CONFLICTS_LENGTH) {
-      answer.left = changes.length - at
+      result.left = changes.length - at
       break
     }
     const { space, key, version } = wanted
@@ -174,18 +174,18 @@ async function change(
       const failed = (error: unknown): void => {
         // Retrying the request would not help, and would block all later changes.
         if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
-        answer.refused.push(told(at, TOO_LARGE))
+        result.refused.push(told(at, TOO_LARGE))
       }
       executing.push(store.execute(commandOf(wanted)).catch(failed))
       changed.set(place, wanted.value)
     } else {
-      answer.conflicts.push({ at, value })
+      result.conflicts.push({ at, value })
       conflictsLength += value?.length ?? 0
     }
   }
   await Promise.all(executing)
-  Object.assign(answer, roomForSessions(store.tables))
-  return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(answer))
+  Object.assign(result, roomForSessions(store.tables))
+  return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
 }
 
 /** Returns the last stored request of a gateway; its sequence number is 0 if there is none. */
@@ -233,10 +233,10 @@ class GatewayRequest {
     const again = new Set(repeated)
     /** Topics and ids of this request's messages, tracked if it may contain duplicates. */
     const ids = new Set<string>()
-    const answer = GatewayStored.of()
+    const result = GatewayStored.of()
     const inputs: MessageInput[] = []
     const refused = new Set<number | undefined>()
-    Object.assign(answer, roomForSessions(broker.store.tables))
+    Object.assign(result, roomForSessions(broker.store.tables))
     const unfit = new Set(
       changes.filter(each => !this.#rooms.admits(each)).map(each => each.message)
     )
@@ -244,7 +244,7 @@ class GatewayRequest {
       if (stored.has(at)) continue
       const input = unfit.has(at) ? FULL : this.#inputOf(message, topics.get(message.topic)!)
       if ('remark' in input) {
-        answer.refused.push(told(at, input))
+        result.refused.push(told(at, input))
         refused.add(at)
         continue
       }
@@ -262,10 +262,10 @@ class GatewayRequest {
         ResponseCode.SUCCESS,
         null,
         null,
-        GatewayStored.encode({ ...answer, rolledBack: reason })
+        GatewayStored.encode({ ...result, rolledBack: reason })
       )
     if (!isStored()) {
-      if (isTransaction && refused.size > 0) return rolledBack(answer.refused[0]!.reason)
+      if (isTransaction && refused.size > 0) return rolledBack(result.refused[0]!.reason)
       const commands = changes.filter(({ message }) => !refused.has(message ?? -1)).map(commandOf)
       if (acks.length > 0) {
         const located = this.#pops.acknowledgements(acks)
@@ -273,24 +273,24 @@ class GatewayRequest {
         if (located === null && messages.length > 0) return rolledBack(GIVEN_OUT_AGAIN)
         commands.push({ type: 'popAcks', acks: located ?? [] })
       }
-      commands.push(SEQUENCES.put(gateway, [sequence, ...answer.refused.map(({ at }) => at)]))
+      commands.push(SEQUENCES.put(gateway, [sequence, ...result.refused.map(({ at }) => at)]))
       const outcome = storeOnce(broker, term, inputs, { commands, isSet: isStored })
       if (outcome === 'tooLarge' || outcome === 'illegal') {
         if (isTransaction) return rolledBack('the transaction is too large')
         // Retrying the request would not help, and would block all later messages.
-        answer.refused = messages.map((_, at) => told(at, ILLEGAL))
-        return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(answer))
+        result.refused = messages.map((_, at) => told(at, ILLEGAL))
+        return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
       }
-      if (typeof outcome === 'string') return this.#path.answers.refused(outcome, Version.V5_0_0)
-      if (!(await outcome)) return this.#path.answers.refused('busy', Version.V5_0_0)
+      if (typeof outcome === 'string') return this.#path.responses.refused(outcome, Version.V5_0_0)
+      if (!(await outcome)) return this.#path.responses.refused('busy', Version.V5_0_0)
     } else {
       // The same message might be judged differently now, so the first attempt's result is
       // returned.
       const { refused } = storedRequest(broker.store.tables, gateway)
-      const reasons = new Map(answer.refused.map(refusal => [refusal.at, refusal]))
-      answer.refused = refused.map(at => reasons.get(at) ?? told(at, REFUSED_BEFORE))
+      const reasons = new Map(result.refused.map(refusal => [refusal.at, refusal]))
+      result.refused = refused.map(at => reasons.get(at) ?? told(at, REFUSED_BEFORE))
     }
-    return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(answer))
+    return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
   }
 
   /** Returns the indexes of those `repeated` messages whose ids are in the log. */

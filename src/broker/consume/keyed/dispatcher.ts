@@ -82,7 +82,7 @@ export class Dispatcher {
   /** Sends an empty response to a waiting pop, unless it is already receiving messages. */
   cancel(want: Want): void {
     if (this.#filling?.want === want) this.#filling.isCancelled = true
-    else if (this.#remove(want)) want.answer(null)
+    else if (this.#remove(want)) want.respond(null)
   }
 
   /**
@@ -151,12 +151,12 @@ export class Dispatcher {
     if (change !== null && !(await host.commit(change))) {
       this.#reading = null
       this.#operations = [...owed.operations, ...this.#operations]
-      for (const [want] of owed.pops) want.answer(null)
+      for (const [want] of owed.pops) want.respond(null)
       this.#isAsked = true
       return
     }
     for (const { resolve, changed } of owed.operations) resolve(changed)
-    for (const [want, given] of owed.pops.splice(0)) want.answer(given)
+    for (const [want, given] of owed.pops.splice(0)) want.respond(given)
     if (reading.serial === 0) this.#reading = null
     const { book } = reading
     const hasMore = isFull || reading.readMs <= book.nowMs
@@ -252,7 +252,7 @@ export class Dispatcher {
     })
     if (given === null && !filling.isCancelled) return false
     this.#remove(want)
-    if (given === null) want.answer(null)
+    if (given === null) want.respond(null)
     else owed.pops.push([want, given])
     return true
   }

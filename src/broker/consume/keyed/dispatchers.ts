@@ -202,15 +202,15 @@ export class Dispatchers {
     let isHeld = false
     let isFull = false
     return new Promise((resolve, reject) => {
-      const respond = (answer: RemotingCommand): void => {
+      const respond = (response: RemotingCommand): void => {
         if (!isHeld) {
-          resolve(answer)
+          resolve(response)
           return
         }
         entry.held -= 1
         this.#cancels.delete(pop)
         this.#polls.wake(pop)
-        if (!connection.closed) connection.respond(pop, answer)
+        if (!connection.closed) connection.respond(pop, response)
       }
       const want: Want = {
         worker: shortName(pop.worker ?? connection.remoteAddress),
@@ -234,7 +234,7 @@ export class Dispatchers {
           resolve(null)
           return true
         },
-        answer: given =>
+        respond: given =>
           respond(
             given === null
               ? emptyResponse(pop, orderedHead(store.dates.wallMs()), isFull)
@@ -245,7 +245,7 @@ export class Dispatchers {
             const isBusy = error instanceof StoreError && error.reason === 'busy'
             const code = isBusy ? ResponseCode.SYSTEM_BUSY : ResponseCode.SYSTEM_ERROR
             respond(response(code, `the pop failed, try again: ${reasonOf(error)}`))
-          } else if (isHeld) want.answer(null)
+          } else if (isHeld) want.respond(null)
           else reject(error)
         }
       }

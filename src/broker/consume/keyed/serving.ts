@@ -9,7 +9,7 @@ import { AGAIN_MS } from './reading.ts'
  * Byte limits: a response accepts no further message beyond the first, and a round no further pop
  * beyond the second.
  */
-const ANSWER_BYTES = 262_144
+const RESPONSE_BYTES = 262_144
 const ROUND_BYTES = 8_388_608
 
 /** A pop, as the dispatcher sees it. */
@@ -29,7 +29,7 @@ export interface Want {
   /** Called once if no messages are available yet. Returns false if the pop cannot wait. */
   hold(): boolean
   /** Completes the pop; null for an empty response. */
-  answer(given: Given | null): void
+  respond(given: Given | null): void
   fail(error: unknown): void
 }
 
@@ -76,7 +76,7 @@ export class Serving {
    */
   async fill(want: Want, worker: Worker, keysMax: number, beforeMs: number): Promise<Given | null> {
     const picks: Picked[] = []
-    const bytesMax = this.#bytes + ANSWER_BYTES
+    const bytesMax = this.#bytes + RESPONSE_BYTES
     let room = want.maxMessages
     while (room > 0 && picks.length < keysMax && this.#bytes < bytesMax && !this.isFull) {
       const key = this.#book.takeReady(worker, picks.length === 0, beforeMs)

@@ -18,7 +18,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { LightQueue, TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Answer, Caller, Handler } from '../../core/handler.ts'
+import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type Audiences, queuesOf, unreadOf } from './audiences.ts'
@@ -36,11 +36,11 @@ const TOP = 20
 export function liteInfoHandlers(audiences: () => Audiences): Handler<ConsumeContext>[] {
   const handler = (
     code: number,
-    answer: (request: RemotingCommand, broker: ConsumeContext, caller: Caller) => Answer
+    respond: (request: RemotingCommand, broker: ConsumeContext, caller: Caller) => HandlerResult
   ): Handler<ConsumeContext> => ({
     code,
     needsLeader: true,
-    handle: (request, caller, broker) => answer(request, broker, caller)
+    handle: (request, caller, broker) => respond(request, broker, caller)
   })
   return [
     handler(RequestCode.GET_BROKER_LITE_INFO, (_, broker) => brokerInfo(broker, audiences())),

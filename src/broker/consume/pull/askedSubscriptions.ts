@@ -8,9 +8,9 @@ import {
 import type { Pull } from './pull.ts'
 
 /** Timeout for a consumer's response, in ms. Its pulls wait meanwhile. */
-const ANSWER_TIMEOUT_MS = 5_000
+const RESPONSE_TIMEOUT_MS = 5_000
 /** Maximum response size in bytes. Each queue of the consumer takes about 400. */
-const ANSWER_BYTES_MAX = 524_288
+const RESPONSE_BYTES_MAX = 524_288
 /** Maximum number of pulls that wait for responses. */
 const WAITING_MAX = 4_096
 /** Maximum number of cached subscriptions. Each is needed until the consumer's next heartbeat. */
@@ -58,18 +58,21 @@ export class AskedSubscriptions {
 
   async #ask(pull: Pull, key: string): Promise<void> {
     try {
-      const answer = await pull.connection.invoke(
+      const response = await pull.connection.invoke(
         request(RequestCode.GET_CONSUMER_RUNNING_INFO, {
           consumerGroup: pull.group,
           // Required, but not read by RocketMQ's `ClientRemotingProcessor`.
           clientId: pull.connection.remoteAddress,
           jstackEnable: 'false'
         }),
-        ANSWER_TIMEOUT_MS
+        RESPONSE_TIMEOUT_MS
       )
-      if (answer.code !== ResponseCode.SUCCESS || (answer.body?.length ?? 0) > ANSWER_BYTES_MAX)
+      if (
+        response.code !== ResponseCode.SUCCESS ||
+        (response.body?.length ?? 0) > RESPONSE_BYTES_MAX
+      )
         return
-      const { subscriptionSet } = ConsumerRunningInfo.decode(answer.body)
+      const { subscriptionSet } = ConsumerRunningInfo.decode(response.body)
       const subscription = subscriptionSet.find(({ topic }) => topic === pull.topic)
       if (subscription !== undefined) this.#keep(key, subscription)
     } catch {

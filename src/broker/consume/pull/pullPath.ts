@@ -23,7 +23,7 @@ import { type PullResult, PullStatus, REPAIR_PATIENCE_MS } from '../../../store/
 import type { Handler } from '../../core/handler.ts'
 import {
   isLogical,
-  logicalAnswer,
+  logicalResponse,
   type QueuePart,
   StaticPulls
 } from '../../metadata/staticTopics/index.ts'
@@ -275,7 +275,7 @@ export class PullPath {
   #write(pull: Pull, bodyBytes: number): void {
     const { connection, part } = pull
     this.#head.offsetDelta = null
-    if (part !== null) Object.assign(this.#head, logicalAnswer(this.#head, part, pull.offset))
+    if (part !== null) Object.assign(this.#head, logicalResponse(this.#head, part, pull.offset))
     const { stats, platform } = this.#broker
     if (stats.latencies !== null) {
       const tookMs = platform.clock.monotonicMs() - pull.arrivedMs

@@ -13,7 +13,7 @@ import {
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { Shares } from '../../../store/index.ts'
-import type { Answer, Caller, Handler } from '../../core/handler.ts'
+import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
@@ -47,7 +47,7 @@ interface Waiter {
   /** Monotonic time since which its member waits, ms. */
   readonly sinceMs: number
   readonly caller: Caller
-  answer(permits: number): void
+  respond(permits: number): void
 }
 
 interface Limited {
@@ -103,7 +103,7 @@ export class PermitService {
     ]
   }
 
-  #handle(request: RemotingCommand, caller: Caller): Answer {
+  #handle(request: RemotingCommand, caller: Caller): HandlerResult {
     const { extFields: fields, body } = request
     const { term, groups } = this.#broker
     term.throwIfEnded()
@@ -136,7 +136,7 @@ export class PermitService {
     intervalMs: number,
     waitedMs: number | null,
     caller: Caller
-  ): Answer {
+  ): HandlerResult {
     const { store, platform } = this.#broker
     const { waiters, team } = limited
     limited.pace ??= this.#newPace(intervalMs)
@@ -148,12 +148,12 @@ export class PermitService {
     this.#shares.add(team)
     return new Promise(resolve => {
       const sinceMs = platform.clock.monotonicMs() - waitedMs
-      const answer = (given: number): void => {
+      const respond = (given: number): void => {
         this.#shares.remove(team)
         resolve(granted(given))
       }
       const at = waiters.findLastIndex(other => other.sinceMs <= sinceMs) + 1
-      waiters.splice(at, 0, { count, intervalMs, sinceMs, caller, answer })
+      waiters.splice(at, 0, { count, intervalMs, sinceMs, caller, respond })
       if (at === 0) this.#serve(limited, store.raft.timeMs())
     })
   }
@@ -172,7 +172,7 @@ export class PermitService {
       const isGone = caller.connection.closed
       const permits = isGone ? 0 : pace.take(count, intervalMs, nowMs, sinceMs)
       if (isGone || permits > 0) {
-        waiters.shift()!.answer(permits)
+        waiters.shift()!.respond(permits)
         continue
       }
       const delayMs = Math.max(1, Math.ceil(pace.nextMs(intervalMs) - nowMs))
@@ -231,7 +231,7 @@ export class PermitService {
       const nowMs = isDeleted ? Number.POSITIVE_INFINITY : timeMs
       const { keys, waiters, pace, team } = limited
       limited.timer?.cancel()
-      for (const waiter of waiters.splice(0)) waiter.answer(0)
+      for (const waiter of waiters.splice(0)) waiter.respond(0)
       for (const [key, { forgetMs }] of keys)
         if (forgetMs <= nowMs && keys.delete(key)) this.#shares.remove(team)
       if (keys.size === 0 && (pace?.forgetMs ?? 0) <= nowMs) this.#groups.delete(group)

@@ -83,11 +83,11 @@ function hostBytesOf(address: string): Buffer | null {
 }
 
 /** Marks a response to state that this node does not lead and did nothing. */
-export function markNotLeader(answer: RemotingCommand): RemotingCommand {
-  answer.extFields = { ...answer.extFields, [fields.notLeader]: '1' }
-  return answer
+export function markNotLeader(response: RemotingCommand): RemotingCommand {
+  response.extFields = { ...response.extFields, [fields.notLeader]: '1' }
+  return response
 }
 
-export function isNotLeaderAnswer(answer: RemotingCommand): boolean {
-  return answer.extFields?.[fields.notLeader] === '1'
+export function isNotLeaderResponse(response: RemotingCommand): boolean {
+  return response.extFields?.[fields.notLeader] === '1'
 }

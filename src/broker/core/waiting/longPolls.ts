@@ -40,7 +40,7 @@ export class LongPolls<T extends LongPoll> {
   #timer: Timer | null = null
   #workLeft = 0
   /** Polls with the same filter share its result for an arrival. */
-  readonly #answers = new Map<MessageFilter, boolean>()
+  readonly #responses = new Map<MessageFilter, boolean>()
 
   constructor(clock: Clock, store: Store, room: PollRoom, options: LongPollsOptions<T>) {
     this.#clock = clock
@@ -77,7 +77,7 @@ export class LongPolls<T extends LongPoll> {
     if (this.#waiting.size === 0) return
     this.#workLeft = ARRIVAL_WORK_MAX
     for (const arrival of arrivals) {
-      this.#answers.clear()
+      this.#responses.clear()
       heed(arrival)
     }
   }
@@ -89,14 +89,14 @@ export class LongPolls<T extends LongPoll> {
   wants({ tagHashes, filter }: T, arrival: Arrival): boolean | null {
     if (tagHashes !== null && !arrival.arrivedMatches(tagHashes)) return false
     if (filter === null) return true
-    const known = this.#answers.get(filter)
+    const known = this.#responses.get(filter)
     if (known !== undefined) return known
     if (this.#workLeft <= 0) return null
     const before = filter.work
-    const answer = this.#store.reader.arrivedMatches(arrival, filter)
+    const isMatch = this.#store.reader.arrivedMatches(arrival, filter)
     this.#workLeft -= filter.work - before
-    this.#answers.set(filter, answer)
-    return answer
+    this.#responses.set(filter, isMatch)
+    return isMatch
   }
 
   #look(): void {

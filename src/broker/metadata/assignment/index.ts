@@ -51,12 +51,12 @@ function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
       const { mode, popShareQueueNum } = modeOf(broker, body.topic, body.consumerGroup)
       const share = mode === 'POP' ? popShareQueueNum : null
       const queues = await assignedTo(broker, routes, body, share)
-      const answer = QueryAssignmentResponseBody.of(
+      const reply = QueryAssignmentResponseBody.of(
         queues === null
           ? {}
           : { messageQueueAssignments: queues.map(messageQueue => ({ messageQueue, mode })) }
       )
-      return response(ResponseCode.SUCCESS, null, null, QueryAssignmentResponseBody.encode(answer))
+      return response(ResponseCode.SUCCESS, null, null, QueryAssignmentResponseBody.encode(reply))
     }
   }
 }

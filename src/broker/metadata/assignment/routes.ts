@@ -54,14 +54,16 @@ export class SubscribeRoutes {
 
   async #ask(topic: string, known: Known): Promise<void> {
     const { clock } = this.#broker.platform
-    const answer = await this.#fromNameServers(topic)
+    const response = await this.#fromNameServers(topic)
     // Without a response from a name server, this group's own queues are used.
-    if (answer === 'unknown') known.queues = null
-    else if (answer !== null) known.queues = answer
+    if (response === 'unknown') known.queues = null
+    else if (response !== null) known.queues = response
     else known.queues ??= this.#own(topic)
     const keptMs =
-      answer === null ? failureKeptMs : this.#broker.config.values.loadBalancePollNameServerInterval
-    known.staleMs = clock.monotonicMs() + (answer === 'unknown' ? failureKeptMs : keptMs)
+      response === null
+        ? failureKeptMs
+        : this.#broker.config.values.loadBalancePollNameServerInterval
+    known.staleMs = clock.monotonicMs() + (response === 'unknown' ? failureKeptMs : keptMs)
     known.asking = null
   }
 
@@ -71,10 +73,10 @@ export class SubscribeRoutes {
     for (const address of config.settings.nameServers) {
       try {
         const command = request(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
-        const answer = await client.invoke(address, command, timeoutMs)
-        if (answer.code === ResponseCode.TOPIC_NOT_EXIST) return 'unknown'
-        if (answer.code !== ResponseCode.SUCCESS) continue
-        return queuesIn(topic, TopicRouteData.decode(answer.body))
+        const response = await client.invoke(address, command, timeoutMs)
+        if (response.code === ResponseCode.TOPIC_NOT_EXIST) return 'unknown'
+        if (response.code !== ResponseCode.SUCCESS) continue
+        return queuesIn(topic, TopicRouteData.decode(response.body))
       } catch {
         // The next name server may respond.
       }

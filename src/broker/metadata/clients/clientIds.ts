@@ -44,8 +44,8 @@ export function ownerElsewhere(
   broker: MetadataContext
 ): Promise<string | undefined> | null {
   if (!broker.gate.knowsUsers || ownerOf(clientId, broker) !== undefined) return null
-  return askOtherMembers(broker, request(CLIENT_OWNER, { clientId })).then(answers =>
-    answers.map(({ extFields }) => extFields?.['user']).find(user => user !== undefined)
+  return askOtherMembers(broker, request(CLIENT_OWNER, { clientId })).then(responses =>
+    responses.map(({ extFields }) => extFields?.['user']).find(user => user !== undefined)
   )
 }
 

@@ -8,7 +8,7 @@ import {
 import type { MetadataContext } from '../context.ts'
 
 /** Timeout for the other members' responses, in ms. */
-const ANSWERS_TIMEOUT_MS = 500
+const QUERY_TIMEOUT_MS = 500
 
 /** Marks a GET_CONSUMER_LIST_BY_GROUP that must be handled without querying other members. */
 export const OWN_CONSUMERS_ONLY = '__LMQ_OWN'
@@ -31,8 +31,8 @@ export async function consumerIds(broker: MetadataContext, group: string): Promi
     consumerGroup: group,
     [OWN_CONSUMERS_ONLY]: 'true'
   })
-  const answers = await askOtherMembers(broker, question)
-  const more = answers.flatMap(
+  const responses = await askOtherMembers(broker, question)
+  const more = responses.flatMap(
     ({ body }) => GetConsumerListByGroupResponseBody.decode(body).consumerIdList
   )
   return [...new Set([...ids, ...more])]
@@ -47,12 +47,12 @@ export async function askOtherMembers(
   const others = members.filter(
     ({ id, connected, brokerAddress }) => id !== selfId && connected && brokerAddress !== ''
   )
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     others.map(({ brokerAddress }) =>
-      broker.members.invoke(brokerAddress, question, ANSWERS_TIMEOUT_MS).catch(() => null)
+      broker.members.invoke(brokerAddress, question, QUERY_TIMEOUT_MS).catch(() => null)
     )
   )
-  return answers.filter(
-    (answer): answer is RemotingCommand => answer?.code === ResponseCode.SUCCESS
+  return responses.filter(
+    (response): response is RemotingCommand => response?.code === ResponseCode.SUCCESS
   )
 }

@@ -12,5 +12,5 @@ export {
 export { overLogicalQueues } from './offsets.ts'
 export { OtherGroups } from './otherGroups.ts'
 export { StaticPulls } from './pulls.ts'
-export { logicalAnswer, type QueuePart } from './queuePart.ts'
+export { logicalResponse, type QueuePart } from './queuePart.ts'
 export { logicalQueueOf, offsetSentTo, placeOfSend, type SentTo } from './sends.ts'

@@ -9,7 +9,7 @@ import {
   response,
   type SendHeader
 } from '../../../protocol/index.ts'
-import type { Answer } from '../../core/handler.ts'
+import type { HandlerResult } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 
 type Needs = Pick<MetadataContext, 'store'>
@@ -60,13 +60,13 @@ export class LateArrivals {
   async once(
     arrival: LateArrival,
     broker: Needs,
-    put: () => Answer
+    put: () => HandlerResult
   ): Promise<RemotingCommand | null> {
-    let answer: RemotingCommand | null = response(ResponseCode.SUCCESS)
+    let reply: RemotingCommand | null = response(ResponseCode.SUCCESS)
     await this.#mutex.run(arrival.sentOn, async () => {
-      if (!(await isStored(arrival, broker))) answer = await put()
+      if (!(await isStored(arrival, broker))) reply = await put()
     })
-    return answer
+    return reply
   }
 }
 

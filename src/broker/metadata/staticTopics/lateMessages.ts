@@ -58,9 +58,9 @@ export async function storedElsewhere(
   const group = owner.next!.bname
   try {
     const send = sendOf(message, owner.queueId, `${brokerName}/${waitedAt}`)
-    const answer = await broker.otherGroups.ask(group, send, { repeatable: true, signs: true })
-    if (answer !== null && STORED.includes(answer.code)) return null
-    throw new Error(answer?.remark ?? `code ${answer?.code}`)
+    const response = await broker.otherGroups.ask(group, send, { repeatable: true, signs: true })
+    if (response !== null && STORED.includes(response.code)) return null
+    throw new Error(response?.remark ?? `code ${response?.code}`)
   } catch (error) {
     const led = [...owners.values()].filter(({ next }) => next === null)
     const open = led.find(({ queueId }) => queueId === owner.queueId) ?? led[0]

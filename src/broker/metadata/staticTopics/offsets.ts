@@ -36,7 +36,7 @@ interface Asked {
 }
 
 /** Handles a request about a logical queue; resolves to null for no response. */
-type Answers = (asked: Asked) => Promise<RemotingCommand | null>
+type LogicalHandler = (asked: Asked) => Promise<RemotingCommand | null>
 
 /**
  * Adds static topics to handlers of requests for offsets. The handlers themselves know physical
@@ -46,23 +46,23 @@ export function overLogicalQueues(
   handlers: readonly Handler<MetadataContext>[]
 ): Handler<MetadataContext>[] {
   return handlers.map(handler => {
-    const answers = answersByCode.get(handler.code)
-    return answers === undefined ? handler : overLogicalQueue(handler, answers)
+    const logicalHandler = handlersByCode.get(handler.code)
+    return logicalHandler === undefined ? handler : overLogicalQueue(handler, logicalHandler)
   })
 }
 
 function overLogicalQueue(
   handler: Handler<MetadataContext>,
-  answers: Answers
+  logicalHandler: LogicalHandler
 ): Handler<MetadataContext> {
   return {
     ...handler,
     handle(request, caller, broker) {
       const topic = broker.topics.find(optionalText(request.extFields, 'topic') ?? '')
       if (!isLogical(topic, request)) return handler.handle(request, caller, broker)
-      const answer = answerLogically(handler, answers, topic, request, caller, broker)
-      if (handler.withoutLeader !== 'silence') return answer
-      return answer.then(
+      const response = handleLogically(handler, logicalHandler, topic, request, caller, broker)
+      if (handler.withoutLeader !== 'silence') return response
+      return response.then(
         sent => (sent !== null && passingCodes.includes(sent.code) ? null : sent),
         () => null
       )
@@ -76,9 +76,9 @@ const passingCodes: readonly number[] = [
   ResponseCode.SERVICE_NOT_AVAILABLE
 ]
 
-async function answerLogically(
+async function handleLogically(
   handler: Handler<MetadataContext>,
-  answers: Answers,
+  logicalHandler: LogicalHandler,
   topic: StaticTopic,
   request: RemotingCommand,
   caller: Caller,
@@ -96,52 +96,53 @@ async function answerLogically(
     const extFields = { ...request.extFields, ...changes }
     return await handler.handle({ ...request, extFields }, caller, broker)
   }
-  return await answers({ request, caller, broker, topic, segments, ask })
+  return await logicalHandler({ request, caller, broker, topic, segments, ask })
 }
 
 /** Returns the response with the logical offset; responses without an offset are unchanged. */
-function atOffset(answer: RemotingCommand | null, segment: Segment): RemotingCommand | null {
-  const offset = optionalLong(answer?.extFields ?? null, 'offset')
-  if (answer?.code !== ResponseCode.SUCCESS || offset === null || offset < 0) return answer
-  return offsetAnswer(logicalOffset(segment, offset))
+function atOffset(response: RemotingCommand | null, segment: Segment): RemotingCommand | null {
+  const offset = optionalLong(response?.extFields ?? null, 'offset')
+  if (response?.code !== ResponseCode.SUCCESS || offset === null || offset < 0) return response
+  return offsetResponse(logicalOffset(segment, offset))
 }
 
-function offsetAnswer(offset: number): RemotingCommand {
+function offsetResponse(offset: number): RemotingCommand {
   return response(ResponseCode.SUCCESS, null, { offset: String(offset) })
 }
 
 /** While the queue moves, its end is that of the previous segment. */
-const maxOffset: Answers = async ({ segments, ask }) => {
+const maxOffset: LogicalHandler = async ({ segments, ask }) => {
   const last = segments.findLast(isPlaced)!
   return atOffset(await ask(last), last)
 }
 
-const minOffset: Answers = async ({ segments, ask }) => {
+const minOffset: LogicalHandler = async ({ segments, ask }) => {
   const first = segments[0]!
   return atOffset(await ask(first), first)
 }
 
-const earliestStoreTime: Answers = async ({ segments, ask }) => {
+const earliestStoreTime: LogicalHandler = async ({ segments, ask }) => {
   for (const segment of segments) {
-    const answer = await ask(segment)
-    const isEmpty = optionalLong(answer?.extFields ?? null, 'timestamp') === -1
-    if (!isEmpty || segment === segments.at(-1)) return answer
+    const response = await ask(segment)
+    const isEmpty = optionalLong(response?.extFields ?? null, 'timestamp') === -1
+    if (!isEmpty || segment === segments.at(-1)) return response
   }
   return null
 }
 
 /** Finds the first message at or after the time; with `upper`, the last one at or before it. */
-const searchOffset: Answers = async ({ request, broker, topic, segments, ask }) => {
+const searchOffset: LogicalHandler = async ({ request, broker, topic, segments, ask }) => {
   const upper = optionalText(request.extFields, 'boundaryType')?.toLowerCase() === 'upper'
   const timestamp = requiredLong(request.extFields, 'timestamp') + (upper ? 1 : 0)
   const placed = segments.filter(isPlaced)
   for (const segment of placed) {
-    const answer = await ask(segment, { timestamp, boundaryType: 'lower' })
-    const offset = optionalLong(answer?.extFields ?? null, 'offset')
-    if (answer?.code !== ResponseCode.SUCCESS || offset === null) return answer
+    const response = await ask(segment, { timestamp, boundaryType: 'lower' })
+    const offset = optionalLong(response?.extFields ?? null, 'offset')
+    if (response?.code !== ResponseCode.SUCCESS || offset === null) return response
     const isPast =
       segment !== placed.at(-1) && offset >= (await endOf(segment, topic.topicName, broker))
-    if (!isPast) return offsetAnswer(Math.max(0, logicalOffset(segment, offset) - (upper ? 1 : 0)))
+    if (!isPast)
+      return offsetResponse(Math.max(0, logicalOffset(segment, offset) - (upper ? 1 : 0)))
   }
   return null
 }
@@ -158,7 +159,7 @@ function setBackTo({ gen }: Segment): number {
  * Consumer offsets are stored at the segment that they point to, so that tools and clients before
  * 5.0 find them there.
  */
-const queryConsumerOffset: Answers = async ({ request, broker, topic, segments, ask }) => {
+const queryConsumerOffset: LogicalHandler = async ({ request, broker, topic, segments, ask }) => {
   const placed = segments.filter(isPlaced)
   if (segments.length > 1) {
     const group = requiredText(request.extFields, 'consumerGroup')
@@ -168,14 +169,21 @@ const queryConsumerOffset: Answers = async ({ request, broker, topic, segments, 
     if (named !== undefined) return atOffset(await ask(named, { setZeroIfNotFound: false }), named)
   }
   for (const segment of placed.slice(1).reverse()) {
-    const answer = await ask(segment, { setZeroIfNotFound: false })
-    if (answer?.code !== ResponseCode.QUERY_NOT_FOUND) return atOffset(answer, segment)
+    const response = await ask(segment, { setZeroIfNotFound: false })
+    if (response?.code !== ResponseCode.QUERY_NOT_FOUND) return atOffset(response, segment)
   }
   const first = placed[0]!
   return atOffset(await ask(first), first)
 }
 
-const updateConsumerOffset: Answers = async ({ request, caller, broker, topic, segments, ask }) => {
+const updateConsumerOffset: LogicalHandler = async ({
+  request,
+  caller,
+  broker,
+  topic,
+  segments,
+  ask
+}) => {
   const offset = requiredLong(request.extFields, 'commitOffset')
   const segment = segmentAt(segments, offset)!
   const last = segments.at(-1)!
@@ -200,7 +208,7 @@ const updateConsumerOffset: Answers = async ({ request, caller, broker, topic, s
   return await ask(segment, { commitOffset: segmentOffset(segment, offset) })
 }
 
-const answersByCode = new Map<number, Answers>([
+const handlersByCode = new Map<number, LogicalHandler>([
   [RequestCode.GET_MAX_OFFSET, maxOffset],
   [RequestCode.GET_MIN_OFFSET, minOffset],
   [RequestCode.GET_EARLIEST_MSG_STORETIME, earliestStoreTime],

@@ -121,11 +121,11 @@ export class OtherGroups {
     for (const nameServer of this.#config.settings.nameServers) {
       try {
         const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
-        const answer = await this.#client.invoke(nameServer, command, NAME_SERVER_TIMEOUT_MS)
-        if (answer.code !== ResponseCode.SUCCESS) continue
+        const response = await this.#client.invoke(nameServer, command, NAME_SERVER_TIMEOUT_MS)
+        if (response.code !== ResponseCode.SUCCESS) continue
         const addresses = new Map<string, string>()
         for (const { brokerName, brokerAddrs } of ClusterInfo.decode(
-          answer.body
+          response.body
         ).brokerAddrTable.values()) {
           // Without a leader any member accepts the request, and holds it.
           const address = brokerAddrs.get(Math.min(...brokerAddrs.keys()))

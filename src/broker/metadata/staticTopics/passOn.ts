@@ -57,12 +57,12 @@ export async function askSegment(
 ): Promise<RemotingCommand> {
   const extFields = { ...command.extFields, ...textsOf({ ...fields, queueId, lo: false }), bname }
   const flag = command.flag & ~CommandFlag.oneway
-  const answer = await broker.otherGroups.ask(
+  const response = await broker.otherGroups.ask(
     bname,
     { ...command, flag, extFields },
     { repeatable: true, signs: true }
   )
-  return answer!
+  return response!
 }
 
 /** Resolves to the end of a segment's physical queue. Rejects if its group does not respond. */
@@ -74,8 +74,8 @@ export async function endOf(
   if (segment.bname === broker.config.settings.brokerName)
     return broker.store.queues.maxOffset(topic, segment.queueId)
   const command = request(RequestCode.GET_MAX_OFFSET, { topic })
-  const answer = await askSegment(command, segment, {}, broker)
-  return requiredLong(answer.extFields, 'offset')
+  const response = await askSegment(command, segment, {}, broker)
+  return requiredLong(response.extFields, 'offset')
 }
 
 export function textsOf(

@@ -14,7 +14,7 @@ import type { Connection } from '../../../remoting/index.ts'
 import type { MetadataContext } from '../context.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
 import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
-import { logicalAnswer, type QueuePart } from './queuePart.ts'
+import { logicalResponse, type QueuePart } from './queuePart.ts'
 
 type Needs = Pick<MetadataContext, 'config' | 'store' | 'topics' | 'offsets' | 'otherGroups'>
 
@@ -100,19 +100,19 @@ export class StaticPulls {
     const holdMs = holds ? Math.min(suspendTimeoutMillis, HOLD_MS_MAX) : 0
     const kept = sysFlag & ~(PullSysFlag.commitOffset | (holds ? 0 : PullSysFlag.suspend))
     const fields = { queueOffset: offset, sysFlag: kept, suspendTimeoutMillis: holdMs }
-    const answer = await askSegment(request, part.segment, fields, this.#broker)
-    const nextBeginOffset = optionalLong(answer.extFields, 'nextBeginOffset')
+    const response = await askSegment(request, part.segment, fields, this.#broker)
+    const nextBeginOffset = optionalLong(response.extFields, 'nextBeginOffset')
     // Rejections have no positions.
-    if (nextBeginOffset === null) return answer
-    const minOffset = optionalLong(answer.extFields, 'minOffset') ?? 0
-    let maxOffset = optionalLong(answer.extFields, 'maxOffset') ?? 0
+    if (nextBeginOffset === null) return response
+    const minOffset = optionalLong(response.extFields, 'minOffset') ?? 0
+    let maxOffset = optionalLong(response.extFields, 'maxOffset') ?? 0
     // A member that lags does not know the end, and the client would skip the rest.
-    if (answer.code !== ResponseCode.SUCCESS && part.nextOffset !== null)
+    if (response.code !== ResponseCode.SUCCESS && part.nextOffset !== null)
       maxOffset = await endOf(part.segment, request.extFields!['topic']!, this.#broker)
-    const positions = { code: answer.code, nextBeginOffset, minOffset, maxOffset }
-    const { code, ...logical } = logicalAnswer(positions, part, offset)
-    answer.code = code
-    answer.extFields = { ...answer.extFields, ...textsOf(logical) }
-    return answer
+    const positions = { code: response.code, nextBeginOffset, minOffset, maxOffset }
+    const { code, ...logical } = logicalResponse(positions, part, offset)
+    response.code = code
+    response.extFields = { ...response.extFields, ...textsOf(logical) }
+    return response
   }
 }

@@ -29,7 +29,7 @@ interface Positions {
  * (`PullMessageProcessor.rewriteResponseForStaticTopic`). At the end of a closed segment, clients
  * continue with the next one.
  */
-export function logicalAnswer(
+export function logicalResponse(
   { code, nextBeginOffset, minOffset, maxOffset }: Positions,
   { segment, isFirst, nextOffset, endOffset }: QueuePart,
   offset: number

@@ -44,7 +44,7 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
       const refusal =
         topicRefusal(topic, broker.topics.find(topic), priority) ??
         (key === null ? null : (keyRefusal('deduplicationKey', key) ?? tooLong(withinMs, broker)))
-      if (refusal !== null) return path.answers.refusal(refusal, given.version)
+      if (refusal !== null) return path.responses.refusal(refusal, given.version)
       // A delayed message loses its priority, but keeps the queue.
       const queue = priority === null ? {} : { e: String(priority) }
       const request = { ...given, extFields: { ...fields, ...queue, m: 'false' } }
@@ -87,7 +87,7 @@ async function sendOnce(
   const properties = decodeProperties(Buffer.from(optionalText(request.extFields, 'i') ?? ''))
   const ownId = properties.get(MessageProperty.UNIQ_KEY)
   if (ownId === undefined)
-    return path.answers.refusal(illegal('the message has no UNIQ_KEY'), request.version)
+    return path.responses.refusal(illegal('the message has no UNIQ_KEY'), request.version)
   const nowMs = store.dates.storeMs()
   const sinceMs = Math.max(0, nowMs - Math.max(withinMs, REPEATED_WITHIN_MS))
   const first = await firstOf(store, name, sinceMs)
@@ -96,18 +96,18 @@ async function sendOnce(
     const isRecent = first.storeTimestamp > nowMs - withinMs
     const copy = { ...first, messageId: first.key }
     if (first.key === ownId || (isRecent && !(await wasCancelled(store, copy))))
-      return answerOf(first, path, broker)
+      return responseOf(first, path, broker)
   }
   await holdLog(store, store.lookups.endPosition, Math.max(withinMs, REPEATED_WITHIN_MS))
   const accepted: [Parameters<Append>[1], Promise<AppendResult>][] = []
-  const answer = await sendWith(path, request, caller, broker, (message, waiter) => {
+  const response = await sendWith(path, request, caller, broker, (message, waiter) => {
     // Only in the term of the search: another leader may have stored the key since.
     const result = term.tryAppend([note(name, storeHost), message], { commands: [] })
     if (typeof result === 'string') return result
     accepted.push([waiter, result])
     return null
   })
-  if (accepted[0] === undefined) return answer
+  if (accepted[0] === undefined) return response
   const [waiter, result] = accepted[0]
   const outcome = await result
   if (outcome.stored) {
@@ -127,10 +127,10 @@ async function sendOnce(
   return null
 }
 
-function answerOf(first: StoredSend, path: SendPath, broker: ProduceContext): RemotingCommand {
+function responseOf(first: StoredSend, path: SendPath, broker: ProduceContext): RemotingCommand {
   const { topic, key, dueMs } = first
   const { brokerName } = broker.config.settings
-  return path.answers.answer(ResponseCode.SUCCESS, null, {
+  return path.responses.withFields(ResponseCode.SUCCESS, null, {
     firstId: key,
     msgId: offsetMessageId(broker.storeHost, first.physicalOffset),
     queueId: String(first.queueId),

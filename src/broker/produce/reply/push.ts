@@ -43,9 +43,9 @@ async function pushHere(broker: Needs, clientId: string, push: Push): Promise<Pu
   if (client === undefined) return 'absent'
   const command = request(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, { ...push.fields }, push.body)
   try {
-    const answer = await client.connection.invoke(command, pushTimeoutMs)
-    if (answer.code === ResponseCode.SUCCESS) return 'pushed'
-    broker.logger.debug('A client rejected a reply', { clientId, code: answer.code })
+    const response = await client.connection.invoke(command, pushTimeoutMs)
+    if (response.code === ResponseCode.SUCCESS) return 'pushed'
+    broker.logger.debug('A client rejected a reply', { clientId, code: response.code })
   } catch (error) {
     const reason = reasonOf(error)
     broker.logger.debug('A reply did not reach its client', { clientId, reason })
@@ -64,8 +64,8 @@ async function pushElsewhere(broker: Needs, clientId: string, push: Push): Promi
     const fields = { ...push.fields, [clientField]: clientId }
     const command = request(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, fields, push.body)
     try {
-      const answer = await broker.members.invoke(brokerAddress, command, leftMs)
-      const outcome = answer.extFields?.[outcomeField]
+      const response = await broker.members.invoke(brokerAddress, command, leftMs)
+      const outcome = response.extFields?.[outcomeField]
       if (outcome === 'pushed' || outcome === 'failed') return outcome
     } catch (error) {
       const reason = reasonOf(error)

@@ -58,7 +58,7 @@ export function replyHandlers(path: SendPath): Handler<ProduceContext>[] {
       const used = (shares: Shares): number =>
         shares.total + (broker.gate.isOn ? shares.of(user) : 0)
       if (used(load.replies) >= waitingMax || used(load.bytes) + bytes > waitingBytesMax)
-        return path.answers.refused('busy', request.version)
+        return path.responses.refused('busy', request.version)
       load.replies.add(user)
       if (bytes > 0) load.bytes.add(user, bytes)
       try {
@@ -93,7 +93,7 @@ class Reply {
   }
 
   async run(): Promise<RemotingCommand> {
-    const { answers, intake } = this.#path
+    const { responses, intake } = this.#path
     const header = this.#header
     const { address } = this.#caller
     const wish = {
@@ -103,17 +103,21 @@ class Reply {
     }
     const topic = intake.find(header.topic) ?? (await intake.make(header.topic, wish, address))
     const refusal = 'remark' in topic ? topic : intake.refusal(topic, header.queueId, address)
-    if (refusal !== null) return answers.refusal(refusal, header.version)
+    if (refusal !== null) return responses.refusal(refusal, header.version)
     if (header.batch || this.#body.length > this.#broker.config.values.maxMessageSize)
-      return answers.illegal()
+      return responses.illegal()
     const queueId = intake.queueOf(topic as TopicSettings, header.queueId)
     const failure = await this.#push(queueId)
-    const answer =
+    const result =
       failure === null
-        ? answers.answer(ResponseCode.SUCCESS, null, { msgId: '0', queueId: '0', queueOffset: '0' })
-        : answers.error(ResponseCode.SYSTEM_ERROR, failure)
-    if (this.#broker.config.values.storeReplyMessageEnable) await this.#store(queueId, answer)
-    return answer
+        ? responses.withFields(ResponseCode.SUCCESS, null, {
+            msgId: '0',
+            queueId: '0',
+            queueOffset: '0'
+          })
+        : responses.error(ResponseCode.SYSTEM_ERROR, failure)
+    if (this.#broker.config.values.storeReplyMessageEnable) await this.#store(queueId, result)
+    return result
   }
 
   /** Returns the remark of a failure; null if the client has the reply. */

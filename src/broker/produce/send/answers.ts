@@ -21,7 +21,7 @@ const UNAVAILABLE_REMARK =
  * Builds responses to sends. All contain the region and the trace switch (RocketMQ
  * `SendMessageProcessor`).
  */
-export class SendAnswers {
+export class SendResponses {
   readonly #config: LiveConfig
   readonly #storeHost: Buffer
   readonly #fullRemark: () => string
@@ -62,11 +62,11 @@ export class SendAnswers {
   }
 
   error(code: number, remark: string): RemotingCommand {
-    return this.answer(code, remark, {})
+    return this.withFields(code, remark, {})
   }
 
   /** Returns a response with fields in addition to the region and trace switch. */
-  answer(
+  withFields(
     code: number,
     remark: string | null,
     fields: Readonly<Record<string, string>>

@@ -27,7 +27,7 @@ import {
   type LightNames,
   type SendRefusal
 } from '../intake/index.ts'
-import type { SendAnswers } from './answers.ts'
+import type { SendResponses } from './answers.ts'
 import { hasLowestPriority } from './lowestPriority.ts'
 import type { OpenSends } from './openSends.ts'
 import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
@@ -71,7 +71,7 @@ export type NotPut = 'notLeader' | 'lightOff'
 
 /** The parts of `SendPath` that a batch needs. */
 export interface BatchSender extends SendOutcome {
-  readonly answers: SendAnswers
+  readonly responses: SendResponses
   readonly open: OpenSends
   readonly light: LightNames
   readonly intake: Intake
@@ -91,7 +91,7 @@ export function putBatch(
 ): RemotingCommand | NotPut | null {
   if (path.open.take(header, body, target.connection)) return null
   if (body.length === 0 || body.length > broker.config.values.maxMessageSize)
-    return path.answers.illegal()
+    return path.responses.illegal()
   const { topic } = target
   const wanted = path.intake.queueOf(topic, target.queueId)
   let messages: MessageInput[] | SendRefusal
@@ -99,10 +99,10 @@ export function putBatch(
     messages = readBatch(path, header, body, { ...target, queueId: wanted })
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
-    return path.answers.error(ResponseCode.MESSAGE_ILLEGAL, error.message)
+    return path.responses.error(ResponseCode.MESSAGE_ILLEGAL, error.message)
   }
   if (messages === LIGHT_OFF) return 'lightOff'
-  if ('remark' in messages) return path.answers.refusal(messages, header.version)
+  if ('remark' in messages) return path.responses.refusal(messages, header.version)
   const { queueId } = messages[0]!
   const waiter = new BatchSendWaiter(
     path,
@@ -119,7 +119,7 @@ export function putBatch(
     path.open.appended(header, body, waiter)
     return null
   }
-  return refused === 'notLeader' ? refused : path.answers.refused(refused, header.version)
+  return refused === 'notLeader' ? refused : path.responses.refused(refused, header.version)
 }
 
 function readBatch(

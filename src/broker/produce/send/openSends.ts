@@ -29,7 +29,7 @@ const UNSTORED = {
 
 /** Responds to a retried send. */
 export interface RepeatedSendOutcome {
-  answer(send: SendWaiter): void
+  respond(send: SendWaiter): void
   fail(send: SendWaiter, reason: AppendFailure): void
   recallHandle(message: StoredSend): string | null
   /** Returns the logical queue of a message; null if clients of this version name physical ones. */
@@ -171,7 +171,7 @@ export class OpenSends {
   }
 
   /** Remembers a stored send whose connection is closed. */
-  unanswered(send: SendWaiter): void {
+  undelivered(send: SendWaiter): void {
     if (this.#windowMs() === 0 || send instanceof BatchSendWaiter || send.open !== null) return
     this.#store.lookups.messageAt(send.physicalOffset).then(
       bytes => {
@@ -187,7 +187,7 @@ export class OpenSends {
     open.isStored = true
     open.queueOffset = open.attempt!.queueOffset
     for (const send of open.waiting.splice(0))
-      if (!send.connection.closed) this.#answer([open], send)
+      if (!send.connection.closed) this.#respond([open], send)
   }
 
   /**
@@ -213,7 +213,7 @@ export class OpenSends {
       ? new BatchSendWaiter(this.#outcomeOf, connection, header, place, 0)
       : new SendWaiter(this.#outcomeOf, connection, header, place, 0)
     if (found.every(open => open.isStored)) {
-      this.#answer(found, waiter)
+      this.#respond(found, waiter)
       return true
     }
     first!.waiting = [...first!.waiting.filter(send => !send.connection.closed), waiter]
@@ -283,7 +283,7 @@ export class OpenSends {
     return found
   }
 
-  #answer(found: readonly OpenSend[], waiter: SendWaiter): void {
+  #respond(found: readonly OpenSend[], waiter: SendWaiter): void {
     const { attempt, messages, queueOffset } = found[0]!
     const message = messages[0]!
     const first = attempt ?? message
@@ -301,7 +301,7 @@ export class OpenSends {
       topic: message.topic,
       key: message.key
     })
-    this.#outcome.answer(waiter)
+    this.#outcome.respond(waiter)
   }
 
   #remember(

@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Answer, Caller, Handler } from '../../core/handler.ts'
+import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
 import {
   isStatic,
   LateArrivals,
@@ -60,7 +60,7 @@ export function sendWith(
   caller: Caller,
   broker: Needs,
   append: Append | null
-): Answer {
+): HandlerResult {
   return new GeneralSend(path, new LateArrivals(), request, caller, broker, append).run()
 }
 
@@ -92,7 +92,7 @@ class GeneralSend {
     sendHeaderFromCommand(request, this.#header)
   }
 
-  run(): Answer {
+  run(): HandlerResult {
     const { topic } = this.#header
     const found = this.#path.intake.find(topic)
     if (found !== null && 'remark' in found) return this.#refused(found)
@@ -113,22 +113,22 @@ class GeneralSend {
   }
 
   #refused(refusal: SendRefusal): RemotingCommand {
-    return this.#path.answers.refusal(refusal, this.#header.version)
+    return this.#path.responses.refusal(refusal, this.#header.version)
   }
 
   /** Handles a failed message that a consumer sends back itself. */
   async #retry(): Promise<RemotingCommand | null> {
     const header = this.#header
-    const { answers } = this.#path
+    const { responses } = this.#path
     if (header.batch)
-      return answers.error(
+      return responses.error(
         ResponseCode.MESSAGE_ILLEGAL,
         `batch request does not support retry group ${header.topic}`
       )
     const groupName = header.topic.slice(RETRY_PREFIX.length)
     const group = this.#broker.groups.findOrDefault(groupName)
     if (group === undefined)
-      return answers.error(
+      return responses.error(
         ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
         `subscription group not exist, ${groupName}`
       )
@@ -151,7 +151,7 @@ class GeneralSend {
     return this.#finish(deadLetters, 0, true)
   }
 
-  #put(topic: TopicSettings): Answer {
+  #put(topic: TopicSettings): HandlerResult {
     if (!isStatic(topic)) return this.#putHere(topic)
     const arrival = lateArrivalOf(this.#header)
     if (arrival === null) return this.#putPlaced(topic)
@@ -164,7 +164,7 @@ class GeneralSend {
   }
 
   /** Puts the message where its logical queue is. */
-  #putPlaced(topic: StaticTopic): Answer {
+  #putPlaced(topic: StaticTopic): HandlerResult {
     const header = this.#header
     const { connection } = this.#caller
     const body = this.#request.body ?? EMPTY
@@ -177,13 +177,13 @@ class GeneralSend {
     return this.#putHere(topic)
   }
 
-  #putHere(topic: TopicSettings): Answer {
+  #putHere(topic: TopicSettings): HandlerResult {
     const { queueId } = this.#header
     const refusal = this.#path.intake.refusal(topic, queueId, this.#caller.address)
     return refusal === null ? this.#finish(topic, queueId, false) : this.#refused(refusal)
   }
 
-  #finish(topic: TopicSettings, queueId: number, atOnce: boolean): Answer {
+  #finish(topic: TopicSettings, queueId: number, atOnce: boolean): HandlerResult {
     const header = this.#header
     const body = this.#request.body ?? EMPTY
     const { connection, hostBytes } = this.#caller

@@ -20,7 +20,7 @@ import type { ProduceContext } from '../context.ts'
 import { AT_ONCE, Intake, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { isHalf } from '../transaction/half.ts'
-import { keptRemark, SendAnswers } from './answers.ts'
+import { keptRemark, SendResponses } from './answers.ts'
 import { type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
 import { hasLowestPriority } from './lowestPriority.ts'
 import { OpenSends } from './openSends.ts'
@@ -40,7 +40,7 @@ const PERCENT = 0x25
  * general path (sendHandler.ts), which also ends in `put`.
  */
 export class SendPath implements BatchSender {
-  readonly answers: SendAnswers
+  readonly responses: SendResponses
   readonly intake: Intake
   /** Sends that clients may retry although they are stored. */
   readonly open: OpenSends
@@ -64,15 +64,17 @@ export class SendPath implements BatchSender {
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
     this.copies = isSync ? new SlaveCopies(broker, send => this.#copied(send)) : null
-    this.answers = new SendAnswers(broker.config, broker.storeHost, () => keptRemark(broker.store))
+    this.responses = new SendResponses(broker.config, broker.storeHost, () =>
+      keptRemark(broker.store)
+    )
     this.open = new OpenSends({
       clock: broker.platform.clock,
       logger: broker.logger,
       store: broker.store,
       stalls,
       outcome: {
-        answer: send => this.#answer(send),
-        fail: (send, reason) => send.connection.respond(send, this.answers.failed(reason)),
+        respond: send => this.#respond(send),
+        fail: (send, reason) => send.connection.respond(send, this.responses.failed(reason)),
         recallHandle: message => this.#handleOf(message),
         logicalQueue: ({ topic, queueId }, version) =>
           logicalQueueOf(broker, { topic, queueId, version })
@@ -138,16 +140,16 @@ export class SendPath implements BatchSender {
     if (this.open.take(header, body, target.connection)) return null
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     const deletes = body.length === 0 && isCompacted(topic.attributes)
-    if (!intake.scan(source, at, bytes, body.length, deletes)) return this.answers.illegal()
+    if (!intake.scan(source, at, bytes, body.length, deletes)) return this.responses.illegal()
     const rules = target.atOnce ? AT_ONCE : SENT
     const queueId = hasLowestPriority(header, topic, properties) ? 0 : target.queueId
     const refusal =
       intake.senderRefusal(topic, target) ??
       intake.check(topic, queueId, isHalf(header, properties), rules)
-    if (refusal !== null) return this.answers.refusal(refusal, header.version)
+    if (refusal !== null) return this.responses.refusal(refusal, header.version)
     const lightAt = this.light.name(properties, topic)
     if (lightAt === LIGHT_OFF) return 'lightOff'
-    if (typeof lightAt !== 'number') return this.answers.refusal(lightAt, header.version)
+    if (typeof lightAt !== 'number') return this.responses.refusal(lightAt, header.version)
     const message = intake.input(topic, header, bornHost, body, lightAt)
     const waiter = new SendWaiter(this, target.connection, header, place, storedBytes(message))
     waiter.transactionId = place.transactionId
@@ -163,7 +165,7 @@ export class SendPath implements BatchSender {
       if (append === null) this.open.appended(header, body, waiter)
       return null
     }
-    return refused === 'notLeader' ? refused : this.answers.refused(refused, header.version)
+    return refused === 'notLeader' ? refused : this.responses.refused(refused, header.version)
   }
 
   /** Starts to measure the response time if metrics are on. */
@@ -172,7 +174,7 @@ export class SendPath implements BatchSender {
     if (stats.latencies !== null) send.arrivedMs = platform.clock.monotonicMs()
   }
 
-  #answered(send: SendWaiter, responseCode: number): void {
+  #responded(send: SendWaiter, responseCode: number): void {
     const { stats, platform } = this.#broker
     if (stats.latencies === null || send.arrivedMs === 0) return
     const code =
@@ -186,8 +188,8 @@ export class SendPath implements BatchSender {
     this.#broker.stats.put(send.topic, send.storedQueueId, send.messages, send.bytes)
     if ((send.flag & CommandFlag.oneway) !== 0) return
     if (send.open !== null) this.open.stored(send.open)
-    if (send.connection.closed) this.open.unanswered(send)
-    else this.#answer(send)
+    if (send.connection.closed) this.open.undelivered(send)
+    else this.#respond(send)
   }
 
   storedLate(send: SendWaiter): void {
@@ -195,18 +197,18 @@ export class SendPath implements BatchSender {
     if (send.open !== null) this.open.stored(send.open)
   }
 
-  #answer(send: SendWaiter): void {
+  #respond(send: SendWaiter): void {
     if (this.copies?.holds(send) !== true) this.#write(send)
   }
 
   #copied(send: SendWaiter): void {
-    if (send.connection.closed) this.open.unanswered(send)
+    if (send.connection.closed) this.open.undelivered(send)
     else this.#write(send)
   }
 
   #write(send: SendWaiter): void {
     const { connection, logical } = send
-    this.#answered(send, send.code)
+    this.#responded(send, send.code)
     if (logical !== null) {
       send.queueId = logical.queueId
       // Producers end a transaction with the half message's own offset.
@@ -216,13 +218,13 @@ export class SendPath implements BatchSender {
       connection.respond(send, this.#recallable(send, send.recallHandle))
       return
     }
-    const { writer } = this.answers
+    const { writer } = this.responses
     const room = connection.reserve(writer.bytesMax(send.messages))
     connection.commit(writer.write(room.buffer, room.offset, send))
   }
 
   #recallable(send: SendWaiter, recallHandle: string): RemotingCommand {
-    return this.answers.answer(send.code, null, {
+    return this.responses.withFields(send.code, null, {
       msgId: offsetMessageId(this.#broker.storeHost, send.physicalOffset),
       queueId: String(send.queueId),
       queueOffset: String(send.queueOffset),
@@ -238,8 +240,8 @@ export class SendPath implements BatchSender {
 
   failed(send: SendWaiter, reason: AppendFailure): void {
     if (reason === 'timeout') this.open.tookTooLong()
-    const answer = this.answers.failed(reason)
-    this.#answered(send, answer.code)
-    send.connection.respond(send, answer)
+    const response = this.responses.failed(reason)
+    this.#responded(send, response.code)
+    send.connection.respond(send, response)
   }
 }

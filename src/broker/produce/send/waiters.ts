@@ -1,4 +1,4 @@
-import type { SendAnswer, SendHeader } from '../../../protocol/index.ts'
+import type { SendResponse, SendHeader } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'
@@ -16,7 +16,7 @@ export interface SendOutcome {
  * A message that is being stored: the only object that a send allocates. It also contains the data
  * of its response.
  */
-export class SendWaiter implements AppendWaiter, SendAnswer, RequestHead {
+export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   queueOffset = 0
   physicalOffset = 0
   storeTimestamp = 0

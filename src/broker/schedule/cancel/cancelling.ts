@@ -105,7 +105,7 @@ export class Cancelling implements Feature<ScheduleContext> {
         const name = nameOf(copy)
         if (copy.physicalOffset > (last.get(name)?.physicalOffset ?? -1)) last.set(name, copy)
       }
-    const answer = WaitingList.of()
+    const result = WaitingList.of()
     for (const copy of last.values()) {
       const isWaiting = await waits(store, copy)
       if (!isWaiting && !(await wasCancelled(store, copy))) continue
@@ -113,7 +113,7 @@ export class Cancelling implements Feature<ScheduleContext> {
       const { topic, queueId, queueOffset, reconsumeTimes } = stored
       const unit =
         topic === SystemTopic.TIMER ? null : await store.lookups.unit(topic, queueId, queueOffset)
-      answer.messages.push({
+      result.messages.push({
         messageId,
         group,
         dueAtMs: unit?.tagsCode ?? (timerOf(copy).dueMs || 0),
@@ -122,7 +122,7 @@ export class Cancelling implements Feature<ScheduleContext> {
         isCancelled: !isWaiting
       })
     }
-    return response(ResponseCode.SUCCESS, null, null, WaitingList.encode(answer))
+    return response(ResponseCode.SUCCESS, null, null, WaitingList.encode(result))
   }
 
   async #cancel(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {

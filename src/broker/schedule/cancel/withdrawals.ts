@@ -155,8 +155,8 @@ export class Withdrawals {
     const positions = copies.map(({ physicalOffset }) => physicalOffset).join(' ')
     const question = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
     const own = readOffsets(store, topic)
-    const answers = await askOtherMembers(this.#broker, question)
-    const others = answers.map(({ body }) => ReadOffsets.decode(body))
+    const responses = await askOtherMembers(this.#broker, question)
+    const others = responses.map(({ body }) => ReadOffsets.decode(body))
     const { members, selfId } = store.raft.status()
     if (!term.isActive || others.length < members.filter(({ id }) => id !== selfId).length)
       return []

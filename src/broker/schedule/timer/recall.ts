@@ -25,10 +25,10 @@ export function recallMessage(timers: TimerService): Handler<ScheduleContext> {
     code: RequestCode.RECALL_MESSAGE,
     needsLeader: true,
     async handle(request, _caller, broker) {
-      const answer = await recall(timers, request, broker)
+      const response = await recall(timers, request, broker)
       // Clients with tracing record only responses that have this field.
       const { regionId } = broker.config.settings
-      return { ...answer, extFields: { ...answer.extFields, MSG_REGION: regionId } }
+      return { ...response, extFields: { ...response.extFields, MSG_REGION: regionId } }
     }
   }
 }
