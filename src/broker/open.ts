@@ -13,7 +13,7 @@ import { Broker } from './broker.ts'
 import type { OpenMigration } from './cluster/migration.ts'
 import { mustHaveOwnName } from './cluster/registration/index.ts'
 import { SiteFile } from './cluster/sites/index.ts'
-import { noteAhead, openAsMaster, setAside } from './cluster/slaves/index.ts'
+import { noteAhead, openAsMaster, quarantineStore } from './cluster/slaves/index.ts'
 import { type LiveConfig, reportKeys, type Settings } from './config/index.ts'
 import { AccessControl } from './security/acl/index.ts'
 
@@ -89,7 +89,7 @@ export async function openBroker(
     const siteFile = await SiteFile.open({ settings, platform, logger, client }, address)
     const { follows } = siteFile.content
     if (!follows) await mustHaveOwnName(settings, address, platform.disk, client)
-    await setAside(settings, platform.disk, logger)
+    await quarantineStore(settings, platform.disk, logger)
     const store = await openAsMaster({ settings, platform, logger }, () =>
       openStoreFor(config, platform, logger, address, follows, options)
     )

@@ -48,14 +48,14 @@ export class LogFile implements LogTarget {
     const isFull = there !== null && there.size >= this.#limits.bytesMax
     if (this.#file !== null && there?.ino === this.#inode && !isFull) return this.#file
     await this.close()
-    if (isFull) await this.#setAside()
+    if (isFull) await this.#rotate()
     await makeDirectory(dirname(this.#path))
     this.#file = await open(this.#path, 'a')
     this.#inode = (await this.#file.stat()).ino
     return this.#file
   }
 
-  async #setAside(): Promise<void> {
+  async #rotate(): Promise<void> {
     const { filesMax } = this.#limits
     await rm(this.#older(filesMax - 1), { force: true })
     for (let age = filesMax - 1; age > 0; age -= 1)

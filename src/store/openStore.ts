@@ -180,14 +180,14 @@ async function openState(options: StoreOptions): Promise<KeyValueStore> {
     return await open(directory)
   } catch (error) {
     if (!(error instanceof StateDamagedError)) throw error
-    const aside = `${directory}.damaged`
+    const quarantinePath = `${directory}.damaged`
     logger.error('LMQ2020: State database damaged; quarantined it and rebuilding it from the log', {
       directory,
-      aside,
+      aside: quarantinePath,
       reason: error.message
     })
-    await platform.disk.remove(aside)
-    await platform.disk.rename(directory, aside)
+    await platform.disk.remove(quarantinePath)
+    await platform.disk.rename(directory, quarantinePath)
     await platform.disk.syncDirectory(options.directory)
   }
   return await open(directory)

@@ -13,7 +13,7 @@ import {
   ResponseCode,
   SiteStatusBody,
   SLAVE_PRIORITY,
-  setAsideText
+  quarantinedText
 } from '../../protocol/index.ts'
 import {
   type Command,
@@ -216,7 +216,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
       if (next === null) {
         if (!hasMoved) await mustNotBeTakenOver(context, status)
         say(`${status.leaderId} leads${hasMoved ? '. The move has lost nothing' : ' already'}.`)
-        return await reportSetAside(context, target, status)
+        return await reportQuarantined(context, target, status)
       }
       step = next
       goalIndex = status.commitIndex
@@ -295,7 +295,7 @@ function isThere({ role, active, paused }: Member): boolean {
   return role === 'voter' || (active && !paused)
 }
 
-async function reportSetAside(
+async function reportQuarantined(
   context: CommandContext,
   { say }: Target,
   { members }: RaftStatus
@@ -305,13 +305,15 @@ async function reportSetAside(
       context.warn(`${id} does not report what it has quarantined: ${reasonOf(error)}`)
       return null
     })
-    for (const aside of own?.setAside ?? []) {
-      const { directory, firstMs, lastMs } = aside
+    for (const quarantined of own?.setAside ?? []) {
+      const { directory, firstMs, lastMs } = quarantined
       const when =
         firstMs === 0
           ? ''
           : `, stored from ${timeText(firstMs)} (${firstMs}) to ${timeText(lastMs)}`
-      say(`${id} has quarantined ${setAsideText(aside)} that the group lacks${when}: ${directory}`)
+      say(
+        `${id} has quarantined ${quarantinedText(quarantined)} that the group lacks${when}: ${directory}`
+      )
     }
   }
 }

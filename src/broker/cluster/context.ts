@@ -1,4 +1,4 @@
-import type { SetAside } from '../../protocol/index.ts'
+import type { QuarantinedStore } from '../../protocol/index.ts'
 import type { MetadataContext } from '../metadata/context.ts'
 import type { SecurityContext } from '../security/context.ts'
 import type { CopiedMaster } from './copiedMaster.ts'
@@ -13,7 +13,7 @@ export interface SiteState {
   /** See `RestoredStore`. */
   readonly restored: { readonly awaitsMembers: boolean }
   /** Returns the quarantined stores that are still on the disk. */
-  setAside(): Promise<SetAside[]>
+  quarantinedStores(): Promise<QuarantinedStore[]>
 }
 
 /** This broker's role in its group, and towards name servers and other sites. */

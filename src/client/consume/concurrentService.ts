@@ -6,7 +6,7 @@ import type { ConsumerGroup, ConsumeService } from './group.ts'
 import { callListener } from './listenerCall.ts'
 import type { ProcessQueue } from './processQueue.ts'
 import type { RateLimit } from './rateLimit.ts'
-import { type Retry, sendBack, setAside } from './sendBack.ts'
+import { type Retry, sendBack, deferMessage } from './sendBack.ts'
 import type { Slots } from './slots.ts'
 
 /** Pause before a message that could not be sent back is consumed here again, ms. */
@@ -31,7 +31,7 @@ export class ConcurrentService implements ConsumeService {
   readonly #stuckCheck: Timer
   #running = 0
   /** Number of messages of rate-limited keys that are being sent back to the broker. */
-  #settingAside = 0
+  #deferring = 0
   #isAdmitting: boolean = false
   #paused: boolean = false
   #stopped: boolean = false
@@ -105,7 +105,7 @@ export class ConcurrentService implements ConsumeService {
   /** Begins calls as the limits allow. A message stays in its queue until it has a permit. */
   async #admit(limit: RateLimit): Promise<void> {
     this.#isAdmitting = true
-    while (this.#room > 0 && this.#settingAside < WORKER_BATCH_MAX) {
+    while (this.#room > 0 && this.#deferring < WORKER_BATCH_MAX) {
       const waiting = this.#ready.reduce((sum, queue) => sum + queue.waiting, 0)
       if (waiting === 0) break
       let permits = await limit.permits(Math.min(this.#room, waiting), true)
@@ -135,12 +135,12 @@ export class ConcurrentService implements ConsumeService {
    * stall once the buffer is full.
    */
   #postpone(queue: ProcessQueue, message: ReceivedMessage, waitMs: number): void {
-    this.#settingAside++
+    this.#deferring++
     this.#enter(queue)
-    void setAside(this.#group, this.#sender, message, waitMs).then(isKept => {
+    void deferMessage(this.#group, this.#sender, message, waitMs).then(isKept => {
       if (isKept) this.#finish(queue, [message])
       else this.#again(queue, [message])
-      this.#settingAside--
+      this.#deferring--
       this.#leave(queue)
     })
   }

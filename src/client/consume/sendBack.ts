@@ -102,7 +102,7 @@ export async function bury(
  * Defers a message that is waiting for its key's rate limit to the broker. This does not count as a
  * delivery. Resolves to whether the broker stored it.
  */
-export function setAside(
+export function deferMessage(
   group: ConsumerGroup,
   sender: Sender,
   message: ReceivedMessage,

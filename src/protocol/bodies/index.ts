@@ -159,7 +159,13 @@ export {
   PopProcessQueueInfo,
   ProcessQueueInfo
 } from './runningInfo.ts'
-export { type Fork, type SetAside, SiteFileBody, SiteStatusBody, setAsideText } from './sites.ts'
+export {
+  type Fork,
+  type QuarantinedStore,
+  SiteFileBody,
+  SiteStatusBody,
+  quarantinedText
+} from './sites.ts'
 export {
   CreateTopicListRequestBody,
   LogicQueueMappingItem,

@@ -15,7 +15,7 @@ const forkFields = {
 export interface Fork extends BeanOf<typeof forkFields> {}
 const Fork: Bean<Fork> = bean('Fork', forkFields)
 
-const setAsideFields = {
+const quarantinedFields = {
   directory: text(),
   /** Messages that only this store has, by topic. */
   messages: mapOf(integer()),
@@ -26,8 +26,8 @@ const setAsideFields = {
   isPartial: boolean()
 }
 /** A store that a member quarantined after a failover to another site. @internal */
-export interface SetAside extends BeanOf<typeof setAsideFields> {}
-const SetAside: Bean<SetAside> = bean('SetAside', setAsideFields)
+export interface QuarantinedStore extends BeanOf<typeof quarantinedFields> {}
+const QuarantinedStore: Bean<QuarantinedStore> = bean('SetAside', quarantinedFields)
 
 const siteStatusFields = {
   logId: text(),
@@ -41,7 +41,7 @@ const siteStatusFields = {
   /** This broker's failovers, newest last. */
   forks: list(Fork),
   /** Quarantined stores that are still on this broker's disk, newest last. */
-  setAside: list(SetAside)
+  setAside: list(QuarantinedStore)
 }
 /** A broker's role in failovers between sites. @internal */
 export interface SiteStatusBody extends BeanOf<typeof siteStatusFields> {}
@@ -50,7 +50,7 @@ export const SiteStatusBody: Bean<SiteStatusBody> = bean('SiteStatusBody', siteS
 
 const siteFileFields = {
   forks: list(Fork),
-  setAside: list(SetAside),
+  setAside: list(QuarantinedStore),
   /**
    * The step that the next start performs for the last entry of a list: `takeOver`, `setAside`, or
    * none.
@@ -73,7 +73,7 @@ export interface SiteFileBody extends BeanOf<typeof siteFileFields> {}
 export const SiteFileBody: Bean<SiteFileBody> = bean('SiteFileBody', siteFileFields)
 
 /** Describes the messages of a quarantined store, such as `3 messages (Orders 2, …)`. */
-export function setAsideText({ messages, isPartial }: SetAside): string {
+export function quarantinedText({ messages, isPartial }: QuarantinedStore): string {
   const topics = [...messages].sort(([, a], [, b]) => b - a)
   const count = topics.reduce((sum, [, some]) => sum + some, 0)
   const each = topics.map(([topic, some]) => `${topic} ${some}`).join(', ')

@@ -1,4 +1,4 @@
-import type { Fork, SetAside } from '../../protocol/index.ts'
+import type { Fork, QuarantinedStore } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type LogReader } from '../../raft/index.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 
@@ -14,7 +14,7 @@ const OTHER_TOPICS = 'other topics'
 export async function forkedMessages(
   log: LogReader,
   fork: Fork
-): Promise<Omit<SetAside, 'directory'>> {
+): Promise<Omit<QuarantinedStore, 'directory'>> {
   const messages = new Map<string, number>()
   const found = { messages, firstMs: 0, lastMs: 0, isPartial: log.firstIndex > fork.lastIndex + 1 }
   const message = new StoredMessageView()

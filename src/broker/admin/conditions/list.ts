@@ -1,4 +1,4 @@
-import { setAsideText } from '../../../protocol/index.ts'
+import { quarantinedText } from '../../../protocol/index.ts'
 import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
@@ -368,9 +368,9 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'A store was quarantined after a failover to another site',
     async find({ sites }) {
-      const stores = await sites.setAside()
+      const stores = await sites.quarantinedStores()
       const texts = stores.map(
-        one => `${one.directory} has ${setAsideText(one)} that the group lacks`
+        one => `${one.directory} has ${quarantinedText(one)} that the group lacks`
       )
       return texts.join('; ') || null
     }

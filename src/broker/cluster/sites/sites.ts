@@ -11,9 +11,9 @@ import {
   ResponseCode,
   request,
   response,
-  type SetAside,
+  type QuarantinedStore,
   SiteStatusBody,
-  setAsideText,
+  quarantinedText,
   signed
 } from '../../../protocol/index.ts'
 import { forkedMessages } from '../../../store/index.ts'
@@ -107,8 +107,8 @@ export class Sites {
   }
 
   /** Returns the quarantined stores that are still on the disk. */
-  async setAside(): Promise<SetAside[]> {
-    const kept: SetAside[] = []
+  async quarantinedStores(): Promise<QuarantinedStore[]> {
+    const kept: QuarantinedStore[] = []
     for (const store of this.#file.content.setAside)
       if (await this.#broker.platform.disk.exists(store.directory)) kept.push(store)
     return kept
@@ -226,19 +226,19 @@ export class Sites {
     const { config, platform, logger } = this.#broker
     const name = `ahead-${Math.floor(platform.clock.wallMs())}`
     const directory = join(config.settings.rootDirectory, name)
-    const aside = { ...(await this.#countedWhenQuiet(fork)), directory }
-    const setAside = [...this.#file.content.setAside, aside].slice(-REMEMBERED_MAX)
+    const quarantinedStore = { ...(await this.#countedWhenQuiet(fork)), directory }
+    const quarantined = [...this.#file.content.setAside, quarantinedStore].slice(-REMEMBERED_MAX)
     logger.warn(`LMQ3022: ${reason}. Quarantining this store and copying that site`, {
       heir,
-      onlyHere: setAsideText(aside),
+      onlyHere: quarantinedText(quarantinedStore),
       oldStore: directory
     })
-    await this.#file.change({ step: 'setAside', setAside, restoredIndex: 0 })
+    await this.#file.change({ step: 'setAside', setAside: quarantined, restoredIndex: 0 })
     this.#restart(`${reason}: restarting to copy the log of ${heir}.`)
   }
 
   /** Counts again while entries arrive: the leader may learn of the failover a moment later. */
-  async #countedWhenQuiet(fork: Fork): Promise<Omit<SetAside, 'directory'>> {
+  async #countedWhenQuiet(fork: Fork): Promise<Omit<QuarantinedStore, 'directory'>> {
     const { store, platform } = this.#broker
     const endMs = platform.clock.monotonicMs() + LEASE_MS
     for (;;) {
@@ -310,7 +310,7 @@ export class Sites {
       code: RaftRequestCode.SITE_STATUS,
       servedAfterRemoval: true,
       handle: async () => {
-        const setAside = await this.setAside()
+        const quarantined = await this.quarantinedStores()
         const body = SiteStatusBody.encode({
           logId: store.raft.status().logId,
           ids: config.settings.peers.map(({ id }) => id),
@@ -318,7 +318,7 @@ export class Sites {
           newestMs: Math.floor(store.tables.stored.storeMs),
           isTakingOver: this.#isTakingOver,
           forks: this.#file.content.forks,
-          setAside
+          setAside: quarantined
         })
         return response(ResponseCode.SUCCESS, null, null, body)
       }

@@ -23,29 +23,33 @@ export async function noteAhead(
  * Quarantines the store of such a slave before it is opened, so that the slave copies its master
  * from scratch. RocketMQ's slaves append to their diverged log.
  */
-export async function setAside(
+export async function quarantineStore(
   { rootDirectory, part, brokerName }: Settings,
   disk: Disk,
   logger: Logger
 ): Promise<void> {
   const mark = join(rootDirectory, MARK)
   if (part !== 'slave' || !(await disk.exists(mark))) return
-  const aside = join(rootDirectory, (await disk.readFile(mark)).toString())
-  await moveStore(disk, rootDirectory, aside)
+  const quarantineDirectory = join(rootDirectory, (await disk.readFile(mark)).toString())
+  await moveStore(disk, rootDirectory, quarantineDirectory)
   await disk.remove(mark)
   logger.warn(
     'LMQ3030: This slave has messages that its master has lost, and copies the master from scratch. Delete the old store when they are no longer needed',
-    { brokerName, oldStore: aside }
+    { brokerName, oldStore: quarantineDirectory }
   )
 }
 
 /** Moves a closed store into the quarantine directory. It can be repeated after an interruption. */
-export async function moveStore(disk: Disk, rootDirectory: string, aside: string): Promise<void> {
-  await disk.makeDirectory(aside)
+export async function moveStore(
+  disk: Disk,
+  rootDirectory: string,
+  quarantineDirectory: string
+): Promise<void> {
+  await disk.makeDirectory(quarantineDirectory)
   for (const name of PARTS) {
     const from = join(rootDirectory, name)
-    if (await disk.exists(from)) await disk.rename(from, join(aside, name))
+    if (await disk.exists(from)) await disk.rename(from, join(quarantineDirectory, name))
   }
-  await disk.syncDirectory(aside)
+  await disk.syncDirectory(quarantineDirectory)
   await disk.syncDirectory(rootDirectory)
 }

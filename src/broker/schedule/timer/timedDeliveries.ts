@@ -140,7 +140,7 @@ export class TimedDeliveries {
       this.#broker.logger.warn('LMQ3076: Timer message cannot be read; retrying later', {
         ...timer
       })
-      this.#cursor.setAside(timer)
+      this.#cursor.defer(timer)
       return 'skip'
     }
   }

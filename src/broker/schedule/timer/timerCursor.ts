@@ -26,8 +26,8 @@ export class TimerCursor {
   /** Earliest due time of those that arrived since the last scan. */
   #arrivedMs = Number.POSITIVE_INFINITY
   /** Unreadable messages by position. */
-  readonly #aside = new Map<number, TimerRef>()
-  #asideUntilMs = Number.POSITIVE_INFINITY
+  readonly #deferred = new Map<number, TimerRef>()
+  #deferredUntilMs = Number.POSITIVE_INFINITY
 
   /** Timers in `flights` are in flight and skipped; `signal` aborts reads. */
   constructor(store: Store, signal: AbortSignal, flights: ReadonlySet<readonly TimerRef[]>) {
@@ -38,7 +38,7 @@ export class TimerCursor {
 
   /** Returns when the next message is due, as of the last scan. */
   get nextMs(): number {
-    return Math.min(this.#ahead[0]?.dueMs ?? Number.POSITIVE_INFINITY, this.#asideUntilMs)
+    return Math.min(this.#ahead[0]?.dueMs ?? Number.POSITIVE_INFINITY, this.#deferredUntilMs)
   }
 
   arrived(earliestDueMs: number): void {
@@ -64,9 +64,9 @@ export class TimerCursor {
   }
 
   /** Defers an unreadable message while others continue; other members repair it. */
-  setAside(timer: TimerRef): void {
-    this.#aside.set(timer.position, timer)
-    this.#asideUntilMs = Math.min(this.#asideUntilMs, this.#store.dates.wallMs() + AGAIN_MS)
+  defer(timer: TimerRef): void {
+    this.#deferred.set(timer.position, timer)
+    this.#deferredUntilMs = Math.min(this.#deferredUntilMs, this.#store.dates.wallMs() + AGAIN_MS)
   }
 
   /** Returns to the earliest waiting message. */
@@ -86,14 +86,14 @@ export class TimerCursor {
 
   /** Rewinds to unreadable messages when their backoff has ended; returns whether it did. */
   #lookAgain(): boolean {
-    const leftMs = this.#asideUntilMs - this.#store.dates.wallMs()
+    const leftMs = this.#deferredUntilMs - this.#store.dates.wallMs()
     // More than the whole pause is left if the clocks were set back.
-    if (this.#aside.size === 0 || (leftMs > 0 && leftMs <= AGAIN_MS)) return false
-    for (const timer of this.#aside.values())
+    if (this.#deferred.size === 0 || (leftMs > 0 && leftMs <= AGAIN_MS)) return false
+    for (const timer of this.#deferred.values())
       if (compareTimers(timer, this.#from) < 0) this.#from = timer
     this.reread()
-    this.#aside.clear()
-    this.#asideUntilMs = Number.POSITIVE_INFINITY
+    this.#deferred.clear()
+    this.#deferredUntilMs = Number.POSITIVE_INFINITY
     return true
   }
 
@@ -111,7 +111,7 @@ export class TimerCursor {
   async #readAhead(): Promise<void> {
     const max = this.#aheadMax
     this.#aheadMax = Math.min(TIMERS_MAX, 2 * max)
-    const passed = new Set(this.#aside.keys())
+    const passed = new Set(this.#deferred.keys())
     for (const flight of this.#flights) for (const { position } of flight) passed.add(position)
     for (let from = this.#from; ; ) {
       const timers = await this.#store.lookups.timers(from, Number.MAX_SAFE_INTEGER - 1, max)
