@@ -257,8 +257,8 @@ t.test('lite topics expire when nobody needs them', async t => {
       execute: (command: Command) => store.execute(command)
     }
   }
-  const audiences = { find: () => ({ seenMs: clock.monotonicMs() }), forgetSilent: () => {} }
-  const expiry = new LiteExpiry(stage as never, {} as never, () => audiences as never)
+  const subscriptions = { find: () => ({ seenMs: clock.monotonicMs() }), forgetSilent: () => {} }
+  const expiry = new LiteExpiry(stage as never, {} as never, () => subscriptions as never)
   const term = nextTerm(stage)
   expiry.lead(term)
   const left = async (minutes: number): Promise<string> => {

@@ -23,7 +23,7 @@ const SEARCH_MAX = 20_000
 const DONE_MAX = 10_000
 
 /** A client of a lite group, or all clients of a wildcard group together. */
-export class Audience {
+export class Subscriber {
   readonly group: string
   readonly #all: () => Iterator<LightQueue>
   /**
@@ -122,14 +122,14 @@ interface Blocked {
  * Tracks on the leader which clients have lite topics with messages to consume. It is derived from
  * the log's tables: a new leader scans all subscriptions.
  */
-export class Audiences {
+export class Subscribers {
   readonly #store: Store
   readonly #wake: (pop: LitePopRequest) => void
   readonly #parentOfWildcard: (group: string) => string | null
   /** By group and client. */
-  readonly #byClient = new Map<string, Map<string, Audience>>()
+  readonly #byClient = new Map<string, Map<string, Subscriber>>()
   /** Subscribers of wildcard groups, by group. */
-  readonly #wildcards = new Map<string, Audience>()
+  readonly #wildcards = new Map<string, Subscriber>()
   #blocked = new Map<string, Blocked>()
   readonly #due = new DueQueue<Blocked>()
   readonly #clock: Clock
@@ -159,29 +159,29 @@ export class Audiences {
     return size
   }
 
-  of(group: string, clientId: string): Audience {
+  of(group: string, clientId: string): Subscriber {
     const parent = this.#parentOfWildcard(group)
     const known = parent === null ? this.#clientsOf(group) : this.#wildcards
     const key = parent === null ? clientId : group
-    let audience = known.get(key)
-    if (audience === undefined) {
+    let subscriber = known.get(key)
+    if (subscriber === undefined) {
       const { tables } = this.#store
-      audience = new Audience(
+      subscriber = new Subscriber(
         group,
         parent === null
           ? () => (tables.light.client(group, clientId)?.queues ?? NOTHING)[Symbol.iterator]()
           : () => queuesOf(this.#store, parent)
       )
-      known.set(key, audience)
+      known.set(key, subscriber)
     }
-    return audience
+    return subscriber
   }
 
-  find(group: string, clientId: string): Audience | undefined {
+  find(group: string, clientId: string): Subscriber | undefined {
     return this.#wildcards.get(group) ?? this.#byClient.get(group)?.get(clientId)
   }
 
-  #clientsOf(group: string): Map<string, Audience> {
+  #clientsOf(group: string): Map<string, Subscriber> {
     let clients = this.#byClient.get(group)
     if (clients === undefined) {
       clients = new Map()
@@ -198,9 +198,9 @@ export class Audiences {
 
   /** Makes a client rescan all of its lite topics. */
   search(group: string, clientId: string): void {
-    const audience = this.of(group, clientId)
-    audience.search()
-    this.#wakeOne(audience)
+    const subscriber = this.of(group, clientId)
+    subscriber.search()
+    this.#wakeOne(subscriber)
   }
 
   forget(group: string, clientId: string): void {
@@ -223,9 +223,9 @@ export class Audiences {
         if (clients !== undefined)
           for (const { id } of reader.clients) this.#tell(clients.get(id), queue)
       }
-    for (const audience of this.#wildcards.values())
-      if (queue.name.startsWith(lightQueueOf(this.#parentOfWildcard(audience.group) ?? '', '')))
-        this.#tell(audience, queue)
+    for (const subscriber of this.#wildcards.values())
+      if (queue.name.startsWith(lightQueueOf(this.#parentOfWildcard(subscriber.group) ?? '', '')))
+        this.#tell(subscriber, queue)
   }
 
   /** Notifies a group that a lite topic is unblocked. */
@@ -252,14 +252,14 @@ export class Audiences {
     return orderFreeMs(this.#store.tables.popOrder({ group, topic: name, queueId: 0 }))
   }
 
-  #tell(audience: Audience | undefined, queue: LightQueue): void {
-    if (audience === undefined) return
-    audience.add(queue)
-    this.#wakeOne(audience)
+  #tell(subscriber: Subscriber | undefined, queue: LightQueue): void {
+    if (subscriber === undefined) return
+    subscriber.add(queue)
+    this.#wakeOne(subscriber)
   }
 
-  #wakeOne(audience: Audience): void {
-    for (const pop of audience.waiting) {
+  #wakeOne(subscriber: Subscriber): void {
+    for (const pop of subscriber.waiting) {
       this.#wake(pop)
       return
     }

@@ -6,7 +6,7 @@ import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkInvisible } from '../delivery/checks.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
-import type { Audience } from './audiences.ts'
+import type { Subscriber } from './audiences.ts'
 import { liteGroupOf } from './liteGroup.ts'
 
 /** A pop that arrives this long after its client's deadline is rejected as timed out, in ms. */
@@ -58,10 +58,10 @@ export function checkLitePop(
 /** Like `idRejection`, but also for a client that subscribes and pops without a heartbeat. */
 export function liteIdRefusal(
   clientId: string,
-  audience: Audience | undefined,
+  subscriber: Subscriber | undefined,
   sender: Sender,
   broker: Pick<ConsumeContext, 'platform' | 'producers' | 'consumers' | 'gate'>
 ): RemotingCommand | null {
-  const owner = audience?.ownerOf(clientId, broker.platform.clock.monotonicMs())
+  const owner = subscriber?.ownerOf(clientId, broker.platform.clock.monotonicMs())
   return idRefusal(clientId, sender, broker, owner)
 }

@@ -4,7 +4,7 @@ import { NotLeaderError } from '../../../raft/index.ts'
 import { hasClients, type LightQueue, type Loss } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { Audiences } from './audiences.ts'
+import type { Subscribers } from './audiences.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import type { LiteSubscriptions } from './subscriptions.ts'
 
@@ -39,14 +39,14 @@ export class LiteExpiry {
   readonly #broker: Needs
   readonly #clock: Clock
   readonly #subscriptions: LiteSubscriptions
-  readonly #audiences: () => Audiences
+  readonly #subscribers: () => Subscribers
   #startedMs = 0
 
-  constructor(broker: Needs, subscriptions: LiteSubscriptions, audiences: () => Audiences) {
+  constructor(broker: Needs, subscriptions: LiteSubscriptions, subscribers: () => Subscribers) {
     this.#broker = broker
     this.#clock = broker.platform.clock
     this.#subscriptions = subscriptions
-    this.#audiences = audiences
+    this.#subscribers = subscribers
   }
 
   lead(term: LeaderTerm): void {
@@ -100,12 +100,12 @@ export class LiteExpiry {
   async #endSilent(): Promise<void> {
     const beforeMs = this.#clock.monotonicMs() - SILENCE_MS
     for (const { group, id } of [...this.#broker.store.tables.light.clients()]) {
-      const seenMs = this.#audiences().find(group, id)?.seenMs ?? 0
+      const seenMs = this.#subscribers().find(group, id)?.seenMs ?? 0
       // A new leader has seen no renewals from before its term.
       if (Math.max(seenMs, this.#startedMs) > beforeMs) continue
       await this.#subscriptions.remove(group, id)
     }
-    this.#audiences().forgetSilent(beforeMs)
+    this.#subscribers().forgetSilent(beforeMs)
   }
 
   /** Returns the lifetimes by parent. */

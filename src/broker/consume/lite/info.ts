@@ -21,7 +21,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type Audiences, queuesOf, unreadOf } from './audiences.ts'
+import { type Subscribers, queuesOf, unreadOf } from './audiences.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
 /** Maximum number of lite topics in one response (`LiteManagerProcessor`). */
@@ -33,7 +33,7 @@ const TOP = 20
  * GET_BROKER_LITE_INFO (200074) to TRIGGER_LITE_DISPATCH (200079): the queries of mqadmin 5.5
  * (`LiteManagerProcessor`).
  */
-export function liteInfoHandlers(audiences: () => Audiences): Handler<ConsumeContext>[] {
+export function liteInfoHandlers(subscribers: () => Subscribers): Handler<ConsumeContext>[] {
   const handler = (
     code: number,
     respond: (request: RemotingCommand, broker: ConsumeContext, caller: Caller) => HandlerResult
@@ -43,11 +43,11 @@ export function liteInfoHandlers(audiences: () => Audiences): Handler<ConsumeCon
     handle: (request, caller, broker) => respond(request, broker, caller)
   })
   return [
-    handler(RequestCode.GET_BROKER_LITE_INFO, (_, broker) => brokerInfo(broker, audiences())),
+    handler(RequestCode.GET_BROKER_LITE_INFO, (_, broker) => brokerInfo(broker, subscribers())),
     handler(RequestCode.GET_PARENT_TOPIC_INFO, parentInfo),
     handler(RequestCode.GET_LITE_TOPIC_INFO, topicInfo),
     handler(RequestCode.GET_LITE_CLIENT_INFO, (request, broker) =>
-      clientInfo(request, broker, audiences())
+      clientInfo(request, broker, subscribers())
     ),
     handler(RequestCode.GET_LITE_GROUP_INFO, groupInfo),
     handler(RequestCode.TRIGGER_LITE_DISPATCH, (request, broker) => {
@@ -55,8 +55,8 @@ export function liteInfoHandlers(audiences: () => Audiences): Handler<ConsumeCon
       if ('code' in found) return found
       const group = requiredText(request.extFields, 'group')
       const clientId = optionalText(request.extFields, 'clientId') ?? ''
-      for (const id of clientId === '' ? audiences().clientsOf(group) : [clientId])
-        audiences().search(group, id)
+      for (const id of clientId === '' ? subscribers().clientsOf(group) : [clientId])
+        subscribers().search(group, id)
       return response(ResponseCode.SUCCESS)
     })
   ]
@@ -66,7 +66,7 @@ function success(body: Buffer): RemotingCommand {
   return response(ResponseCode.SUCCESS, null, null, body)
 }
 
-function brokerInfo(broker: ConsumeContext, audiences: Audiences): RemotingCommand {
+function brokerInfo(broker: ConsumeContext, subscribers: Subscribers): RemotingCommand {
   const { config, store } = broker
   const { tables } = store
   const topicMeta = new Map<string, number>()
@@ -94,7 +94,7 @@ function brokerInfo(broker: ConsumeContext, audiences: Audiences): RemotingComma
       orderInfoCount,
       cqTableSize: store.queues.topics().length + tables.light.count,
       offsetTableSize,
-      eventMapSize: audiences.size,
+      eventMapSize: subscribers.size,
       topicMeta,
       groupMeta
     })
@@ -180,7 +180,7 @@ async function topicInfo(
 function clientInfo(
   { extFields }: RemotingCommand,
   broker: ConsumeContext,
-  audiences: Audiences
+  subscribers: Subscribers
 ): RemotingCommand {
   const parentTopic = requiredText(extFields, 'parentTopic')
   const group = requiredText(extFields, 'group')
@@ -197,7 +197,7 @@ function clientInfo(
     )
   const max = Math.min(optionalInt(extFields, 'maxCount') ?? CLIENT_TOPICS, RETURN_MAX)
   const queues = broker.store.tables.light.client(group, clientId)?.queues
-  const audience = audiences.find(group, clientId)
+  const subscriberState = subscribers.find(group, clientId)
   const liteTopicSet: string[] = []
   for (const { name } of queues ?? []) {
     if (liteTopicSet.length >= max) break
@@ -208,9 +208,9 @@ function clientInfo(
       parentTopic,
       group,
       clientId,
-      lastAccessTime: audience?.poppedMs ?? -1,
+      lastAccessTime: subscriberState?.poppedMs ?? -1,
       lastConsumeTime: 0,
-      liteTopicCount: queues?.size ?? (audience === undefined ? -1 : 0),
+      liteTopicCount: queues?.size ?? (subscriberState === undefined ? -1 : 0),
       liteTopicSet
     })
   )

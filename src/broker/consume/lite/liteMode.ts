@@ -31,7 +31,7 @@ import {
 } from '../delivery/responses.ts'
 import { OrderedMode, type Suspension } from '../pop/orderedMode.ts'
 import { type TakenQueue, Taker } from '../pop/take.ts'
-import { type Audience, type Audiences, hasMore } from './audiences.ts'
+import { type Subscriber, type Subscribers, hasMore } from './audiences.ts'
 import { checkLitePop, liteIdRefusal } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
@@ -43,16 +43,16 @@ import { queueInFlight } from './queueInFlight.ts'
  * 5.5). It handles only the requests that it has parsed itself.
  */
 export class LiteMode extends OrderedMode implements DeliveryMode {
-  readonly #audiences: () => Audiences
+  readonly #subscribers: () => Subscribers
   readonly #held: LongPolls<LitePopRequest>
 
-  constructor(broker: ConsumeContext, polls: PopPolls, audiences: () => Audiences) {
+  constructor(broker: ConsumeContext, polls: PopPolls, subscribers: () => Subscribers) {
     super(broker, polls)
-    this.#audiences = audiences
+    this.#subscribers = subscribers
     this.#held = new LongPolls<LitePopRequest>(broker.platform.clock, broker.store, polls.room, {
       lookMs: POLL_LOOK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
-      left: pop => audiences().find(pop.group, pop.clientId)?.waiting.delete(pop),
+      left: pop => subscribers().find(pop.group, pop.clientId)?.waiting.delete(pop),
       again: polls.resume
     })
   }
@@ -106,24 +106,25 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   override check(pop: LitePopRequest): TopicSettings | RemotingCommand {
     const { broker } = this
     const { group, clientId, origin } = pop
-    const known = this.#audiences().find(group, clientId)
+    const known = this.#subscribers().find(group, clientId)
     const rejection =
       (origin && liteIdRefusal(clientId, known, origin.sender, broker)) ?? checkLitePop(pop, broker)
     if (rejection !== null) return rejection
-    const audience = this.#audiences().of(group, clientId)
-    audience.seenMs = broker.platform.clock.monotonicMs()
-    audience.poppedMs = broker.platform.clock.wallMs()
-    if (origin !== null) audience.heardFrom(clientId, origin.sender.user, origin.caller)
+    const subscriber = this.#subscribers().of(group, clientId)
+    subscriber.seenMs = broker.platform.clock.monotonicMs()
+    subscriber.poppedMs = broker.platform.clock.wallMs()
+    if (origin !== null) subscriber.heardFrom(clientId, origin.sender.user, origin.caller)
     pop.origin = null
     return broker.topics.find(pop.topic)!
   }
 
   override async take(pop: LitePopRequest): Promise<RemotingCommand | null> {
-    const audience = this.#audiences().of(pop.group, pop.clientId)
+    const subscriber = this.#subscribers().of(pop.group, pop.clientId)
     const looked = new Map<string, LightQueue>()
-    const { taken, delivered } = await this.#take(pop, audience, looked)
-    if (delivered.length === 0) return taken.busy ? logBusyResponse() : this.#holdOr(pop, audience)
-    audience.last = {
+    const { taken, delivered } = await this.#take(pop, subscriber, looked)
+    if (delivered.length === 0)
+      return taken.busy ? logBusyResponse() : this.#holdOr(pop, subscriber)
+    subscriber.last = {
       attemptId: pop.attemptId,
       queues: delivered.map(({ topic }) => looked.get(topic)!)
     }
@@ -135,18 +136,18 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     const checked = this.check(asked)
     if ('code' in checked) return checked
     const { group } = asked
-    const audience = this.#audiences().of(group, asked.clientId)
+    const subscriber = this.#subscribers().of(group, asked.clientId)
     const looked = new Map<string, LightQueue>()
-    for (const topic of this.#names(asked, audience, looked)) {
+    for (const topic of this.#names(asked, subscriber, looked)) {
       const queue = looked.get(topic)!
       if (this.isFree({ group, topic, queueId: 0 })) {
         // The lite topic stays in the ready list for the pop that follows.
-        audience.add(queue)
+        subscriber.add(queue)
         return notificationResponse(true)
       }
-      this.#audiences().block(queue, group)
+      this.#subscribers().block(queue, group)
     }
-    return this.#holdOr(asked, audience)
+    return this.#holdOr(asked, subscriber)
   }
 
   queueOf(request: RemotingCommand, named: PopQueueRef): Promise<PopQueueRef | null> {
@@ -174,7 +175,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   /** Notifies the group's clients that a light message queue is unblocked. */
   announce({ topic, group }: PopQueueRef): void {
     const queue = this.broker.store.tables.light.find(topic)
-    if (queue !== undefined) this.#audiences().freed(queue, group)
+    if (queue !== undefined) this.#subscribers().freed(queue, group)
   }
 
   protected override freed(queue: PopQueueRef): void {
@@ -194,26 +195,26 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     this.broker.stats.got(pop.group, pop.topic, 0, got)
   }
 
-  async #take(pop: LitePopRequest, audience: Audience, looked: Map<string, LightQueue>) {
+  async #take(pop: LitePopRequest, subscriber: Subscriber, looked: Map<string, LightQueue>) {
     try {
       const taker = this.broker.term.get(Taker)
-      const taken = await taker.takeLight(pop, this.#names(pop, audience, looked))
+      const taken = await taker.takeLight(pop, this.#names(pop, subscriber, looked))
       return { taken, delivered: await this.polls.commits.wait(taken) }
     } finally {
       // Also after an error: their commands may be in the log.
-      for (const queue of looked.values()) this.#audiences().block(queue, pop.group)
+      for (const queue of looked.values()) this.#subscribers().block(queue, pop.group)
     }
   }
 
   /** Yields the lite topics that the pop can read, and records them in `scanned`. */
   *#names(
     pop: LitePopRequest,
-    audience: Audience,
+    subscriber: Subscriber,
     looked: Map<string, LightQueue>
   ): Generator<string> {
     const ofParent = lightQueueOf(pop.topic, '')
     const isWildcard = liteGroupOf(this.broker.groups.find(pop.group))?.isWildcard === true
-    for (const queue of audience.candidates(pop.attemptId)) {
+    for (const queue of subscriber.candidates(pop.attemptId)) {
       // The group may have been bound to another parent before. Access is checked for this one.
       if (!queue.name.startsWith(ofParent)) continue
       if (looked.has(queue.name) || !hasMore(this.broker.store, queue, pop.group)) continue
@@ -226,12 +227,12 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     }
   }
 
-  #holdOr(pop: LitePopRequest, audience: Audience): RemotingCommand | null {
+  #holdOr(pop: LitePopRequest, subscriber: Subscriber): RemotingCommand | null {
     const { store, platform } = this.broker
     if (pop.isOver(platform.clock.monotonicMs()) || !store.ready) return this.#empty(pop, false)
     if (!this.#held.add(pop)) return this.#empty(pop, true)
-    audience.waiting.add(pop)
-    if (audience.hasNews) this.#held.wake(pop)
+    subscriber.waiting.add(pop)
+    if (subscriber.hasNews) this.#held.wake(pop)
     return null
   }
 

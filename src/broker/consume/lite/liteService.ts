@@ -3,7 +3,7 @@ import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext, LightUse } from '../context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
-import { Audiences, queuesOf } from './audiences.ts'
+import { Subscribers, queuesOf } from './audiences.ts'
 import { LiteExpiry } from './expiry.ts'
 import { liteInfoHandlers } from './info.ts'
 import { liteGroupOf } from './liteGroup.ts'
@@ -21,19 +21,19 @@ export class LiteService implements LightUse {
   readonly #subscriptions: LiteSubscriptions
   readonly #expiry: LiteExpiry
   readonly mode: LiteMode
-  #audiences: Audiences
+  #subscribers: Subscribers
 
   constructor(broker: ConsumeContext, polls: PopPolls) {
-    const audiences = (): Audiences => this.#audiences
+    const subscribers = (): Subscribers => this.#subscribers
     this.#broker = broker
-    this.#subscriptions = new LiteSubscriptions(broker, audiences)
-    this.#expiry = new LiteExpiry(broker, this.#subscriptions, audiences)
-    this.mode = new LiteMode(broker, polls, audiences)
-    this.#audiences = this.#newAudiences()
+    this.#subscriptions = new LiteSubscriptions(broker, subscribers)
+    this.#expiry = new LiteExpiry(broker, this.#subscriptions, subscribers)
+    this.mode = new LiteMode(broker, polls, subscribers)
+    this.#subscribers = this.#newSubscribers()
   }
 
   handlers(): Handler<ConsumeContext>[] {
-    return [this.#subscriptions.handler, ...liteInfoHandlers(() => this.#audiences)]
+    return [this.#subscriptions.handler, ...liteInfoHandlers(() => this.#subscribers)]
   }
 
   get waiting(): number {
@@ -41,17 +41,17 @@ export class LiteService implements LightUse {
   }
 
   lead(term: LeaderTerm): void {
-    const audiences = this.#newAudiences()
-    this.#audiences.stop()
-    this.#audiences = audiences
+    const subscribers = this.#newSubscribers()
+    this.#subscribers.stop()
+    this.#subscribers = subscribers
     this.#expiry.lead(term)
     term.onApplied(({ lightArrivals, offsetsBack, takenOver }) => {
       for (const queue of offsetsBack) this.mode.announce(queue)
-      for (const { queue } of lightArrivals) audiences.arrived(queue)
+      for (const { queue } of lightArrivals) subscribers.arrived(queue)
       for (const taken of takenOver) this.#subscriptions.notify(taken)
     })
     term.onEnd(() => {
-      audiences.stop()
+      subscribers.stop()
       this.mode.stop()
     })
   }
@@ -78,12 +78,12 @@ export class LiteService implements LightUse {
     }
   }
 
-  #newAudiences(): Audiences {
+  #newSubscribers(): Subscribers {
     const { platform, store, groups } = this.#broker
     const parentOfWildcard = (group: string): string | null => {
       const lite = liteGroupOf(groups.find(group))
       return lite?.isWildcard === true ? lite.parent : null
     }
-    return new Audiences(platform.clock, store, parentOfWildcard, this.mode.wake)
+    return new Subscribers(platform.clock, store, parentOfWildcard, this.mode.wake)
   }
 }

@@ -15,7 +15,7 @@ import type { TakenOver } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { Audiences } from './audiences.ts'
+import type { Subscribers } from './audiences.ts'
 import { liteIdRefusal } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
@@ -33,11 +33,11 @@ const REMOVED_AT_ONCE = 10_000
 /** Subscriptions of clients to lite topics, which are in the log. */
 export class LiteSubscriptions {
   readonly #broker: Needs
-  readonly #audiences: () => Audiences
+  readonly #subscribers: () => Subscribers
 
-  constructor(broker: Needs, audiences: () => Audiences) {
+  constructor(broker: Needs, subscribers: () => Subscribers) {
     this.#broker = broker
-    this.#audiences = audiences
+    this.#subscribers = subscribers
   }
 
   /**
@@ -77,7 +77,7 @@ export class LiteSubscriptions {
   ): Promise<RemotingCommand | null> {
     const { clientId, group, topic, action } = change
     if (clientId === '' || group === '' || topic === '') return null
-    const known = this.#audiences().find(group, clientId)
+    const known = this.#subscribers().find(group, clientId)
     const refusal = liteIdRefusal(clientId, known, sender, this.#broker)
     if (refusal !== null) return refusal
     if (action === 'COMPLETE_REMOVE') {
@@ -94,9 +94,9 @@ export class LiteSubscriptions {
     if (wrong !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `the lite topic [${wrong}] is illegal`)
     await this.#broker.store.featureLevel.require('lightQueues')
-    const audience = this.#audiences().of(group, clientId)
-    audience.seenMs = this.#broker.platform.clock.monotonicMs()
-    audience.heardFrom(clientId, sender.user, caller)
+    const subscriber = this.#subscribers().of(group, clientId)
+    subscriber.seenMs = this.#broker.platform.clock.monotonicMs()
+    subscriber.heardFrom(clientId, sender.user, caller)
     if (lite.isWildcard)
       return action === 'PARTIAL_ADD'
         ? response(
@@ -138,7 +138,7 @@ export class LiteSubscriptions {
     const exclusive = lite.isExclusive && action === 'PARTIAL_ADD'
     const subscribe = { group, clientId, add, remove, exclusive, offsets }
     await this.#broker.store.execute({ type: 'lightSubscribe', subscribe })
-    if (add.length + offsets.length > 0) this.#audiences().search(group, clientId)
+    if (add.length + offsets.length > 0) this.#subscribers().search(group, clientId)
     return null
   }
 
@@ -197,7 +197,7 @@ export class LiteSubscriptions {
   async remove(group: string, clientId: string): Promise<void> {
     const { store } = this.#broker
     const client = store.tables.light.client(group, clientId)
-    this.#audiences().forget(group, clientId)
+    this.#subscribers().forget(group, clientId)
     if (client === undefined) return
     const names = Array.from(client.queues, ({ name }) => name)
     for (let at = 0; at < names.length; at += REMOVED_AT_ONCE) {
@@ -208,7 +208,7 @@ export class LiteSubscriptions {
     // Other clients receive its remaining messages.
     for (const name of names) {
       const queue = store.tables.light.find(name)
-      if (queue !== undefined) this.#audiences().freed(queue, group)
+      if (queue !== undefined) this.#subscribers().freed(queue, group)
     }
   }
 
@@ -218,7 +218,7 @@ export class LiteSubscriptions {
    */
   notify({ clientId, group, name }: TakenOver): void {
     const { liteTopic = '' } = liteTopicOf(name) ?? {}
-    this.#audiences()
+    this.#subscribers()
       .find(group, clientId)
       ?.connection?.oneway(
         requestOf(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, {
