@@ -1,6 +1,6 @@
 import t from 'tap'
 import { KEYED_LIMITS, type KeyedHost } from '../../../src/broker/consume/keyed/host.ts'
-import { KeyBook } from '../../../src/broker/consume/keyed/keyBook.ts'
+import { KeyRegistry } from '../../../src/broker/consume/keyed/keyBook.ts'
 import { release } from '../../../src/broker/consume/keyed/operations.ts'
 import type { Reading } from '../../../src/broker/consume/keyed/reading.ts'
 import type { KeyState } from '../../../src/store/index.ts'
@@ -8,9 +8,13 @@ import type { KeyState } from '../../../src/store/index.ts'
 const limits = { ...KEYED_LIMITS, round: 2 }
 
 /** Returns a book of five keys. */
-function bookOf(state: (i: number) => KeyState): KeyBook {
+function bookOf(state: (i: number) => KeyState): KeyRegistry {
   const keys = new Map([0, 1, 2, 3, 4].map(i => [`k${i}`, state(i)]))
-  return new KeyBook({ topic: 'T', group: 'G', serial: 1, cursor: 100, timeMs: 0, keys }, limits, 0)
+  return new KeyRegistry(
+    { topic: 'T', group: 'G', serial: 1, cursor: 100, timeMs: 0, keys },
+    limits,
+    0
+  )
 }
 
 t.test('the keys of a dead gateway are freed in commands of bounded size', async t => {
@@ -20,7 +24,7 @@ t.test('the keys of a dead gateway are freed in commands of bounded size', async
     return { next: 0, waiting: 0, out: { messages, given: 1, state: 'given', ...lease } }
   })
   const sizes: number[] = []
-  while (await release(7)({ book } as Reading, { limits } as KeyedHost))
+  while (await release(7)({ registry: book } as Reading, { limits } as KeyedHost))
     sizes.push(book.takeChanges().length)
   t.strictSame(sizes, [2, 2, 1])
   t.equal(book.ready.size, 5)

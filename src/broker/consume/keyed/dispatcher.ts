@@ -66,8 +66,8 @@ export class Dispatcher {
   /** Returns the log time from which a pop may find something; infinite if none would. */
   get readyMs(): number {
     const reading = this.#reading
-    if (reading === null || this.#isStale(reading) || reading.book.ready.size > 0) return 0
-    return Math.min(reading.readMs, reading.book.nextDueMs)
+    if (reading === null || this.#isStale(reading) || reading.registry.ready.size > 0) return 0
+    return Math.min(reading.readMs, reading.registry.nextDueMs)
   }
 
   pop(want: Want): void {
@@ -141,7 +141,7 @@ export class Dispatcher {
       if (this.hasPops) this.#alarm.set(host.timeMs() + CHANGEOVER_LOOK_MS)
       return
     }
-    reading.book.advance(host.timeMs())
+    reading.registry.advance(host.timeMs())
     await this.#operate(reading, owed)
     const isWanted = this.hasPops
     const fresh = [...this.#fresh.keys()]
@@ -158,12 +158,12 @@ export class Dispatcher {
     for (const { resolve, changed } of owed.operations) resolve(changed)
     for (const [want, given] of owed.pops.splice(0)) want.respond(given)
     if (reading.serial === 0) this.#reading = null
-    const { book } = reading
-    const hasMore = isFull || reading.readMs <= book.nowMs
+    const { registry } = reading
+    const hasMore = isFull || reading.readMs <= registry.nowMs
     this.#holdFresh(hasMore, fresh)
     if (this.#operations.length > 0 || (this.hasPops && hasMore)) this.#isAsked = true
-    const graceMs = book.ready.size > 0 ? book.nowMs + GRACE_MS : Number.POSITIVE_INFINITY
-    const popsMs = Math.min(graceMs, book.nextDueMs, reading.readMs)
+    const graceMs = registry.ready.size > 0 ? registry.nowMs + GRACE_MS : Number.POSITIVE_INFINITY
+    const popsMs = Math.min(graceMs, registry.nextDueMs, reading.readMs)
     this.#alarm.set(Math.min(reading.offsetsDueMs, this.hasPops ? popsMs : Infinity))
     if (change !== null) host.changed()
   }
@@ -185,7 +185,7 @@ export class Dispatcher {
     const { round } = this.#host.limits
     const pending = this.#operations.splice(0, round)
     for (const [i, each] of pending.entries()) {
-      if (reading.book.changes >= round) {
+      if (reading.registry.changes >= round) {
         this.#operations = [...pending.slice(i), ...this.#operations]
         return
       }
@@ -200,20 +200,20 @@ export class Dispatcher {
   /** Serves the waiting pops. Resolves to whether the round ended before all were served. */
   async #serve(reading: Reading, fresh: readonly Want[], owed: Owed): Promise<boolean> {
     const host = this.#host
-    const { book } = reading
+    const { registry } = reading
     const group = host.tables().groups.get(host.group)
     if (group === undefined) return false
-    const serving = new Serving(host, book, policyOf(group))
+    const serving = new Serving(host, registry, policyOf(group))
     for (const want of fresh)
       if (this.#fresh.get(want) === 0)
-        await this.#fill(want, owed, () => serving.repeat(want, book.ready.worker(want.worker)))
+        await this.#fill(want, owed, () => serving.repeat(want, registry.ready.worker(want.worker)))
     await reading.read()
-    const beforeMs = book.nowMs - (fresh.every(({ mayWait }) => mayWait) ? GRACE_MS : 0)
-    while (book.ready.size > 0 && !serving.isFull) {
+    const beforeMs = registry.nowMs - (fresh.every(({ mayWait }) => mayWait) ? GRACE_MS : 0)
+    while (registry.ready.size > 0 && !serving.isFull) {
       const next = this.#neediest(reading)
       if (next === null) break
       const { want, worker } = next
-      const share = Math.min(want.maxKeys, Math.ceil(book.ready.size / this.#wants.size))
+      const share = Math.min(want.maxKeys, Math.ceil(registry.ready.size / this.#wants.size))
       if (want.isGone()) this.cancel(want)
       else if (!(await this.#fill(want, owed, () => serving.fill(want, worker, share, beforeMs))))
         break
@@ -223,11 +223,11 @@ export class Dispatcher {
   }
 
   /** Returns the oldest pop of the worker with the lowest rank. Ties are served round robin. */
-  #neediest({ book }: Reading): { want: Want; worker: Worker } | null {
+  #neediest({ registry }: Reading): { want: Want; worker: Worker } | null {
     let best: { want: Want; worker: Worker } | null = null
     for (const [id, waiting] of this.#wants) {
       if (waiting.worker === null) {
-        waiting.worker = book.ready.worker(id)
+        waiting.worker = registry.ready.worker(id)
         waiting.worker.pops = waiting.wants.size
       }
       const { worker, wants } = waiting

@@ -1,10 +1,10 @@
 import type { Clock } from '../../../platform/index.ts'
 import { type Failure, retriesOf } from '../../../protocol/index.ts'
 import type { GroupSettings, KeyedChange, StoreTables } from '../../../store/index.ts'
-import type { BookLimits } from './keyBook.ts'
+import type { RegistryLimits } from './keyBook.ts'
 import type { TopicLog } from './topicLog.ts'
 
-export interface KeyedLimits extends BookLimits {
+export interface KeyedLimits extends RegistryLimits {
   /** Maximum number of messages in one slice. */
   readonly slice: number
   /** The topic is read ahead while fewer keys are ready. */

@@ -10,7 +10,7 @@ import { ReadyKeys } from './readyKeys.ts'
 import type { Slice } from './topicLog.ts'
 
 /** Bounds on the leader's memory for one group and topic. */
-export interface BookLimits {
+export interface RegistryLimits {
   /** Number of waiting message positions that each key may always keep in memory. */
   readonly listMin: number
   /** Shared budget for further positions. A key may use up to a sixteenth of what is left of it. */
@@ -43,7 +43,7 @@ export type Lease = Pick<KeyOut, 'popTime' | 'visibleMs' | 'attempt' | 'gateway'
  *   starving  its next message must be searched for in the log
  *   idle      it has no message
  */
-export class KeyBook {
+export class KeyRegistry {
   readonly ready = new ReadyKeys()
   readonly starving = new Set<Key>()
   cursor: number
@@ -51,7 +51,7 @@ export class KeyBook {
   nowMs = 0
   /** Keys with a record, as of `takeChanges`. */
   stored = 0
-  readonly #limits: BookLimits
+  readonly #limits: RegistryLimits
   readonly #keys = new Map<string, Key>()
   readonly #due = new DueQueue<Key>()
   readonly #idle = new Set<Key>()
@@ -62,7 +62,7 @@ export class KeyBook {
   readonly #byAttempt = new Map<string, Set<Key>>()
   #listed = 0
 
-  constructor(progress: KeyedProgress | undefined, limits: BookLimits, nowMs: number) {
+  constructor(progress: KeyedProgress | undefined, limits: RegistryLimits, nowMs: number) {
     this.#limits = limits
     this.nowMs = nowMs
     this.cursor = progress?.cursor ?? 0

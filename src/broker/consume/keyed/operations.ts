@@ -12,13 +12,13 @@ const SKIP_SLICES_MAX = 64
 export type Operation = (reading: Reading, host: KeyedHost) => boolean | Promise<boolean>
 
 export function acknowledge(messages: readonly Delivered[]): Operation {
-  return ({ book }) => {
+  return ({ registry }) => {
     let any = false
     for (const message of messages) {
-      const found = book.delivery(message)
+      const found = registry.delivery(message)
       if (found === null) continue
-      book.finish(found.key, found.i)
-      book.place(found.key)
+      registry.finish(found.key, found.i)
+      registry.place(found.key)
       any = true
     }
     return any
@@ -27,9 +27,9 @@ export function acknowledge(messages: readonly Delivered[]): Operation {
 
 /** Extends a delivery. */
 export function renew(message: Delivered, invisibleMs: number): Operation {
-  return ({ book }, host) => {
-    const found = book.delivery(message)
-    if (found !== null) book.update(found.key, { visibleMs: host.timeMs() + invisibleMs })
+  return ({ registry }, host) => {
+    const found = registry.delivery(message)
+    if (found !== null) registry.update(found.key, { visibleMs: host.timeMs() + invisibleMs })
     return found !== null
   }
 }
@@ -45,8 +45,8 @@ export function pause(
   gateway?: number,
   failure?: Failure
 ): Operation {
-  return ({ book }, host) => {
-    const found = book.delivery(message)
+  return ({ registry }, host) => {
+    const found = registry.delivery(message)
     if (found === null) return false
     const { key, out, i } = found
     // Requests for the messages of a delivery arrive in any order, and may be repeated. Until its
@@ -57,7 +57,7 @@ export function pause(
       each.failures = counted
     }
     if (failure !== undefined) out.messages[i]!.failure = failure
-    book.update(key, { state: 'paused', visibleMs: host.timeMs() + pauseMs, gateway })
+    registry.update(key, { state: 'paused', visibleMs: host.timeMs() + pauseMs, gateway })
     return true
   }
 }
@@ -70,12 +70,12 @@ export function hold(
   message: Delivered | Omit<Delivered, 'popTime'>,
   failure?: Failure
 ): Operation {
-  return ({ book }) => {
-    const key = 'popTime' in message ? book.delivery(message)?.key : book.ofMessage(message)
+  return ({ registry }) => {
+    const key = 'popTime' in message ? registry.delivery(message)?.key : registry.ofMessage(message)
     if (key === undefined) return false
     if (failure !== undefined) key.out!.messages[0]!.failure = failure
     // A rewound key restarts anyway.
-    book.update(key, { state: key.out!.isVoid === true ? 'given' : 'held', given: 0 })
+    registry.update(key, { state: key.out!.isVoid === true ? 'given' : 'held', given: 0 })
     return true
   }
 }
@@ -85,22 +85,22 @@ export function hold(
  * false.
  */
 export function release(gateway: number): Operation {
-  return ({ book }, { limits }) => {
-    const keys = [...book.all()]
+  return ({ registry }, { limits }) => {
+    const keys = [...registry.all()]
       .filter(({ out }) => out?.gateway === gateway)
       .slice(0, limits.round)
-    for (const key of keys) book.update(key, { visibleMs: book.nowMs, gateway: undefined })
+    for (const key of keys) registry.update(key, { visibleMs: registry.nowMs, gateway: undefined })
     return keys.length > 0
   }
 }
 
 /** Redelivers a key's first message immediately, and resets its delivery count. */
 export function retry(name: string): Operation {
-  return ({ book }) => {
-    const key = book.find(name)
+  return ({ registry }) => {
+    const key = registry.find(name)
     if (key?.out === undefined) return false
     key.out.messages[0]!.deliveries = 0
-    book.update(key, { state: 'given', given: 0 })
+    registry.update(key, { state: 'given', given: 0 })
     return true
   }
 }
@@ -108,17 +108,17 @@ export function retry(name: string): Operation {
 /** Dead-letters a key's first open message. */
 export function skip(name: string): Operation {
   return async (reading, host) => {
-    const { book } = reading
-    const key = book.find(name)
+    const { registry } = reading
+    const key = registry.find(name)
     if (key === undefined) return false
     if (key.out?.isVoid === true)
       throw new Error('the key was rewound, and a consumer still has it: retry it, or try later')
-    for (let i = 0; book.positionOf(key, 0) === undefined; i++) {
+    for (let i = 0; registry.positionOf(key, 0) === undefined; i++) {
       if (key.isComplete) return false
       if (i === SKIP_SLICES_MAX) throw new Error('its first message is being searched: try again')
       await reading.refill(key.resume)
     }
-    await bury(host, book, key)
+    await bury(host, registry, key)
     return true
   }
 }

@@ -1,7 +1,7 @@
 import { isOrderedByKey } from '../../../protocol/index.ts'
 import { type KeyedChange, orderFreeMs } from '../../../store/index.ts'
 import type { KeyedHost } from './host.ts'
-import { KeyBook } from './keyBook.ts'
+import { KeyRegistry } from './keyBook.ts'
 import { countFrom, type Offsets, offsetsAt, readSlice } from './topicLog.ts'
 
 /** Maximum number of slices per round while no key is ready. */
@@ -18,7 +18,7 @@ const PAUSE_MS_MAX = 15_000
 
 /** Reads a topic for one group: fills its keys from the log, and maintains its consumer offsets. */
 export class Reading {
-  readonly book: KeyBook
+  readonly registry: KeyRegistry
   /** Serial of the last change that was taken. */
   serial: number
   /** Log time at which the consumer offsets must be moved; infinite if they are up to date. */
@@ -51,67 +51,67 @@ export class Reading {
     }
     // The table may change during the reads below. The serial then voids the first change.
     const serial = progress?.serial ?? 0
-    const book = new KeyBook(progress, host.limits, host.timeMs())
+    const registry = new KeyRegistry(progress, host.limits, host.timeMs())
     const offsets: Offsets = new Map()
     for (const [queueId, offset] of committed) {
       const isNew = offset < 0 && serial === 0
       offsets.set(queueId, isNew ? await host.firstOffset(queueId, fromMax) : Math.max(0, offset))
     }
-    const ahead = await offsetsAt(log, book.cursor, offsets)
-    return new Reading(host, book, serial, { ahead, offsets, committed })
+    const ahead = await offsetsAt(log, registry.cursor, offsets)
+    return new Reading(host, registry, serial, { ahead, offsets, committed })
   }
 
   private constructor(
     host: KeyedHost,
-    book: KeyBook,
+    registry: KeyRegistry,
     serial: number,
     at: Record<'ahead' | 'offsets' | 'committed', Offsets>
   ) {
     this.#host = host
-    this.book = book
+    this.registry = registry
     this.serial = serial
     this.#ahead = at.ahead
     this.#offsets = at.offsets
     this.#committed = at.committed
-    if (book.stored > 0) this.offsetsDueMs = book.nowMs + OFFSETS_MS
+    if (registry.stored > 0) this.offsetsDueMs = registry.nowMs + OFFSETS_MS
   }
 
   /** Log time from which `read` has something to do; infinite if it has nothing. */
   get readMs(): number {
     const never = Number.POSITIVE_INFINITY
     return Math.min(
-      this.book.starving.size > 0 ? 0 : never,
+      this.registry.starving.size > 0 ? 0 : never,
       this.#needsAhead ? this.#aheadMs : never
     )
   }
 
   get #needsAhead(): boolean {
     const { log, limits } = this.#host
-    return this.book.ready.size < limits.readyLow && countFrom(log, this.#ahead) > 0
+    return this.registry.ready.size < limits.readyLow && countFrom(log, this.#ahead) > 0
   }
 
   /** Reads a slice for the starving keys and one at the cursor; more while no key is ready. */
   async read(): Promise<void> {
-    const { book } = this
+    const { registry } = this
     const host = this.#host
-    for (let i = 0; i < SLICES_MAX && this.readMs <= book.nowMs; i++) {
-      const [key] = book.starving
+    for (let i = 0; i < SLICES_MAX && this.readMs <= registry.nowMs; i++) {
+      const [key] = registry.starving
       if (key !== undefined) {
         // Starving keys are served round robin: one may be far behind the others.
-        book.starving.delete(key)
-        book.starving.add(key)
+        registry.starving.delete(key)
+        registry.starving.add(key)
         if (!(await this.#tried(this.refill(key.resume)))) {
           // Only this key pauses: the messages of others may be readable.
-          const pauseMs = AGAIN_MS * Math.ceil(book.starving.size / SLICES_MAX)
-          key.notBeforeMs = book.nowMs + Math.min(pauseMs, PAUSE_MS_MAX)
-          book.place(key)
+          const pauseMs = AGAIN_MS * Math.ceil(registry.starving.size / SLICES_MAX)
+          key.notBeforeMs = registry.nowMs + Math.min(pauseMs, PAUSE_MS_MAX)
+          registry.place(key)
         }
       }
-      if (this.#needsAhead && this.#aheadMs <= book.nowMs) {
+      if (this.#needsAhead && this.#aheadMs <= registry.nowMs) {
         const isRead = host.admitsKeys() && (await this.#tried(this.#readAhead()))
-        if (!isRead) this.#aheadMs = book.nowMs + AGAIN_MS
+        if (!isRead) this.#aheadMs = registry.nowMs + AGAIN_MS
       }
-      if (book.ready.size > 0 || book.changes >= host.limits.round) return
+      if (registry.ready.size > 0 || registry.changes >= host.limits.round) return
     }
   }
 
@@ -119,7 +119,7 @@ export class Reading {
   async refill(from: number): Promise<void> {
     const { log, limits } = this.#host
     const offsets = await offsetsAt(log, from, this.#offsets)
-    this.book.refill(from, await readSlice(log, offsets, this.book.cursor, limits.slice))
+    this.registry.refill(from, await readSlice(log, offsets, this.registry.cursor, limits.slice))
   }
 
   /** Like `KeyRegistry.rewind`. Rejects while that would also redeliver messages of other keys. */
@@ -129,12 +129,12 @@ export class Reading {
     const back = await offsetsAt(log, position, new Map())
     // Only the consumer offsets record that these messages are done, and other keys may still read
     // them.
-    for (const [queueId, offset] of await offsetsAt(log, this.book.firstWaiting(name), back))
+    for (const [queueId, offset] of await offsetsAt(log, this.registry.firstWaiting(name), back))
       if ((this.#offsets.get(queueId) ?? 0) > offset)
         throw new Error(
           'other keys have not reached the offsets that the group began at: try later'
         )
-    if (!this.book.rewind(name, position)) return false
+    if (!this.registry.rewind(name, position)) return false
     for (const [queueId, offset] of back)
       this.#offsets.set(queueId, Math.min(offset, this.#offsets.get(queueId) ?? 0))
     return true
@@ -145,9 +145,9 @@ export class Reading {
    * created if `isRequested`.
    */
   async takeChange(isWanted: boolean): Promise<KeyedChange | null> {
-    const { book } = this
+    const { registry } = this
     const { topic, group } = this.#host
-    const keys = book.takeChanges()
+    const keys = registry.takeChanges()
     if (this.serial === 0 && !isWanted && keys.length === 0) return null
     await this.#moveOffsets(keys.length > 0)
     const offsets = [...this.#offsets].filter(([id, offset]) => this.#committed.get(id) !== offset)
@@ -155,26 +155,27 @@ export class Reading {
     const expected = this.serial === 0 ? [...this.#committed] : []
     for (const [queueId, offset] of offsets) this.#committed.set(queueId, offset)
     this.serial += 1
-    return { topic, group, serial: this.serial, expected, cursor: book.cursor, offsets, keys }
+    return { topic, group, serial: this.serial, expected, cursor: registry.cursor, offsets, keys }
   }
 
   async #moveOffsets(hasChanged: boolean): Promise<void> {
-    const { book } = this
-    if (book.stored === 0) {
+    const { registry } = this
+    if (registry.stored === 0) {
       this.#offsets = new Map(this.#ahead)
       this.offsetsDueMs = Number.POSITIVE_INFINITY
-    } else if (this.offsetsDueMs <= book.nowMs) {
+    } else if (this.offsetsDueMs <= registry.nowMs) {
       const move = async (): Promise<void> => {
-        this.#offsets = await offsetsAt(this.#host.log, book.floor(), this.#offsets)
+        this.#offsets = await offsetsAt(this.#host.log, registry.floor(), this.#offsets)
       }
       const isMoved = await this.#tried(move())
-      this.offsetsDueMs = isMoved ? Number.POSITIVE_INFINITY : book.nowMs + AGAIN_MS
-    } else if (hasChanged) this.offsetsDueMs = Math.min(this.offsetsDueMs, book.nowMs + OFFSETS_MS)
+      this.offsetsDueMs = isMoved ? Number.POSITIVE_INFINITY : registry.nowMs + AGAIN_MS
+    } else if (hasChanged)
+      this.offsetsDueMs = Math.min(this.offsetsDueMs, registry.nowMs + OFFSETS_MS)
   }
 
   async #readAhead(): Promise<void> {
     const { log, limits } = this.#host
-    this.book.append(await readSlice(log, this.#ahead, Number.POSITIVE_INFINITY, limits.slice))
+    this.registry.append(await readSlice(log, this.#ahead, Number.POSITIVE_INFINITY, limits.slice))
   }
 
   /** Resolves to false if a read failed. Keys that do not depend on it continue. */

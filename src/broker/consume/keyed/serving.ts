@@ -2,7 +2,7 @@ import { getQueueId, getQueueOffset } from '../../../protocol/index.ts'
 import type { KeyMessage } from '../../../store/index.ts'
 import type { KeyedHost, KeyPolicy } from './host.ts'
 import type { Key, Worker } from './key.ts'
-import type { KeyBook } from './keyBook.ts'
+import type { KeyRegistry } from './keyBook.ts'
 import { AGAIN_MS } from './reading.ts'
 
 /**
@@ -47,16 +47,16 @@ interface Picked {
 /** Chooses the messages for the pops of one round. */
 export class Serving {
   readonly #host: KeyedHost
-  readonly #book: KeyBook
+  readonly #registry: KeyRegistry
   readonly #policy: KeyPolicy
   /** Keys whose first message has exhausted its retries. */
   readonly #exhausted: Key[] = []
   #reads = 0
   #bytes = 0
 
-  constructor(host: KeyedHost, book: KeyBook, policy: KeyPolicy) {
+  constructor(host: KeyedHost, registry: KeyRegistry, policy: KeyPolicy) {
     this.#host = host
-    this.#book = book
+    this.#registry = registry
     this.#policy = policy
   }
 
@@ -79,14 +79,14 @@ export class Serving {
     const bytesMax = this.#bytes + RESPONSE_BYTES
     let room = want.maxMessages
     while (room > 0 && picks.length < keysMax && this.#bytes < bytesMax && !this.isFull) {
-      const key = this.#book.takeReady(worker, picks.length === 0, beforeMs)
+      const key = this.#registry.takeReady(worker, picks.length === 0, beforeMs)
       if (key === null) break
       const stored = await this.#next(key, want, room, bytesMax)
       if (stored.length > 0) picks.push({ key, stored })
       room -= stored.length
     }
     for (const { key, stored } of picks)
-      key.notBeforeMs = this.#book.nowMs + stored.length * this.#policy.restMs
+      key.notBeforeMs = this.#registry.nowMs + stored.length * this.#policy.restMs
     return this.#give(picks, want, worker, true)
   }
 
@@ -96,7 +96,7 @@ export class Serving {
   async repeat(want: Want, worker: Worker): Promise<Given | null> {
     const picks: Picked[] = []
     let room = want.maxMessages
-    for (const key of want.attempt === undefined ? [] : this.#book.ofAttempt(want.attempt)) {
+    for (const key of want.attempt === undefined ? [] : this.#registry.ofAttempt(want.attempt)) {
       const { messages, given } = key.out!
       if (given > room || picks.length >= want.maxKeys) break
       const stored: Buffer[] = []
@@ -113,14 +113,14 @@ export class Serving {
 
   /** Holds the exhausted keys, or dead-letters their first messages. */
   async end(): Promise<void> {
-    const book = this.#book
+    const registry = this.#registry
     const settle = async (key: Key): Promise<void> => {
-      if (this.#policy.holds) return book.update(key, { state: 'held', given: 0 })
+      if (this.#policy.holds) return registry.update(key, { state: 'held', given: 0 })
       try {
-        await bury(this.#host, book, key)
+        await bury(this.#host, registry, key)
       } catch (error) {
         this.#postpone(key, 'LMQ3042: Failed to store a dead letter; retrying later', error)
-        book.place(key)
+        registry.place(key)
       }
     }
     await Promise.all(this.#exhausted.map(settle))
@@ -130,13 +130,13 @@ export class Serving {
    * Returns a key's next messages and makes them outstanding. A key without any is reclassified.
    */
   async #next(key: Key, want: Want, room: number, bytesMax: number): Promise<Buffer[]> {
-    const book = this.#book
+    const registry = this.#registry
     const stored: Buffer[] = []
     // A gateway divides a response among its clients.
     const most = want.gateway === undefined ? Math.min(room, this.#policy.inFlight) : 1
     while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {
       const i = stored.length
-      const position = book.positionOf(key, i)
+      const position = registry.positionOf(key, i)
       const again = key.out?.messages[i]
       // A failed message is redelivered on its own; otherwise it would use up the retries of those
       // after it.
@@ -149,10 +149,10 @@ export class Serving {
       }
       try {
         const message = await this.#host.log.message(position)
-        if (message === null || !want.accepts(message)) book.finish(key, i)
+        if (message === null || !want.accepts(message)) registry.finish(key, i)
         else {
           if (again === undefined)
-            book.draw(key, getQueueId(message, 0), getQueueOffset(message, 0))
+            registry.draw(key, getQueueId(message, 0), getQueueOffset(message, 0))
           stored.push(this.#copy(message))
         }
       } catch (error) {
@@ -160,7 +160,7 @@ export class Serving {
         break
       }
     }
-    if (stored.length === 0) book.place(key)
+    if (stored.length === 0) registry.place(key)
     return stored
   }
 
@@ -175,7 +175,7 @@ export class Serving {
       // The supposedly lost response may have arrived, so a retry never shortens the invisible
       // time.
       const visibleMs = counts ? lease.visibleMs : Math.max(lease.visibleMs, out.visibleMs)
-      this.#book.give(key, stored.length, worker, { ...lease, visibleMs }, counts)
+      this.#registry.give(key, stored.length, worker, { ...lease, visibleMs }, counts)
       return stored.map((bytes, i) => ({ ...out.messages[i]!, stored: bytes }))
     })
     return { popTime, messages: messages.sort((a, b) => a.position - b.position) }
@@ -188,7 +188,7 @@ export class Serving {
 
   #postpone(key: Key, text: string, error: unknown): void {
     this.#host.warn(text, error)
-    key.notBeforeMs = this.#book.nowMs + AGAIN_MS
+    key.notBeforeMs = this.#registry.nowMs + AGAIN_MS
   }
 }
 
@@ -196,11 +196,11 @@ export class Serving {
  * Dead-letters a key's first message, and frees the key. The copy is stored first: a failover in
  * between leaves two copies, never none.
  */
-export async function bury(host: KeyedHost, book: KeyBook, key: Key): Promise<void> {
-  const stored = await host.log.message(book.positionOf(key, 0)!)
+export async function bury(host: KeyedHost, registry: KeyRegistry, key: Key): Promise<void> {
+  const stored = await host.log.message(registry.positionOf(key, 0)!)
   const { deliveries = 0, failure = null } = key.out?.messages[0] ?? {}
   if (stored !== null) await host.bury(Buffer.from(stored), deliveries, failure)
-  book.finish(key, 0)
-  if (key.out === undefined) book.place(key)
-  else book.update(key, { state: 'given', given: 0 })
+  registry.finish(key, 0)
+  if (key.out === undefined) registry.place(key)
+  else registry.update(key, { state: 'given', given: 0 })
 }
