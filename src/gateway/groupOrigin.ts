@@ -184,7 +184,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
   }
 
   dead(item: Item): void {
-    this.#pops.bury(this.#group, this.passedOn(item))
+    this.#pops.deadLetter(this.#group, this.passedOn(item))
   }
 
   /** Stops renewing the message, and returns it. */

@@ -67,7 +67,7 @@ export class Peers {
   readonly #host: PeersHost
   #others = new Map<string, Beat>()
   /** Dead gateways whose sessions this one is taking over. */
-  readonly #burying = new Set<string>()
+  readonly #takingOver = new Set<string>()
   #version = 0
   #lives = 0
   readonly #heartbeat: PeriodicTask
@@ -97,7 +97,7 @@ export class Peers {
   async stop(): Promise<void> {
     await this.#heartbeat.stop()
     await this.#takeover.stop()
-    while (this.#burying.size > 0) await pause(this.#host.backend.platform.clock, STOP_LOOK_MS)
+    while (this.#takingOver.size > 0) await pause(this.#host.backend.platform.clock, STOP_LOOK_MS)
     await this.#beat(STOPPED)
   }
 
@@ -136,10 +136,12 @@ export class Peers {
     await this.#warned(async () => {
       await this.#look()
       for (const [gateway, beat] of this.#others) {
-        if (this.#burying.has(gateway) || !this.#needsHeir(beat)) continue
+        if (this.#takingOver.has(gateway) || !this.#needsHeir(beat)) continue
         // A takeover may hang, and must not stop this gateway from monitoring the others.
-        this.#burying.add(gateway)
-        void this.#warned(() => this.#bury(gateway, beat)).then(() => this.#burying.delete(gateway))
+        this.#takingOver.add(gateway)
+        void this.#warned(() => this.#takeOverFrom(gateway, beat)).then(() =>
+          this.#takingOver.delete(gateway)
+        )
       }
     })
   }
@@ -206,7 +208,7 @@ export class Peers {
     )
   }
 
-  async #bury(gateway: string, { version, round, atMs, positions }: Beat): Promise<void> {
+  async #takeOverFrom(gateway: string, { version, round, atMs, positions }: Beat): Promise<void> {
     const { storages, backend, space } = this.#host
     const { home } = storages
     // The first gateway to change the version wins. This also fences the old one if it is still

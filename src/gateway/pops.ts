@@ -212,9 +212,9 @@ export class GatewayPops {
   }
 
   /** Dead-letters the message. */
-  bury(group: string, message: PoppedMessage): void {
+  deadLetter(group: string, message: PoppedMessage): void {
     const { topic, queue, commitLogOffset, messageId } = message
-    const burying = patiently(this.#backend, ROUTE_TOPIC, RETRY_WITHIN_MS, async () => {
+    const deadLettering = patiently(this.#backend, ROUTE_TOPIC, RETRY_WITHIN_MS, async () => {
       const address = await this.#backend.leader(ROUTE_TOPIC, queue.brokerName)
       await this.#backend.caller.ask(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
         offset: commitLogOffset,
@@ -231,7 +231,7 @@ export class GatewayPops {
       this.acknowledge(group, message)
     })
     this.#await(
-      burying.catch((error: unknown) =>
+      deadLettering.catch((error: unknown) =>
         this.#backend.logger.info('Messages may be redelivered', { group, reason: reasonOf(error) })
       )
     )

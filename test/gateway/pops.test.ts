@@ -86,7 +86,7 @@ t.test('shutdown waits for the outcome of messages of all groups', async t => {
   const { asked, pops } = brokers()
   pops.acknowledge('one', popped(1))
   pops.acknowledge('two', popped(2))
-  pops.bury('one', popped(3))
+  pops.deadLetter('one', popped(3))
   let isSettled = false
   const settled = pops.settled().then(() => {
     isSettled = true

@@ -163,16 +163,16 @@ t.test(
     await state.write(records, { sync: false })
     clearInterval(counting)
     t.ok(turns > 20, `${turns} turns`)
-    t.equal(table.takeBuried(), null)
+    t.equal(table.takeTombstones(), null)
     for (let i = 0; i < count - 1; i++) table.remove(timer(i))
     const changes: KeyValueChange[] = []
     table.capture(changes)
     await state.write(changes, { sync: false })
     table.flushed()
-    const range = table.takeBuried()!
+    const range = table.takeTombstones()!
     t.ok(range.from.compare(keyOf(timer(0))) <= 0)
     t.equal(range.to.compare(keyOf(timer(count - 2))), 1)
-    t.equal(table.takeBuried(), null, 'once')
+    t.equal(table.takeTombstones(), null, 'once')
     await state.compact(range.from, range.to)
     t.strictSame(await readTimers(table, state, start, far, 10), [timer(count - 1)])
     await state.close()

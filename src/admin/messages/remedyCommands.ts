@@ -48,7 +48,7 @@ export const skipMessage: Command = {
     if (await admin.jobs.skipRetry(topic, group, uniqueKey))
       return context.print('Message %s is not delivered again to %s%n', uniqueKey, group)
     const copy = await undelayed(admin, named, 'skip')
-    if (copy.key === '') await buryAndPass(admin, copy, named)
+    if (copy.key === '') await deadLetterAndSkip(admin, copy, named)
     else await changeKey(admin, copy, 'SKIP')
     context.print('Message %s is a dead letter of %s now%n', uniqueKey, group)
   }
@@ -114,10 +114,10 @@ async function changeKey(admin: Admin, copy: PlacedCopy, action: 'RETRY' | 'SKIP
 }
 
 /** Stores the dead letter first, so a failure in between leaves two copies rather than none. */
-async function buryAndPass(admin: Admin, copy: PlacedCopy, named: Named): Promise<void> {
+async function deadLetterAndSkip(admin: Admin, copy: PlacedCopy, named: Named): Promise<void> {
   const { address, group, topic, queueId, queueOffset } = copy
   if (copy.handle === '') mustBe(await isAtConsumer(admin, copy))
-  await admin.tracking.bury(address, copy, SKIP_REASON)
+  await admin.tracking.deadLetter(address, copy, SKIP_REASON)
   const { copies } = await whereaboutsOf(admin, named)
   if (copies.findLast(each => each.group === group)?.state !== 'DEAD')
     throw new CommandError(`${group} keeps no dead letters: give it a retry queue`)

@@ -71,7 +71,11 @@ export class TrackingAdmin {
   }
 
   /** CONSUMER_SEND_MSG_BACK (36): dead-letters a copy for its group. */
-  async bury(broker: string, { group, position }: MessageCopy, reason: string): Promise<void> {
+  async deadLetter(
+    broker: string,
+    { group, position }: MessageCopy,
+    reason: string
+  ): Promise<void> {
     const fields = { group, offset: position, delayLevel: -1, reason }
     await this.#instance.caller.ask(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
   }

@@ -88,7 +88,7 @@ export async function sendBack(
  * Stops retrying a popped message: the broker dead-letters it, or blocks its key for the group.
  * Resolves to false if the broker did neither.
  */
-export async function bury(
+export async function deadLetter(
   group: ConsumerGroup,
   message: PoppedMessage,
   failure: Failure | null

@@ -170,7 +170,8 @@ export class DeadLetters {
           })
         )
         for (const message of result.messages)
-          if (all || !settled.ahead.has(message.queueOffset)) yield this.#buried(group, message)
+          if (all || !settled.ahead.has(message.queueOffset))
+            yield this.#deadLetterOf(group, message)
         offset = Math.max(result.nextOffset, offset + 1)
       }
     }
@@ -198,7 +199,7 @@ export class DeadLetters {
     await this.#instance.close()
   }
 
-  #buried(group: string, message: ReceivedMessage): BuriedMessage {
+  #deadLetterOf(group: string, message: ReceivedMessage): BuriedMessage {
     // A popped message that failed twice has its retry topic as its topic.
     const topic = poppedTopicOf(message.topic, group)
     const [plain] = this.#instance.namespace.plainMessages([{ ...message, topic }])

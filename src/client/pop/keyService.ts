@@ -2,7 +2,7 @@ import type { Failure } from '../../protocol/index.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { callListener, type ListenerCall, SUSPEND_DEFAULT_MS } from '../consume/listenerCall.ts'
 import type { RateLimit } from '../consume/rateLimit.ts'
-import { bury, levelDelayMs, sendBack } from '../consume/sendBack.ts'
+import { deadLetter, levelDelayMs, sendBack } from '../consume/sendBack.ts'
 import type { Slots } from '../consume/slots.ts'
 import type { PoppedMessage } from '../read/pop.ts'
 import { accepts } from '../read/subscription.ts'
@@ -147,7 +147,8 @@ export class KeyService {
       }
       const call = wanted.length === 0 ? null : await callListener(this.#group, lane, wanted)
       if (lane.isLost) return
-      const isOver = call === null || call.verdict === 'done' || (await this.#bury(wanted, call))
+      const isOver =
+        call === null || call.verdict === 'done' || (await this.#sendBack(wanted, call))
       if (lane.isLost) return
       if (!isOver) {
         const pauseMs = pauseOf(call, batch[0]!)
@@ -177,13 +178,13 @@ export class KeyService {
   }
 
   /** Resolves to whether the failed messages were dead-lettered or moved to the retry topic. */
-  async #bury(messages: readonly PoppedMessage[], call: ListenerCall): Promise<boolean> {
+  async #sendBack(messages: readonly PoppedMessage[], call: ListenerCall): Promise<boolean> {
     // A message popped by priority is the only one in its batch, and is retried like any other
     // message.
     if (!this.#group.options.orderly) return sendBack(this.#group, this.#sender, messages[0]!, call)
     if (!call.isDead && messages[0]!.reconsumeTimes < this.#group.options.keyRetries) return false
     for (const message of messages)
-      if (!(await bury(this.#group, message, call.failure))) return false
+      if (!(await deadLetter(this.#group, message, call.failure))) return false
     return true
   }
 

@@ -120,7 +120,7 @@ export class Deliveries {
    * Dead-letters a message. It is stored in the dead-letter queue first, so a failure in between
    * leaves two copies, never none.
    */
-  async bury(owner: Owner, receipt: Receipt, messageId: string): Promise<void> {
+  async deadLetter(owner: Owner, receipt: Receipt, messageId: string): Promise<void> {
     const { group, topic } = owner
     const { brokerName, commitLogOffset } = receipt
     if (commitLogOffset === null)

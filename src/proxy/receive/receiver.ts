@@ -218,7 +218,7 @@ export class Receiver {
       wanted.map(async ({ message, receipt }) => {
         if (message.deliveryAttempt <= attempts) return true
         try {
-          await this.#deliveries.bury(owner, readReceipt(receipt, 0), message.messageId)
+          await this.#deliveries.deadLetter(owner, readReceipt(receipt, 0), message.messageId)
           return false
         } catch (error) {
           this.#failed(

@@ -98,7 +98,7 @@ export class Receiving {
       const owner: Owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
       await this.#settling(owner, call, request.receiptHandle, async receipt => {
         await this.#deliveries.checkPlace(owner, receipt)
-        await this.#deliveries.bury(owner, receipt, request.messageId)
+        await this.#deliveries.deadLetter(owner, receipt, request.messageId)
       })
       return { status: OK }
     }

@@ -382,7 +382,7 @@ export class Checkpoints {
   /** Compacts the range of deleted timers in the background. */
   #compactTimers(): void {
     const { state, tables, logger } = this.#host
-    const range = tables.timers.takeBuried()
+    const range = tables.timers.takeTombstones()
     if (range === null) return
     state.compact(range.from, range.to).catch((error: unknown) => {
       logger.warn('LMQ2011: Could not compact the state database', { error })

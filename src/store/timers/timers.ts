@@ -40,7 +40,7 @@ const UNWRITTEN_MAX = 500_000
  * Number of deleted records that triggers a compaction. Readers at the start of the range skip
  * them, at 1 µs each.
  */
-const BURIED_MAX = 50_000
+const TOMBSTONES_MAX = 50_000
 /** Timers collected beyond `max` before they are sorted and truncated. */
 const MERGE_ROOM = 256
 /** Timers read at once by a full scan. */
@@ -77,8 +77,8 @@ export class TimerTable {
    * Records deleted from the state database since `takeTombstones`, and the latest of their due
    * times.
    */
-  #buried = 0
-  #buriedUntilMs = 0
+  #tombstones = 0
+  #tombstonesUntilMs = 0
   /** Number of checkpoints that wrote changes to the state database. */
   flushes = 0
   #earliestMs = Number.POSITIVE_INFINITY
@@ -184,9 +184,9 @@ export class TimerTable {
     for (const [position, dueMs] of removed) {
       into.push({ key: putTimerKey(keys, at, { dueMs, position }), value: null })
       at += KEY_BYTES
-      this.#buriedUntilMs = Math.max(this.#buriedUntilMs, dueMs)
+      this.#tombstonesUntilMs = Math.max(this.#tombstonesUntilMs, dueMs)
     }
-    this.#buried += removed.size
+    this.#tombstones += removed.size
     for (const region of this.#changedRegions) into.push(this.#regionRecord(region))
     this.#changedRegions.clear()
     this.#capturing = this.#recent
@@ -201,12 +201,12 @@ export class TimerTable {
   }
 
   /** Returns a range with enough deleted records to be worth a compaction, or null. */
-  takeBuried(): { from: Buffer; to: Buffer } | null {
-    if (this.#buried < BURIED_MAX) return null
+  takeTombstones(): { from: Buffer; to: Buffer } | null {
+    if (this.#tombstones < TOMBSTONES_MAX) return null
     const from = timerKey({ dueMs: 0, position: 0 })
-    const to = timerKey({ dueMs: this.#buriedUntilMs + 1, position: 0 })
-    this.#buried = 0
-    this.#buriedUntilMs = 0
+    const to = timerKey({ dueMs: this.#tombstonesUntilMs + 1, position: 0 })
+    this.#tombstones = 0
+    this.#tombstonesUntilMs = 0
     return { from, to }
   }
 

@@ -415,9 +415,9 @@ t.test('with one broker', async t => {
     for await (const { message } of mq.deadLetters('burying', { all: true })) all.push(message)
     t.equal(all.length, 2)
     t.equal((await others.reach(2)).length, 2, 'no other group gets them twice')
-    const Buried = topic('Buried', z.enum(['a']))
+    const DeadLettered = topic('Buried', z.enum(['a']))
     const values: ('a' | null)[] = []
-    for await (const { value } of mq.deadLetters(Buried, 'burying', { all: true }))
+    for await (const { value } of mq.deadLetters(DeadLettered, 'burying', { all: true }))
       values.push(value)
     t.strictSame(new Set(values), new Set(['a', null]), 'b does not fit')
     for await (const _letter of mq.deadLetters('Others', 'burying')) t.fail('another topic')

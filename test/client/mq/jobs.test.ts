@@ -158,11 +158,13 @@ t.test('jobs in the cluster for tests', async t => {
       if (value === 'bad') throw new Error('no luck')
     })
     t.strictSame(await got.reach(8), [3, 3, 2, 1, 0, 0, 0, 0])
-    const buried = new Promise(resolve => mq.on('deadLetter', ({ reason }) => resolve(reason)))
+    const deadLettered = new Promise(resolve =>
+      mq.on('deadLetter', ({ reason }) => resolve(reason))
+    )
     const { messageId } = await mq.send('Ranked', 'bad', { priority: 1 })
     await retryOf('Ranked', messageId)
     await admin.jobs.retryNow('Ranked', 'ranked', messageId)
-    t.equal(await buried, 'no luck')
+    t.equal(await deadLettered, 'no luck')
     t.strictSame(got.items.slice(8), ['bad', 'bad again'])
   })
 

@@ -228,7 +228,7 @@ export class World {
       isChangingOver: () => false,
       admitsKeys: () => true,
       commit: change => this.#commit({ type: 'keyedChange', change }, effects.splice(0)),
-      bury: async stored => {
+      deadLetter: async stored => {
         if (this.#fails()) throw new Error('busy')
         this.count('dead letters')
         effects.push(() => model.buried(this.messageOf(stored)))

@@ -341,13 +341,14 @@ export class Dispatchers {
       admitsKeys: () =>
         store.tables.keyed.shares.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
       commit: async change => (await store.execute({ type: 'keyedChange', change })).changed,
-      bury: (stored, failures, failure) => this.#bury(stored, { group, topic, failures }, failure),
+      deadLetter: (stored, failures, failure) =>
+        this.#deadLetter(stored, { group, topic, failures }, failure),
       changed: () => this.#notifications.wakeAll(topic, group),
       warn
     }
   }
 
-  async #bury(
+  async #deadLetter(
     stored: Buffer,
     from: { group: string; topic: string; failures: number },
     failure: Failure | null

@@ -47,7 +47,7 @@ export interface KeyedHost {
    * Stores a copy of a message in the group's dead letter queue. Rejects unless it is certainly
    * stored.
    */
-  bury(stored: Buffer, deliveries: number, failure: Failure | null): Promise<void>
+  deadLetter(stored: Buffer, deliveries: number, failure: Failure | null): Promise<void>
   /** Called after a round that may have freed keys. */
   changed(): void
   /** Logs a failure that will be retried. `text` begins with its log code. */

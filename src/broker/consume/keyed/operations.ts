@@ -3,7 +3,7 @@ import type { Failure } from '../../../protocol/index.ts'
 import type { KeyedHost } from './host.ts'
 import type { Delivered } from './keyBook.ts'
 import type { Reading } from './reading.ts'
-import { bury } from './serving.ts'
+import { deadLetter } from './serving.ts'
 
 /** Maximum number of slices that a skip reads to find a key's first message. */
 const SKIP_SLICES_MAX = 64
@@ -118,7 +118,7 @@ export function skip(name: string): Operation {
       if (i === SKIP_SLICES_MAX) throw new Error('its first message is being searched: try again')
       await reading.refill(key.resume)
     }
-    await bury(host, registry, key)
+    await deadLetter(host, registry, key)
     return true
   }
 }

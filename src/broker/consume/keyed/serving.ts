@@ -117,7 +117,7 @@ export class Serving {
     const settle = async (key: Key): Promise<void> => {
       if (this.#policy.holds) return registry.update(key, { state: 'held', given: 0 })
       try {
-        await bury(this.#host, registry, key)
+        await deadLetter(this.#host, registry, key)
       } catch (error) {
         this.#postpone(key, 'LMQ3042: Failed to store a dead letter; retrying later', error)
         registry.place(key)
@@ -196,10 +196,10 @@ export class Serving {
  * Dead-letters a key's first message, and frees the key. The copy is stored first: a failover in
  * between leaves two copies, never none.
  */
-export async function bury(host: KeyedHost, registry: KeyRegistry, key: Key): Promise<void> {
+export async function deadLetter(host: KeyedHost, registry: KeyRegistry, key: Key): Promise<void> {
   const stored = await host.log.message(registry.positionOf(key, 0)!)
   const { deliveries = 0, failure = null } = key.out?.messages[0] ?? {}
-  if (stored !== null) await host.bury(Buffer.from(stored), deliveries, failure)
+  if (stored !== null) await host.deadLetter(Buffer.from(stored), deliveries, failure)
   registry.finish(key, 0)
   if (key.out === undefined) registry.place(key)
   else registry.update(key, { state: 'given', given: 0 })
