@@ -1,4 +1,4 @@
-import { CarryService, pinnedLastValues } from './admin/carry/index.ts'
+import { RelocationService, pinnedLastValues } from './admin/carry/index.ts'
 import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
@@ -112,7 +112,7 @@ export function createFeatures(
     requests(...adminHandlers),
     requests(...trackingHandlers(pops)),
     { pinned: pinnedLastValues(broker) },
-    new CarryService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
+    new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     new ConditionLog(broker),
     brokerMetrics(broker),
     // Must be last: it registers this broker as leader, after which clients connect.

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'
-import { carriedCopy, type PopCheckpointRef, type Store } from '../../src/store/index.ts'
+import { relocatedCopy, type PopCheckpointRef, type Store } from '../../src/store/index.ts'
 import { HOST, message, openFake, openLeader, send } from './helpers.ts'
 
 const POPPED: PopCheckpointRef = {
@@ -28,9 +28,9 @@ async function prepare(store: Store): Promise<{ half: number; popped: number[] }
   return { half: half.physicalOffset, popped }
 }
 
-async function carry(store: Store, at: number, owner: PopCheckpointRef | null): Promise<number> {
+async function relocate(store: Store, at: number, owner: PopCheckpointRef | null): Promise<number> {
   const original = await store.lookups.messageAt(at)
-  return (await send(store, carriedCopy(original!, owner, HOST))).physicalOffset
+  return (await send(store, relocatedCopy(original!, owner, HOST))).physicalOffset
 }
 
 const checkpointsOf = (store: Store): unknown[] =>
@@ -45,10 +45,10 @@ t.test('a copy replaces a message that is about to be trimmed', async t => {
   const behind = log.endPosition
   const trim = { type: 'trimPrefix', index: 12, position: behind } as const
   t.equal((await store.execute(trim)).changed, false, 'all of them are needed')
-  await carry(store, half, null)
-  await carry(store, popped[0]!, POPPED)
+  await relocate(store, half, null)
+  await relocate(store, popped[0]!, POPPED)
   t.equal((await store.execute(trim)).changed, false, 'one of them still is')
-  const place = await carry(store, popped[1]!, POPPED)
+  const place = await relocate(store, popped[1]!, POPPED)
 
   const replica = await openFake(join(directory, 'replica'), { log: log.fork() })
   replica.log.learn(log)
@@ -73,17 +73,17 @@ t.test('a copy replaces a message that is about to be trimmed', async t => {
 t.test('a late or duplicate copy changes only the position', async t => {
   const { store } = await openLeader(t.testdir())
   const { half, popped } = await prepare(store)
-  await carry(store, half, null)
-  const newest = await carry(store, half, null)
+  await relocate(store, half, null)
+  const newest = await relocate(store, half, null)
   t.equal(store.tables.transactions.get(half)?.place, newest)
   const change = { ...POPPED, offset: 1, newPopTime: 2_000, newInvisibleMs: 9_000 }
-  await carry(store, popped[1]!, POPPED)
+  await relocate(store, popped[1]!, POPPED)
   await store.execute({ type: 'popChange', change })
   const changed = { ...POPPED, startOffset: 1, popTime: 2_000 }
   t.ok(store.tables.pops.find(changed)?.copyOf(1), 'the copy goes along with a new handle')
   await store.execute({ type: 'popAcks', acks: [{ ...POPPED, offsets: [0] }] })
   await store.execute({ type: 'closeTransaction', physicalOffset: half })
-  await carry(store, popped[0]!, POPPED)
+  await relocate(store, popped[0]!, POPPED)
   t.equal(store.tables.pops.count, 1)
   t.equal(store.tables.transactions.size, 0)
   await store.stop()

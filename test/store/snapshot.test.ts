@@ -8,7 +8,7 @@ import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
 import type { GroupSettings, TopicSettings } from '../../src/store/index.ts'
 import {
   type Command,
-  carriedCopy,
+  relocatedCopy,
   openStore,
   type Store,
   type StoreOptions
@@ -443,7 +443,7 @@ t.test("a snapshot's version indicates that it references copies of messages", a
 
   const { store } = await openLeader(join(directory, 'leader'), { log, state })
   const original = await store.lookups.messageAt(physicalOffset)
-  await send(store, carriedCopy(original!, null, HOST))
+  await send(store, relocatedCopy(original!, null, HOST))
   await store.stop()
   const { index } = await dumpState(disk, state, statePath)
   const dump = await readFile(statePath)

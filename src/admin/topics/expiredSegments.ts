@@ -35,7 +35,7 @@ export async function dropExpired(
     const kept = segments.filter(segment => segment === last || filled.has(keyOf(topic, segment)))
     if (kept.length === segments.length) continue
     for (const segment of segments)
-      if (!kept.includes(segment)) await carryGroups(context, topic, segment, last)
+      if (!kept.includes(segment)) await migrateGroupOffsets(context, topic, segment, last)
     configs.get(last.bname)!.mappingDetail.hostedQueues.set(queueId, kept)
     context.print(
       'queue %d: %d expired parts are removed%n',
@@ -57,7 +57,7 @@ function queueOf(topic: string, { bname, queueId }: Segment): MessageQueue {
  * Sets an offset at the start of the last segment for groups that only had one in an expired
  * segment. Otherwise they would count as new groups and might start at the end.
  */
-async function carryGroups(
+async function migrateGroupOffsets(
   context: CommandContext,
   topic: string,
   expired: Segment,

@@ -105,7 +105,7 @@ export async function finishStaticChange(
   if (isConsistent(configs)) return null
   const plan = planRest(topic, configs, { targets, nowMs: context.platform.clock.wallMs() })
   await addOthers(context, plan)
-  await carryOut(context, plan, false)
+  await executePlan(context, plan, false)
   return leadingSegments(configs).size
 }
 
@@ -121,7 +121,7 @@ async function change(
   const topic = args.need('t')
   const file = args.get('mf')
   if (file === null) await run(topic, await targetsOf(context))
-  else await carryOut(context, await readPlan(context, topic, file), args.truth('fr', false))
+  else await executePlan(context, await readPlan(context, topic, file), args.truth('fr', false))
 }
 
 async function replan(
@@ -135,7 +135,7 @@ async function replan(
   const plan = await planOf(configs)
   await addOthers(context, plan)
   await savePlan(context, 'new', type, plan)
-  await carryOut(context, plan, false)
+  await executePlan(context, plan, false)
 }
 
 async function targetsOf({ args, admin }: CommandContext): Promise<ReadonlySet<string>> {
@@ -244,7 +244,7 @@ async function readPlan(context: CommandContext, topic: string, path: string): P
  * stays writable: the new group starts accepting writes, the old one stops, and then the new group
  * learns its starting offset. Each step is idempotent.
  */
-async function carryOut(context: CommandContext, plan: Plan, force: boolean): Promise<void> {
+async function executePlan(context: CommandContext, plan: Plan, force: boolean): Promise<void> {
   const { topic, configs, mapIn, mapOut } = plan
   const put = (brokerName: string): Promise<boolean> =>
     atLeader(context, brokerName, address =>

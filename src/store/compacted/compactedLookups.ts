@@ -26,22 +26,22 @@ export class CompactedLookups extends Lookups {
     const unit = await super.unit(topic, queueId, offset)
     const { compacted, trim } = this.#host.tables
     if (!compacted.has(topic) || (unit?.physicalOffset ?? -1) >= trim.position) return unit
-    const [last] = await this.lastMessages.carried({ topic, queueId }, offset, offset + 1, 1)
+    const [last] = await this.lastMessages.relocated({ topic, queueId }, offset, offset + 1, 1)
     if (last === undefined) return unit
     return { physicalOffset: last.place, size: last.size, tagsCode: last.tags }
   }
 
   override async isInDisk(topic: string, queueId: number, offset: number): Promise<boolean> {
-    if (offset < this.#carriedEnd(topic, queueId)) return true
+    if (offset < this.#relocatedEnd(topic, queueId)) return true
     return await super.isInDisk(topic, queueId, offset)
   }
 
   /** For an offset in a gap, returns the time of the next message. */
   override async storeTimeAt(...args: Parameters<Lookups['storeTimeAt']>): Promise<number> {
     const [topic, queueId, offset] = args
-    const end = this.#carriedEnd(topic, queueId)
+    const end = this.#relocatedEnd(topic, queueId)
     if (offset < 0 || offset >= end) return await super.storeTimeAt(...args)
-    const timeMs = await this.#carriedTime(topic, queueId, offset, end)
+    const timeMs = await this.#relocatedTime(topic, queueId, offset, end)
     return timeMs ?? (await super.storeTimeAt(topic, queueId, end))
   }
 
@@ -56,12 +56,12 @@ export class CompactedLookups extends Lookups {
     if (boundary === 'upper')
       return Math.max(0, (await this.offsetByTime(topic, queueId, timestamp + 1)) - 1)
     const found = await super.offsetByTime(topic, queueId, timestamp)
-    const end = this.#carriedEnd(topic, queueId)
+    const end = this.#relocatedEnd(topic, queueId)
     if (found > end) return found
     let low = 0
     for (let high = end; low < high; ) {
       const middle = Math.floor((low + high) / 2)
-      const timeMs = await this.#carriedTime(topic, queueId, middle, end)
+      const timeMs = await this.#relocatedTime(topic, queueId, middle, end)
       if (timeMs !== null && timeMs < timestamp) low = middle + 1
       else high = middle
     }
@@ -92,7 +92,7 @@ export class CompactedLookups extends Lookups {
   /**
    * Returns the offset below which a queue has only relocated messages; 0 unless it is compacted.
    */
-  #carriedEnd(topic: string, queueId: number): number {
+  #relocatedEnd(topic: string, queueId: number): number {
     const { tables, readable } = this.#host
     return tables.compacted.has(topic) ? (readable.find(topic, queueId)?.minOffset ?? 0) : 0
   }
@@ -101,13 +101,13 @@ export class CompactedLookups extends Lookups {
    * Returns the store time of the first relocated message in [from, to), or null if none can be
    * read.
    */
-  async #carriedTime(
+  async #relocatedTime(
     topic: string,
     queueId: number,
     from: number,
     to: number
   ): Promise<number | null> {
-    const [last] = await this.lastMessages.carried({ topic, queueId }, from, to, 1)
+    const [last] = await this.lastMessages.relocated({ topic, queueId }, from, to, 1)
     const stored = last === undefined ? null : await this.messageAt(last.place)
     return stored === null ? null : readStoreTime(stored, 0)
   }

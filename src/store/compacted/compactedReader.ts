@@ -48,19 +48,19 @@ export class CompactedReader extends Reader {
     if (queue === undefined) return super.pull(request)
     if (!Number.isSafeInteger(offset) || offset < 0)
       return fromZero(emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, 0))
-    if (offset < queue.minOffset) return this.#pullCarried(request, queue, queue.minOffset)
+    if (offset < queue.minOffset) return this.#pullRelocated(request, queue, queue.minOffset)
     const result = super.pull(request)
     if (!(result instanceof Promise)) return fromZero(result)
     // The client would skip messages that were relocated and then trimmed during the read.
     return result.then(read =>
       SKIPPING.includes(read.status) && !queue.removed
-        ? this.#pullCarried(request, queue, read.nextBeginOffset)
+        ? this.#pullRelocated(request, queue, read.nextBeginOffset)
         : fromZero(read)
     )
   }
 
   /** `start` is the offset from which the log contains all messages. */
-  async #pullCarried(
+  async #pullRelocated(
     request: PullRequest,
     queue: ReadableQueue,
     start: number
@@ -71,7 +71,7 @@ export class CompactedReader extends Reader {
     const count = Math.min(request.maxMessages, request.isBulk ? Infinity : limits.memoryCount)
     const scanned = tagHashes !== null ? limits.filterUnits : filter !== null ? FILTER_READS_MAX : 0
     const max = Math.max(count, scanned)
-    const lasts = await lastMessages.carried(queue, offset, start, max)
+    const lasts = await lastMessages.relocated(queue, offset, start, max)
     if (queue.removed) return await this.pull(request)
     const first = lasts[0]?.offset ?? start
     if (first - offset >= maxSpan)
@@ -145,7 +145,7 @@ export class CompactedReader extends Reader {
       throw new Error(`${queue.topic}/${queue.queueId}: the copy of ${offset} is not at ${place}`)
     } catch (error) {
       if (!isFirst) return null
-      const [now] = await this.#host.lastMessages.carried(queue, offset, offset + 1, 1)
+      const [now] = await this.#host.lastMessages.relocated(queue, offset, offset + 1, 1)
       if (now?.place !== place) return null
       throw error
     }

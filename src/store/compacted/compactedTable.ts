@@ -187,7 +187,7 @@ export class CompactedTable implements CompactedView {
   }
 
   /** Called when the copy of a last message was applied. */
-  carried(copy: StoredMessageView): void {
+  relocated(copy: StoredMessageView): void {
     const original = this.#original
     getBodyRange(copy.bytes, copy.at, range)
     const wrong = original.read(copy.bytes, range.start, range.end)

@@ -27,7 +27,7 @@ export class LastMessages {
   }
 
   /** Returns the first `max` relocated messages of a queue with offsets in [`from`, `to`). */
-  async carried(
+  async relocated(
     { topic, queueId }: { readonly topic: string; readonly queueId: number },
     from: number,
     to: number,

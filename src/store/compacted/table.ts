@@ -62,7 +62,7 @@ export const compactionTable = {
   },
   topicDeleted: ({ compacted }, topic) => compacted.remove(topic),
   copyApplied({ compacted }, copy) {
-    if (isLastCopy(copy)) compacted.carried(copy)
+    if (isLastCopy(copy)) compacted.relocated(copy)
   },
   pinned: (_, { lookups }) => lookups.lastMessages.firstPlace(lookups.endPosition)
 } satisfies Table<Own & ValueTables & TopicsView, Log>

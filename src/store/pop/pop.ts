@@ -105,7 +105,7 @@ export class PopCheckpoint implements PopCheckpointRef {
   }
 
   /** Called when a copy of one of its messages was applied. */
-  carried(offset: number, place: number): void {
+  relocated(offset: number, place: number): void {
     this.#copies ??= new Map()
     this.#copies.set(offset, place)
   }
@@ -336,10 +336,10 @@ export class PopTable implements PopView {
   /**
    * Called when a copy of a message was applied. Ignored if the message is not in flight any more.
    */
-  carried(ref: PopCheckpointRef, offset: number, place: number): void {
+  relocated(ref: PopCheckpointRef, offset: number, place: number): void {
     const checkpoint = this.find(ref)
     if (checkpoint?.has(offset) !== true) return
-    checkpoint.carried(offset, place)
+    checkpoint.relocated(offset, place)
     this.#dirty.add(checkpoint)
   }
 
@@ -403,8 +403,8 @@ export class PopTable implements PopView {
     const position = Math.min(record.position, before.position)
     const copies = [...(before.record.copies ?? []), ...(record.copies ?? [])]
     for (const offset of before.remainingOffsets()) this.#takeOne(before, offset)
-    const carried = copies.length === 0 ? {} : { copies }
-    return { ...record, offsets, left, invisibleMs, position, ...carried }
+    const relocated = copies.length === 0 ? {} : { copies }
+    return { ...record, offsets, left, invisibleMs, position, ...relocated }
   }
 
   #takeOne(checkpoint: PopCheckpoint, offset: number): boolean {

@@ -2,7 +2,7 @@ import type { HistoryView } from '../history/history.ts'
 import type { GroupsView } from '../metadata/groups.ts'
 import { moveOffset, type OffsetTables } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
-import { isLastCopy, readCarried } from '../state/carried.ts'
+import { isLastCopy, readRelocated } from '../state/carried.ts'
 import { command, type Table } from '../state/table.ts'
 import type { TrimView } from '../state/trims.ts'
 import { type PopCheckpoint, PopTable, type PopView } from './pop.ts'
@@ -105,8 +105,8 @@ export const popTable = {
   groupDeleted: ({ pops }, group) => pops.remove(queue => queue.group === group),
   copyApplied({ pops }, copy) {
     if (isLastCopy(copy)) return
-    const { queueOffset, checkpoint } = readCarried(copy)
-    if (checkpoint !== null) pops.carried(checkpoint, queueOffset, copy.physicalOffset)
+    const { queueOffset, checkpoint } = readRelocated(copy)
+    if (checkpoint !== null) pops.relocated(checkpoint, queueOffset, copy.physicalOffset)
   },
   oldestReadable: ({ pops }) => pops.oldestPosition,
   pinned,

@@ -24,15 +24,15 @@ import type { MessageInput } from '../append/append.ts'
 import type { PopCheckpointRef } from '../pop/popTypes.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 
-const CARRIED_TOPIC = 'rmq_sys_carried'
-const topicBytes = Buffer.from(CARRIED_TOPIC)
+const RELOCATED_TOPIC = 'rmq_sys_carried'
+const topicBytes = Buffer.from(RELOCATED_TOPIC)
 const LAST_PROPERTIES = encodeProperties([['LAST', '1']])
 /** Bytes by which the copy of a last message is larger than its original, with IPv4 hosts. */
 export const COPY_BYTES: number =
   STORED_MESSAGE_FIXED_BYTES + topicBytes.length + LAST_PROPERTIES.length
 
 /** Reference of a copy to its original. */
-export interface Carried {
+export interface Relocated {
   /** Position at which the original was first stored. */
   readonly physicalOffset: number
   readonly queueOffset: number
@@ -41,7 +41,7 @@ export interface Carried {
 }
 
 /** `checkpoint`: that of a message in flight; null for a half message. */
-export function carriedCopy(
+export function relocatedCopy(
   original: Buffer,
   checkpoint: PopCheckpointRef | null,
   storeHost: Buffer
@@ -57,7 +57,7 @@ export function carriedCopy(
           POP_TIME: String(checkpoint.popTime)
         })
   return {
-    topic: CARRIED_TOPIC,
+    topic: RELOCATED_TOPIC,
     queueId: 0,
     flag: 0,
     // Prepared messages are in no consume queue.
@@ -74,7 +74,7 @@ export function carriedCopy(
 
 /** `original`: the last message of a key, as `originalOf` returns it. */
 export function lastCopy(original: Buffer, storeHost: Buffer): MessageInput {
-  return { ...carriedCopy(original, null, storeHost), properties: LAST_PROPERTIES }
+  return { ...relocatedCopy(original, null, storeHost), properties: LAST_PROPERTIES }
 }
 
 /** Whether a copy was created by `lastCopy`. */
@@ -88,7 +88,7 @@ export function isCopy({ bytes, topicStart, topicEnd }: StoredMessageView): bool
 }
 
 /** Reads a copy in place, within its entry. */
-export function readCarried(copy: StoredMessageView): Carried {
+export function readRelocated(copy: StoredMessageView): Relocated {
   const { bytes, at, propertiesStart, propertiesEnd } = copy
   const body = new ByteRange()
   getBodyRange(bytes, at, body)

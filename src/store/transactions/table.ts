@@ -1,7 +1,7 @@
 /** Record: H i64 physical offset → see `encodeTransaction`. */
 import { getInt64, putInt64, SystemTopic } from '../../protocol/index.ts'
 import type { WaitingValues } from '../compacted/waitingValues.ts'
-import { isLastCopy, readCarried } from '../state/carried.ts'
+import { isLastCopy, readRelocated } from '../state/carried.ts'
 import type { SharesView } from '../state/shares.ts'
 import { command, type EntryInfo, type Table } from '../state/table.ts'
 import {
@@ -112,8 +112,8 @@ export const transactionTable = {
   },
   copyApplied({ inDoubt }, copy) {
     if (isLastCopy(copy)) return
-    const { physicalOffset, checkpoint } = readCarried(copy)
-    if (checkpoint === null) inDoubt.carried(physicalOffset, copy.physicalOffset)
+    const { physicalOffset, checkpoint } = readRelocated(copy)
+    if (checkpoint === null) inDoubt.relocated(physicalOffset, copy.physicalOffset)
   },
   copyOf: ({ inDoubt }, position) => inDoubt.byOffset.get(position)?.place,
   oldestOnDisk: ({ inDoubt }) => inDoubt.oldestPosition,

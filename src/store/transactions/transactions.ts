@@ -133,7 +133,7 @@ export class TransactionTable {
    * Called when a copy of the half message was applied. Ignored if the transaction is already
    * resolved.
    */
-  carried(physicalOffset: number, place: number): void {
+  relocated(physicalOffset: number, place: number): void {
     const transaction = this.#byOffset.get(physicalOffset)
     if (transaction === undefined) return
     transaction.place = place

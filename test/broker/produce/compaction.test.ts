@@ -293,7 +293,7 @@ t.test('compacted topics', async t => {
       await until(() => broker.store.runtime().diskFull)
       t.match(await client.send('Filler', 'x'), { code: 14, remark: /full of last values/ })
       t.equal((await client.table('Huge')).split(' ').length, 12)
-      const copies = await broker.store.lookups.lastMessages.carried(
+      const copies = await broker.store.lookups.lastMessages.relocated(
         { topic: 'Huge', queueId: 0 },
         0,
         12,

@@ -137,7 +137,7 @@ t.test('on a full disk due messages leave old segments, too', async t => {
   const { service, term } = stage.lead()
   await stage.pass(500)
   t.strictSame(stage.delivered, [])
-  service.carry(1_001)
+  service.relocate(1_001)
   await stage.pass(500)
   const timer = 'rmq_sys_wheel_timer'
   t.strictSame(stage.topics, [timer, timer], 'they are delivered from there when there is room')

@@ -241,12 +241,12 @@ export class TestNode {
     this.world.noteEvent(this, event)
     this.#stepEntries = event.kind === 'receive' ? event.entries : []
     for (const effect of core.step(event)) {
-      this.#carryOut(effect)
+      this.#relocateOut(effect)
       this.world.note(this, effect)
     }
   }
 
-  #carryOut(effect: Effect): void {
+  #relocateOut(effect: Effect): void {
     switch (effect.kind) {
       case 'saveHardState':
         this.saves.push(effect)

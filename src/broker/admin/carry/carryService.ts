@@ -21,7 +21,7 @@ const SHARE_MAX = 0.5
  * One entry of 256 KiB is written at a time. Nothing is relocated while pinned messages occupy more
  * than half of the log, so the log never writes more old messages than new ones.
  */
-export class CarryService {
+export class RelocationService {
   readonly #broker: Needs
   readonly #kinds: () => readonly PinnedMessages[]
   /** Position up to which relocation was requested. Requests during a run are served next. */
@@ -53,7 +53,7 @@ export class CarryService {
         done = this.#wanted
         await this.#settle()
         if (!(await this.#isWorthwhile())) return
-        await this.#carry(done)
+        await this.#relocate(done)
         await this.#settle()
         // Requests another relocation if later messages block retention.
         await store.cleanExpired()
@@ -72,7 +72,7 @@ export class CarryService {
     for (const kind of this.#kinds()) await kind.settle?.()
   }
 
-  async #carry(before: number): Promise<void> {
+  async #relocate(before: number): Promise<void> {
     const counts: Record<string, number> = {}
     for (const kind of this.#kinds())
       counts[kind.name] = await kind.relocate(before, copies => this.#appendAll(copies))

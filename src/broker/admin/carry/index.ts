@@ -1,2 +1,2 @@
-export { CarryService } from './carryService.ts'
+export { RelocationService } from './carryService.ts'
 export { pinnedLastValues } from './lastValues.ts'

@@ -73,7 +73,7 @@ export async function* lastCopies(
       }
       const groups = all.filter(group => isBehind(store, group, topic, stored))
       const isYoung = store.dates.wallMs() - getStoreTimestamp(stored, 0) < TOMBSTONE_MS_MAX
-      const isCopy = await isCarried(store, topic, stored)
+      const isCopy = await isRelocated(store, topic, stored)
       const bytes = stored.length + COPY_BYTES
       if (isCopy ? groups.length > 0 && isYoung : bytes <= spareBytes) {
         if (!isCopy) spareBytes -= bytes
@@ -95,10 +95,10 @@ export async function* lastCopies(
   }
 }
 
-async function isCarried(store: Needs['store'], topic: string, stored: Buffer): Promise<boolean> {
+async function isRelocated(store: Needs['store'], topic: string, stored: Buffer): Promise<boolean> {
   const queue = { topic, queueId: getQueueId(stored, 0) }
   const offset = getQueueOffset(stored, 0)
-  return (await store.lookups.lastMessages.carried(queue, offset, offset + 1, 1)).length > 0
+  return (await store.lookups.lastMessages.relocated(queue, offset, offset + 1, 1)).length > 0
 }
 
 /** Whether the group has an offset in the message's queue, and has not consumed it. */

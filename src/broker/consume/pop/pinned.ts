@@ -1,4 +1,4 @@
-import { carriedCopy, type MessageInput } from '../../../store/index.ts'
+import { relocatedCopy, type MessageInput } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
 import { placeOf } from './inFlight.ts'
@@ -37,7 +37,7 @@ async function* copiesBefore(
   for (const { checkpoint, offset } of inTheWay) {
     const position = await placeOf(store, checkpoint, offset)
     const stored = position === null ? null : await store.lookups.messageAt(position)
-    if (stored !== null) yield carriedCopy(stored, checkpoint, storeHost)
+    if (stored !== null) yield relocatedCopy(stored, checkpoint, storeHost)
     else if (position === null && store.tables.compacted.has(checkpoint.topic)) {
       // Compaction has replaced it with a newer message of its key, which the group receives
       // instead.

@@ -62,12 +62,12 @@ export function endTransaction(endings: Endings): Handler<ProduceContext> {
         return caller.forwarded ? response(ResponseCode.SUCCESS) : null
       if (endings.size >= broker.config.values.endTransactionPoolQueueCapacity)
         return response(ResponseCode.SYSTEM_BUSY, 'too many transactions are being ended')
-      return endings.exclusively(end.physicalOffset, () => carryOut(end, endings, broker))
+      return endings.exclusively(end.physicalOffset, () => applyDecision(end, endings, broker))
     }
   }
 }
 
-async function carryOut(
+async function applyDecision(
   end: End,
   endings: Endings,
   broker: ProduceContext

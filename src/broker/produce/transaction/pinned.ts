@@ -1,4 +1,4 @@
-import { carriedCopy, type MessageInput } from '../../../store/index.ts'
+import { relocatedCopy, type MessageInput } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
 
@@ -11,7 +11,7 @@ export function pinnedHalves({ store, storeHost }: CoreContext): PinnedMessages 
     for (const { physicalOffset } of inTheWay) {
       const stored = await store.lookups.messageAt(physicalOffset)
       // A message that cannot be read now stays where it is.
-      if (stored !== null) yield carriedCopy(stored, null, storeHost)
+      if (stored !== null) yield relocatedCopy(stored, null, storeHost)
     }
   }
   return {

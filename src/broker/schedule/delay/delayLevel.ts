@@ -20,7 +20,7 @@ type Needs = Pick<
 const UNITS_MAX = 512
 const FLIGHTS_MAX = 4
 /** Pause after an entry of relocated messages, in ms. */
-const CARRY_PAUSE_MS = 20
+const MOVE_PAUSE_MS = 20
 const SLEEP_MS_MAX = 500
 /** How long an unreadable message blocks later ones, in ms. Most are repaired by then. */
 const PATIENCE_MS = 1_000
@@ -78,7 +78,7 @@ export class DelayLevel {
     this.#work.wakeAt(this.#broker.store.dates.storeMs() + this.#delayMs)
   }
 
-  carry(before: number): void {
+  relocate(before: number): void {
     this.#leaveBefore = before
     this.#work.wake()
   }
@@ -116,7 +116,7 @@ export class DelayLevel {
     if (taken === 'tooLarge' || taken === 'illegal') this.#leaveBefore = 0
     if (typeof taken !== 'number' || taken === 0) return nowMs + RETRY_MS
     this.#next += taken
-    return moves ? nowMs + CARRY_PAUSE_MS : AT_ONCE
+    return moves ? nowMs + MOVE_PAUSE_MS : AT_ONCE
   }
 
   /**

@@ -48,7 +48,7 @@ export class DelayLevels {
    * Relocates the messages before this log position out of their levels. They stay pending as timer
    * messages (`TimerService`).
    */
-  carry(before: number): void {
-    for (const level of this.#levels) level.carry(before)
+  relocate(before: number): void {
+    for (const level of this.#levels) level.relocate(before)
   }
 }

@@ -16,7 +16,7 @@ export function pinnedDelays(broker: ScheduleContext): PinnedMessages {
     bytes: async () => (await levelsOf(store)).reduce((sum, { bytes }) => sum + bytes, 0),
     async relocate(before) {
       const passed = passedCount(store)
-      broker.term.get(DelayLevels).carry(before)
+      broker.term.get(DelayLevels).relocate(before)
       for (let ms = 0; ms < RELEASE_MS; ms += RELOCATION_PAUSE_MS) {
         if ((await levelsOf(store)).every(({ first }) => first >= before)) break
         await pause(platform.clock, RELOCATION_PAUSE_MS)

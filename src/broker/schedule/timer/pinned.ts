@@ -32,7 +32,7 @@ export function pinnedTimers(
         // Sorted as in the log, because they are read in that order.
         timers.sort((a, b) => a.position - b.position)
         for (let at = 0; at < timers.length; await pause(platform.clock, RELOCATION_PAUSE_MS))
-          at += await service.carry(timers.slice(at))
+          at += await service.relocate(timers.slice(at))
         moved += timers.length
         if (timers.length < TIMERS_MAX) break
       }

@@ -89,8 +89,8 @@ export class TimedDeliveries {
    * Relocates the first of these messages; call it within `exclusively`. Resolves to the number
    * processed.
    */
-  carry(timers: readonly TimerRef[]): Promise<number> {
-    return this.#change(this.#carried, timers.slice(0, MOVES_MAX))
+  relocate(timers: readonly TimerRef[]): Promise<number> {
+    return this.#change(this.#relocated, timers.slice(0, MOVES_MAX))
   }
 
   async #change(job: DueJob<TimerRef>, timers: readonly TimerRef[]): Promise<number> {
@@ -147,7 +147,7 @@ export class TimedDeliveries {
 
   readonly #recalled: DueJob<TimerRef> = { markOf: this.#markOf, messageOf: async () => null }
 
-  readonly #carried: DueJob<TimerRef> = {
+  readonly #relocated: DueJob<TimerRef> = {
     moves: true,
     readsMax: READS_MAX,
     markOf: this.#markOf,

@@ -62,10 +62,10 @@ export class TimerService {
    * stay pending. Resolves to their number, including those that are no longer pending. Rejects
    * with NotLeaderError, or Error if the log rejects them.
    */
-  carry(timers: readonly TimerRef[]): Promise<number> {
+  relocate(timers: readonly TimerRef[]): Promise<number> {
     return this.#exclusively(async deliveries => {
       try {
-        return await deliveries.carry(timers)
+        return await deliveries.relocate(timers)
       } finally {
         // Counted at the end: a search during the relocation may have found only the old position.
         this.moves += 1
