@@ -22,7 +22,7 @@ export interface ConsumerParts {
   readonly transactions: AmqpTransactions
   readonly clock: Clock
   /** Whether the client is backpressured, and receives no more messages for now. */
-  readonly isChoked: () => boolean
+  readonly isBackpressured: () => boolean
 }
 
 /** Delivers a feed's messages to one client's consumer. */
@@ -52,7 +52,7 @@ export class ConsumerLink implements Consumer {
   get wants(): boolean {
     // Messages that are queued until the end of this tick have used no credit yet.
     const isOpen =
-      this.#isReady && !this.#isClosed && this.#sender.is_open() && !this.#parts.isChoked()
+      this.#isReady && !this.#isClosed && this.#sender.is_open() && !this.#parts.isBackpressured()
     return isOpen && this.#sender.credit > this.#unsent && this.#sender.sendable()
   }
 

@@ -374,7 +374,7 @@ export class Conversation {
       destination: { address: address.text, isTopic: address.isTopic },
       transactions: this.#transactions,
       clock: this.#context.clock,
-      isChoked: () => this.#socket.isChoked
+      isBackpressured: () => this.#socket.isBackpressured
     })
     try {
       await feed.opened

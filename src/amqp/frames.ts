@@ -22,7 +22,7 @@ const OTHERS: readonly (readonly [begin: string, protocol: string])[] = [
   ['\x10', 'MQTT']
 ]
 /** Unsent output above which a client is backpressured and receives no more messages. */
-const CHOKED_BYTES = 1024 * 1024
+const BACKPRESSURE_BYTES = 1024 * 1024
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024
 /** Time that a disconnected client gets to read the reason, ms. */
 const DISMISS_MS = 250
@@ -63,8 +63,8 @@ export class FrameSocket extends EventEmitter implements Reception {
     })
   }
 
-  get isChoked(): boolean {
-    return this.socket.bufferedBytes > CHOKED_BYTES
+  get isBackpressured(): boolean {
+    return this.socket.bufferedBytes > BACKPRESSURE_BYTES
   }
 
   room(): Buffer {

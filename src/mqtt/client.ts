@@ -39,8 +39,8 @@ export class Client implements SessionLink {
     this.#clock = clock
   }
 
-  get isChoked(): boolean {
-    return this.#connection.isChoked
+  get isBackpressured(): boolean {
+    return this.#connection.isBackpressured
   }
 
   takenOver(): void {

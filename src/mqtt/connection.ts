@@ -15,7 +15,7 @@ const ROOM_BYTES = 64 * 1024
 const WAITING_MAX = 64
 const WAITING_BYTES_MAX = 1024 * 1024
 /** Unsent output above which a client receives no more messages (backpressure). */
-const CHOKED_BYTES = 128 * 1024
+const BACKPRESSURE_BYTES = 128 * 1024
 /** Output within one event loop tick above which it also receives no more messages. */
 const TURN_BYTES = 4 * 1024 * 1024
 /** Output above which the connection is closed: acknowledgements pile up too. */
@@ -111,8 +111,8 @@ export class MqttConnection implements PacketReceiver, Reception {
     return this.#isClosed
   }
 
-  get isChoked(): boolean {
-    return this.socket.bufferedBytes > CHOKED_BYTES || this.#outputBytes > TURN_BYTES
+  get isBackpressured(): boolean {
+    return this.socket.bufferedBytes > BACKPRESSURE_BYTES || this.#outputBytes > TURN_BYTES
   }
 
   room(): Buffer {
@@ -194,13 +194,13 @@ export class MqttConnection implements PacketReceiver, Reception {
   flush(): void {
     const output = this.#output
     if (output.length === 0) return
-    const wasChoked = this.isChoked
+    const wasBackpressured = this.isBackpressured
     this.#output = []
     this.#outputBytes = 0
     this.socket.write(output)
     if (this.socket.bufferedBytes > OUTPUT_BYTES_MAX) this.socket.destroy()
     // The OS accepted everything at once, in which case a WebSocket does not call back.
-    else if (wasChoked && !this.isChoked) this.#handler?.drained()
+    else if (wasBackpressured && !this.isBackpressured) this.#handler?.drained()
   }
 
   /** Ends the connection. MQTT 5 clients receive the reason. */

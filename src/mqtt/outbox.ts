@@ -55,7 +55,7 @@ export interface Link {
   /** Receive Maximum of MQTT 5. */
   readonly receiveMaximum: number
   /** Whether the client reads more slowly than messages are sent to it. */
-  readonly isChoked: boolean
+  readonly isBackpressured: boolean
   /** Sends a message. Returns false if it has expired or is too large for the client. */
   publish(
     message: MqttMessage,
@@ -109,7 +109,7 @@ export class Outbox<Reader> {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
     if (qos === 0 && (link === null || this.#isIdle)) {
-      if (link?.isChoked === false) this.#publish(link, message, grant, 0, false, false)
+      if (link?.isBackpressured === false) this.#publish(link, message, grant, 0, false, false)
       return true
     }
     const backlogMax =
@@ -184,7 +184,7 @@ export class Outbox<Reader> {
   offerRetained(message: MqttMessage, grant: Grant): void {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
-    if (qos === 0 && (link === null || (this.#isIdle && !link.isChoked))) {
+    if (qos === 0 && (link === null || (this.#isIdle && !link.isBackpressured))) {
       if (link !== null) this.#publish(link, message, grant, 0, false, true)
       return
     }
@@ -253,13 +253,13 @@ export class Outbox<Reader> {
 
   /** Whether the client can receive the next message. QoS 0 needs no acknowledgement. */
   get #hasRoom(): boolean {
-    return this.#window > 0 || (this.backlog[0]?.qos === 0 && this.#link?.isChoked === false)
+    return this.#window > 0 || (this.backlog[0]?.qos === 0 && this.#link?.isBackpressured === false)
   }
 
   /** Number of messages that the client can receive before it must acknowledge one. */
   get #window(): number {
     const link = this.#link
-    if (link === null || link.isChoked) return 0
+    if (link === null || link.isBackpressured) return 0
     return Math.min(link.receiveMaximum, WINDOW_MAX) - this.inFlight.size
   }
 

@@ -44,7 +44,7 @@ t.test('a broker group that is added later is read too, without its old messages
   })
   session.link = {
     receiveMaximum: 1,
-    isChoked: false,
+    isBackpressured: false,
     publish: ({ payload }, { id }) => {
       taken.push(String(payload))
       setImmediate(() => session.outbox.acknowledged(id))

@@ -94,7 +94,7 @@ t.test('the pending messages of a reconnecting client are read in one batch', as
   for (const offset of [0, 500, 900]) outbox.offer(queue, offset, message('', 1), grant)
   const sent: string[] = []
   const publish = ({ payload }: MqttMessage): boolean => sent.push(String(payload)) > 0
-  outbox.attach({ receiveMaximum: 9, isChoked: false, publish, release() {} })
+  outbox.attach({ receiveMaximum: 9, isBackpressured: false, publish, release() {} })
   await new Promise(resolve => setImmediate(resolve))
   for (const response of responses.toReversed()) response()
   await new Promise(resolve => setImmediate(resolve))
