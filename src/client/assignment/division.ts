@@ -10,7 +10,7 @@ import { assignTopic, type DividedGroup, type Members } from './rebalance.ts'
  */
 const UNFINISHED_MS = [10, 20, 50, 100, 200, 500, 1_000] as const
 
-export interface DivisionHooks {
+export interface RebalancerHooks {
   /** Returns the full names of the topics to rebalance. */
   topics(): readonly string[]
   /**
@@ -26,9 +26,9 @@ export interface DivisionHooks {
  * Rebalances topics across the members of a group, on request and every `intervalMs`. Requests
  * during a round trigger one more round.
  */
-export class Division {
+export class Rebalancer {
   readonly #group: DividedGroup
-  readonly #hooks: DivisionHooks
+  readonly #hooks: RebalancerHooks
   readonly #every: Timer
   readonly #alike: AlikeCheck
   #running: Promise<void> | null = null
@@ -38,7 +38,7 @@ export class Division {
   #unfinished = 0
   #stopped: boolean = false
 
-  constructor(group: DividedGroup, intervalMs: number, hooks: DivisionHooks) {
+  constructor(group: DividedGroup, intervalMs: number, hooks: RebalancerHooks) {
     this.#group = group
     this.#hooks = hooks
     this.#alike = new AlikeCheck(group.instance, group.options.group)

@@ -2,7 +2,7 @@ import type { Timer } from '../../platform/index.ts'
 import { RETRY_PREFIX, retryTopic } from '../../protocol/index.ts'
 import {
   type AssignmentListener,
-  Division,
+  Rebalancer,
   difference,
   tellAssignment
 } from '../assignment/division.ts'
@@ -77,7 +77,7 @@ export class PushConsumer {
    */
   readonly #releasing = new Map<string, Promise<void>>()
   readonly #timers: Timer[] = []
-  #division: Division | null = null
+  #rebalancer: Rebalancer | null = null
   readonly #assignmentListeners: AssignmentListener[] = []
   #paused: boolean = false
   #closing: Promise<void> | null = null
@@ -277,7 +277,7 @@ export class PushConsumer {
     if (options.clustering) {
       this.#timers.push(clock.every(LOCK_RENEWAL_MS, () => void this.#locks.renew()))
     }
-    this.#division = new Division(this.#group, options.rebalanceIntervalMs, {
+    this.#rebalancer = new Rebalancer(this.#group, options.rebalanceIntervalMs, {
       topics: () => [...subscriptions.keys()],
       divided: (topic, queues) => this.#divided(topic, queues),
       // For clustering groups, the brokers record this.
@@ -286,7 +286,7 @@ export class PushConsumer {
         if (offsets instanceof LocalOffsetStore) await offsets.awaitTopic(topic)
       }
     })
-    await this.#division.run()
+    await this.#rebalancer.run()
     // A new group starts at the end of a queue. That position must be fixed before the caller's
     // next send.
     const placed = [...this.#loops.values()].map(loop => loop.placed).concat(this.#keyed.placed)
@@ -328,7 +328,7 @@ export class PushConsumer {
 
   /** Requests a rebalance. Membership and route changes trigger one automatically. */
   rebalance(): void {
-    if (this.#state === 'started') void this.#division?.run()
+    if (this.#state === 'started') void this.#rebalancer?.run()
   }
 
   /** Commits the offsets of consumed messages. This also happens every 5 s and at `close`. */
@@ -360,7 +360,7 @@ export class PushConsumer {
   async #close(): Promise<void> {
     this.#state = 'closed'
     for (const timer of this.#timers) timer.cancel()
-    this.#division?.stop()
+    this.#rebalancer?.stop()
     this.#service.stop()
     const keysClosed = Promise.all([this.#lite?.close(), this.#keyService.close(this.#keyed.end())])
     const { options, queues, offsets, instance, rateLimit, reporter } = this.#group
