@@ -6,7 +6,7 @@ import { anyAccount, operators, PUB, type Rule, type Rules, SUB } from './rules.
  * Permissions for the operations of clients of other protocols. A proxy or gateway queries a broker
  * for them by `code`, a request that requires the same permission on 0.1.0 brokers.
  */
-export const doorPermissions = {
+export const protocolPermissions = {
   know: { code: RequestCode.CHECK_CLIENT_CONFIG, text: 'an account' },
   use: { code: RequestCode.SEND_REPLY_MESSAGE, text: '`Pub` or `Sub` on some topic' },
   route: { code: RequestCode.GET_ROUTEINFO_BY_TOPIC, text: '`Pub`, `Sub` or `Get` on the topic' },
@@ -17,25 +17,25 @@ export const doorPermissions = {
   operate: { code: RequestCode.UPDATE_BROKER_CONFIG, text: '`Update` on the cluster' }
 } as const
 
-export type DoorPermission = keyof typeof doorPermissions
+export type ProtocolPermission = keyof typeof protocolPermissions
 
 /** Rules that brokers apply to the access queries of proxies and gateways. */
 export const questionRules: Rules = new Map<number, Rule>([
   ...proxyRules,
-  [doorPermissions.know.code, anyAccount],
+  [protocolPermissions.know.code, anyAccount],
   // The handler also checks `AccessGate.isClient`.
-  [doorPermissions.use.code, anyAccount],
-  [doorPermissions.send.code, { actions: PUB, topic: 'topic' }],
-  [doorPermissions.receive.code, { actions: SUB, topic: 'topic', group: 'consumerGroup?' }],
-  [doorPermissions.join.code, { actions: SUB, group: 'consumerGroup' }],
-  [doorPermissions.operate.code, operators]
+  [protocolPermissions.use.code, anyAccount],
+  [protocolPermissions.send.code, { actions: PUB, topic: 'topic' }],
+  [protocolPermissions.receive.code, { actions: SUB, topic: 'topic', group: 'consumerGroup?' }],
+  [protocolPermissions.join.code, { actions: SUB, group: 'consumerGroup' }],
+  [protocolPermissions.operate.code, operators]
 ])
 
 /**
  * Permissions for calls, packets and links of other protocols. `know` stands for those that touch
  * only what belongs to their own connection or session.
  */
-export const doorRules = {
+export const protocolRules = {
   grpc: {
     QueryRoute: 'route',
     Heartbeat: 'know',
@@ -79,12 +79,15 @@ export const doorRules = {
     'send to a temporary destination': 'use',
     'begin a transaction': 'use'
   }
-} as const satisfies Record<string, Record<string, DoorPermission>>
+} as const satisfies Record<string, Record<string, ProtocolPermission>>
 
 /**
  * Returns the rule for a call or packet by its name. One without a rule is restricted to operators.
  */
-export function doorRuleOf(door: keyof typeof doorRules, name: string): DoorPermission {
-  const rules: Readonly<Record<string, DoorPermission>> = doorRules[door]
+export function protocolRuleOf(
+  protocol: keyof typeof protocolRules,
+  name: string
+): ProtocolPermission {
+  const rules: Readonly<Record<string, ProtocolPermission>> = protocolRules[protocol]
   return Object.hasOwn(rules, name) ? rules[name]! : 'operate'
 }

@@ -1,10 +1,10 @@
 export { Account, type Decision } from './account.ts'
 export { brokerRules } from './brokerRules.ts'
 export {
-  type DoorPermission,
-  doorPermissions,
-  doorRuleOf,
-  doorRules,
+  type ProtocolPermission,
+  protocolPermissions,
+  protocolRuleOf,
+  protocolRules,
   questionRules
 } from './doorRules.ts'
 export { AuthError } from './error.ts'

@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto'
-import { doorRules } from '../access/index.ts'
+import { protocolRules } from '../access/index.ts'
 import { type AccessCheck, AccessPass } from '../gateway/index.ts'
 import { LinkError } from './linkError.ts'
 
@@ -38,7 +38,7 @@ export class Access {
     const claimant = { accessKey: user, signature, signedText: SIGNED_TEXT, address: this.#address }
     const pass = new AccessPass(this.#check, claimant, this.#lost)
     try {
-      const isKnown = (await pass.refusal({ kind: doorRules.amqp.open })) === null
+      const isKnown = (await pass.refusal({ kind: protocolRules.amqp.open })) === null
       // The response to an earlier login attempt may arrive last.
       if (isKnown && !this.#isClosed) this.#pass ??= pass
       return isKnown
@@ -48,12 +48,12 @@ export class Access {
   }
 
   /** Rejects with a LinkError if the client lacks the permission. */
-  async permit(action: keyof typeof doorRules.amqp, topic?: string): Promise<void> {
+  async permit(action: keyof typeof protocolRules.amqp, topic?: string): Promise<void> {
     if (this.#check === null) return
     const reason =
       this.#pass === null
         ? 'the client is not authenticated'
-        : await this.#pass.refusal({ kind: doorRules.amqp[action], topic })
+        : await this.#pass.refusal({ kind: protocolRules.amqp[action], topic })
     if (reason !== null) throw new LinkError(reason, { condition: UNAUTHORIZED })
   }
 

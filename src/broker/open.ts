@@ -33,7 +33,7 @@ export interface BrokerOptions {
   /** Required if the configuration has `historyBucket`. */
   openHistory?: StoreOptions['openHistory']
   /** Replaces LevelDB and the connection to the Raft node, for simulations. */
-  doors?: Pick<StoreOptions, 'openState' | 'openNode'>
+  adapters?: Pick<StoreOptions, 'openState' | 'openNode'>
 }
 
 /**
@@ -176,7 +176,7 @@ function openStoreFor(
   return openStore({
     platform,
     logger,
-    ...options.doors,
+    ...options.adapters,
     directory: settings.rootDirectory,
     raft: {
       group: settings.raftGroup,

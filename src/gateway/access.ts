@@ -1,4 +1,4 @@
-import { type DoorPermission, doorPermissions } from '../access/index.ts'
+import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type AnyBroker, Recent } from '../client/parts.ts'
 import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
 import { AccessNews, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
@@ -22,7 +22,7 @@ const HELD_MAX = 10_000
 
 /** A permission kind, with the topic and group that it applies to. */
 export interface RequiredPermission {
-  readonly kind: DoorPermission
+  readonly kind: ProtocolPermission
   readonly topic?: string | undefined
   readonly group?: string | undefined
 }
@@ -80,7 +80,7 @@ export class AccessCheck {
       ...(topic === undefined ? {} : { topic }),
       ...(group === undefined ? {} : { consumerGroup: group })
     }
-    return this.refusalOfRequest(claimant, doorPermissions[kind].code, fields)
+    return this.refusalOfRequest(claimant, protocolPermissions[kind].code, fields)
   }
 
   /** Like `rejection`, for a request code that brokers have an access rule for. */

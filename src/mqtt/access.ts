@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto'
-import { doorRuleOf, doorRules } from '../access/index.ts'
+import { protocolRuleOf, protocolRules } from '../access/index.ts'
 import { pause } from '../client/parts.ts'
 import type { AccessCheck, AccessWatcher } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
@@ -9,7 +9,7 @@ import type { ReadAccess } from './router.ts'
 import type { MqttSession } from './session.ts'
 import type { Will } from './will.ts'
 
-const rules = doorRules.mqtt
+const rules = protocolRules.mqtt
 /** Maximum number of cached decisions per client, for reading and for publishing each. */
 const DECISIONS_MAX = 10_000
 /** Pause before retrying a query that no broker responded to, ms. */
@@ -172,5 +172,5 @@ export class Access implements ReadAccess {
 
 /** Returns whether clients may send this kind of packet. Even operators need no others. */
 export function isRuled(packet: string): boolean {
-  return doorRuleOf('mqtt', packet) !== 'operate'
+  return protocolRuleOf('mqtt', packet) !== 'operate'
 }

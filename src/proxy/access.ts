@@ -1,4 +1,4 @@
-import { doorRuleOf, doorRules } from '../access/index.ts'
+import { protocolRuleOf, protocolRules } from '../access/index.ts'
 import { type AccessCheck, AccessPass, type Claimant } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { parseHostText } from '../protocol/index.ts'
@@ -43,7 +43,7 @@ export class ProxyAccess {
     const { brokers, clock, isUtcOnly } = this.#o
     const { topic, messageQueue, messages, group } = request
     const permission = {
-      kind: doorRuleOf('grpc', name),
+      kind: protocolRuleOf('grpc', name),
       topic: (topic ?? messageQueue?.topic ?? messages?.[0]?.topic)?.name,
       group: group?.name
     }
@@ -74,7 +74,7 @@ export async function checkProfile(
   pass: AccessPass,
   { group, topics }: ClientProfile
 ): Promise<void> {
-  const { grpc } = doorRules
+  const { grpc } = protocolRules
   const permissions =
     group === null
       ? topics.map(topic => ({ kind: grpc['Telemetry, for each topic of a producer'], topic }))

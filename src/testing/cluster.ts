@@ -195,7 +195,7 @@ async function start(options: TestClusterOptions): Promise<TestCluster> {
   try {
     const entries = Object.entries({ ...SETTINGS, namesrvAddr: address, ...settings })
     broker = await openBroker(new LiveConfig(entries, {}, platform), platform, logger, {
-      doors: {
+      adapters: {
         openState: async () => new MemoryState(),
         openNode: (raft, source, machine) =>
           openRaft(

@@ -1,6 +1,11 @@
 import type rhea from 'rhea'
 import t, { type Test } from 'tap'
-import { doorPermissions, doorRuleOf, doorRules, proxyRules } from '../../src/access/index.ts'
+import {
+  protocolPermissions,
+  protocolRuleOf,
+  protocolRules,
+  proxyRules
+} from '../../src/access/index.ts'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { UNARY, type UnaryName } from '../../src/proxy/handlers.ts'
@@ -56,11 +61,11 @@ t.test('gRPC calls', async t => {
   const served = [...Object.keys(UNARY), 'ReceiveMessage', 'Telemetry']
   t.strictSame(new Set(Object.keys(serviceDefinition())), new Set(served))
   t.strictSame(
-    served.filter(name => !Object.hasOwn(doorRules.grpc, name)),
+    served.filter(name => !Object.hasOwn(protocolRules.grpc, name)),
     [],
     'every call has a rule'
   )
-  t.equal(doorRuleOf('grpc', 'toString'), 'operate', 'one without a rule is for operators')
+  t.equal(protocolRuleOf('grpc', 'toString'), 'operate', 'one without a rule is for operators')
   const expected: Record<UnaryName | 'ReceiveMessage', keyof typeof EXPECTED> = {
     QueryRoute: 'topic',
     Heartbeat: 'account',
@@ -159,7 +164,7 @@ t.test('MQTT packets', async t => {
   const ofClients =
     'connect publish puback pubrec pubrel pubcomp subscribe unsubscribe pingreq disconnect'
   t.strictSame(
-    ofClients.split(' ').filter(name => !Object.hasOwn(doorRules.mqtt, name)),
+    ofClients.split(' ').filter(name => !Object.hasOwn(protocolRules.mqtt, name)),
     [],
     'every packet has a rule'
   )
@@ -260,14 +265,14 @@ t.test('AMQP links', async t => {
 
 t.test('the rules are documented', async t => {
   const titles = { grpc: 'gRPC call', mqtt: 'MQTT packet', amqp: 'JMS and AMQP' }
-  const tables = Object.entries(doorRules).map(([door, rules]) => {
+  const tables = Object.entries(protocolRules).map(([endpoint, rules]) => {
     const names = new Map<string, string[]>()
     for (const [name, kind] of Object.entries(rules)) {
-      const { text } = doorPermissions[kind as keyof typeof doorPermissions]
+      const { text } = protocolPermissions[kind as keyof typeof protocolPermissions]
       names.set(text, [...(names.get(text) ?? []), name])
     }
     const rows = Array.from(names, ([text, some]) => `| ${some.join('; ')} | ${text} |\n`)
-    return `| ${titles[door as keyof typeof titles]} | needs |\n|---|---|\n${rows.join('')}`
+    return `| ${titles[endpoint as keyof typeof titles]} | needs |\n|---|---|\n${rows.join('')}`
   })
   isDocumented(t, 'doorRules', tables.join('\n'))
 })

@@ -45,7 +45,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 }
 
 /** `index.ts` is what a package's user sees; servers on top of the client need what it is built from. */
-const SECOND_DOORS: Record<string, string | undefined> = {
+const SECOND_ENDPOINTS: Record<string, string | undefined> = {
   migration: join('src', 'store', 'parts.ts'),
   history: join('src', 'store', 'parts.ts'),
   gateway: join('src', 'client', 'parts.ts'),
@@ -110,7 +110,7 @@ t.test('imports between modules point downwards and use the entry point', async 
       const room = relative('src', target).split(sep)[0]!
       if (room === file.room) continue
       t.ok(MAY_IMPORT[file.room]?.includes(room), `${file.path} may not import ${room}`)
-      if (target === SECOND_DOORS[file.room] || file.path.startsWith(SUPERVISOR)) continue
+      if (target === SECOND_ENDPOINTS[file.room] || file.path.startsWith(SUPERVISOR)) continue
       t.equal(target, join('src', room, 'index.ts'), `${file.path} goes past the door of ${room}`)
     }
   }

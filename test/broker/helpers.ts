@@ -53,7 +53,7 @@ export const small: Settings = {
 }
 
 /** Spares each broker two whole segments of zeros. */
-const fewZeros: NonNullable<BrokerOptions['doors']> = {
+const fewZeros: NonNullable<BrokerOptions['adapters']> = {
   openNode: (raft, ...rest) => openRaft({ ...raft, zerosAheadBytes: 262_144 }, ...rest)
 }
 
@@ -98,7 +98,7 @@ export async function startBroker(
   const broker = await openBroker(config, host, logger, {
     openMigration,
     openHistory: config.settings.history === null ? undefined : brokerHistory(config, host.clock),
-    doors: fewZeros,
+    adapters: fewZeros,
     ...rest
   })
   // The test decides when segments expire, even if it runs at four in the morning.

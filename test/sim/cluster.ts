@@ -244,7 +244,7 @@ export class SimCluster {
       ...(plan.reservedMs === null ? {} : { fileReservedMs: plan.reservedMs }),
       ...this.#history(process),
       onFatal: reason => this.#ended(process, reason),
-      doors: {
+      adapters: {
         openState: directory => machine.state.open(directory),
         openNode: async (options, source, store) => {
           // Less than may be configured: what is applied is soon read from the disk, and its memory used again.

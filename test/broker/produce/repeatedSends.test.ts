@@ -32,7 +32,7 @@ async function stage(t: Test, more: Record<string, string> = {}, host = platform
   let node!: FakeNode
   const broker = await startBroker(t, more, {
     platform: host,
-    doors: {
+    adapters: {
       openState: async () => new MemoryState(),
       openNode: async (raft, source, machine) => {
         node = new FakeNode(new FakeLog(), raft, source, machine)

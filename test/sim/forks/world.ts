@@ -233,7 +233,7 @@ export class World {
     const starting = openBroker(config, platform, this.logger(process), {
       onFatal: reason => this.violation(`${process.name} ended by itself: ${reason}`),
       onRestart: () => this.background(restart()),
-      doors: { openState: directory => this.openState(process, directory) }
+      adapters: { openState: directory => this.openState(process, directory) }
     }).then(async broker => {
       await broker.start()
       if (process.alive) this.running.set(machine, broker)

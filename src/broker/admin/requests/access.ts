@@ -1,5 +1,5 @@
 import {
-  doorPermissions,
+  protocolPermissions,
   type Place,
   type Proof,
   questionRules,
@@ -176,6 +176,7 @@ function refusalOf(
   accountChanges.asked(accessKey, place.remoteHostBytes)
   const refusal = gate.refusal(asked, place, proof, questionRules)
   const sender = senderOf(asked, place)
-  if (refusal !== null || code !== doorPermissions.use.code || gate.isClient(sender)) return refusal
+  if (refusal !== null || code !== protocolPermissions.use.code || gate.isClient(sender))
+    return refusal
   return gate.refuse(sender, `User:${accessKey} has no permission for any topic.`)
 }
