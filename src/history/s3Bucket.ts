@@ -12,7 +12,7 @@ const FIRST_PAUSE_MS = 50
 const PASSING_CODES = ['RequestTimeout', 'BadDigest', 'OperationAborted', 'RequestTimeTooSkewed']
 const STALE_KEY_CODES = ['ExpiredToken', 'InvalidToken', 'InvalidAccessKeyId']
 /** Statuses that do not come from the store itself, which may still work on the request. */
-const IN_DOUBT = [0, 502, 504]
+const UNCERTAIN_STATUSES = [0, 502, 504]
 
 /** Sends a command. `via` must be passed to `send`. */
 type Send<T> = (client: S3Client, sdk: S3Sdk, via: object) => Promise<T>
@@ -179,7 +179,8 @@ export class S3Bucket implements Bucket {
           PASSING_CODES.includes(code) ||
           (status === 0 && this.#wasReached)
         // R-H9: the caller retries such a write under another name.
-        if (!mayPass || tries >= retries || (isWrite && IN_DOUBT.includes(status))) throw error
+        if (!mayPass || tries >= retries || (isWrite && UNCERTAIN_STATUSES.includes(status)))
+          throw error
       }
       await pause(clock, FIRST_PAUSE_MS * 2 ** tries++)
     }

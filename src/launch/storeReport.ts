@@ -28,7 +28,7 @@ export function storeReportText(report: StoreReport): string {
 
 /** Describes the contents of a new group, and what may be lost from the old one. */
 export function restorePlanText(plan: RestorePlan): string {
-  const { firstIndex, lastIndex, lastTerm, knownCommit, doubt, faults, cutFrom } = plan
+  const { firstIndex, lastIndex, lastTerm, knownCommit, uncertainty, faults, cutFrom } = plan
   const kept = cutFrom === null ? lastIndex : cutFrom - 1
   const lines = [
     'A NEW GROUP FROM ONE NODE. Everything that only the other disks had is LOST:',
@@ -40,7 +40,7 @@ export function restorePlanText(plan: RestorePlan): string {
       `  entries ${knownCommit + 1} to ${lastIndex} may never have been acknowledged; the new group keeps them`
     )
   }
-  if (doubt !== null) lines.push(`  the end of the log is uncertain: ${doubt}`)
+  if (uncertainty !== null) lines.push(`  the end of the log is uncertain: ${uncertainty}`)
   if (cutFrom !== null) {
     lines.push(
       `  ${faults.length} entries are damaged, and no other disk can repair them:`,

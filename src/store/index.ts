@@ -90,7 +90,7 @@ export type { Store } from './store.ts'
 export { mustBeNew, mustNotBeForeign, OWN_NAMES as storeNames } from './storeOwner.ts'
 export { passesFilter } from './tagsCode.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'
-export type { TransactionInDoubt } from './transactions/transactions.ts'
+export type { UnresolvedTransaction } from './transactions/transactions.ts'
 export { REQUEST_MODES, type RequestMode } from './values/requestModes.ts'
 export {
   FLAG_VALUES,

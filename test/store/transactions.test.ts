@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
-import type { TransactionInDoubt } from '../../src/store/index.ts'
+import type { UnresolvedTransaction } from '../../src/store/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { thorough } from '../helpers/needs.ts'
 import { message, openFake, openLeader, send, Waiter } from './helpers.ts'
@@ -14,7 +14,7 @@ const HOUR_MS = 3_600_000
 const half = (body: string, properties: Record<string, string> = {}) =>
   message(HALF, 0, body, { REAL_TOPIC: 'T', REAL_QID: '0', ...properties })
 
-const tableOf = (store: { tables: { transactions: ReadonlyMap<number, TransactionInDoubt> } }) =>
+const tableOf = (store: { tables: { transactions: ReadonlyMap<number, UnresolvedTransaction> } }) =>
   [...store.tables.transactions.values()].map(one => ({ ...one }))
 
 t.test('a half message is in doubt until its mark is applied', async t => {

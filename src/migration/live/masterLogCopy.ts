@@ -191,7 +191,7 @@ export class MasterLogCopy {
   }
 
   /** Returns the half messages that are neither committed nor rolled back. */
-  inDoubt(halves: readonly Buffer[]): readonly Buffer[] {
+  unresolved(halves: readonly Buffer[]): readonly Buffer[] {
     return halves.filter(half => {
       this.#message.read(half, 0, half.length)
       this.#message.scanProperties()

@@ -118,7 +118,7 @@ export class TakeOver {
       await copy.timersRead(await master.timersReadMs())
       await copy.endDelivered()
     }
-    await copy.finish(copy.inDoubt(open), noteTaken(master.address))
+    await copy.finish(copy.unresolved(open), noteTaken(master.address))
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',

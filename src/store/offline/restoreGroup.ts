@@ -32,7 +32,7 @@ export interface RestorePlan {
    * A reason to suspect that acknowledged entries are missing at the end although nothing there is
    * damaged; null if there is none.
    */
-  readonly doubt: string | null
+  readonly uncertainty: string | null
   readonly faults: readonly Fault[]
   /** First entry that must be discarded; null if there is none. */
   readonly cutFrom: number | null
@@ -59,7 +59,7 @@ export async function planRestore(options: CheckOptions): Promise<RestorePlan> {
     lastIndex: log.lastIndex,
     lastTerm: log.lastTerm,
     knownCommit: log.hardState.commit,
-    doubt: log.recovery.recovering,
+    uncertainty: log.recovery.recovering,
     faults,
     cutFrom
   }

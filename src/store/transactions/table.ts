@@ -10,7 +10,7 @@ import {
   encodeChecks,
   encodeTransaction,
   type TransactionCheck,
-  type TransactionInDoubt,
+  type UnresolvedTransaction,
   TransactionTable
 } from './transactions.ts'
 
@@ -18,7 +18,7 @@ const RECORD = 'H'
 
 export interface TransactionsView {
   /** Half messages neither committed nor rolled back, by log position, oldest first. */
-  readonly transactions: ReadonlyMap<number, TransactionInDoubt>
+  readonly transactions: ReadonlyMap<number, UnresolvedTransaction>
   /** Their count by producer group. */
   readonly transactionShares: SharesView
   /** Their count by the topic to which they were sent. */
@@ -26,7 +26,7 @@ export interface TransactionsView {
 }
 
 export interface Own {
-  readonly inDoubt: TransactionTable
+  readonly unresolved: TransactionTable
 }
 
 export interface Needs extends Own {
@@ -41,14 +41,14 @@ export interface Close {
   physicalOffset: number
 }
 
-function check({ inDoubt }: Needs, { checks }: Checks, { timeMs }: EntryInfo): boolean {
+function check({ unresolved }: Needs, { checks }: Checks, { timeMs }: EntryInfo): boolean {
   let any = false
-  for (const check of checks) any = inDoubt.check(check, timeMs) || any
+  for (const check of checks) any = unresolved.check(check, timeMs) || any
   return any
 }
 
-function close({ inDoubt, waitingValues }: Needs, { physicalOffset }: Close): boolean {
-  if (!inDoubt.close(physicalOffset)) return false
+function close({ unresolved, waitingValues }: Needs, { physicalOffset }: Close): boolean {
+  if (!unresolved.close(physicalOffset)) return false
   waitingValues.end(physicalOffset)
   return true
 }
@@ -61,16 +61,16 @@ function withPosition(prefix: string, position: number): Buffer {
 }
 
 export const transactionTable = {
-  create: (): Own => ({ inDoubt: new TransactionTable() }),
-  view: ({ inDoubt }): TransactionsView => ({
-    transactions: inDoubt.byOffset,
-    transactionShares: inDoubt.shares,
-    transactionsOfTopics: inDoubt.topicShares
+  create: (): Own => ({ unresolved: new TransactionTable() }),
+  view: ({ unresolved }): TransactionsView => ({
+    transactions: unresolved.byOffset,
+    transactionShares: unresolved.shares,
+    transactionsOfTopics: unresolved.topicShares
   }),
   messages: {
-    [SystemTopic.TRANS_HALF]({ inDoubt, waitingValues }, message, timeMs) {
+    [SystemTopic.TRANS_HALF]({ unresolved, waitingValues }, message, timeMs) {
       waitingValues.begin(message)
-      inDoubt.open(message, timeMs)
+      unresolved.open(message, timeMs)
     }
   },
   commands: {
@@ -95,32 +95,33 @@ export const transactionTable = {
   },
   records: {
     [RECORD]: {
-      load: ({ inDoubt }, key, value) => inDoubt.put(decodeTransaction(getInt64(key, 1), value)),
+      load: ({ unresolved }, key, value) =>
+        unresolved.put(decodeTransaction(getInt64(key, 1), value)),
       namesCopy: (_, value) => decodeTransaction(0, value).place !== undefined
     }
   },
-  save({ inDoubt }, into) {
-    for (const position of inDoubt.takeDirty()) {
-      const transaction = inDoubt.byOffset.get(position)
+  save({ unresolved }, into) {
+    for (const position of unresolved.takeDirty()) {
+      const transaction = unresolved.byOffset.get(position)
       const value = transaction === undefined ? null : encodeTransaction(transaction)
       into.push({ key: withPosition(RECORD, position), value })
     }
   },
   changes: {
     /** New half messages. */
-    transactions: ({ inDoubt }): readonly TransactionInDoubt[] => inDoubt.takeOpened()
+    transactions: ({ unresolved }): readonly UnresolvedTransaction[] => unresolved.takeOpened()
   },
-  copyApplied({ inDoubt }, copy) {
+  copyApplied({ unresolved }, copy) {
     if (isLastCopy(copy)) return
     const { physicalOffset, checkpoint } = readRelocated(copy)
-    if (checkpoint === null) inDoubt.relocated(physicalOffset, copy.physicalOffset)
+    if (checkpoint === null) unresolved.relocated(physicalOffset, copy.physicalOffset)
   },
-  copyOf: ({ inDoubt }, position) => inDoubt.byOffset.get(position)?.place,
-  oldestOnDisk: ({ inDoubt }) => inDoubt.oldestPosition,
-  pinned: ({ inDoubt }) => inDoubt.oldestPosition,
+  copyOf: ({ unresolved }, position) => unresolved.byOffset.get(position)?.place,
+  oldestOnDisk: ({ unresolved }) => unresolved.oldestPosition,
+  pinned: ({ unresolved }) => unresolved.oldestPosition,
   invariants: {
-    'each transaction counts for one group and one topic': ({ inDoubt }) =>
-      inDoubt.shares.total === inDoubt.byOffset.size &&
-      inDoubt.topicShares.total === inDoubt.byOffset.size
+    'each transaction counts for one group and one topic': ({ unresolved }) =>
+      unresolved.shares.total === unresolved.byOffset.size &&
+      unresolved.topicShares.total === unresolved.byOffset.size
   }
 } satisfies Table<Needs>

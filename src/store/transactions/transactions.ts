@@ -22,7 +22,7 @@ const TOPIC_MARK = '\u0002'
 const immunityName = Buffer.from(MessageProperty.CHECK_IMMUNITY_TIME_IN_SECONDS)
 
 /** An unresolved transaction. Times are log times of entries, ms. */
-export interface TransactionInDoubt {
+export interface UnresolvedTransaction {
   /**
    * Log position of the half message, which producers call commitLogOffset. Identifies the
    * transaction.
@@ -50,7 +50,7 @@ export interface TransactionCheck {
   times: number
 }
 
-type Mutable = { -readonly [K in keyof TransactionInDoubt]: TransactionInDoubt[K] }
+type Mutable = { -readonly [K in keyof UnresolvedTransaction]: UnresolvedTransaction[K] }
 
 export class TransactionTable {
   /**
@@ -62,9 +62,9 @@ export class TransactionTable {
   readonly topicShares = new Shares()
   /** Physical offsets of the records that the next checkpoint writes. */
   #dirty = new Set<number>()
-  #opened: TransactionInDoubt[] = []
+  #opened: UnresolvedTransaction[] = []
 
-  get byOffset(): ReadonlyMap<number, TransactionInDoubt> {
+  get byOffset(): ReadonlyMap<number, UnresolvedTransaction> {
     return this.#byOffset
   }
 
@@ -83,7 +83,7 @@ export class TransactionTable {
   }
 
   /** Returns the transactions opened since the last call. */
-  takeOpened(): readonly TransactionInDoubt[] {
+  takeOpened(): readonly UnresolvedTransaction[] {
     const opened = this.#opened
     if (opened.length > 0) this.#opened = []
     return opened
@@ -97,7 +97,7 @@ export class TransactionTable {
   }
 
   /** Adds a transaction that was applied, or comes from the state database. */
-  put(transaction: TransactionInDoubt): TransactionInDoubt {
+  put(transaction: UnresolvedTransaction): UnresolvedTransaction {
     const { physicalOffset } = transaction
     this.close(physicalOffset)
     const kept = {
@@ -165,7 +165,7 @@ function immunityOf(message: StoredMessageView): number {
  * Record in the state database: i64 time · i64 immunity · u32 checks · i64 time of the last check ·
  * group · 02 · topic as UTF-8 (absent in older records), then 00 · i64 position if there is a copy.
  */
-export function encodeTransaction(transaction: TransactionInDoubt): Buffer {
+export function encodeTransaction(transaction: UnresolvedTransaction): Buffer {
   const names = Buffer.from(transaction.group + TOPIC_MARK + transaction.topic)
   // A group name may contain a 00, which must not be mistaken for the marker.
   const { physicalOffset, place = names.includes(0) ? physicalOffset : undefined } = transaction
@@ -180,7 +180,7 @@ export function encodeTransaction(transaction: TransactionInDoubt): Buffer {
   return bytes
 }
 
-export function decodeTransaction(physicalOffset: number, bytes: Buffer): TransactionInDoubt {
+export function decodeTransaction(physicalOffset: number, bytes: Buffer): UnresolvedTransaction {
   const placeAt = bytes.length - PLACE_BYTES
   const hasPlace = placeAt >= RECORD_BYTES && bytes[placeAt] === 0
   const names = bytes.toString('utf8', RECORD_BYTES, hasPlace ? placeAt : bytes.length)

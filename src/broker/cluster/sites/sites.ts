@@ -199,16 +199,16 @@ export class Sites {
     if (status.logId === logId) return !status.isTakingOver
     const fork = status.forks.find(known => known.logId === logId)
     if (fork === undefined) return false
-    const doubt = this.#doubt(status, fork)
-    if (doubt === null) await this.#giveWay(address, fork, 'Another site has taken over')
-    else if (this.#ignoredTakeover.hasChanged(doubt)) {
-      this.#broker.logger.warn(`LMQ3021: Ignoring a failover: the broker ${doubt}`, { address })
+    const suspicion = this.#distrustReason(status, fork)
+    if (suspicion === null) await this.#giveWay(address, fork, 'Another site has taken over')
+    else if (this.#ignoredTakeover.hasChanged(suspicion)) {
+      this.#broker.logger.warn(`LMQ3021: Ignoring a failover: the broker ${suspicion}`, { address })
     }
     return false
   }
 
   /** Returns why this store must not be quarantined in favor of that broker, or null if it must. */
-  #doubt(heir: SiteStatusBody, fork: Fork): string | null {
+  #distrustReason(heir: SiteStatusBody, fork: Fork): string | null {
     // Any process may respond at a slave's address. A member without the key has no state to lose.
     const hasKey = memberKeyOf(this.#broker.store) !== ''
     if (hasKey && fork.proof !== this.#proof(fork.logId))

@@ -219,7 +219,7 @@ export class DueWork<T> {
   ): AppendRefusal | null {
     const stored = storeOnce(this.#broker, this.#term, messages, mark, {
       moves: job.moves,
-      inDoubt: () => {
+      onUncertain: () => {
         if (this.#fate === 'known') this.#fate = 'inDoubt'
       }
     })

@@ -33,7 +33,7 @@ export interface StoreOnceOptions {
    */
   readonly moves?: boolean | undefined
   /** Called if the entry may or may not be committed. */
-  readonly inDoubt?: () => void
+  readonly onUncertain?: () => void
 }
 
 /**
@@ -98,13 +98,13 @@ async function settled(
   term: LeaderTerm,
   messages: readonly MessageInput[],
   mark: Mark,
-  { moves = false, inDoubt }: StoreOnceOptions,
+  { moves = false, onUncertain }: StoreOnceOptions,
   pending: Promise<Outcome>
 ): Promise<boolean> {
   const outcome = await pending
   if (!outcome.stored) {
     if (outcome.reason === 'notStarted') return false
-    inDoubt?.()
+    onUncertain?.()
     while (!(await mark.isSet())) {
       term.throwIfEnded()
       await pause(platform.clock, FATE_LOOK_MS)

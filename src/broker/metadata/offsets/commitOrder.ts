@@ -33,7 +33,7 @@ export class CommitOrder {
    * Start of the leadership, and times of the last forwarded commits by queue, in monotonic ms;
    * infinite until the tick has ended.
    */
-  readonly #doubtMs = new Map<string, number>()
+  readonly #uncertainMs = new Map<string, number>()
   /** Entries of `#uncertainMs` from this event loop tick, and from the previous one. */
   #young = new Set<string>()
   #old = new Set<string>()
@@ -49,8 +49,8 @@ export class CommitOrder {
 
   /** Starts a leadership. */
   led(): void {
-    this.#doubtMs.clear()
-    this.#doubt(LEADERSHIP)
+    this.#uncertainMs.clear()
+    this.#markUncertain(LEADERSHIP)
   }
 
   /** Records the commit for the group's queue `key`. Returns whether it is certainly in order. */
@@ -58,11 +58,13 @@ export class CommitOrder {
     const nowMs = this.#clock.monotonicMs()
     if (forwarded) {
       this.#prune(nowMs)
-      this.#doubt(key)
+      this.#markUncertain(key)
       return false
     }
-    const doubtMs = Math.max(this.#doubtOf(LEADERSHIP), this.#doubtOf(key))
-    return heldMs === 0 && (connection.openedMs > doubtMs || nowMs - doubtMs > this.#idleMs())
+    const uncertainMs = Math.max(this.#uncertainSince(LEADERSHIP), this.#uncertainSince(key))
+    return (
+      heldMs === 0 && (connection.openedMs > uncertainMs || nowMs - uncertainMs > this.#idleMs())
+    )
   }
 
   /** Records that consumers were instructed to reset the group's queue `key` to `offset`. */
@@ -85,12 +87,12 @@ export class CommitOrder {
     return true
   }
 
-  #doubtOf(key: string): number {
-    return this.#doubtMs.get(key) ?? Number.NEGATIVE_INFINITY
+  #uncertainSince(key: string): number {
+    return this.#uncertainMs.get(key) ?? Number.NEGATIVE_INFINITY
   }
 
-  #doubt(key: string): void {
-    this.#doubtMs.set(key, Number.POSITIVE_INFINITY)
+  #markUncertain(key: string): void {
+    this.#uncertainMs.set(key, Number.POSITIVE_INFINITY)
     if (this.#young.size + this.#old.size === 0) this.#clock.turnEnd(() => this.#turned())
     this.#young.add(key)
   }
@@ -98,7 +100,7 @@ export class CommitOrder {
   /** Ends a tick: connections that were pending at the last call have been accepted by now. */
   #turned(): void {
     const nowMs = this.#clock.monotonicMs()
-    for (const key of this.#old) if (!this.#young.has(key)) this.#doubtMs.set(key, nowMs)
+    for (const key of this.#old) if (!this.#young.has(key)) this.#uncertainMs.set(key, nowMs)
     this.#old = this.#young
     this.#young = new Set()
     if (this.#old.size > 0) this.#clock.turnEnd(() => this.#turned())
@@ -107,7 +109,7 @@ export class CommitOrder {
   #prune(nowMs: number): void {
     if (nowMs - this.#prunedMs < PRUNE_EVERY_MS) return
     this.#prunedMs = nowMs
-    for (const [key, atMs] of this.#doubtMs)
-      if (nowMs - atMs > this.#idleMs()) this.#doubtMs.delete(key)
+    for (const [key, atMs] of this.#uncertainMs)
+      if (nowMs - atMs > this.#idleMs()) this.#uncertainMs.delete(key)
   }
 }

@@ -100,7 +100,7 @@ export class Intake {
     recallHandle: string | null
   } = { topic: '', storedQueueId: 0, queueId: 0, transactionId: null, recallHandle: null }
   readonly #broker: Needs
-  readonly #inDoubt: FairLimit
+  readonly #openTransactions: FairLimit
   readonly #compacted: CompactedIntake
   /**
    * True with access control: topics have owners, but any client can use any producer group name.
@@ -114,7 +114,7 @@ export class Intake {
   constructor(broker: Needs) {
     this.#broker = broker
     this.#sharesByTopic = broker.gate.isOn
-    this.#inDoubt = broker.limits.add({
+    this.#openTransactions = broker.limits.add({
       name: 'maxTransactionsInDoubt',
       ownedBy: this.#sharesByTopic ? 'topic' : 'group',
       shares: () =>
@@ -368,7 +368,7 @@ export class Intake {
         remark: 'timer message illegal: a transactional message can not have a delivery time'
       }
     const owner = this.#sharesByTopic ? topicName : groupOfHalf(this.properties)
-    return this.#inDoubt.admits(owner) ? null : BUSY
+    return this.#openTransactions.admits(owner) ? null : BUSY
   }
 
   /** Turns it into a half message, whatever its delay. */

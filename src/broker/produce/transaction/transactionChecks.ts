@@ -1,7 +1,7 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { SystemTopic } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import type { TransactionInDoubt } from '../../../store/index.ts'
+import type { UnresolvedTransaction } from '../../../store/index.ts'
 import { AT_ONCE, DueQueue, DueWork } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
@@ -100,7 +100,7 @@ export class TransactionChecks {
     this.refill()
   }
 
-  #opened(opened: readonly TransactionInDoubt[]): void {
+  #opened(opened: readonly UnresolvedTransaction[]): void {
     for (const transaction of opened)
       this.#due.add(this.#dueMs(transaction), transaction.physicalOffset)
     if (this.#due.size > 2 * this.#broker.store.tables.transactions.size + STALE_MAX) this.refill()
@@ -130,7 +130,7 @@ export class TransactionChecks {
   }
 
   /** Returns the log time of the next check, which wall clock changes do not affect. */
-  #dueMs(transaction: TransactionInDoubt): number {
+  #dueMs(transaction: UnresolvedTransaction): number {
     const { transactionTimeOut, transactionCheckInterval } = this.#broker.config.values
     const { storedMs, immunityMs, checks, checkedMs } = transaction
     const next =
@@ -140,7 +140,7 @@ export class TransactionChecks {
     return Math.min(next, this.#expiryMs(transaction))
   }
 
-  #expiryMs(transaction: TransactionInDoubt): number {
+  #expiryMs(transaction: UnresolvedTransaction): number {
     return transaction.storedMs + this.#broker.config.values.transactionReservedTime * MS_PER_HOUR
   }
 
@@ -148,7 +148,7 @@ export class TransactionChecks {
    * Returns when waiting for a producer ends: after the time that the remaining checks would take
    * in this leadership.
    */
-  #waitsUntilMs(transaction: TransactionInDoubt): number {
+  #waitsUntilMs(transaction: UnresolvedTransaction): number {
     const { transactionCheckMax, transactionCheckInterval } = this.#broker.config.values
     const roundsMs = (transactionCheckMax - transaction.checks) * transactionCheckInterval
     const fromMs = Math.max(this.#leadsSinceMs, this.#dueMs(transaction))
@@ -210,7 +210,7 @@ export class TransactionChecks {
     return { checks, givenUp, more: true }
   }
 
-  #wait(half: HalfMessage, transaction: TransactionInDoubt): void {
+  #wait(half: HalfMessage, transaction: UnresolvedTransaction): void {
     const { group, realTopic } = half
     if (!this.#absent.has(half))
       this.#broker.logger.info('No producer is connected for transaction checks; waiting for one', {
